@@ -16,7 +16,7 @@ func (s *Server) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, 
 }
 
 // RestoreMetadata recreates the metadata of a stopped store from a backup, in the store's directories.
-func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (backup.Restored, error) {
+func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 	return core.RestoreMetadata(ctx, cfg, env, from, wish, progress)
 }
 

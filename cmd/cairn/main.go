@@ -71,7 +71,7 @@ func recoverOffline(ctx context.Context, cfg config.Config, lost []string, plann
 	return server.RecoverOffline(ctx, cfg, lost, planned)
 }
 
-func restoreMetadata(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (backup.Restored, error) {
+func restoreMetadata(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 	release, err := from.Hold() // the owner of the data may not be able to read what root has written
 	if err != nil {
 		return backup.Restored{}, err

@@ -29,7 +29,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("keys-missing", "", keysMissing)
 	add("old-key-shares", "", c.Escrow.OldSharesWarning(c.Controller.Topology()))
 	add("data-directory-full", "", c.dataDir.text())
-	add("crypto-fault", "", assemblyTrouble(c.WideGCM.Fault()))
+	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	for node, addresses := range c.Controller.Clones() {
 		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))

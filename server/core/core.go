@@ -190,7 +190,7 @@ type Core struct {
 	importing      atomic.Pointer[status.Import]        // as last read; read-only
 	figures        overview.Figures
 	proofs         overview.ZoneRuleTracker
-	able           atomic.Pointer[able]
+	readiness      atomic.Pointer[readiness]
 	cfg            config.Config
 	env            Env
 	serves         bool            // opened as a server, whose configuration determines whether metadata is encrypted; other processes leave that as it is
@@ -325,7 +325,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if c.node != nil {
 		c.node.setGroups(c.metered())
 	}
-	tune.Controller.Forsaken, tune.Controller.Unreferred = c.forsaken, c.unreferred
+	tune.Controller.Forsaken, tune.Controller.Unreferred = c.forsaken, c.unreferenced
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
 		return err
 	}
@@ -511,7 +511,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Repair = RepairWorkers{
 		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
-		Resync: repair.NewResync(repair.ResyncConfig{Slots: &urgent{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
+		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
 			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete, Damage: known,
 			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime,

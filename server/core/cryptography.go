@@ -23,8 +23,8 @@ func (c *Core) chooseCryptography() error {
 // StandardCrypto reports whether all cryptographic assembly of cairn is turned off.
 func (c *Core) StandardCrypto() bool { return c.cfg.StandardCrypto || fips140.Enabled() }
 
-// assemblyHere returns the algorithms that this node computes with cairn's own assembly.
-func (c *Core) assemblyHere() (names []string) {
+// assemblyInUse returns the algorithms that this node computes with cairn's own assembly.
+func (c *Core) assemblyInUse() (names []string) {
 	if c.WideGCM.On() {
 		names = append(names, "AES-GCM")
 	}
@@ -34,8 +34,8 @@ func (c *Core) assemblyHere() (names []string) {
 	return names
 }
 
-// assemblyTrouble returns what to do after the assembly has differed from the standard library.
-func assemblyTrouble(fault error) string {
+// assemblyWarning returns what to do after the assembly has differed from the standard library.
+func assemblyWarning(fault error) string {
 	if fault == nil {
 		return ""
 	}

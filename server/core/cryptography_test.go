@@ -11,14 +11,14 @@ import (
 
 func TestStandardCryptoTurnsOffAllAssembly(t *testing.T) {
 	c := &Core{cfg: config.Config{StandardCrypto: true}}
-	if err := c.chooseCryptography(); err != nil || c.WideGCM != nil || len(c.assemblyHere()) > 0 {
-		t.Errorf("assembly: %v, error: %v", c.assemblyHere(), err)
+	if err := c.chooseCryptography(); err != nil || c.WideGCM != nil || len(c.assemblyInUse()) > 0 {
+		t.Errorf("got the assembly %v (error: %v), want none", c.assemblyInUse(), err)
 	}
 }
 
 func TestFailedSelfTestIsReported(t *testing.T) {
 	c := &Core{}
-	if err := c.chooseCryptography(); err != nil || assemblyTrouble(c.WideGCM.Fault()) != "" {
+	if err := c.chooseCryptography(); err != nil || assemblyWarning(c.WideGCM.Fault()) != "" {
 		t.Fatalf("got the error %v and the fault %v, want neither", err, c.WideGCM.Fault())
 	}
 	if !c.WideGCM.On() {
@@ -33,8 +33,8 @@ func TestFailedSelfTestIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.WideGCM.Widen(std, make([]byte, 32)) // another key gives other results, as a faulty processor would
-	text, names := assemblyTrouble(c.WideGCM.Fault()), strings.Join(c.assemblyHere(), " ")
+	text, names := assemblyWarning(c.WideGCM.Fault()), strings.Join(c.assemblyInUse(), " ")
 	if !strings.Contains(text, "--standard-crypto") || strings.Contains(names, "AES-GCM") {
-		t.Errorf("trouble: %q, assembly: %s", text, names)
+		t.Errorf("got the warning %q and the assembly %q, want advice to use --standard-crypto, and no AES-GCM", text, names)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"cairn/server/config"
 )
 
-func TestCacheBytes(t *testing.T) {
+func TestCacheSizeFollowsUsableMemory(t *testing.T) {
 	const meminfo, unit = "proc/meminfo", "sys/fs/cgroup/system.slice/memory.max"
 	for _, c := range []struct {
 		name  string

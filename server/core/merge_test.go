@@ -38,7 +38,7 @@ func (s *eventStore) mergeFirst() {
 
 // A chunk that waits in a garbage row is no orphan, even if the parent that wrote the row was merged away: a reader may
 // still need it.
-func TestGarbageOfAMergedParent(t *testing.T) {
+func TestGarbageOfAMergedParentStaysReferenced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		cfg := config.Default()
 		cfg.DataDir, cfg.CacheBytes, cfg.BufferBytes, cfg.Reserve = "/data", 4<<20, 32<<20, 1
@@ -63,14 +63,13 @@ func TestGarbageOfAMergedParent(t *testing.T) {
 		s.mergeFirst()
 		for chunk, want := range map[storage.ChunkID]bool{storage.ChunkID(rows[0].Row.Chunks[0].Id): true, {1}: false} {
 			if refers, _, err := m.Refers(t.Context(), storage.Owner{Bucket: 1, Key: "z"}, chunk); refers != want || err != nil {
-				t.Errorf("a row names chunk %v: %v, %v", chunk, refers, err)
+				t.Errorf("a row names chunk %v: got %v (error: %v), want %v", chunk, refers, err, want)
 			}
 		}
 	})
 }
 
-// Events that wait for a range that was merged away are delivered.
-func TestEventsAfterAMerge(t *testing.T) {
+func TestEventsThatWaitForAMergedRangeAreDelivered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := openEvents(t, vfsx.NewMem(), true)
 		defer s.Close()
@@ -91,7 +90,7 @@ func TestEventsAfterAMerge(t *testing.T) {
 		s.put("bucket", "z")
 		time.Sleep(time.Minute)
 		if got := s.inboxes["mine"].take(); len(got) != 1 {
-			t.Errorf("delivered %q", got)
+			t.Errorf("delivered %q, want one event", got)
 		}
 	})
 }

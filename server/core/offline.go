@@ -14,7 +14,7 @@ import (
 )
 
 // RecoverStopped runs recovery.RecoverStopped on the store of a configuration.
-func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []string, planned bool) (first status.RecoverPlan, err error) {
+func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []string, planOnly bool) (first status.RecoverPlan, err error) {
 	if cfg.InCluster() {
 		return first, errs.New(errs.InvalidRequest, "recover", "", "a node of a cluster is recovered while it runs: start all nodes that are left, and ask one of them")
 	}
@@ -25,11 +25,11 @@ func RecoverStopped(ctx context.Context, cfg config.Config, env Env, lost []stri
 		return first, err
 	}
 	tune.Controller.Drive = c.openDrives(&tune)
-	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, lost, planned)
+	return recovery.RecoverStopped(ctx, tune.Controller, tune.Raft, lost, planOnly)
 }
 
 // RestoreMetadata runs recovery.Restorer.Restore on the store of a configuration.
-func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (out backup.Restored, err error) {
+func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, opts backup.RestoreOptions, progress func(backup.Progress)) (out backup.Restored, err error) {
 	env.SetDefaults()
 	c := &Core{cfg: cfg, env: env}
 	tune, err := c.tuning()
@@ -44,7 +44,7 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 		FS: c.env.FS, Settings: &c.cfg, Controller: tune.Controller, Raft: tune.Raft,
 		Zone: c.startZone, Connect: c.offlineClient, Version: env.Version, Now: env.Now,
 	}
-	return r.Restore(ctx, from, wish, progress)
+	return r.Restore(ctx, from, opts, progress)
 }
 
 // offlineClient returns a client for the other nodes, for a process that has the identity of a node of the cluster but does

@@ -8,15 +8,15 @@ import (
 	"cairn/cluster/plan"
 )
 
-// urgent is the controller for resynchronization. While data movement is paused, only positions that lack redundancy
+// degradedOnly is the controller for resynchronization. While data movement is paused, only positions that lack redundancy
 // must be filled.
-type urgent struct {
+type degradedOnly struct {
 	*controller.Controller
 	seen atomic.Pointer[[2]*cluster.Topology] // the latest topology, and its urgent part
 }
 
 // Topology implements repair.Slots.
-func (u *urgent) Topology() *cluster.Topology {
+func (u *degradedOnly) Topology() *cluster.Topology {
 	t := u.Controller.Topology()
 	if !t.Paused {
 		return t

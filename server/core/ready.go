@@ -23,17 +23,17 @@ func (c *Core) Ready() error {
 			return fmt.Errorf("group %d has no leader", g.Group)
 		}
 	}
-	if known := c.able.Load(); known == nil || known.version != t.Version {
-		c.able.Store(&able{t.Version, cmp.Or(led(t, here), writable(t))})
+	if known := c.readiness.Load(); known == nil || known.version != t.Version {
+		c.readiness.Store(&readiness{t.Version, cmp.Or(led(t, here), writable(t))})
 	}
-	if err := c.able.Load().err; err != nil {
+	if err := c.readiness.Load().err; err != nil {
 		return err
 	}
 	return c.refusing()
 }
 
-// able is what a topology says about whether the store can serve requests.
-type able struct {
+// readiness is what a topology says about whether the store can serve requests.
+type readiness struct {
 	version uint64
 	err     error
 }

@@ -72,7 +72,7 @@ func (c *Core) makeMetadataCheck() *checker.MetadataCheck {
 	}
 }
 
-// unreferred is Checker.Unreferenced for the controller, which starts before the checker exists.
-func (c *Core) unreferred(ctx context.Context, pgs []storage.PGID) bool {
+// unreferenced is Checker.Unreferenced for the controller, which starts before the checker exists.
+func (c *Core) unreferenced(ctx context.Context, pgs []storage.PGID) bool {
 	return c.made.Load() && c.Checker.Unreferenced(ctx, pgs)
 }

@@ -87,7 +87,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	for class, n := range c.Objects.Retrieved() {
 		s.Retrieved[string(class)] = n
 	}
-	s.Assembly = c.assemblyHere()
+	s.Assembly = c.assemblyInUse()
 	s.Forecast = c.room.TimeToFull()
 	s.Clocks = overview.ClockWarnings(looks)
 	s.Warnings = c.Relinker.Warnings(c.Controller.Topology())

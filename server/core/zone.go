@@ -43,24 +43,24 @@ func (c *Core) SetZone(ctx context.Context, change status.ZoneChange) (p status.
 	if err != nil {
 		return p, err
 	}
-	who, zone := named[0], cluster.Zone(change.Zone)
-	if why := overview.ZoneChangeObstacle(t, &s); why != "" && who.Zone != zone {
+	target, zone := named[0], cluster.Zone(change.Zone)
+	if why := overview.ZoneChangeObstacle(t, &s); why != "" && target.Zone != zone {
 		return refuse(errs.Conflict, "%s", why)
 	}
-	p, err = overview.PlanZone(evidence, &s, c.Controller.Load(ctx, t), who, zone, c.cfg.MetaVoters)
+	p, err = overview.PlanZone(evidence, &s, c.Controller.Load(ctx, t), target, zone, c.cfg.MetaVoters)
 	switch {
 	case err != nil:
 		return refuse(errs.Unavailable, "%v", err)
-	case change.Plan || who.Zone == zone:
+	case change.Plan || target.Zone == zone:
 		return p, nil
 	case p.Refused != "":
 		return refuse(errs.Conflict, "%s", p.Refused)
 	case p.Lowers && !change.Lower:
 		return refuse(errs.Conflict, "this lowers the protection, so it must be confirmed: add --yes, or lower=true in the admin API")
 	}
-	if err := c.Controller.SetZone(ctx, cluster.NodeID(change.Node), who.Drive, zone, t.Version); err != nil {
+	if err := c.Controller.SetZone(ctx, cluster.NodeID(change.Node), target.Drive, zone, t.Version); err != nil {
 		return p, err
 	}
-	c.env.Logger.Info("zone changed", "of", who.Name, "from", who.Zone, "to", zone)
+	c.env.Logger.Info("zone changed", "of", target.Name, "from", target.Zone, "to", zone)
 	return p, nil
 }

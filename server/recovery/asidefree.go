@@ -24,7 +24,7 @@ import (
 // store may still need it), Unavailable.
 func (w *Aside) Free(ctx context.Context, node cluster.NodeID, path string) error {
 	if node == "" || node == w.Self {
-		return w.freeAsideHere(ctx, filepath.Clean(path))
+		return w.freeLocal(ctx, filepath.Clean(path))
 	}
 	if n, ok := w.Controller.Topology().Nodes[node]; !ok || n.State == cluster.NodeRemoved || w.Peers == nil {
 		return errs.Newf(errs.NotFound, "free", "", "there is no node %q", node)
@@ -36,14 +36,14 @@ func (w *Aside) Free(ctx context.Context, node cluster.NodeID, path string) erro
 	return err
 }
 
-func (w *Aside) freeAsideHere(ctx context.Context, path string) error {
-	_, entries := w.asideEntries()
+func (w *Aside) freeLocal(ctx context.Context, path string) error {
+	_, entries := w.entries()
 	i := slices.IndexFunc(entries, func(e aside.Entry) bool { return e.Path == path })
 	if i < 0 {
 		return errs.Newf(errs.NotFound, "free", "", "cairn has not set %s aside: specify a directory as 'cairn status' lists it", path)
 	}
 	s := w.Status(ctx)
-	why := unhealthy(&s, entries[i].Reason)
+	why := healthObstacle(&s, entries[i].Reason)
 	if why == "" {
 		var err error
 		if why, err = w.checkReplicas(ctx); err != nil {
@@ -83,11 +83,11 @@ func (w *Aside) checkReplicas(ctx context.Context) (why string, err error) {
 	if slices.ContainsFunc(replicas, func(r verify.Replica) bool { return !intact[r.ID] }) {
 		return "a replica of the metadata was added during the check", nil
 	}
-	return unverified(t, w.Voters, replicas), nil
+	return replicaObstacle(t, w.Voters, replicas), nil
 }
 
-// unhealthy returns the problem in a status that forbids freeing an entry, or "".
-func unhealthy(s *status.Status, reason aside.Reason) string {
+// healthObstacle returns the problem in a status that forbids freeing an entry, or "".
+func healthObstacle(s *status.Status, reason aside.Reason) string {
 	r := &s.Redundancy
 	switch {
 	case !s.Ready || s.Unsure != "" || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }):
@@ -102,8 +102,8 @@ func unhealthy(s *status.Status, reason aside.Reason) string {
 	return ""
 }
 
-// unverified returns why these replicas do not prove that all metadata is fully replicated, or "".
-func unverified(t *cluster.Topology, voters int, replicas []verify.Replica) string {
+// replicaObstacle returns why these replicas do not prove that all metadata is fully replicated, or "".
+func replicaObstacle(t *cluster.Topology, voters int, replicas []verify.Replica) string {
 	want, _ := placement.Voters(plan.Staying(t), voters)
 	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
 		for _, rec := range t.Groups[g].Replicas {

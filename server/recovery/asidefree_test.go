@@ -26,7 +26,7 @@ func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
 		"unreadable":  {Group: 1, Voter: true, Hash: good.Hash, Err: errors.New("corrupt block")},
 		"different":   {Group: 1, Voter: true, Hash: []byte("other rows")},
 	} {
-		if why := unverified(top, 0, []verify.Replica{good, good, third}); (why == "") != (name == "sound") {
+		if why := replicaObstacle(top, 0, []verify.Replica{good, good, third}); (why == "") != (name == "sound") {
 			t.Errorf("the third replica is %s: got the refusal %q, want one unless it is sound", name, why)
 		}
 	}
@@ -35,17 +35,17 @@ func TestFreeingNeedsAllReplicasAlike(t *testing.T) {
 // The comparison leaves out a replica that stops, and its group may have enough voters without it.
 func TestFreeingNeedsEveryRecordedReplica(t *testing.T) {
 	top := &cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{1: {ID: 1, Replicas: []cluster.Replica{{ID: "left"}, {ID: "stopped"}}}}}
-	if unverified(top, 0, []verify.Replica{{Group: 1, ID: "left", Voter: true, Hash: []byte("rows")}}) == "" {
+	if replicaObstacle(top, 0, []verify.Replica{{Group: 1, ID: "left", Voter: true, Hash: []byte("rows")}}) == "" {
 		t.Error("a recorded replica was not compared, want a refusal")
 	}
 }
 
 func TestFreeingAReplacedDriveNeedsHealthyData(t *testing.T) {
 	s := &status.Status{Ready: true}
-	if why := unhealthy(s, aside.Corrupt); why != "" {
+	if why := healthObstacle(s, aside.Corrupt); why != "" {
 		t.Errorf("metadata is not freed while shards are missing (%s), want it freed", why)
 	}
-	if unhealthy(s, aside.Replaced) == "" {
+	if healthObstacle(s, aside.Replaced) == "" {
 		t.Error("a replaced drive is freed while shards are missing, want a refusal")
 	}
 }

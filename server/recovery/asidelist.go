@@ -30,8 +30,8 @@ type Aside struct {
 
 	sizes map[string]int64 // by the path of an entry and the names in it, because a replaced drive has many files
 
-	mu    sync.Mutex
-	known []status.SetAside
+	mu     sync.Mutex
+	listed []status.SetAside
 }
 
 // Name implements worker.Worker.
@@ -39,7 +39,7 @@ func (*Aside) Name() string { return "set aside" }
 
 // Step implements worker.Worker.
 func (w *Aside) Step(ctx context.Context) (int64, bool, error) {
-	fs, entries := w.asideEntries()
+	fs, entries := w.entries()
 	var known []status.SetAside
 	sizes := map[string]int64{}
 	for _, e := range entries {
@@ -58,7 +58,7 @@ func (w *Aside) Step(ctx context.Context) (int64, bool, error) {
 	w.sizes = sizes
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.known = known
+	w.listed = known
 	return 0, false, nil
 }
 
@@ -66,19 +66,19 @@ func (w *Aside) Step(ctx context.Context) (int64, bool, error) {
 func (w *Aside) List() []status.SetAside {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.known)
+	return slices.Clone(w.listed)
 }
 
 // forget removes an entry that was freed, without waiting for the next step.
 func (w *Aside) forget(path string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.known = slices.DeleteFunc(w.known, func(a status.SetAside) bool { return a.Path == path })
+	w.listed = slices.DeleteFunc(w.listed, func(a status.SetAside) bool { return a.Path == path })
 }
 
-// asideEntries returns the entries in the data directory and on the open drives, and a file system that does not wait
+// entries returns the entries in the data directory and on the open drives, and a file system that does not wait
 // for these if they hang. A directory that contains a configured drive is no entry, whatever its name is.
-func (w *Aside) asideEntries() (vfsx.FS, []aside.Entry) {
+func (w *Aside) entries() (vfsx.FS, []aside.Entry) {
 	var dirs, inUse []string
 	if dir, err := filepath.Abs(w.DataDir); err == nil {
 		dirs, inUse = append(dirs, dir), append(inUse, dir)

@@ -29,7 +29,7 @@ func (s *survivors) catchUp(ctx context.Context, r *assessment) error {
 		}
 	}
 	r.t = s.topology()
-	r.remember()
+	r.mergeEvidence()
 	return nil
 }
 
@@ -46,11 +46,11 @@ func (r *assessment) absorbed() map[cluster.GroupID]bool {
 			if !unpublished(d) {
 				continue
 			}
-			if left, _, _, _ := r.of(cluster.GroupID(d.Group)); len(left) == 0 || left[0].ID != id {
+			if left, _, _, _ := r.examineGroup(cluster.GroupID(d.Group)); len(left) == 0 || left[0].ID != id {
 				continue
 			}
 			gone[cluster.GroupID(d.Absorbed)] = true
-			for _, g := range r.within(d) { // the topology may lack several merges
+			for _, g := range r.rangesWithin(d) { // the topology may lack several merges
 				gone[g] = true
 			}
 		}
@@ -58,8 +58,8 @@ func (r *assessment) absorbed() map[cluster.GroupID]bool {
 	return gone
 }
 
-// within returns the recorded ranges that begin inside the bounds of a descriptor, after its start.
-func (r *assessment) within(d *metapb.RangeDescriptor) (all []cluster.GroupID) {
+// rangesWithin returns the recorded ranges that begin inside the bounds of a descriptor, after its start.
+func (r *assessment) rangesWithin(d *metapb.RangeDescriptor) (all []cluster.GroupID) {
 	b := rangestate.Bounds(d.Start, d.End)
 	for id, g := range r.t.Groups {
 		if id != cluster.SystemGroup && g.Bounds.Start != b.Start && b.Contains(g.Bounds.Start) {
@@ -70,12 +70,12 @@ func (r *assessment) within(d *metapb.RangeDescriptor) (all []cluster.GroupID) {
 }
 
 // outdatedBounds returns why a range cannot continue with a copy, or "" if it can.
-func (r *assessment) outdatedBounds(id cluster.GroupID, s standing) string {
+func (r *assessment) outdatedBounds(id cluster.GroupID, s replicaState) string {
 	rec, d, next := r.t.Groups[id], s.outlook.GetRange(), s.outlook.GetFrozen()
 	split := d == nil && s.gen < rec.Generation // without its bounds, any later generation may be a split
 	if d != nil {
 		absorbed := r.absorbed()
-		for _, g := range r.within(d) {
+		for _, g := range r.rangesWithin(d) {
 			split = split || !absorbed[g]
 		}
 	}
@@ -92,7 +92,7 @@ func (r *assessment) outdatedBounds(id cluster.GroupID, s standing) string {
 }
 
 // lacksOnlyMerge reports whether a copy gets the recorded bounds by taking over a frozen range on its drive.
-func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s standing) bool {
+func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s replicaState) bool {
 	rec, op := r.t.Groups[id], s.outlook.GetMerge()
 	return op != nil && r.t.Merged(cluster.GroupID(op.Right)) && s.gen+1 == rec.Generation &&
 		rangestate.Bounds(s.outlook.Range.Start, s.outlook.Frozen.End) == rec.Bounds
@@ -100,7 +100,7 @@ func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s standing) bool {
 
 // toRecordedBounds returns the commands that bring a copy to the recorded generation of its range, if it lacks steps of
 // merges. Below that generation, its later splits and merges would not be published.
-func (r *assessment) toRecordedBounds(id cluster.GroupID, s standing) (commands [][]byte, err error) {
+func (r *assessment) toRecordedBounds(id cluster.GroupID, s replicaState) (commands [][]byte, err error) {
 	var missing []*metapb.RangeCommand
 	switch recorded := r.t.Groups[id].Generation; {
 	case s.outlook == nil || s.gen >= recorded:

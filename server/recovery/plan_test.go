@@ -22,14 +22,14 @@ func TestPlanNamesAVoterThatTheTopologyLacks(t *testing.T) {
 		Ends:   map[cluster.ReplicaID]multiraft.End{"g1-here": {Term: 1, Index: 1}},
 	}}}
 	plan := r.plan()
-	if _, err := r.next(plan, plan.Lost, true); err != nil || !slices.Equal(plan.Lost, []string{"g1-new"}) {
-		t.Errorf("the plan names %q: %v", plan.Lost, err)
+	if _, err := r.nextGroup(plan, plan.Lost, true); err != nil || !slices.Equal(plan.Lost, []string{"g1-new"}) {
+		t.Errorf("the plan names %q (error: %v), want g1-new", plan.Lost, err)
 	}
 	// While other groups were in the plan, it named only their drives.
-	if _, err := r.next(plan, []string{"/disk1"}, false); err != nil {
+	if _, err := r.nextGroup(plan, []string{"/disk1"}, false); err != nil {
 		t.Errorf("want a recovery that has begun to continue, got %v", err)
 	}
-	if _, err := r.next(plan, []string{"/disk1"}, true); err == nil {
+	if _, err := r.nextGroup(plan, []string{"/disk1"}, true); err == nil {
 		t.Error("want no recovery to begin with other names than the plan has")
 	}
 }
@@ -37,7 +37,7 @@ func TestPlanNamesAVoterThatTheTopologyLacks(t *testing.T) {
 func TestANodeThatDeniesAccessCannotBeNamedAsLost(t *testing.T) {
 	for _, denies := range []bool{false, true} {
 		r := &assessment{nodes: map[cluster.NodeID]metarpc.Standing{"b1": {Err: errs.New(errs.Unavailable, "status", "b1", ""), Denies: denies}}}
-		if why := r.agree([]string{"b1"}, []string{"b1"}, true); (len(why) > 0) != denies {
+		if why := r.checkLostNames([]string{"b1"}, []string{"b1"}, true); (len(why) > 0) != denies {
 			t.Errorf("with Denies=%v, the objections are %q, want one only if the node runs", denies, why)
 		}
 	}

@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	standingWait = 3 * time.Second // for nodes to report the state of their replicas
-	recoverWait  = 2 * time.Minute // for groups to elect their leaders afterwards
+	replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
+	recoverTimeout      = 2 * time.Minute // for groups to elect their leaders afterwards
 )
 
 // Coordinator recovers the metadata groups of a running store.
@@ -46,13 +46,13 @@ type survivors struct {
 	standings func(ctx context.Context) map[cluster.NodeID]metarpc.Standing
 	// recover makes a replica its group's only voter; see multiraft.Host.Recover. With an empty ID, the node only learns
 	// which replicas never act again.
-	recover func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
-	folder  func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
+	recover  func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
+	driveDir func(cluster.Drive) string // names a drive of a single-node store; nil in a cluster
 }
 
 func (c *Coordinator) survivors() *survivors {
 	if c.Peers == nil {
-		s := sole(c.Groups, c.Controller.Topology, c.Controller.Folder)
+		s := singleNodeSurvivors(c.Groups, c.Controller.Topology, c.Controller.Folder)
 		s.renew = c.Controller.Renew
 		return s
 	}
@@ -61,36 +61,36 @@ func (c *Coordinator) survivors() *survivors {
 		topology: c.Controller.Topology,
 		renew:    c.Controller.Renew,
 		standings: func(ctx context.Context) map[cluster.NodeID]metarpc.Standing {
-			return c.Router.Standings(ctx, c.Controller.OtherNodes(), standingWait)
+			return c.Router.Standings(ctx, c.Controller.OtherNodes(), replicaStateTimeout)
 		},
 		recover: c.Router.Recover,
 	}
 }
 
-// sole returns the only process of a single-node store.
-func sole(host *multiraft.Host, topology func() *cluster.Topology, folder func(cluster.Drive) string) *survivors {
+// singleNodeSurvivors returns the only process of a single-node store.
+func singleNodeSurvivors(host *multiraft.Host, topology func() *cluster.Topology, driveDir func(cluster.Drive) string) *survivors {
 	return &survivors{
 		topology: topology,
 		standings: func(context.Context) map[cluster.NodeID]metarpc.Standing {
-			return map[cluster.NodeID]metarpc.Standing{soleNode(topology()): metarpc.StandingHere(host)}
+			return map[cluster.NodeID]metarpc.Standing{singleNodeID(topology()): metarpc.StandingHere(host)}
 		},
 		recover: func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 			return host.Recover(ctx, g, id, out, commands...)
 		},
-		folder: folder,
+		driveDir: driveDir,
 	}
 }
 
-// ask returns what the survivors know now.
-func (s *survivors) ask(ctx context.Context, memory *cluster.Memory) *assessment {
-	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), folder: s.folder, memory: memory}
-	r.remember()
+// assess returns what the survivors know now.
+func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *assessment {
+	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), driveDir: s.driveDir, evidence: evidence}
+	r.mergeEvidence()
 	return r
 }
 
 // Plan returns the metadata groups that have no quorum, and what is left of them.
 func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
-	r := c.survivors().ask(ctx, &cluster.Memory{})
+	r := c.survivors().assess(ctx, &cluster.Memory{})
 	return c.withRejected(ctx, r, r.plan()), nil
 }
 
@@ -100,11 +100,11 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 	if len(plan.Groups) == 0 {
 		return plan
 	}
-	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	for _, d := range c.Drives(ctx, r.t) {
 		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.SaysOldImage(d.Fault) {
-			plan.Rejected = append(plan.Rejected, r.place(id))
+			plan.Rejected = append(plan.Rejected, r.driveName(id))
 		}
 	}
 	slices.Sort(plan.Rejected)
@@ -116,11 +116,11 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 // repeated, after an error and when everything is done. Errors: Conflict (the plan has changed, with the reason;
 // nothing is changed), Unavailable (a group has no leader yet: the same command continues).
 func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.RecoverPlan, err error) {
-	ctx, cancel := context.WithTimeout(ctx, recoverWait)
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	from, memory := c.survivors(), c.Controller.Memory()
+	from, evidence := c.survivors(), c.Controller.Memory()
 	for round := 0; ; round++ {
-		r := from.ask(ctx, &memory)
+		r := from.assess(ctx, &evidence)
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
@@ -137,11 +137,11 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 			}
 			return first, nil
 		}
-		g, err := r.next(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
+		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
 			return first, err
 		}
-		if err := r.carryOut(ctx, from, cluster.GroupID(g.ID)); err != nil {
+		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
 			return first, err
 		}
 		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
@@ -150,11 +150,11 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 
 // assessment is what is known about the groups at one moment.
 type assessment struct {
-	t      *cluster.Topology
-	self   cluster.NodeID // that asks; "" in a single-node store
-	nodes  map[cluster.NodeID]metarpc.Standing
-	folder func(cluster.Drive) string // names a drive of a single-node store
-	memory *cluster.Memory            // of all drives that were asked, and of what was recovered already
+	t        *cluster.Topology
+	self     cluster.NodeID // that asks; "" in a single-node store
+	nodes    map[cluster.NodeID]metarpc.Standing
+	driveDir func(cluster.Drive) string // names a drive of a single-node store
+	evidence *cluster.Memory            // of all drives that were asked, and of what was recovered already
 	// blocked are groups of a stopped store that seem to have a majority and still prevent its start, each with the drives
 	// that the operator must give up.
 	blocked map[cluster.GroupID][]string
@@ -162,16 +162,16 @@ type assessment struct {
 	unplaced bool
 }
 
-// remember adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
-func (r *assessment) remember() {
-	*r.memory = r.memory.Join(cluster.Memory{Era: cluster.EraOf(r.t.Version)})
+// mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
+func (r *assessment) mergeEvidence() {
+	*r.evidence = r.evidence.Join(cluster.Memory{Era: cluster.EraOf(r.t.Version)})
 	for _, n := range r.nodes {
-		*r.memory = r.memory.Join(n.Memory)
+		*r.evidence = r.evidence.Join(n.Memory)
 	}
 }
 
-// standing is a replica as its node reports it.
-type standing struct {
+// replicaState is a replica as its node reports it.
+type replicaState struct {
 	multiraft.ReplicaStatus
 	end     multiraft.End
 	gen     uint64               // of its range's bounds
@@ -194,9 +194,9 @@ func (r *assessment) groups() []cluster.GroupID {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// of examines a group. It returns the replicas that are left, the newest first, the voters according to the newest one,
+// examineGroup examines a group. It returns the replicas that are left, the newest first, the voters according to the newest one,
 // how many of these are available, and whether the group has a leader.
-func (r *assessment) of(id cluster.GroupID) (left []standing, voters []cluster.ReplicaID, there int, led bool) {
+func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, voters []cluster.ReplicaID, available int, led bool) {
 	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
 	config := map[cluster.ReplicaID][]cluster.ReplicaID{} // voters, as the node of a replica has them
 	for _, n := range r.nodes {
@@ -217,12 +217,12 @@ func (r *assessment) of(id cluster.GroupID) (left []standing, voters []cluster.R
 				}
 				state[rep.ID], config[rep.ID] = rep.State, vs
 				if end, ok := n.Ends[rep.ID]; ok && rep.State == multiraft.ReplicaRunning {
-					left = append(left, standing{rep, end, n.Generations[rep.ID], n.Outlooks[rep.ID]})
+					left = append(left, replicaState{rep, end, n.Generations[rep.ID], n.Outlooks[rep.ID]})
 				}
 			}
 		}
 	}
-	slices.SortFunc(left, func(a, b standing) int {
+	slices.SortFunc(left, func(a, b replicaState) int {
 		return cmp.Or(cmp.Compare(b.end.Term, a.end.Term), cmp.Compare(b.end.Index, a.end.Index), cmp.Compare(a.ID, b.ID))
 	})
 	if len(left) > 0 {
@@ -237,16 +237,16 @@ func (r *assessment) of(id cluster.GroupID) (left []standing, voters []cluster.R
 	for _, v := range voters {
 		switch state[v] {
 		case multiraft.ReplicaRunning, multiraft.ReplicaEmpty, multiraft.ReplicaWaiting:
-			there++
+			available++
 		}
 	}
-	return left, voters, there, led
+	return left, voters, available, led
 }
 
 // leaderless returns a group that has a majority and no leader yet, or 0.
 func (r *assessment) leaderless() cluster.GroupID {
 	for _, id := range r.groups() {
-		if _, _, _, led := r.of(id); !led {
+		if _, _, _, led := r.examineGroup(id); !led {
 			return id
 		}
 	}
@@ -261,8 +261,8 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		}
 	}
 	for _, id := range r.groups() {
-		left, voters, there, led := r.of(id)
-		if (led || there > len(voters)/2) && r.blocked[id] == nil {
+		left, voters, available, led := r.examineGroup(id)
+		if (led || available > len(voters)/2) && r.blocked[id] == nil {
 			continue
 		}
 		for _, name := range r.blocked[id] {
@@ -273,23 +273,23 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 			g.Holds = "buckets, nodes and drives"
 		}
 		for _, s := range left {
-			copied := status.RecoverCopy{Drive: r.place(s.Drive), Replica: string(s.ID), Term: s.end.Term, Index: s.end.Index}
+			copied := status.RecoverCopy{Drive: r.driveName(s.Drive), Replica: string(s.ID), Term: s.end.Term, Index: s.end.Index}
 			if s.end.TimeMS > 0 {
 				at := time.UnixMilli(s.end.TimeMS).UTC()
 				copied.Until = &at
 			}
 			g.Left = append(g.Left, copied)
 		}
-		g.VotersLeft = there
+		g.VotersLeft = available
 		g.Refused = r.obstacle(id, left)
 		for _, rep := range r.t.Groups[id].Replicas {
 			node := r.t.Drives[rep.Drive].Node
-			if s, known := r.nodes[node]; known && s.Err == nil && slices.Contains(voters, rep.ID) && !slices.ContainsFunc(left, func(l standing) bool { return l.ID == rep.ID }) {
-				gone[r.place(rep.Drive)] = true // a drive of a node that responds
+			if s, known := r.nodes[node]; known && s.Err == nil && slices.Contains(voters, rep.ID) && !slices.ContainsFunc(left, func(l replicaState) bool { return l.ID == rep.ID }) {
+				gone[r.driveName(rep.Drive)] = true // a drive of a node that responds
 			}
 		}
 		for _, v := range voters {
-			if !slices.ContainsFunc(left, func(l standing) bool { return l.ID == v }) {
+			if !slices.ContainsFunc(left, func(l replicaState) bool { return l.ID == v }) {
 				missing = append(missing, string(v))
 			}
 		}
@@ -305,9 +305,9 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 }
 
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
-func (r *assessment) obstacle(id cluster.GroupID, left []standing) string {
+func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if len(left) == 0 {
-		if silent := r.silent(nil); len(silent) > 0 {
+		if silent := r.unreachableNodes(nil); len(silent) > 0 {
 			return fmt.Sprintf("no node that responds has a copy of group %d. Bring back %s if you can. Otherwise, only a backup has its data", id, strings.Join(silent, ", "))
 		}
 		return fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
@@ -323,21 +323,21 @@ func (r *assessment) obstacle(id cluster.GroupID, left []standing) string {
 	return ""
 }
 
-// place returns the name of a drive for operators.
-func (r *assessment) place(id storage.DriveID) string {
+// driveName returns the name of a drive for operators.
+func (r *assessment) driveName(id storage.DriveID) string {
 	d, ok := r.t.Drives[id]
 	if !ok {
 		return "drive " + id.Short()
 	}
-	if r.folder != nil {
-		return r.folder(d)
+	if r.driveDir != nil {
+		return r.driveDir(d)
 	}
 	return string(d.Node) + ":" + d.Path
 }
 
-// agree returns what is missing in the names that the operator gave, or, as long as nothing was done, which names are
+// checkLostNames returns what is missing in the names that the operator gave, or, as long as nothing was done, which names are
 // superfluous. Later, names may concern a group that has already continued.
-func (r *assessment) agree(gone, named []string, first bool) (why []string) {
+func (r *assessment) checkLostNames(gone, named []string, first bool) (why []string) {
 	for _, name := range gone {
 		if !slices.Contains(named, name) {
 			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, name it too (--lost %s)", name, strings.Join(gone, ",")))
@@ -359,13 +359,13 @@ func (r *assessment) agree(gone, named []string, first bool) (why []string) {
 	return why
 }
 
-// next returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining replica
+// nextGroup returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining replica
 // can continue.
-func (r *assessment) next(plan status.RecoverPlan, lost []string, first bool) (*status.RecoverGroup, error) {
+func (r *assessment) nextGroup(plan status.RecoverPlan, lost []string, first bool) (*status.RecoverGroup, error) {
 	if r.unplaced && !first { // such as the child of an unrecorded split: the first plan named the drive of its parent instead
 		plan.Lost = nil
 	}
-	why := r.agree(plan.Lost, lost, first)
+	why := r.checkLostNames(plan.Lost, lost, first)
 	g := plan.Next()
 	if g == nil {
 		for _, g := range plan.Groups {
@@ -378,19 +378,19 @@ func (r *assessment) next(plan status.RecoverPlan, lost []string, first bool) (*
 	return g, nil
 }
 
-// carryOut makes a replica the only voter of its group, and informs all nodes which replicas are banned.
-func (r *assessment) carryOut(ctx context.Context, to *survivors, id cluster.GroupID) error {
-	sole, out := r.choose(id)
-	node := r.nodeOf(sole.ID)
-	commands, err := r.toRecordedBounds(id, sole)
+// recoverGroup makes a replica the only voter of its group, and informs all nodes which replicas are banned.
+func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster.GroupID) error {
+	survivor, out := r.chooseSurvivor(id)
+	node := r.nodeOf(survivor.ID)
+	commands, err := r.toRecordedBounds(id, survivor)
 	if err != nil {
 		return err
 	}
-	command, err := r.command(id, sole, out)
+	command, err := r.recoveryCommand(id, survivor, out)
 	if err != nil {
 		return err
 	}
-	if err := to.recover(ctx, node, id, sole.ID, out, append(commands, command)...); err != nil {
+	if err := to.recover(ctx, node, id, survivor.ID, out, append(commands, command)...); err != nil {
 		return errs.Newf(errs.KindOf(err), "recover", "", "group %d, on node %s: %v; repeat the command to continue", id, node, err)
 	}
 	var wg sync.WaitGroup
@@ -403,9 +403,9 @@ func (r *assessment) carryOut(ctx context.Context, to *survivors, id cluster.Gro
 	return nil
 }
 
-// choose returns the replica with which a group continues, which is the newest, and all other known replicas.
-func (r *assessment) choose(id cluster.GroupID) (sole standing, out []cluster.ReplicaID) {
-	left, voters, _, _ := r.of(id)
+// chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
+func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
+	left, voters, _, _ := r.examineGroup(id)
 	out = slices.Clone(voters)
 	for _, s := range left {
 		out = append(out, s.ID)
@@ -427,21 +427,21 @@ func (r *assessment) nodeOf(id cluster.ReplicaID) cluster.NodeID {
 	return ""
 }
 
-// command returns the command that a group applies when it continues with one replica, or nil if there is none.
+// recoveryCommand returns the command that a group applies when it continues with one replica, or nil if there is none.
 // The system group begins an era with it, and ranges leap within that era.
-func (r *assessment) command(id cluster.GroupID, sole standing, out []cluster.ReplicaID) ([]byte, error) {
+func (r *assessment) recoveryCommand(id cluster.GroupID, survivor replicaState, out []cluster.ReplicaID) ([]byte, error) {
 	format, command := uint32(max(cluster.Format1, r.t.Format)), make([]byte, len(storage.CommandID{}))
 	_, _ = rand.Read(command) // never fails
 	if id != cluster.SystemGroup {
 		if r.t.Format < cluster.Format3 {
 			return nil, nil
 		}
-		op := &metapb.RecoveredOp{Era: uint64(r.memory.Era)}
+		op := &metapb.RecoveredOp{Era: uint64(r.evidence.Era)}
 		return (&metapb.RangeCommand{Version: format, Id: command, Op: &metapb.RangeCommand_Recovered{Recovered: op}}).MarshalVT()
 	}
-	r.memory.Era++
-	op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Era: uint64(r.memory.Era)}
-	op.Replicas = []*metapb.SysReplica{{Id: string(sole.ID), Drive: sole.Drive[:], Voter: true}}
+	r.evidence.Era++
+	op := &metapb.SetReplicasOp{Group: uint64(cluster.SystemGroup), Recovered: true, Era: uint64(r.evidence.Era)}
+	op.Replicas = []*metapb.SysReplica{{Id: string(survivor.ID), Drive: survivor.Drive[:], Voter: true}}
 	for _, o := range out {
 		op.Out = append(op.Out, string(o))
 	}

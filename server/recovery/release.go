@@ -18,7 +18,7 @@ import (
 // down or an object lacks data, because the retained chunks may be its only copy.
 func (r *Relinker) ReleaseUnnamed(ctx context.Context) (bool, error) {
 	return r.releaseUnnamed(ctx, func() error {
-		found, err := r.lacking(ctx)
+		found, err := r.findMissingData(ctx)
 		if err != nil || found.Lacking == 0 {
 			return err
 		}
@@ -43,7 +43,7 @@ func (r *Relinker) releaseUnnamed(ctx context.Context, check func() error) (bool
 	if t.KeepMS == 0 {
 		return false, nil
 	}
-	if err := releasable(t); err != nil {
+	if err := checkReleasable(t); err != nil {
 		return false, err
 	}
 	if err := check(); err != nil {
@@ -56,15 +56,15 @@ func (r *Relinker) releaseUnnamed(ctx context.Context, check func() error) (bool
 	if now.KeepMS != 0 && now.KeepMS != t.KeepMS {
 		return false, errs.New(errs.InvalidState, "release", "", "nothing was released, because metadata was recovered during the check: run the command again")
 	}
-	if err := releasable(now); err != nil {
+	if err := checkReleasable(now); err != nil {
 		return false, err
 	}
 	_, err := r.Meta.Sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_ReleaseUnnamed{ReleaseUnnamed: &metapb.ReleaseUnnamedOp{}}})
 	return err == nil, err
 }
 
-// releasable returns the reason why the topology does not allow a release, if there is one.
-func releasable(t *cluster.Topology) error {
+// checkReleasable returns the reason why the topology does not allow a release, if there is one.
+func checkReleasable(t *cluster.Topology) error {
 	drives := t.SortedDrives()
 	switch i := slices.IndexFunc(drives, func(d cluster.Drive) bool { return d.State != cluster.DriveActive }); {
 	case i >= 0:
@@ -89,7 +89,7 @@ func (r *Relinker) Relink(ctx context.Context) (status.RelinkResult, error) {
 	if err != nil {
 		return status.RelinkResult{}, err
 	}
-	found, err := r.lacking(ctx)
+	found, err := r.findMissingData(ctx)
 	found.Linked, found.Moved = stats.Linked, stats.Moved
 	return found, err
 }
@@ -101,17 +101,17 @@ func (r *Relinker) search(ctx context.Context) (repair.RelinkStats, error) {
 	return r.worker.Search(ctx)
 }
 
-// lacking returns the versions and uploads whose data cannot be read now or cannot be repaired.
-func (r *Relinker) lacking(ctx context.Context) (found status.RelinkResult, err error) {
-	rotten := map[storage.Owner]bool{} // their headers may be intact
+// findMissingData returns the versions and uploads whose data cannot be read now or cannot be repaired.
+func (r *Relinker) findMissingData(ctx context.Context) (found status.RelinkResult, err error) {
+	corrupt := map[storage.Owner]bool{} // their headers may be intact
 	for _, l := range r.NodeReports(ctx, r.Controller.Topology()) {
 		if l != nil && l.Damage != nil {
 			for _, lost := range l.Damage.Lost {
-				rotten[storage.Owner{Bucket: storage.BucketID(lost.Bucket), Key: storage.Key(lost.Key)}] = true
+				corrupt[storage.Owner{Bucket: storage.BucketID(lost.Bucket), Key: storage.Key(lost.Key)}] = true
 			}
 		}
 	}
-	deep := func(o storage.Owner) bool { return rotten[storage.Owner{Bucket: o.Bucket, Key: o.Key}] }
+	deep := func(o storage.Owner) bool { return corrupt[storage.Owner{Bucket: o.Bucket, Key: o.Key}] }
 	names := r.Meta.BucketNames(ctx)
 	var last status.Problem
 	err = repair.FindIncomplete(ctx, r.Chunks(), r.Controller.Topology, r.Store, r.Rows, deep, func(chunk *repair.NamedChunk, why string) {

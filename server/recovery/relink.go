@@ -124,8 +124,8 @@ func (m relinkMeta) sys(ctx context.Context, cmd *metapb.SysCommand) error {
 	return err
 }
 
-// relinking returns the progress of the search for data that restored objects lack, or "" if there is no search.
-func (r *Relinker) relinking(t *cluster.Topology) string {
+// progressText returns the progress of the search for data that restored objects lack, or "" if there is no search.
+func (r *Relinker) progressText(t *cluster.Topology) string {
 	s := r.worker.Stats()
 	if t.Relink == 0 && !s.Busy {
 		return ""
@@ -145,7 +145,7 @@ func (r *Relinker) Warnings(t *cluster.Topology) []string {
 	if t.KeepMS == 0 {
 		return nil
 	}
-	if text := r.relinking(t); text != "" {
+	if text := r.progressText(t); text != "" {
 		return []string{text}
 	}
 	return []string{"the metadata was restored from a backup or recovered, or a newer copy of it was given up, so recent writes may be missing. Data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --to DIRECTORY DRIVE...' copies it, and 'cairn salvage release' deletes it"}

@@ -24,8 +24,8 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// othersWait is how long the other nodes of a cluster have to report which metadata they have.
-const othersWait = 10 * time.Second
+// peersTimeout is how long the other nodes of a cluster have to report which metadata they have.
+const peersTimeout = 10 * time.Second
 
 // Restorer restores the metadata of a stopped node.
 type Restorer struct {
@@ -40,33 +40,33 @@ type Restorer struct {
 }
 
 // Restore recreates the metadata of a store from a backup, see controller.Restore. The server of these
-// directories must not run. The other nodes of a cluster must run, except those that wish names as lost.
+// directories must not run. The other nodes of a cluster must run, except those that opts names as lost.
 func (rs *Restorer) Restore(
-	ctx context.Context, from *backup.Backup, wish backup.Wish, progress func(backup.Progress),
+	ctx context.Context, from *backup.Backup, opts backup.RestoreOptions, progress func(backup.Progress),
 ) (out backup.Restored, err error) {
 	ctl := rs.Controller
-	o := controller.RestoreOptions{Raft: rs.Raft, Replace: wish.Replace}
+	o := controller.RestoreOptions{Raft: rs.Raft, Replace: opts.Replace}
 	switch {
 	case rs.Settings.InCluster():
 		ctl.Node = cluster.NodeID(rs.Settings.Node)
 		ctl.Cluster = &controller.Cluster{Zone: rs.Zone()}
 		o.Raft.Node = ctl.Node
 		o.Others = func(ctx context.Context, t *cluster.Topology) (controller.Others, error) {
-			return rs.askOthers(ctx, t, wish)
+			return rs.queryPeers(ctx, t, opts)
 		}
-	case len(wish.Lost) > 0:
+	case len(opts.Lost) > 0:
 		return out, errs.New(errs.InvalidArgument, "restore", "", "a single-node store has no other nodes that could be lost: leave out --lost")
 	}
 	if progress != nil {
 		o.Progress = func(bytes int64) { progress(backup.Progress{Bytes: bytes, Of: from.Manifest.Bytes}) }
 	}
-	done, err := controller.Restore(ctx, ctl, source{from}, o)
+	done, err := controller.Restore(ctx, ctl, backupSource{from}, o)
 	return backup.Restored(done), err
 }
 
-// askOthers implements controller.RestoreOptions.Others. Errors: Conflict (with the solution), InvalidArgument (this
+// queryPeers implements controller.RestoreOptions.Others. Errors: Conflict (with the solution), InvalidArgument (this
 // node has no certificate).
-func (rs *Restorer) askOthers(ctx context.Context, t *cluster.Topology, wish backup.Wish) (others controller.Others, err error) {
+func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts backup.RestoreOptions) (others controller.Others, err error) {
 	host, err := multiraft.New(multiraft.Config{Node: cluster.NodeID(rs.Settings.Node), Now: rs.Now, NewStateMachine: controller.NewStateMachine}) // has nothing: what is here is judged by controller.Restore
 	if err != nil {
 		return others, err
@@ -85,15 +85,15 @@ func (rs *Restorer) askOthers(ctx context.Context, t *cluster.Topology, wish bac
 			nodes = append(nodes, n.ID)
 		}
 	}
-	r := assessment{t: t, memory: &others.Memory}
-	for end := time.Now().Add(othersWait); ; { // a node that was started a moment ago may not listen yet
-		r.nodes = router.Standings(ctx, nodes, standingWait)
-		if len(r.silent(wish.Lost)) == 0 || time.Now().After(end) || !retry.Sleep(ctx, 200*time.Millisecond) {
+	r := assessment{t: t, evidence: &others.Memory}
+	for end := time.Now().Add(peersTimeout); ; { // a node that was started a moment ago may not listen yet
+		r.nodes = router.Standings(ctx, nodes, replicaStateTimeout)
+		if len(r.unreachableNodes(opts.Lost)) == 0 || time.Now().After(end) || !retry.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}
-	r.remember()
-	if others.Gone, err = r.left(wish); err != nil {
+	r.mergeEvidence()
+	if others.Gone, err = r.checkRemainingReplicas(opts); err != nil {
 		return others, err
 	}
 	for _, n := range t.SortedNodes() {
@@ -109,7 +109,7 @@ func (rs *Restorer) askOthers(ctx context.Context, t *cluster.Topology, wish bac
 
 // zoneOf asks a node for its zone and its software version.
 func (rs *Restorer) zoneOf(ctx context.Context, client *rpc.Client, t *cluster.Topology, id cluster.NodeID) (cluster.Zone, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, standingWait)
+	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	conn, err := client.Conn(id, rpc.Meta)
 	if err != nil {
@@ -120,15 +120,15 @@ func (rs *Restorer) zoneOf(ctx context.Context, client *rpc.Client, t *cluster.T
 		return "", "", err
 	}
 	hello := &nodepb.Hello{StoreId: t.StoreID, Node: rs.Settings.Node, Zone: string(rs.Zone()), Addresses: []string{advertise}, Version: rs.Version}
-	answer, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
+	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
 	if err != nil {
 		return "", "", errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone: run the command again (%v)", id, err)
 	}
-	return cluster.Zone(answer.Hello.GetZone()), answer.Hello.GetVersion(), nil
+	return cluster.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion(), nil
 }
 
-// silent returns the nodes that are unreachable and not named as lost.
-func (r *assessment) silent(lost []string) (names []string) {
+// unreachableNodes returns the nodes that are unreachable and not named as lost.
+func (r *assessment) unreachableNodes(lost []string) (names []string) {
 	for id, n := range r.nodes {
 		if n.Err != nil && !slices.Contains(lost, string(id)) {
 			names = append(names, string(id))
@@ -138,14 +138,14 @@ func (r *assessment) silent(lost []string) (names []string) {
 	return names
 }
 
-// left checks what the other nodes have of the metadata that is to be restored, and returns all previous replicas.
-func (r *assessment) left(wish backup.Wish) (map[cluster.GroupID][]cluster.ReplicaID, error) {
+// checkRemainingReplicas checks what the other nodes have of the metadata that is to be restored, and returns all previous replicas.
+func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[cluster.GroupID][]cluster.ReplicaID, error) {
 	var why []string
-	if names := r.silent(wish.Lost); len(names) > 0 {
+	if names := r.unreachableNodes(opts.Lost); len(names) > 0 {
 		why = append(why, fmt.Sprintf("%s: unreachable, so it may still have the metadata. Start cairn there and leave it running, although it cannot serve clients yet. Name nodes that are permanently lost, or were removed after the backup, with --lost %s",
-			strings.Join(names, ", "), strings.Join(append(slices.Clone(wish.Lost), names...), ",")))
+			strings.Join(names, ", "), strings.Join(append(slices.Clone(opts.Lost), names...), ",")))
 	}
-	for _, name := range wish.Lost {
+	for _, name := range opts.Lost {
 		if n, ok := r.nodes[cluster.NodeID(name)]; !ok {
 			why = append(why, fmt.Sprintf("the backup knows no other node %q: leave it out of --lost", name))
 		} else if n.Err == nil || n.Denies {
@@ -154,11 +154,11 @@ func (r *assessment) left(wish backup.Wish) (map[cluster.GroupID][]cluster.Repli
 	}
 	gone := map[cluster.GroupID][]cluster.ReplicaID{}
 	for _, id := range r.groups() {
-		left, voters, there, led := r.of(id)
-		if led || there > len(voters)/2 {
+		left, voters, available, led := r.examineGroup(id)
+		if led || available > len(voters)/2 {
 			return nil, errs.Newf(errs.Conflict, "restore", "", "the cluster still has its metadata: the other nodes have a majority of the copies of group %d. Nothing is to be restored: start this node again", id)
 		}
-		if len(left) > 0 && !wish.Replace {
+		if len(left) > 0 && !opts.Replace {
 			d := r.t.Drives[left[0].Drive]
 			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' continues with that copy, which loses less. To restore the backup anyway and discard all later changes, add --replace", d.Node, id))
 		}
@@ -178,12 +178,12 @@ func (r *assessment) left(wish backup.Wish) (map[cluster.GroupID][]cluster.Repli
 	return gone, nil
 }
 
-// source provides a backup to the controller.
-type source struct{ b *backup.Backup }
+// backupSource provides a backup to the controller.
+type backupSource struct{ b *backup.Backup }
 
-func (s source) Store() string { return s.b.Manifest.Store }
-func (s source) Groups() int   { return len(s.b.Manifest.Groups) }
-func (s source) Bytes() int64  { return s.b.Manifest.Bytes }
-func (s source) Rows(ctx context.Context, group int, fn func(key, value []byte) error) error {
+func (s backupSource) Store() string { return s.b.Manifest.Store }
+func (s backupSource) Groups() int   { return len(s.b.Manifest.Groups) }
+func (s backupSource) Bytes() int64  { return s.b.Manifest.Bytes }
+func (s backupSource) Rows(ctx context.Context, group int, fn func(key, value []byte) error) error {
 	return s.b.Rows(ctx, group, fn)
 }

@@ -16,10 +16,10 @@ import (
 	"cairn/storage/errs"
 )
 
-// RecoverStopped is Plan, if planned is set, or Recover for a single-node store, which does not start without a
+// RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start without a
 // majority. Errors, in addition to theirs: those of controller.OpenStopped.
 func RecoverStopped(
-	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planned bool,
+	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planOnly bool,
 ) (first status.RecoverPlan, err error) {
 	host, err := multiraft.New(raft)
 	if err != nil {
@@ -30,9 +30,9 @@ func RecoverStopped(
 		return first, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	ctx, cancel := context.WithTimeout(ctx, recoverWait)
+	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	from := sole(host, func() *cluster.Topology { return s.Topology }, s.Folder)
+	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.Folder)
 	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 		return host.Overrule(ctx, g, id, out, commands...)
 	}
@@ -50,7 +50,7 @@ func RecoverStopped(
 	}
 	blocked := blockedGroups(ctx, s, from)
 	for round := 0; ; round++ {
-		r := from.ask(ctx, &s.Memory)
+		r := from.assess(ctx, &s.Memory)
 		r.blocked = blocked
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
@@ -59,24 +59,24 @@ func RecoverStopped(
 		if round == 0 {
 			first = plan
 		}
-		if planned {
+		if planOnly {
 			return first, nil
 		}
 		if len(plan.Groups) == 0 {
-			if why := r.agree(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
+			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
 			if err := s.AcceptImages(); err != nil {
 				return first, err
 			}
-			return first, r.note(s) // again, if an earlier run was interrupted
+			return first, r.recordVoters(s) // again, if an earlier run was interrupted
 		}
-		next, err := r.next(plan, lost, round == 0)
+		next, err := r.nextGroup(plan, lost, round == 0)
 		if err != nil {
 			return first, err
 		}
 		g := cluster.GroupID(next.ID)
-		if err := r.carryOut(ctx, from, g); err != nil {
+		if err := r.recoverGroup(ctx, from, g); err != nil {
 			return first, err
 		}
 		if err := host.WaitLeader(ctx, g); err != nil {
@@ -114,37 +114,37 @@ func withImages(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPl
 	return plan
 }
 
-// electionWait is how long a group with a majority gets to elect a leader. It covers several election timeouts.
-const electionWait = 30 * time.Second
+// electionTimeout is how long a group with a majority gets to elect a leader. It covers several election timeouts.
+const electionTimeout = 30 * time.Second
 
 // blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in two
 // cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree about
 // their group, and elect no leader.
 func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) map[cluster.GroupID][]string {
-	electing, cancel := context.WithTimeout(ctx, electionWait)
+	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
-	r, awaited, blocked := from.ask(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
+	r, awaited, blocked := from.assess(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {
-		left, voters, there, _ := r.of(id)
+		left, voters, available, _ := r.examineGroup(id)
 		switch {
-		case len(voters) == 1 || there <= len(voters)/2:
+		case len(voters) == 1 || available <= len(voters)/2:
 			for _, d := range awaited[id] {
 				blocked[id] = append(blocked[id], s.Folder(d))
 			}
-		case len(left) == there && s.Host.WaitLeader(electing, id) != nil:
+		case len(left) == available && s.Host.WaitLeader(electing, id) != nil:
 			for _, older := range left[1:] {
-				blocked[id] = append(blocked[id], r.place(older.Drive))
+				blocked[id] = append(blocked[id], r.driveName(older.Drive))
 			}
 		}
 	}
 	return blocked
 }
 
-// note records which groups have a single voter now. Otherwise, the next start would look for a majority of the
+// recordVoters records which groups have a single voter now. Otherwise, the next start would look for a majority of the
 // previous voters.
-func (r *assessment) note(s *controller.Stopped) error {
+func (r *assessment) recordVoters(s *controller.Stopped) error {
 	for _, id := range r.groups() {
-		left, voters, _, _ := r.of(id)
+		left, voters, _, _ := r.examineGroup(id)
 		for _, l := range left {
 			if len(voters) == 1 && voters[0] == l.ID {
 				if err := s.Recovered(id, l.Drive); err != nil {
@@ -161,8 +161,8 @@ func (r *assessment) note(s *controller.Stopped) error {
 	return nil
 }
 
-// soleNode returns the node of all drives of a single-node store.
-func soleNode(t *cluster.Topology) cluster.NodeID {
+// singleNodeID returns the node of all drives of a single-node store.
+func singleNodeID(t *cluster.Topology) cluster.NodeID {
 	for _, d := range t.Drives {
 		return d.Node
 	}

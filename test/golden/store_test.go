@@ -58,7 +58,7 @@ func cairnWithFormat(ctx context.Context, format cluster.Format, args ...string)
 			return s.Run(ctx)
 		},
 		VerifyOffline: server.VerifyOffline, RecoverOffline: server.RecoverOffline,
-		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.Wish,
+		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions,
 			progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, server.Env{}, from, wish, progress)
 		},

@@ -295,7 +295,7 @@ func (m *machine) deps(p *process, stdout, stderr io.Writer) cli.Deps {
 		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
 			return core.RecoverStopped(ctx, cfg, env, lost, planned)
 		},
-		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, o backup.Wish, progress func(backup.Progress)) (backup.Restored, error) {
+		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, o backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, env, from, o, progress)
 		},
 	}

@@ -33,7 +33,7 @@ type elsewhereFlags struct {
 	Endpoint string `name:"endpoint" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"S3 endpoint of the store with the bucket of s3://BUCKET/PREFIX. Set its credentials with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and its region with AWS_REGION."`
 }
 
-func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Place, error) {
+func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Location, error) {
 	rest, remote := strings.CutPrefix(name, "s3://")
 	if !remote {
 		path, err := filepath.Abs(name)
@@ -279,7 +279,7 @@ type restoreSummary struct {
 func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	cfg := r.Server.Config
 	err := cfg.Complete()
-	var from backup.Place
+	var from backup.Location
 	if err == nil {
 		from, err = r.Elsewhere.place(r.From, d.Now)
 	}
@@ -297,7 +297,7 @@ func (r *restoreMetadataCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	done, err := d.RestoreMetadata(ctx, cfg, b, backup.Wish{Replace: r.Replace, Lost: r.Lost}, tellBytes(d, "restoring"))
+	done, err := d.RestoreMetadata(ctx, cfg, b, backup.RestoreOptions{Replace: r.Replace, Lost: r.Lost}, tellBytes(d, "restoring"))
 	if errs.Is(err, errs.InvalidArgument) {
 		return usage(err)
 	}

@@ -52,7 +52,7 @@ type Deps struct {
 	// VerifyOffline checks the drive directories of a store that no server has open.
 	VerifyOffline func(ctx context.Context, cfg config.Config, progress func(status.Progress)) (status.Report, error)
 	// RestoreMetadata recreates the metadata of a stopped store.
-	RestoreMetadata func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (backup.Restored, error)
+	RestoreMetadata func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error)
 	// BecomeOwner gives root's rights up for those of the user that the server runs as. Nil: nothing does.
 	BecomeOwner func(cfg *config.Config) error
 	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,

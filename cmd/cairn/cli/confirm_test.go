@@ -74,7 +74,7 @@ func TestConfirm(t *testing.T) {
 	}
 	try := func(line, answer string, asked bool, flags ...string) (did bool, errOut string) {
 		before := changed
-		d := Deps{RestoreMetadata: func(context.Context, config.Config, *backup.Backup, backup.Wish, func(backup.Progress)) (backup.Restored, error) {
+		d := Deps{RestoreMetadata: func(context.Context, config.Config, *backup.Backup, backup.RestoreOptions, func(backup.Progress)) (backup.Restored, error) {
 			changed++
 			return backup.Restored{}, nil
 		}, RecoverOffline: func(context.Context, config.Config, []string, bool) (status.RecoverPlan, error) {

@@ -44,7 +44,7 @@ func TestRestoreNamesLevels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := Deps{Ask: strings.NewReader("y\n"), RestoreMetadata: func(context.Context, config.Config, *backup.Backup, backup.Wish, func(backup.Progress)) (backup.Restored, error) {
+	d := Deps{Ask: strings.NewReader("y\n"), RestoreMetadata: func(context.Context, config.Config, *backup.Backup, backup.RestoreOptions, func(backup.Progress)) (backup.Restored, error) {
 		return backup.Restored{}, nil
 	}}
 	args := []string{"restore", "metadata", "--from", dir, "--data-dir", t.TempDir()}

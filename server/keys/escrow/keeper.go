@@ -24,13 +24,13 @@ import (
 
 // sharePlan is what the drives of this process should have in their files sharesName.
 type sharePlan struct {
-	store, node string
-	secrets     [][]byte          // from which copy keys are derived, the current one first
-	own         []seal.Key        // the operator's seal keys, the current one first
-	drives      []storage.DriveID // that get a share, by ID: the position is the share's number
-	here        int               // how many of them belong to this process
-	names       []string          // of the secret files
-	saved       savedFiles        // as they are in the data directory
+	store, node  string
+	secrets      [][]byte          // from which copy keys are derived, the current one first
+	operatorKeys []seal.Key        // the operator's seal keys, the current one first
+	drives       []storage.DriveID // that get a share, by ID: the position is the share's number
+	localDrives  int               // how many of them belong to this process
+	names        []string          // of the secret files
+	saved        savedFiles        // as they are in the data directory
 }
 
 // sharesMax is how many shares a key can have.
@@ -47,22 +47,22 @@ const authorityName = "authority"
 func (k *Keeper) sharePlan() (*sharePlan, error) {
 	t := k.cfg.Controller.Topology()
 	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
-	own := !k.cfg.Settings.InCluster() || k.cfg.Settings.ClusterPlaintext // such a node has no secret in common with the others, and shares with its own drives only
+	isolated := !k.cfg.Settings.InCluster() || k.cfg.Settings.ClusterPlaintext // such a node has no secret in common with the others, and shares with its own drives only
 	for _, d := range t.SortedDrives() {
-		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !own {
+		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !isolated {
 			p.drives = append(p.drives, d.ID)
 			if here {
-				p.here++
+				p.localDrives++
 			}
 		}
 	}
-	if p.here == 0 {
+	if p.localDrives == 0 {
 		return nil, nil
 	}
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	p.drives = p.drives[:min(len(p.drives), sharesMax)]
 	var err error
-	if p.own, err = k.cfg.Settings.SealKeys(); err != nil {
+	if p.operatorKeys, err = k.cfg.Settings.SealKeys(); err != nil {
 		return nil, err
 	}
 	switch {
@@ -71,8 +71,8 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.secrets, p.names = [][]byte{key[:]}, soleSecrets()
-	case own:
+		p.secrets, p.names = [][]byte{key[:]}, singleNodeSecrets()
+	case isolated:
 		key, err := k.cfg.LocalKey(MetadataKey(), false)
 		if errs.Is(err, errs.NotFound) {
 			return nil, nil
@@ -88,14 +88,14 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 			p.saved.Keys[authorityName] = [][]byte{r.Sealed}
 		}
 	}
-	return p, p.read(k.cfg.FS, k.cfg.Settings.DataDir)
+	return p, p.readFiles(k.cfg.FS, k.cfg.Settings.DataDir)
 }
 
 // nodeFileName is the file of package controller that says which node a data directory belongs to.
 const nodeFileName = "node.json"
 
-// soleSecrets returns the names of the secret files of a single-node store.
-func soleSecrets() []string {
+// singleNodeSecrets returns the names of the secret files of a single-node store.
+func singleNodeSecrets() []string {
 	return []string{config.CredentialsFile, UsersKey().Name, EventsKey().Name, MetadataKey().Name}
 }
 
@@ -107,10 +107,10 @@ func nodeSecrets() []string {
 // savedBytesMax limits the size of a secret file. node.json contains the addresses of all nodes.
 const savedBytesMax = 1 << 20
 
-// read reads the files.
-func (p *sharePlan) read(fs vfsx.FS, dataDir string) error {
-	for _, name := range slices.Concat(soleSecrets(), nodeSecrets()) {
-		b, err := readWhole(fs, filepath.Join(dataDir, name), savedBytesMax+1) // it may be mounted read-only
+// readFiles reads the files.
+func (p *sharePlan) readFiles(fs vfsx.FS, dataDir string) error {
+	for _, name := range slices.Concat(singleNodeSecrets(), nodeSecrets()) {
+		b, err := readLimited(fs, filepath.Join(dataDir, name), savedBytesMax+1) // it may be mounted read-only
 		if errors.Is(err, iofs.ErrNotExist) {
 			continue
 		}
@@ -132,17 +132,17 @@ func (p *sharePlan) read(fs vfsx.FS, dataDir string) error {
 
 // sum returns a checksum that changes whenever the drives should have something else.
 func (p *sharePlan) sum() (out [sha256.Size]byte, err error) {
-	b, err := json.Marshal([]any{p.store, p.node, p.secrets, p.own, p.drives, p.here, p.saved})
+	b, err := json.Marshal([]any{p.store, p.node, p.secrets, p.operatorKeys, p.drives, p.localDrives, p.saved})
 	return sha256.Sum256(b), err
 }
 
-// current returns the copy that all drives of this process should have, without shares. found are the copies that they
+// currentCopy returns the copy that all drives of this process should have, without shares. found are the copies that they
 // have: files that the data directory lacks are taken from there.
-func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, savedFiles, error) {
+func (p *sharePlan) currentCopy(files []*shareFile, found []openedCopy) (shareCopy, savedFiles, error) {
 	k := copyKey(p.secrets[0])
-	c := shareCopy{Key: kms.Fingerprint(k), Drives: p.here}
-	if len(p.own) > 0 {
-		c.SealKey, k = kms.Fingerprint(p.own[0]), withSealKey(&k, &p.own[0])
+	c := shareCopy{Key: kms.Fingerprint(k), Drives: p.localDrives}
+	if len(p.operatorKeys) > 0 {
+		c.SealKey, k = kms.Fingerprint(p.operatorKeys[0]), withSealKey(&k, &p.operatorKeys[0])
 	}
 	for _, f := range files {
 		for _, o := range f.Copies {
@@ -181,11 +181,11 @@ func (p *sharePlan) current(files []*shareFile, found []openedCopy) (shareCopy, 
 	return c, saved, nil
 }
 
-// next returns the file that a drive should have. have is the number of drives that have a share of the current split,
+// nextFile returns the file that a drive should have. have is the number of drives that have a share of the current split,
 // and known are the copy keys whose copies were taken over. Older shares and copies are removed when all drives have
 // the new ones. If drives are replaced while another one is down, an older share is also removed before it could leave
 // the store as the last one that its split needs, provided that the current split can spare a drive.
-func (p *sharePlan) next(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
+func (p *sharePlan) nextFile(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
 	at, _ := slices.BinarySearchFunc(p.drives, id, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	need, split := majority(len(p.drives)), splitName(c.Key, p.drives)
 	c.Shares = []driveShare{{split, len(p.drives), need, copyKey(p.secrets[0]).Share(DeriveKey(p.secrets[0], "cairn: shares, 1 "+split), need, uint16(at+1))}}
@@ -218,10 +218,10 @@ func (p *sharePlan) next(old *shareFile, id storage.DriveID, c shareCopy, have i
 	return out
 }
 
-// former reports whether the file has more than the current copy with its share.
-func (f *shareFile) former() bool { return len(f.Copies) > 1 || len(f.Copies[0].Shares) > 1 }
+// hasOld reports whether the file has more than the current copy with its share.
+func (f *shareFile) hasOld() bool { return len(f.Copies) > 1 || len(f.Copies[0].Shares) > 1 }
 
-// Drive is a *drive.Drive.
+// Drive is the part of a *drive.Drive that is needed to write its files.
 type Drive interface {
 	ID() storage.DriveID
 	Dir() string
@@ -229,28 +229,28 @@ type Drive interface {
 	Check() error
 }
 
-// written is the result of write.
-type written struct {
+// writeResult is the result of write.
+type writeResult struct {
 	drives []storage.DriveID // that have the current share and copy
-	former bool              // some have older ones as well
+	hasOld bool              // some have older ones as well
 	saved  savedFiles
 	count  int64 // files that were changed
 }
 
-// write updates the drives to the plan. have: see next.
-func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out written, err error) {
+// write updates the drives to the plan. have: see nextFile.
+func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult, err error) {
 	var dirs []string
 	for _, d := range drives {
 		dirs = append(dirs, d.Dir())
 	}
 	files := readShares(fs, dirs)
 	files = slices.DeleteFunc(files, func(f *shareFile) bool { return f.Store != p.store })
-	found := openCopies(files, nil, p.secrets, p.own)
+	found := openCopies(files, nil, p.secrets, p.operatorKeys)
 	known := map[string]bool{}
 	for _, o := range found {
 		known[o.copy.Key] = true
 	}
-	c, saved, err := p.current(files, found)
+	c, saved, err := p.currentCopy(files, found)
 	if err != nil {
 		return out, err
 	}
@@ -267,8 +267,8 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out written, er
 			if err != nil || f.Store != p.store {
 				f = nil
 			}
-			next := p.next(f, d.ID(), c, have, known)
-			out.former = out.former || next.former()
+			next := p.nextFile(f, d.ID(), c, have, known)
+			out.hasOld = out.hasOld || next.hasOld()
 			b, err := next.encode()
 			if !bytes.Equal(b, old) {
 				out.count++
@@ -285,23 +285,23 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out written, er
 // Keeper is the worker that stores, on every drive of this node, its share and a copy of the data directory's
 // secret files.
 type Keeper struct {
-	cfg    Config
-	export atomic.Pointer[exportState]
-	sum    [sha256.Size]byte // of the plan that was carried out last
-	drives []Drive           // on which
-	asked  time.Time         // when the other nodes were asked last
-	state  atomic.Pointer[shareState]
+	cfg      Config
+	export   atomic.Pointer[exportState]
+	sum      [sha256.Size]byte // of the plan that was carried out last
+	drives   []Drive           // on which
+	polledAt time.Time         // when the other nodes were asked last
+	state    atomic.Pointer[shareState]
 }
 
 // shareState is the progress of the shares.
 type shareState struct {
-	split  string              // the current one; "": not all drives of this node have their shares
-	need   int                 // number of shares that restore the copy key
-	drives int                 // that get a share
-	here   int                 // drives of this node that have it
-	have   int                 // drives of all nodes that had it when the files were written last
-	former bool                // drives of this node have older shares or copies as well
-	keys   map[string][][]byte // see savedFiles
+	split       string              // the current one; "": not all drives of this node have their shares
+	need        int                 // number of shares that restore the copy key
+	drives      int                 // that get a share
+	localDrives int                 // drives of this node that have it
+	have        int                 // drives of all nodes that had it when the files were written last
+	hasOld      bool                // drives of this node have older shares or copies as well
+	keys        map[string][][]byte // see savedFiles
 }
 
 // NewKeeper returns a Keeper that knows nothing about the drives until its first step.
@@ -327,21 +327,21 @@ func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 		}
 	}
 	slices.SortFunc(drives, func(a, b Drive) int { x, y := a.ID(), b.ID(); return bytes.Compare(x[:], y[:]) })
-	return k.carryOut(k.cfg.FS, p, drives, func(split string) int { return k.others(ctx, split) })
+	return k.apply(k.cfg.FS, p, drives, func(split string) int { return k.remoteShares(ctx, split) })
 }
 
-// carryOut updates the drives to the plan, if the plan or the drives have changed. Older shares are removed in a later
+// apply updates the drives to the plan, if the plan or the drives have changed. Older shares are removed in a later
 // call, when enough drives have the new ones: others returns how many drives of other nodes do.
-func (k *Keeper) carryOut(fs vfsx.FS, p *sharePlan, drives []Drive, others func(split string) int) (done int64, more bool, err error) {
+func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(split string) int) (done int64, more bool, err error) {
 	sum, err := p.sum()
 	if err != nil {
 		return 0, false, err
 	}
 	was, have := k.state.Load(), 0
 	same := sum == k.sum && slices.Equal(drives, k.drives)
-	if same && was.former {
-		have = was.here
-		if was.split != "" && p.here < len(p.drives) {
+	if same && was.hasOld {
+		have = was.localDrives
+		if was.split != "" && p.localDrives < len(p.drives) {
 			have += others(was.split)
 		}
 	}
@@ -352,24 +352,24 @@ func (k *Keeper) carryOut(fs vfsx.FS, p *sharePlan, drives []Drive, others func(
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}
-	now := &shareState{need: majority(len(p.drives)), drives: len(p.drives), here: len(out.drives), have: have, former: out.former, keys: out.saved.Keys}
-	if now.here == p.here {
+	now := &shareState{need: majority(len(p.drives)), drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
+	if now.localDrives == p.localDrives {
 		now.split = splitName(kms.Fingerprint(copyKey(p.secrets[0])), p.drives)
 	}
 	k.state.Store(now)
-	return out.count, !same && now.former, err
+	return out.count, !same && now.hasOld, err
 }
 
-// sharesAskEvery is how often the other nodes are asked for their progress, while older shares wait for them.
-const sharesAskEvery = time.Minute
+// sharesPollInterval is how often the other nodes are asked for their progress, while older shares wait for them.
+const sharesPollInterval = time.Minute
 
-// others returns how many drives of other nodes have their share of a split. It asks them only now and then, and
+// remoteShares returns how many drives of other nodes have their share of a split. It asks them only now and then, and
 // returns 0 in between.
-func (k *Keeper) others(ctx context.Context, split string) (have int) {
-	if time.Since(k.asked) < sharesAskEvery {
+func (k *Keeper) remoteShares(ctx context.Context, split string) (have int) {
+	if time.Since(k.polledAt) < sharesPollInterval {
 		return 0
 	}
-	k.asked = time.Now()
+	k.polledAt = time.Now()
 	t := k.cfg.Controller.Topology()
 	all := k.cfg.NodeReports(ctx, t)
 	for _, d := range t.SortedDrives() {
@@ -382,7 +382,7 @@ func (k *Keeper) others(ctx context.Context, split string) (have int) {
 
 // OldSharesWarning returns a warning if drives of this node must keep older shares until a drive that is down returns.
 func (k *Keeper) OldSharesWarning(t *cluster.Topology) string {
-	if !k.state.Load().former || t.AllDrivesUp() {
+	if !k.state.Load().hasOld || t.AllDrivesUp() {
 		return ""
 	}
 	return "They stay until the drives that are down have returned or were replaced. Until then, drives that you remove can add up to the store's key: erase them before you give them away"

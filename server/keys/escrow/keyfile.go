@@ -68,7 +68,7 @@ func LoadKey(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, creat
 	if k, err = ReadKey(fs, cfg, of); !errs.Is(err, errs.NotFound) {
 		return k, err
 	}
-	if err := neverMade(fs, cfg, of.Name); err != nil {
+	if err := checkNeverCreated(fs, cfg, of.Name); err != nil {
 		return k, err
 	}
 	rand.Read(k[:]) // never fails
@@ -99,18 +99,20 @@ func DeriveKey(secret []byte, label string) seal.Key {
 	return seal.Key(h.Sum(nil))
 }
 
-// smallMax limits the size of files that are read completely.
-const smallMax = 64 << 10
+// keyFileBytesMax limits the size of files that are read completely.
+const keyFileBytesMax = 64 << 10
 
 // ReadKeyFile reads a key or certificate file.
-func ReadKeyFile(fs vfsx.FS, path string) ([]byte, error) { return readWhole(fs, path, smallMax) }
+func ReadKeyFile(fs vfsx.FS, path string) ([]byte, error) {
+	return readLimited(fs, path, keyFileBytesMax)
+}
 
-// readWhole reads a file, but not more than the given number of bytes.
-func readWhole(fs vfsx.FS, path string, most int64) ([]byte, error) {
+// readLimited reads a file, but not more than the given number of bytes.
+func readLimited(fs vfsx.FS, path string, bytesMax int64) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, most))
+	return io.ReadAll(io.LimitReader(f, bytesMax))
 }

@@ -21,16 +21,16 @@ func TestReplacedDrivesDoNotAddUp(t *testing.T) {
 			for range 5 {
 				m.addDrive()
 			}
-			m.keep()
-			*m.drives[4].away = down
+			m.step()
+			*m.drives[4].down = down
 			discarded := slices.Clone(m.drives[:3])
 			for range discarded {
 				m.drives = m.drives[1:]
 				m.addDrive()
-				m.keep()
-				m.keep()
+				m.step()
+				m.step()
 			}
-			if m.restores(m.fs, discarded) != nil {
+			if m.restore(m.fs, discarded) != nil {
 				t.Error("the three discarded drives restore the store's current seal key")
 			}
 		})
@@ -45,22 +45,22 @@ func TestOldSharesAreReportedWhileADriveIsDown(t *testing.T) {
 	for range 3 {
 		m.addDrive()
 	}
-	m.keep()
+	m.step()
 	away := m.drives[2]
 	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{away.id: {ID: away.id, State: cluster.DriveDown}}}
-	look := func(when string, want bool) {
+	expectWarning := func(when string, want bool) {
 		t.Helper()
-		m.keep()
-		m.keep()
+		m.step()
+		m.step()
 		if text := m.keeper.OldSharesWarning(top); (text != "") != want {
-			t.Errorf("%s: %q", when, text)
+			t.Errorf("%s: got the warning %q, want one: %v", when, text, want)
 		}
 	}
-	*away.away = true
-	look("a drive is down", false)
+	*away.down = true
+	expectWarning("a drive is down", false)
 	m.drives = m.drives[1:]
 	m.addDrive()
-	look("another one was replaced", true)
-	*away.away = false
-	look("the drive is back", false)
+	expectWarning("another one was replaced", true)
+	*away.down = false
+	expectWarning("the drive is back", false)
 }

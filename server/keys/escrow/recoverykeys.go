@@ -15,39 +15,39 @@ import (
 	"cairn/storage/worker"
 )
 
-// spareKeeper is the worker that stores, on every drive of this node, the sealed keys with which its objects can be
+// recoveryKeyWorker is the worker that stores, on every drive of this node, the sealed keys with which its objects can be
 // read if all metadata is lost.
-type spareKeeper struct {
+type recoveryKeyWorker struct {
 	cfg    *Config
-	mark   uint64 // of the configuration that spares follow from
+	mark   uint64 // of the configuration that keys follow from
 	keepMS int64  // of the topology then
-	ever   bool   // the configuration was read
-	spares *kms.RecoveryKeys
+	loaded bool   // the configuration was read
+	keys   *kms.RecoveryKeys
 	kept   map[*drive.Drive]*kms.RecoveryKeys // what each drive has, as far as this process wrote it
 }
 
 // RecoveryKeyWorker returns a new worker that stores the recovery keys on the drives.
-func (k *Keeper) RecoveryKeyWorker() worker.Worker { return &spareKeeper{cfg: &k.cfg} }
+func (k *Keeper) RecoveryKeyWorker() worker.Worker { return &recoveryKeyWorker{cfg: &k.cfg} }
 
 // RecoveryKeyWorkerName is the name of that worker.
 const RecoveryKeyWorkerName = "spare keys"
 
-func (*spareKeeper) Name() string { return RecoveryKeyWorkerName }
+func (*recoveryKeyWorker) Name() string { return RecoveryKeyWorkerName }
 
 // Step implements worker.Worker.
-func (k *spareKeeper) Step(ctx context.Context) (done int64, more bool, err error) {
+func (k *recoveryKeyWorker) Step(ctx context.Context) (done int64, more bool, err error) {
 	mark, leased := k.cfg.Meta.ConfigMark()
 	if !leased {
 		return 0, false, nil
 	}
-	if keepMS := k.cfg.Controller.Topology().KeepMS; !k.ever || mark != k.mark || keepMS != k.keepMS {
-		spares, err := k.cfg.Keys.RecoveryKeys(ctx)
+	if keepMS := k.cfg.Controller.Topology().KeepMS; !k.loaded || mark != k.mark || keepMS != k.keepMS {
+		keys, err := k.cfg.Keys.RecoveryKeys(ctx)
 		if err != nil {
 			return 0, false, err
 		}
-		k.mark, k.keepMS, k.ever, k.spares = mark, keepMS, true, spares
+		k.mark, k.keepMS, k.loaded, k.keys = mark, keepMS, true, keys
 	}
-	if k.spares == nil {
+	if k.keys == nil {
 		return 0, false, nil
 	}
 	kept := map[*drive.Drive]*kms.RecoveryKeys{}
@@ -55,14 +55,14 @@ func (k *spareKeeper) Step(ctx context.Context) (done int64, more bool, err erro
 		if d.Failed() != nil {
 			continue
 		}
-		if k.kept[d] != k.spares {
-			if werr := UpdateDriveFile(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.spares.File); werr != nil {
+		if k.kept[d] != k.keys {
+			if werr := UpdateDriveFile(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.keys.File); werr != nil {
 				err = errors.Join(err, werr)
 				continue
 			}
 			done++
 		}
-		kept[d] = k.spares
+		kept[d] = k.keys
 	}
 	k.kept = kept
 	return done, false, err
@@ -91,7 +91,7 @@ func UpdateDriveFile(d Drive, name string, bytesMax int64, next func(old []byte)
 // RecoveryKeyFiles returns the key files of this node's drives.
 func (k *Keeper) RecoveryKeyFiles() (files [][]byte) {
 	for _, d := range k.cfg.Controller.Drives() {
-		if file, err := readWhole(k.cfg.FS, filepath.Join(d.Dir(), kms.RecoveryFileName), kms.RecoveryFileBytesMax); err == nil {
+		if file, err := readLimited(k.cfg.FS, filepath.Join(d.Dir(), kms.RecoveryFileName), kms.RecoveryFileBytesMax); err == nil {
 			files = append(files, file)
 		}
 	}
@@ -129,7 +129,7 @@ func OwnSealKeys(fs vfsx.FS, dataDir, storeID string) (keys []seal.Key, err erro
 // RecoveryKeysOf reads the keys that a drive stores for its objects, with one of the seal keys. The error is
 // fs.ErrNotExist if the drive has none.
 func RecoveryKeysOf(fs vfsx.FS, dir string, seals func(storeID string) ([]seal.Key, error)) (kms.SalvageKeys, error) {
-	file, err := readWhole(fs, filepath.Join(dir, kms.RecoveryFileName), kms.RecoveryFileBytesMax)
+	file, err := readLimited(fs, filepath.Join(dir, kms.RecoveryFileName), kms.RecoveryFileBytesMax)
 	if err != nil {
 		return nil, err
 	}

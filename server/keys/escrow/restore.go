@@ -75,7 +75,7 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out Resto
 			return o.saved.Files[name] != nil && (name != IdentityFile || !isRetired(o.saved.Files[name], retired))
 		})
 		if i < 0 {
-			out.Lost, out.Why = append(out.Lost, name), shortOf(files, more, own)
+			out.Lost, out.Why = append(out.Lost, name), missingToOpen(files, more, own)
 			continue
 		}
 		put := CreateKeyFile
@@ -158,7 +158,7 @@ func missingFiles(fs vfsx.FS, dataDir string, files []*shareFile) (missing []str
 			continue
 		}
 		for _, name := range f.Copies[0].Files {
-			if slices.Contains(missing, name) || !slices.Contains(slices.Concat(soleSecrets(), nodeSecrets()), name) {
+			if slices.Contains(missing, name) || !slices.Contains(slices.Concat(singleNodeSecrets(), nodeSecrets()), name) {
 				continue
 			}
 			if _, err := fs.Stat(filepath.Join(dataDir, name)); errors.Is(err, iofs.ErrNotExist) {
@@ -178,7 +178,7 @@ func CreateKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
 	if err == nil {
 		var seen vfsx.Seen
 		path := filepath.Join(dataDir, name)
-		if _, seen, err = vfsx.ReadSeen(fs, path, smallMax); err == nil && !seen.There() {
+		if _, seen, err = vfsx.ReadSeen(fs, path, keyFileBytesMax); err == nil && !seen.There() {
 			_, err = vfsx.ReplaceSeen(fs, path, data, seen)
 		}
 	}
@@ -189,7 +189,7 @@ func CreateKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
 // checksum.
 func replaceKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
 	path := filepath.Join(dataDir, name)
-	old, seen, err := vfsx.ReadSeen(fs, path, smallMax)
+	old, seen, err := vfsx.ReadSeen(fs, path, keyFileBytesMax)
 	if err == nil {
 		err = CreateKeyFile(fs, dataDir, fmt.Sprintf("%s.old-%08x", name, crc32.ChecksumIEEE(old)), old)
 	}
@@ -212,9 +212,9 @@ func RestoreAtStart(fs vfsx.FS, cfg *config.Config, log *slog.Logger) error {
 	return err
 }
 
-// neverMade returns an error unless the drives prove that a store never had a secret file: then it may be generated.
+// checkNeverCreated returns an error unless the drives prove that a store never had a secret file: then it may be generated.
 // The error is Corrupt: with Unavailable, reads of the metadata would be retried for seconds.
-func neverMade(fs vfsx.FS, cfg *config.Config, name string) error {
+func checkNeverCreated(fs vfsx.FS, cfg *config.Config, name string) error {
 	dirs, err := driveDirs(fs, cfg)
 	if err != nil {
 		return err
@@ -223,7 +223,7 @@ func neverMade(fs vfsx.FS, cfg *config.Config, name string) error {
 	for _, f := range files {
 		for _, o := range f.Copies {
 			if slices.Contains(o.Files, name) {
-				return errs.Newf(errs.Corrupt, "keys", name, "the file is missing in the data directory, and the copy on the drives cannot be opened: %s. Mount all drives and restart, or restore the file from a backup", shortOf(files, nil, nil))
+				return errs.Newf(errs.Corrupt, "keys", name, "the file is missing in the data directory, and the copy on the drives cannot be opened: %s. Mount all drives and restart, or restore the file from a backup", missingToOpen(files, nil, nil))
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
 		out.Risks = []Risk{{"seal-key", "your seal key " + root.Fingerprint, "all objects and their metadata", "keep a second copy of the seal key apart from this machine"}}
 	case root.Operators && !exported:
 		out.Risks = []Risk{{"seal-key", "your seal key " + root.Fingerprint, "all encrypted objects", "run 'cairn keys export keys.json', and keep the file apart from the drives"}}
-	case !root.Operators && !k.cfg.Settings.InCluster() && shares.here < max(shares.need, 1) && !exported:
+	case !root.Operators && !k.cfg.Settings.InCluster() && shares.localDrives < max(shares.need, 1) && !exported:
 		out.Risks = []Risk{{"data-directory", "the data directory " + k.cfg.Settings.DataDir, "all encrypted objects", "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
 	case !root.Operators && !exported && k.DependsOnDataDisk():
 		out.Risks = []Risk{{RiskSystemDisk, "the disk with the data directory " + k.cfg.Settings.DataDir, "all encrypted objects, although the other drives still have them", "run 'cairn keys export keys.json', and keep the file apart from the drives, or add drives"}}

@@ -26,7 +26,7 @@ import (
 //
 // The copy key and the shares are derived from a secret in the data directory (sharePlan.secrets). So no process has to
 // remember them, and the nodes of a cluster create shares that fit together without asking each other. A share that is
-// no longer needed is removed only when every drive has its new one (sharePlan.next). So a crash at any moment, or a
+// no longer needed is removed only when every drive has its new one (sharePlan.nextFile). So a crash at any moment, or a
 // drive that was down, leaves enough shares of one kind.
 
 const (
@@ -148,7 +148,7 @@ func decodeShares(b []byte) (*shareFile, error) {
 // readShares reads the files sharesName in these directories. It skips missing and damaged ones.
 func readShares(fs vfsx.FS, dirs []string) (files []*shareFile) {
 	for _, dir := range dirs {
-		b, err := readWhole(fs, filepath.Join(dir, sharesName), sharesBytesMax)
+		b, err := readLimited(fs, filepath.Join(dir, sharesName), sharesBytesMax)
 		if err != nil {
 			continue
 		}
@@ -249,8 +249,8 @@ func secretsIn(fs vfsx.FS, dataDir string) (secrets [][]byte) {
 	return secrets
 }
 
-// shortOf returns what is missing to open the newest copy, or "" if nothing is missing or there is no copy.
-func shortOf(files, others []*shareFile, own []seal.Key) string {
+// missingToOpen returns what is missing to open the newest copy, or "" if nothing is missing or there is no copy.
+func missingToOpen(files, others []*shareFile, own []seal.Key) string {
 	keys := joinShares(slices.Concat(files, others))
 	for _, f := range files {
 		if len(f.Copies) == 0 || len(f.Copies[0].Shares) == 0 {

@@ -19,7 +19,7 @@ type testDrive struct {
 	fs   vfsx.FS
 	id   storage.DriveID
 	dir  string
-	away *bool
+	down *bool
 }
 
 func (d *testDrive) ID() storage.DriveID { return d.id }
@@ -70,8 +70,8 @@ func (m *shareModel) newSecret() {
 	m.put("identities.key", m.secret)
 }
 
-// act makes a random change.
-func (m *shareModel) act() {
+// randomChange makes a random change.
+func (m *shareModel) randomChange() {
 	d := m.drives[m.rnd.IntN(len(m.drives))]
 	switch m.rnd.IntN(8) {
 	case 0, 1:
@@ -92,7 +92,7 @@ func (m *shareModel) act() {
 			m.ok(m.fs.RemoveAll(d.dir))
 		}
 	case 3, 4:
-		*d.away = !*d.away
+		*d.down = !*d.down
 	case 5:
 		m.put("credentials.json", fmt.Append(nil, m.rnd.Uint64()))
 	case 6:
@@ -100,33 +100,33 @@ func (m *shareModel) act() {
 	}
 }
 
-// keep runs one step of the keeper.
-func (m *shareModel) keep() {
-	p := &sharePlan{store: "store", secrets: [][]byte{m.secret}, here: len(m.drives), names: soleSecrets(), saved: savedFiles{map[string][]byte{}, map[string][][]byte{}}}
+// step runs one step of the keeper.
+func (m *shareModel) step() {
+	p := &sharePlan{store: "store", secrets: [][]byte{m.secret}, localDrives: len(m.drives), names: singleNodeSecrets(), saved: savedFiles{map[string][]byte{}, map[string][][]byte{}}}
 	var up []Drive
 	for _, d := range m.drives {
 		p.drives = append(p.drives, d.id)
-		if !*d.away {
+		if !*d.down {
 			up = append(up, d)
 		}
 	}
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
-	m.ok(p.read(m.fs, "/data"))
+	m.ok(p.readFiles(m.fs, "/data"))
 	for more := true; more; {
 		var err error
-		_, more, err = m.keeper.carryOut(m.fs, p, up, nil)
+		_, more, err = m.keeper.apply(m.fs, p, up, nil)
 		m.ok(err)
 		if len(up) == len(m.drives) {
 			m.promised, m.need, m.secrets = slices.Clone(m.drives), majority(len(up)), [][]byte{m.secret}
 			m.removed = 0
 		} else if need := majority(len(m.drives)); m.removed >= need-1 && len(up) > need { // the old shares may go early
-			m.promised, m.need = slices.DeleteFunc(slices.Clone(m.drives), func(d *testDrive) bool { return *d.away }), need
+			m.promised, m.need = slices.DeleteFunc(slices.Clone(m.drives), func(d *testDrive) bool { return *d.down }), need
 		}
 	}
 }
 
-// restores tries to restore the data directory from some drives.
-func (m *shareModel) restores(fs *vfsx.Mem, from []*testDrive) []byte {
+// restore tries to restore the data directory from some drives.
+func (m *shareModel) restore(fs *vfsx.Mem, from []*testDrive) []byte {
 	m.Helper()
 	cfg := config.Default()
 	cfg.DataDir = "/restored"
@@ -148,15 +148,15 @@ func (m *shareModel) check(when string) {
 	left := slices.DeleteFunc(slices.Clone(m.promised), func(d *testDrive) bool { return m.lost[d] })
 	m.rnd.Shuffle(len(left), func(i, j int) { left[i], left[j] = left[j], left[i] })
 	left = left[:m.need]
-	got := m.restores(m.fs.CrashClone(m.rnd.Uint64()), left)
+	got := m.restore(m.fs.CrashClone(m.rnd.Uint64()), left)
 	if !slices.ContainsFunc(m.secrets, func(k []byte) bool { return bytes.Equal(k, got) }) {
 		m.Fatalf("%s: %d of %d drives do not give back the key", when, len(left), len(m.promised))
 	}
 }
 
-// TestSharesSurvive lets drives join, leave, fail and return, and secrets change, while the power fails at any moment.
+// TestOnlyAMajorityOfDrivesRestoresKeys lets drives join, leave, fail and return, and secrets change, while the power fails at any moment.
 // A majority of the drives can always restore the data directory, and fewer drives never can.
-func TestSharesSurvive(t *testing.T) {
+func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 	s := seed.Of(t)
 	for round := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(s, round))
@@ -166,9 +166,9 @@ func TestSharesSurvive(t *testing.T) {
 		for range 1 + rnd.IntN(5) {
 			m.addDrive()
 		}
-		m.keep()
+		m.step()
 		for range 25 {
-			m.act()
+			m.randomChange()
 			busy := false
 			m.fs.SetHook(func(op vfsx.Op, path string) error {
 				if op&vfsx.OpMutate != 0 && !busy && m.rnd.IntN(6) == 0 {
@@ -178,7 +178,7 @@ func TestSharesSurvive(t *testing.T) {
 				}
 				return nil
 			})
-			m.keep()
+			m.step()
 			m.fs.SetHook(nil)
 			m.check("after a step")
 			if rnd.IntN(4) == 0 {
@@ -186,13 +186,13 @@ func TestSharesSurvive(t *testing.T) {
 			}
 		}
 		for _, d := range m.drives {
-			*d.away = false
+			*d.down = false
 		}
-		m.keep()
-		m.keep()
+		m.step()
+		m.step()
 		if n := majority(len(m.drives)) - 1; n > 0 {
 			rnd.Shuffle(len(m.drives), func(i, j int) { m.drives[i], m.drives[j] = m.drives[j], m.drives[i] })
-			if got := m.restores(m.fs.KillClone(), m.drives[:n]); got != nil {
+			if got := m.restore(m.fs.KillClone(), m.drives[:n]); got != nil {
 				t.Fatalf("round %d: %d of %d drives give back the key", round, n, len(m.drives))
 			}
 		}

@@ -26,7 +26,7 @@ func WithoutRestoredKeys(fs vfsx.FS, cfg *config.Config, unusedID string, names 
 	drive := filepath.Join(names[0], "drive-1")
 	unused := openCopies(readShares(fs, []string{filepath.Join(data, drive), filepath.Join(data, aside.UnusedName(unusedID), drive)}), nil, nil, own)
 	return slices.DeleteFunc(names, func(name string) bool {
-		if !slices.Contains(soleSecrets(), name) {
+		if !slices.Contains(singleNodeSecrets(), name) {
 			return false
 		}
 		content, err := ReadKeyFile(fs, filepath.Join(data, name))

@@ -171,9 +171,9 @@ func (rep *Reporter) Inventory(ctx context.Context, q InventoryQuery, w io.Write
 	if q.Header {
 		lines = appendLine(lines, fields, func(f *inventoryField) string { return f.name })
 	}
-	ask := rangestate.SurveyQuery{Bucket: storage.BucketID(b.Id), Prefix: q.Prefix, Current: !q.All}
+	query := rangestate.SurveyQuery{Bucket: storage.BucketID(b.Id), Prefix: q.Prefix, Current: !q.All}
 	for {
-		page, next, err := rep.Survey(ctx, ask)
+		page, next, err := rep.Survey(ctx, query)
 		if err != nil {
 			return rows, err
 		}
@@ -189,7 +189,7 @@ func (rep *Reporter) Inventory(ctx context.Context, q InventoryQuery, w io.Write
 		if next == nil {
 			return rows, nil
 		}
-		ask.After = next
+		query.After = next
 	}
 }
 

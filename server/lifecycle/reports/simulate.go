@@ -23,12 +23,12 @@ const SimulatedExamplesMax = 5000
 // Simulate returns the effect that the bucket's rules, or others if not nil, would have at a given time. It calls
 // progress after each page of rows. It keeps up to the given number of examples for each action of a rule. Errors:
 // NoSuchBucket; NotFound: the bucket has no rules.
-func (rep *Reporter) Simulate(ctx context.Context, name string, others *metapb.LifecycleConfig, at time.Time, examples int, progress func(status.SimulationProgress)) (out status.Simulation, err error) {
+func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb.LifecycleConfig, at time.Time, examples int, progress func(status.SimulationProgress)) (out status.Simulation, err error) {
 	row, err := rep.Meta.BucketNamed(ctx, name)
 	if err != nil {
 		return out, err
 	}
-	cfg := cmp.Or(others, row.Lifecycle)
+	cfg := cmp.Or(override, row.Lifecycle)
 	if cfg == nil {
 		return out, errs.Newf(errs.NotFound, "simulate", "", "bucket %q has no lifecycle rules: specify the rules to simulate with --rules FILE", name)
 	}
@@ -47,13 +47,13 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, others *metapb.L
 	if err != nil {
 		return out, err
 	}
-	out = status.Simulation{Bucket: name, At: at, Day: rep.Day.String(), Applied: others == nil, Rows: sim.Rows, Seconds: time.Since(began).Seconds()}
+	out = status.Simulation{Bucket: name, At: at, Day: rep.Day.String(), Applied: override == nil, Rows: sim.Rows, Seconds: time.Since(began).Seconds()}
 	for _, r := range cfg.Rules {
 		out.Rules = append(out.Rules, status.SimulatedRule{Rule: r.Id, Disabled: r.Disabled, Actions: []status.SimulatedAction{}})
 	}
 	out.Total = []status.SimulatedAction{}
 	for i := range actions {
-		a := rep.simulated(&actions[i])
+		a := rep.simulatedAction(&actions[i])
 		r := slices.IndexFunc(out.Rules, func(r status.SimulatedRule) bool { return r.Rule == actions[i].Rule })
 		out.Rules[r].Actions = append(out.Rules[r].Actions, a)
 		t := slices.IndexFunc(out.Total, func(t status.SimulatedAction) bool { return t.Action == a.Action && t.Class == a.Class })
@@ -71,7 +71,7 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, others *metapb.L
 	return out, nil
 }
 
-func (rep *Reporter) simulated(s *lifecycle.Sim) status.SimulatedAction {
+func (rep *Reporter) simulatedAction(s *lifecycle.Sim) status.SimulatedAction {
 	a := status.SimulatedAction{
 		Action: s.What.String(), Class: string(s.Class), Count: s.Count, Bytes: s.Bytes, EarlyByteDays: rep.byteDays(s.Early),
 		DrivesBefore: s.Before, DrivesAfter: s.After,

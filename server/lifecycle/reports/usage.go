@@ -31,23 +31,23 @@ func (rep *Reporter) Usage(ctx context.Context, name string, fn func(*status.Buc
 
 // sumUsage is Usage without the numbers of the drives.
 func (rep *Reporter) sumUsage(ctx context.Context, name string, fn func(*status.BucketUsage) error) (total status.UsageTotal, err error) {
-	u := usage{rep: rep, drives: rep.onDrives(), total: map[storage.StorageClass]*status.ClassUsage{}, fn: fn}
+	u := usageScan{rep: rep, drives: rep.onDrives(), total: map[storage.StorageClass]*status.ClassUsage{}, fn: fn}
 	if name != "" {
 		row, err := rep.Meta.BucketNamed(ctx, name)
 		if err != nil {
 			return total, err
 		}
-		if err := u.window(ctx, storage.BucketID(row.Id), storage.BucketID(row.Id), []*metapb.SysBucket{row}); err != nil {
+		if err := u.emitWindow(ctx, storage.BucketID(row.Id), storage.BucketID(row.Id), []*metapb.SysBucket{row}); err != nil {
 			return total, err
 		}
-	} else if err := u.all(ctx); err != nil {
+	} else if err := u.emitAll(ctx); err != nil {
 		return total, err
 	}
 	return status.UsageTotal{Buckets: u.buckets, Day: rep.Day.String(), Classes: sortedUsage(u.total)}, nil
 }
 
-// usage is one calculation of the usage. Its memory does not grow with the number of buckets.
-type usage struct {
+// usageScan is one calculation of the usage. Its memory does not grow with the number of buckets.
+type usageScan struct {
 	rep     *Reporter
 	drives  func(storage.StorageClass, uint64) int64
 	fn      func(*status.BucketUsage) error
@@ -56,7 +56,7 @@ type usage struct {
 	deleted map[storage.StorageClass]*metapb.CounterRow
 }
 
-func (u *usage) all(ctx context.Context) error {
+func (u *usageScan) emitAll(ctx context.Context) error {
 	for first := storage.BucketID(0); ; {
 		var page []*metapb.SysBucket
 		err := u.rep.ReadSystem(ctx, func(r pebble.Reader) (err error) {
@@ -70,7 +70,7 @@ func (u *usage) all(ctx context.Context) error {
 		if len(page) == usagePage {
 			last = storage.BucketID(page[len(page)-1].Id)
 		}
-		if err := u.window(ctx, first, last, page); err != nil {
+		if err := u.emitWindow(ctx, first, last, page); err != nil {
 			return err
 		}
 		if last == math.MaxUint64 {
@@ -81,11 +81,11 @@ func (u *usage) all(ctx context.Context) error {
 	if len(u.deleted) == 0 {
 		return nil
 	}
-	return u.tell(&status.BucketUsage{Deleted: true}, u.deleted)
+	return u.emit(&status.BucketUsage{Deleted: true}, u.deleted)
 }
 
-// window adds up the counters of the buckets with IDs from first to last. Buckets that are not listed were deleted.
-func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed []*metapb.SysBucket) error {
+// emitWindow adds up the counters of the buckets with IDs from first to last. Buckets that are not listed were deleted.
+func (u *usageScan) emitWindow(ctx context.Context, first, last storage.BucketID, listed []*metapb.SysBucket) error {
 	sums := map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow{}
 	err := u.rep.Meta.Pass(ctx, func() error {
 		clear(sums)
@@ -99,7 +99,7 @@ func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed
 			continue
 		}
 		for class, row := range classes {
-			u.gone(class, row)
+			u.addDeleted(class, row)
 		}
 	}
 	for _, b := range listed {
@@ -107,7 +107,7 @@ func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed
 			continue
 		}
 		u.buckets++
-		if err := u.tell(&status.BucketUsage{Bucket: b.Name}, sums[storage.BucketID(b.Id)]); err != nil {
+		if err := u.emit(&status.BucketUsage{Bucket: b.Name}, sums[storage.BucketID(b.Id)]); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (u *usage) window(ctx context.Context, first, last storage.BucketID, listed
 }
 
 // sum adds the counters of all ranges for the buckets with IDs from first to last to sums.
-func (u *usage) sum(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow) error {
+func (u *usageScan) sum(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]map[storage.StorageClass]*metapb.CounterRow) error {
 	for _, g := range u.rep.Meta.AllRanges() {
 		var counters []rangestate.Counter
 		err := u.rep.Meta.ReadGroup(ctx, g.ID, func(v rangestate.Reader) (err error) {
@@ -129,34 +129,34 @@ func (u *usage) sum(ctx context.Context, first, last storage.BucketID, sums map[
 			if sums[k.Bucket] == nil {
 				sums[k.Bucket] = map[storage.StorageClass]*metapb.CounterRow{}
 			}
-			add(sums[k.Bucket], k.Class, k.Row)
+			addCounters(sums[k.Bucket], k.Class, k.Row)
 		}
 	}
 	return nil
 }
 
-// gone adds up the counters of buckets that are not listed. If such a bucket contains anything, it was not deleted, but
+// addDeleted adds up the counters of buckets that are not listed. If such a bucket contains anything, it was not deleted, but
 // is newer than the list. After a split, both sides may have counters of a deleted bucket. These cancel each other out
 // when all ranges have been added.
-func (u *usage) gone(class storage.StorageClass, row *metapb.CounterRow) {
+func (u *usageScan) addDeleted(class storage.StorageClass, row *metapb.CounterRow) {
 	if row.Objects != 0 || row.Versions != 0 || row.Markers != 0 || row.Uploads != 0 || row.SizeVT() == 0 {
 		return
 	}
 	if u.deleted == nil {
 		u.deleted = map[storage.StorageClass]*metapb.CounterRow{}
 	}
-	add(u.deleted, class, row)
+	addCounters(u.deleted, class, row)
 }
 
-func add(sums map[storage.StorageClass]*metapb.CounterRow, class storage.StorageClass, row *metapb.CounterRow) {
+func addCounters(sums map[storage.StorageClass]*metapb.CounterRow, class storage.StorageClass, row *metapb.CounterRow) {
 	if sums[class] == nil {
 		sums[class] = &metapb.CounterRow{}
 	}
 	rangestate.AddCounters(sums[class], row)
 }
 
-// tell calls fn and adds the usage to the total.
-func (u *usage) tell(b *status.BucketUsage, sums map[storage.StorageClass]*metapb.CounterRow) error {
+// emit calls fn and adds the usage to the total.
+func (u *usageScan) emit(b *status.BucketUsage, sums map[storage.StorageClass]*metapb.CounterRow) error {
 	b.Classes = []status.ClassUsage{}
 	for class, row := range sums {
 		if row.SizeVT() == 0 {
@@ -254,7 +254,7 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 		for _, k := range counters {
 			u.Objects += k.Row.Objects
 			u.Bytes += k.Row.Bytes
-			add(sums, k.Class, k.Row)
+			addCounters(sums, k.Class, k.Row)
 		}
 	}
 	drives := rep.onDrives()

@@ -93,9 +93,9 @@ type Source interface {
 	Rows(ctx context.Context, from *Pos, w io.Writer) (Answer, error)
 }
 
-// Place is a directory, or a part of a bucket, for one backup. The bucket may belong to the store that is being backed
+// Location is a directory, or a part of a bucket, for one backup. The bucket may belong to the store that is being backed
 // up, see own.
-type Place interface {
+type Location interface {
 	// List returns the names of all files there; none if the place does not exist yet.
 	List(ctx context.Context) ([]string, error)
 	// Put writes a file or replaces it atomically. The file is durable when Put returns.
@@ -106,8 +106,8 @@ type Place interface {
 	String() string
 }
 
-// Wish contains the options of a restore.
-type Wish struct {
+// RestoreOptions contains the options of a restore.
+type RestoreOptions struct {
 	Replace bool     // move existing metadata aside
 	Lost    []string // nodes of the cluster that will never return
 }

@@ -11,7 +11,7 @@ import (
 // store has several, may be behind a proxy, and its buckets may be mounted as directories. So own creates an empty file
 // with a random name. If the rows that are read afterwards name this file, the place belongs to the store itself.
 type own struct {
-	place Place
+	place Location
 	name  []byte
 	tail  []byte // of the previous rows: a name may be divided between two writes
 }
@@ -19,7 +19,7 @@ type own struct {
 const probePrefix = "checking-"
 
 // lookForOwn creates the file.
-func lookForOwn(ctx context.Context, to Place) (*own, error) {
+func lookForOwn(ctx context.Context, to Location) (*own, error) {
 	o := &own{place: to, name: []byte(probePrefix + rand.Text())}
 	return o, to.Put(ctx, string(o.name), nil)
 }

@@ -22,12 +22,12 @@ const (
 // Backup is a complete backup that can be read.
 type Backup struct {
 	Manifest
-	from Place
+	from Location
 }
 
 // Open reads the manifest. Errors: NotFound (there is no backup, or it was interrupted), Corrupt, NotImplemented
 // (written by a newer version of cairn).
-func Open(ctx context.Context, from Place) (*Backup, error) {
+func Open(ctx context.Context, from Location) (*Backup, error) {
 	b, err := from.Get(ctx, ManifestName, manifestBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errs.Newf(errs.NotFound, "backup", from.String(), "there is no %s: this is not a backup, or the backup is incomplete. Choose another one", ManifestName)
@@ -42,7 +42,7 @@ func Open(ctx context.Context, from Place) (*Backup, error) {
 	return &Backup{Manifest: *m, from: from}, nil
 }
 
-func damaged(from Place, err error) error {
+func damaged(from Location, err error) error {
 	if errs.Is(err, errs.Corrupt) {
 		return errs.Newf(errs.Corrupt, "backup", from.String(), "it is damaged (%v): bring the files back as they were written, or choose another backup", err)
 	}
@@ -113,7 +113,7 @@ func (b *Backup) Rows(ctx context.Context, group int, fn func(key, value []byte)
 // pieceReader reads the rows of a group. It verifies each piece before it returns any part of it.
 type pieceReader struct {
 	ctx  context.Context
-	from Place
+	from Location
 	left []Piece
 	now  []byte
 	zstd *zstd.Decoder

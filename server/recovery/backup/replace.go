@@ -29,14 +29,14 @@ const beganLayout = "20060102T150405Z"
 
 // older describes the existing backup of a place before a new one is written there.
 type older struct {
-	to       Place
+	to       Location
 	manifest []byte // nil: there is no backup
 	store    string // of that backup
 	files    []string
 }
 
 // lookForOlder rejects a place that contains anything but backups, and removes the files of an interrupted one.
-func lookForOlder(ctx context.Context, to Place, now time.Time) (*older, error) {
+func lookForOlder(ctx context.Context, to Location, now time.Time) (*older, error) {
 	names, err := to.List(ctx)
 	if err != nil {
 		return nil, err
@@ -117,7 +117,7 @@ func (o *older) unchanged(ctx context.Context) error {
 }
 
 // remove removes files of a backup that is no longer needed, even if the command was cancelled.
-func remove(ctx context.Context, from Place, files []string) (err error) {
+func remove(ctx context.Context, from Location, files []string) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	for _, name := range files {

@@ -49,7 +49,7 @@ func (f fails) Put(ctx context.Context, name string, data []byte) error {
 // there is always a complete backup.
 func TestReplace(t *testing.T) {
 	to, now := Folder{FS: vfsx.NewMem(), Path: "/backup"}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
-	write := func(s oneRow, to Place) (*Manifest, error) {
+	write := func(s oneRow, to Location) (*Manifest, error) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		now = now.Add(24 * time.Hour)
@@ -87,7 +87,7 @@ func TestReplace(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		from  oneRow
-		to    Place
+		to    Location
 		says  string
 		files int
 		newer bool

@@ -39,7 +39,7 @@ type Progress struct {
 }
 
 // Write creates a backup. It replaces an older one in the same place, which stays unchanged if Write fails.
-func Write(ctx context.Context, from Source, to Place, o Options) (*Manifest, error) {
+func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest, error) {
 	before, err := lookForOlder(ctx, to, o.Now())
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (w *writer) complete() error {
 // writer divides the rows of a group into pieces.
 type writer struct {
 	ctx    context.Context
-	to     Place
+	to     Location
 	own    *own
 	before *older
 	began  time.Time

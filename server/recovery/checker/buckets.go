@@ -49,7 +49,7 @@ func rulesIn(row *metapb.SysBucket) bucketRules {
 	return bucketRules{row.Versioning, row.ObjectLock, l.GetMode(), l.GetDays(), l.GetYears()}
 }
 
-func (b *bucketRows) note(it *rangestate.Item) {
+func (b *bucketRows) add(it *rangestate.Item) {
 	if row := it.InBucket; row != nil && !row.Dropped {
 		if b.rows == nil {
 			b.rows = map[storage.BucketID]bucketRules{}
@@ -58,12 +58,12 @@ func (b *bucketRows) note(it *rangestate.Item) {
 	}
 }
 
-func (b *bucketRows) in(bounds cluster.Bounds, of bucketRows) {
+func (b *bucketRows) addRange(bounds cluster.Bounds, of bucketRows) {
 	b.ranges = append(b.ranges, bucketRange{bounds, of.rows})
 }
 
-// suspicion is a bucket whose row in a range differs from the system group.
-type suspicion struct {
+// bucketMismatch is a bucket whose row in a range differs from the system group.
+type bucketMismatch struct {
 	bucket storage.BucketID
 	from   storage.Key // where the range begins inside the bucket
 }
@@ -71,8 +71,8 @@ type suspicion struct {
 // bucketPage is the number of buckets that are read at a time: their rules may be long.
 const bucketPage = 64
 
-// suspects compares the ranges' rows with the buckets of the system group, in r. A difference may be a recent change.
-func (b *bucketRows) suspects(r pebble.Reader) (out []suspicion, err error) {
+// mismatches compares the ranges' rows with the buckets of the system group, in r. A difference may be a recent change.
+func (b *bucketRows) mismatches(r pebble.Reader) (out []bucketMismatch, err error) {
 	known := map[storage.BucketID]bool{}
 	for after := storage.BucketID(0); ; {
 		page, err := sysstate.AllBuckets(r, after, bucketPage)
@@ -89,9 +89,9 @@ func (b *bucketRows) suspects(r pebble.Reader) (out []suspicion, err error) {
 				continue
 			}
 			for _, rg := range b.ranges {
-				if from, ok := within(rg.bounds, after); ok {
+				if from, ok := firstKeyIn(rg.bounds, after); ok {
 					if rules, there := rg.rows[after]; !there || rules != rulesIn(row) {
-						out = append(out, suspicion{after, from})
+						out = append(out, bucketMismatch{after, from})
 					}
 				}
 			}
@@ -99,17 +99,19 @@ func (b *bucketRows) suspects(r pebble.Reader) (out []suspicion, err error) {
 	}
 	for _, rg := range b.ranges {
 		for id := range rg.rows {
-			if from, _ := within(rg.bounds, id); !known[id] {
-				out = append(out, suspicion{id, from})
+			if from, _ := firstKeyIn(rg.bounds, id); !known[id] {
+				out = append(out, bucketMismatch{id, from})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b suspicion) int { return cmp.Or(cmp.Compare(a.bucket, b.bucket), cmp.Compare(a.from, b.from)) })
+	slices.SortFunc(out, func(a, b bucketMismatch) int {
+		return cmp.Or(cmp.Compare(a.bucket, b.bucket), cmp.Compare(a.from, b.from))
+	})
 	return out, nil
 }
 
-// within returns the first key of a bucket that a range can contain; ok is false if it can contain none.
-func within(b cluster.Bounds, id storage.BucketID) (from storage.Key, ok bool) {
+// firstKeyIn returns the first key of a bucket that a range can contain; ok is false if it can contain none.
+func firstKeyIn(b cluster.Bounds, id storage.BucketID) (from storage.Key, ok bool) {
 	if b.Start.Bucket == id {
 		from = b.Start.Key
 	}
@@ -118,23 +120,23 @@ func within(b cluster.Bounds, id storage.BucketID) (from storage.Key, ok bool) {
 
 // A bucket that is created, deleted or changed during the check differs for a moment.
 const (
-	suspectTries = 3
-	suspectPause = 2 * time.Second
+	mismatchTries = 3
+	mismatchDelay = 2 * time.Second
 )
 
-// checkBuckets reports the buckets whose rows in ranges are missing or wrong. With mend, it writes these rows again.
-func (v *verifier) checkBuckets(ctx context.Context, suspects []suspicion, found func(status.Problem)) error {
-	for try := range suspectTries {
-		if len(suspects) == 0 {
+// checkBuckets reports the buckets whose rows in ranges are missing or wrong. With repairs, it writes these rows again.
+func (v *verifier) checkBuckets(ctx context.Context, mismatches []bucketMismatch, found func(status.Problem)) error {
+	for try := range mismatchTries {
+		if len(mismatches) == 0 {
 			return nil
 		}
 		if try > 0 {
-			if !retry.Sleep(ctx, suspectPause) {
+			if !retry.Sleep(ctx, mismatchDelay) {
 				return context.Cause(ctx)
 			}
 		}
-		var still []suspicion
-		for _, s := range suspects {
+		var still []bucketMismatch
+		for _, s := range mismatches {
 			p, err := v.checkBucket(ctx, s)
 			if err != nil {
 				return err
@@ -142,18 +144,18 @@ func (v *verifier) checkBuckets(ctx context.Context, suspects []suspicion, found
 			if p == nil {
 				continue
 			}
-			if still = append(still, s); try == suspectTries-1 {
-				v.mendBucket(ctx, s, p)
+			if still = append(still, s); try == mismatchTries-1 {
+				v.repairBucket(ctx, s, p)
 				found(*p)
 			}
 		}
-		suspects = still
+		mismatches = still
 	}
 	return nil
 }
 
 // checkBucket reads both sides again. It returns nil if they agree, or if the bucket is being changed.
-func (v *verifier) checkBucket(ctx context.Context, s suspicion) (*status.Problem, error) {
+func (v *verifier) checkBucket(ctx context.Context, s bucketMismatch) (*status.Problem, error) {
 	var want *metapb.SysBucket
 	pending := false
 	err := v.c.Meta.System(ctx, func(r sysstate.Reader) (err error) {
@@ -198,15 +200,15 @@ func (v *verifier) checkBucket(ctx context.Context, s suspicion) (*status.Proble
 	return p, nil
 }
 
-// mendBucket writes the rows of a bucket again, by a change of its configuration that changes nothing.
-func (v *verifier) mendBucket(ctx context.Context, s suspicion, p *status.Problem) {
+// repairBucket writes the rows of a bucket again, by a change of its configuration that changes nothing.
+func (v *verifier) repairBucket(ctx context.Context, s bucketMismatch, p *status.Problem) {
 	const how = "; 'cairn verify --repair' writes it again"
 	row, err := (*metapb.SysBucket)(nil), error(nil)
 	err = v.c.Meta.System(ctx, func(r sysstate.Reader) (err error) { row, err = r.BucketByID(s.bucket); return err })
 	switch {
 	case err != nil:
 		return // there is nothing to write it from
-	case !v.mend:
+	case !v.repairs:
 		p.Detail += how
 		return
 	}

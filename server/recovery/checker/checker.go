@@ -63,20 +63,20 @@ type Node struct {
 }
 
 // Verify runs the checker over the whole store, see package verify. Its findings are remembered until they are
-// repaired. With mend, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
-func (c *Checker) Verify(ctx context.Context, mend bool, progress func(status.Progress)) (status.Report, error) {
+// repaired. With repairs, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
+func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status.Progress)) (status.Report, error) {
 	ctx = chunkio.Background(ctx)
-	meta := c.newVerifier(mend)
+	meta := c.newVerifier(repairs)
 	cfg := verify.Config{
-		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.others,
-		Now: c.Now, Progress: progress, BucketName: c.Meta.BucketNames(ctx), Lead: meta.lead,
+		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
+		Now: c.Now, Progress: progress, BucketName: c.Meta.BucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.Outgrown, Keeps: c.Meta.Keeps,
 	}
 	for _, d := range c.Controller.Drives() {
 		cfg.Drives = append(cfg.Drives, verify.Drive{ID: d.ID(), Path: d.Dir(), Store: d, Scan: scanner(d)})
 	}
 	if c.Peers != nil {
-		cfg.Drives = append(cfg.Drives, c.drivesElsewhere()...)
+		cfg.Drives = append(cfg.Drives, c.remoteDrives()...)
 	}
 	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {
@@ -88,12 +88,12 @@ func (c *Checker) Verify(ctx context.Context, mend bool, progress func(status.Pr
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
 	}
-	if mend {
+	if repairs {
 		plane := known.ObserveRebuilds(c.Chunks)
 		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
 			return plane.Rebuild(ctx, owner, ref, []int{index})
 		}
-		cfg.Replace = meta.replace
+		cfg.Replace = meta.replaceReplica
 	}
 	began := c.Now()
 	report, err := verify.Run(ctx, cfg)

@@ -17,27 +17,27 @@ import (
 // first: a row that was lost in all replicas looks the same as an interrupted write.
 type completeRows struct {
 	c     *Checker
-	turn  *semaphore.Weighted // held during a check, which may take long; it protects the other fields
+	lock  *semaphore.Weighted // held during a check, which may take long; it protects the other fields
 	until time.Time           // until when err is valid
 	err   error
 }
 
 const (
-	completeShare = 20 // a result is valid for this many times as long as the check took, which limits the time spent on reading all rows
-	completeAgain = time.Minute
+	completeCacheFactor = 20 // a result is valid for this many times as long as the check took, which limits the time spent on reading all rows
+	completeRetryDelay  = time.Minute
 )
 
 // CompleteRows returns a check for missing rows that caches its result.
 func (c *Checker) CompleteRows() repair.Complete {
-	return (&completeRows{c: c, turn: semaphore.NewWeighted(1)}).check
+	return (&completeRows{c: c, lock: semaphore.NewWeighted(1)}).check
 }
 
 // check is a repair.Complete.
 func (r *completeRows) check(ctx context.Context) error {
-	if err := r.turn.Acquire(ctx, 1); err != nil {
+	if err := r.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer r.turn.Release(1)
+	defer r.lock.Release(1)
 	began := time.Now()
 	if began.Before(r.until) {
 		return r.err
@@ -51,9 +51,9 @@ func (r *completeRows) check(ctx context.Context) error {
 	if r.err == nil && len(found) > 0 {
 		r.err = errs.Newf(errs.Corrupt, "rows", found[0].Bucket, "%s: %s", found[0].Kind, found[0].Detail)
 	}
-	r.until = time.Now().Add(completeShare * time.Since(began))
+	r.until = time.Now().Add(completeCacheFactor * time.Since(began))
 	if r.err != nil {
-		r.until = r.until.Add(completeAgain)
+		r.until = r.until.Add(completeRetryDelay)
 		r.c.Logger.Warn("rows may be missing, keeping data that no row names: run 'cairn verify'", "problems", len(found), "err", r.err)
 	}
 	return r.err

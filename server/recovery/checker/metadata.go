@@ -22,13 +22,13 @@ import (
 type verifier struct {
 	repair.Referrer
 	c       *Checker
-	mend    bool
+	repairs bool
 	keys    *keySamples
 	buckets bucketRows
 }
 
-func (c *Checker) newVerifier(mend bool) *verifier {
-	return &verifier{Referrer: c.Refers, c: c, mend: mend, keys: newKeySamples()}
+func (c *Checker) newVerifier(repairs bool) *verifier {
+	return &verifier{Referrer: c.Refers, c: c, repairs: repairs, keys: newKeySamples()}
 }
 
 // walkTries is how often reading a range that has no leader is tried. Each attempt takes seconds.
@@ -62,8 +62,8 @@ func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*ranges
 			return nil
 		}
 		begun = true
-		v.keys.note(it)
-		rows.note(it)
+		v.keys.add(it)
+		rows.add(it)
 		return fn(it)
 	})
 	if err == nil {
@@ -77,7 +77,7 @@ func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*ranges
 		return nil, begun, errs.Newf(errs.Conflict, "verify", "", "range %d does not begin where the one before ends; run it again", g)
 	}
 	out.TimeMS, out.Parent, out.Children, out.Over = view.TimeMS, cluster.GroupID(x.Descriptor.Parent), x.Children, x.Over
-	v.buckets.in(out.Bounds, rows)
+	v.buckets.addRange(out.Bounds, rows)
 	return out, true, nil
 }
 
@@ -85,7 +85,7 @@ func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*ranges
 const (
 	compareTries = 3
 	compareAhead = 16 // entries, in the first try; a busy group may need more
-	nudgeEvery   = 20 * time.Millisecond
+	noOpInterval = 20 * time.Millisecond
 )
 
 // moveWait is the time in which every node's topology shows that a replica has joined or left its group.
@@ -125,7 +125,7 @@ func (v *verifier) Replicas(ctx context.Context) ([]verify.Replica, error) {
 
 // members returns the members of a group with their hashes. A group that has been merged has none.
 func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify.Replica, err error) {
-	contents, err := v.contents(ctx, g)
+	contents, err := v.hashReplicas(ctx, g)
 	if v.c.Controller.Topology().Merged(g) {
 		return nil, nil
 	}
@@ -150,21 +150,21 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 	return out, nil
 }
 
-// contents hashes the replicas of a group. If they differ and were read at different indexes, it compares them again at
+// hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them again at
 // an index that all of them pass. Commands that change nothing bring a group there that gets no writes.
-func (v *verifier) contents(ctx context.Context, g cluster.GroupID) (all []multiraft.Content, err error) {
+func (v *verifier) hashReplicas(ctx context.Context, g cluster.GroupID) (all []multiraft.Content, err error) {
 	if v.c.Peers != nil {
 		all, err = v.c.Router.Contents(ctx, g)
 	} else {
 		all, err = v.c.Groups.Contents(ctx, g)
 	}
-	for try := 0; try < compareTries && err == nil && !comparable(all); try++ {
+	for try := 0; try < compareTries && err == nil && !hashesConclusive(all); try++ {
 		at := uint64(compareAhead) << (4 * try)
 		newest := uint64(0)
 		for i := range all {
 			newest = max(newest, all[i].Applied)
 		}
-		stop := v.nudge(ctx, g)
+		stop := v.proposeNoOps(ctx, g)
 		if v.c.Peers != nil {
 			all = v.c.Router.ContentsAt(ctx, g, newest+at)
 		} else {
@@ -175,8 +175,8 @@ func (v *verifier) contents(ctx context.Context, g cluster.GroupID) (all []multi
 	return all, err
 }
 
-// comparable reports whether the hashes show if the replicas are the same.
-func comparable(all []multiraft.Content) bool {
+// hashesConclusive reports whether the hashes show if the replicas are the same.
+func hashesConclusive(all []multiraft.Content) bool {
 	var first *multiraft.Content
 	same, oneIndex := true, true
 	for i := range all {
@@ -192,8 +192,8 @@ func comparable(all []multiraft.Content) bool {
 	return same || oneIndex
 }
 
-// nudge proposes commands that change nothing until stop is called.
-func (v *verifier) nudge(ctx context.Context, g cluster.GroupID) (stop func()) {
+// proposeNoOps proposes commands that change nothing until stop is called.
+func (v *verifier) proposeNoOps(ctx context.Context, g cluster.GroupID) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -204,15 +204,15 @@ func (v *verifier) nudge(ctx context.Context, g cluster.GroupID) (stop func()) {
 			} else {
 				_, _ = v.c.Meta.DoGroup(ctx, g, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
 			}
-			retry.Sleep(ctx, nudgeEvery)
+			retry.Sleep(ctx, noOpInterval)
 		}
 	}()
 	return func() { cancel(); <-done }
 }
 
-// lead makes a replica the leader of its group.
-func (v *verifier) lead(ctx context.Context, r verify.Replica) error {
-	ctx, cancel := context.WithTimeout(ctx, leadWait)
+// transferLeader makes a replica the leader of its group.
+func (v *verifier) transferLeader(ctx context.Context, r verify.Replica) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if v.c.Peers != nil {
 		return v.c.Router.TransferLeader(ctx, r.Group, r.ID)
@@ -221,15 +221,15 @@ func (v *verifier) lead(ctx context.Context, r verify.Replica) error {
 }
 
 const (
-	leadWait    = 10 * time.Second
-	replaceWait = 5 * time.Minute // for a new replica to be filled
-	replaceLook = time.Second
+	transferTimeout     = 10 * time.Second
+	replaceTimeout      = 5 * time.Minute // for a new replica to be filled
+	replacePollInterval = time.Second
 )
 
-// replace records a replica as lost. The group then gets a new one, which is filled from the others. replace returns
+// replaceReplica records a replica as lost. The group then gets a new one, which is filled from the others. replace returns
 // when the new replica has the same content as the others. A replica that can be read is set aside first, because it
 // may be the only one with some writes.
-func (v *verifier) replace(ctx context.Context, r verify.Replica) error {
+func (v *verifier) replaceReplica(ctx context.Context, r verify.Replica) error {
 	if r.Err == nil {
 		if err := v.c.setReplicaAside(ctx, r); err != nil {
 			return fmt.Errorf("its rows must be set aside first: %w", err)
@@ -240,23 +240,23 @@ func (v *verifier) replace(ctx context.Context, r verify.Replica) error {
 		return err
 	}
 	before := len(v.c.Controller.Topology().Groups[r.Group].Replicas)
-	for end := time.Now().Add(replaceWait); time.Now().Before(end); {
-		if !retry.Sleep(ctx, replaceLook) {
+	for end := time.Now().Add(replaceTimeout); time.Now().Before(end); {
+		if !retry.Sleep(ctx, replacePollInterval) {
 			return context.Cause(ctx)
 		}
 		now := v.c.Controller.Topology().Groups[r.Group].Replicas
 		if len(now) < before || slices.ContainsFunc(now, func(o cluster.Replica) bool { return o.ID == r.ID }) {
 			continue
 		}
-		if all, err := v.contents(ctx, r.Group); err == nil && alike(all) {
+		if all, err := v.hashReplicas(ctx, r.Group); err == nil && hashesEqual(all) {
 			return nil
 		}
 	}
 	return errs.New(errs.Timeout, "verify", "", "the new replica is still being filled; run the check again later")
 }
 
-// alike reports whether all replicas have the same content.
-func alike(all []multiraft.Content) bool {
+// hashesEqual reports whether all replicas have the same content.
+func hashesEqual(all []multiraft.Content) bool {
 	return !slices.ContainsFunc(all, func(c multiraft.Content) bool {
 		return c.Member && (c.Hash == nil || string(c.Hash) != string(all[0].Hash))
 	})

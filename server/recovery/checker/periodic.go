@@ -29,12 +29,12 @@ type MetadataCheck struct {
 }
 
 const (
-	metadataCheckEvery   = 24 * time.Hour
-	metadataCheckAgain   = time.Hour
-	metadataCheckConfirm = 2 * time.Minute
-	// metadataCheckRest limits the load to a twentieth of a core: after reading a range, the check pauses for this many
+	checkInterval   = 24 * time.Hour
+	recheckInterval = time.Hour
+	confirmDelay    = 2 * time.Minute
+	// pauseFactor limits the load to a twentieth of a core: after reading a range, the check pauses for this many
 	// times as long.
-	metadataCheckRest = 20
+	pauseFactor = 20
 )
 
 // Name implements worker.Worker.
@@ -43,65 +43,69 @@ func (*MetadataCheck) Name() string { return "metadata check" }
 // Step implements worker.Worker.
 func (w *MetadataCheck) Step(ctx context.Context) (int64, bool, error) {
 	c := w.Checker
-	away := slices.ContainsFunc(w.Keys.ServiceStates(), func(s kms.ServiceState) bool { return s.Health != kms.Reachable })
-	if !w.LeadsSystem() || away || w.KeysMissing() != "" { // without its keys, all that is encrypted looks damaged
+	unreachable := slices.ContainsFunc(w.Keys.ServiceStates(), func(s kms.ServiceState) bool { return s.Health != kms.Reachable })
+	if !w.LeadsSystem() || unreachable || w.KeysMissing() != "" { // without its keys, all that is encrypted looks damaged
 		return 0, false, nil
 	}
-	last := w.lastFound(ctx)
-	every := metadataCheckEvery
+	last := w.latestFindings(ctx)
+	every := checkInterval
 	if len(last.Problems) > 0 {
-		every = metadataCheckAgain
+		every = recheckInterval
 	}
 	now := c.Now()
 	// What a verification could not reach is checked as soon as everything is back, and after that at the usual pace.
 	unchecked := slices.ContainsFunc(last.Problems, func(p status.Problem) bool { return p.Unchecked }) && c.Controller.Topology().AllDrivesUp()
-	catchUp := unchecked && !w.knows(last.At)
+	catchUp := unchecked && !w.isKnownCheck(last.At)
 	if recent := func(at time.Time) bool { return !at.After(now) && now.Sub(at) < every }; !catchUp && (recent(last.At) || recent(w.began)) {
 		return 0, false, nil
 	}
 	w.caughtUp = last.At
 	w.began = now
 	ctx = chunkio.Background(ctx)
-	found, err := c.rowsWrong(ctx)
+	found, err := c.checkRows(ctx)
 	if err == nil && len(found) > 0 { // a change of the leader looks like damage, so only what is still found later counts
-		retry.Sleep(ctx, metadataCheckConfirm)
-		found, err = c.rowsWrong(ctx)
+		retry.Sleep(ctx, confirmDelay)
+		found, err = c.checkRows(ctx)
 	}
 	var replicas []status.Problem
 	if err == nil && unchecked {
-		replicas, err = c.replicasWrong(ctx)
+		replicas, err = c.checkReplicas(ctx)
 	}
 	if err != nil {
 		w.began = time.Time{}
 		return 0, false, err
 	}
-	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool { return !beyondRows(p.Kind) || unchecked && p.Kind == verify.KindReplica })
+	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool {
+		return !needsFullVerify(p.Kind) || unchecked && p.Kind == verify.KindReplica
+	})
 	c.Findings.Set(now, slices.Concat(known, replicas, found))
 	return int64(len(found)), false, nil
 }
 
-// knows reports whether the check that began at this time is the latest one here, or the one before it.
-func (w *MetadataCheck) knows(at time.Time) bool { return at.Equal(w.began) || at.Equal(w.caughtUp) }
-
-// rowsWrong returns the problems of the metadata, as its leaders have it.
-func (c *Checker) rowsWrong(ctx context.Context) ([]status.Problem, error) {
-	meta := c.newVerifier(false)
-	return verify.Rows(ctx, verify.Config{Topology: c.Controller.Topology, Meta: slowly{meta}, Others: meta.others, Now: c.Now, BucketName: c.Meta.BucketNames(ctx)})
+// isKnownCheck reports whether the check that began at this time is the latest one here, or the one before it.
+func (w *MetadataCheck) isKnownCheck(at time.Time) bool {
+	return at.Equal(w.began) || at.Equal(w.caughtUp)
 }
 
-// replicasWrong compares the replicas of all groups. If a node has only just returned, it tries again a little later.
-func (c *Checker) replicasWrong(ctx context.Context) ([]status.Problem, error) {
+// checkRows returns the problems of the metadata, as its leaders have it.
+func (c *Checker) checkRows(ctx context.Context) ([]status.Problem, error) {
+	meta := c.newVerifier(false)
+	return verify.Rows(ctx, verify.Config{Topology: c.Controller.Topology, Meta: throttledVerifier{meta}, Others: meta.checkSystem, Now: c.Now, BucketName: c.Meta.BucketNames(ctx)})
+}
+
+// checkReplicas compares the replicas of all groups. If a node has only just returned, it tries again a little later.
+func (c *Checker) checkReplicas(ctx context.Context) ([]status.Problem, error) {
 	cfg := verify.Config{Topology: c.Controller.Topology, Meta: c.newVerifier(false), Now: c.Now}
 	if found, err := verify.Replicas(ctx, cfg); err != nil || len(found) == 0 {
 		return nil, err
 	}
-	retry.Sleep(ctx, metadataCheckConfirm)
+	retry.Sleep(ctx, confirmDelay)
 	return verify.Replicas(ctx, cfg)
 }
 
-// beyondRows reports whether only a complete verification finds problems of a kind. Then only another one can show that
+// needsFullVerify reports whether only a complete verification finds problems of a kind. Then only another one can show that
 // they are fixed.
-func beyondRows(kind string) bool {
+func needsFullVerify(kind string) bool {
 	switch kind {
 	case verify.KindReplica, verify.KindContent, verify.KindOwner, verify.KindLayout, verify.KindTwice:
 		return true
@@ -109,19 +113,19 @@ func beyondRows(kind string) bool {
 	return false
 }
 
-// slowly is a verifier that pauses most of the time.
-type slowly struct{ *verifier }
+// throttledVerifier is a verifier that pauses most of the time.
+type throttledVerifier struct{ *verifier }
 
 // Walk implements verify.Meta.
-func (s slowly) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*verify.Range, error) {
+func (s throttledVerifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (*verify.Range, error) {
 	began := time.Now()
 	out, err := s.verifier.Walk(ctx, at, fn)
-	retry.Sleep(ctx, metadataCheckRest*time.Since(began))
+	retry.Sleep(ctx, pauseFactor*time.Since(began))
 	return out, err
 }
 
-// lastFound returns the findings of the latest check of any node.
-func (w *MetadataCheck) lastFound(ctx context.Context) overview.FindingsReport {
+// latestFindings returns the findings of the latest check of any node.
+func (w *MetadataCheck) latestFindings(ctx context.Context) overview.FindingsReport {
 	var last overview.FindingsReport
 	for _, l := range w.NodeReports(ctx, w.Checker.Controller.Topology()) {
 		if l.Found != nil && l.Found.At.After(last.At) {

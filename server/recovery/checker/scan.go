@@ -48,8 +48,8 @@ func sendScan(stream nodepb.Status_ScanServer, scan func(context.Context, func(v
 	return err
 }
 
-// scanElsewhere returns a function that reads the frames of another node's drive.
-func (c *Checker) scanElsewhere(at cluster.NodeID, id storage.DriveID) func(context.Context, func(verify.Frame) error) error {
+// remoteScanner returns a function that reads the frames of another node's drive.
+func (c *Checker) remoteScanner(at cluster.NodeID, id storage.DriveID) func(context.Context, func(verify.Frame) error) error {
 	return func(ctx context.Context, fn func(verify.Frame) error) error {
 		ctx, cancel := context.WithCancel(ctx) // fn may end the scan early
 		defer cancel()
@@ -85,14 +85,14 @@ func (c *Checker) scanElsewhere(at cluster.NodeID, id storage.DriveID) func(cont
 	}
 }
 
-// drivesElsewhere returns the reachable drives of the other nodes for the checker.
-func (c *Checker) drivesElsewhere() (out []verify.Drive) {
+// remoteDrives returns the reachable drives of the other nodes for the checker.
+func (c *Checker) remoteDrives() (out []verify.Drive) {
 	for _, d := range c.Controller.Topology().SortedDrives() {
 		if d.Node == c.Self {
 			continue
 		}
 		if store := c.Store(d.ID); store != nil && d.State == cluster.DriveActive {
-			out = append(out, verify.Drive{ID: d.ID, Path: string(d.Node) + ":" + d.Path, Store: store, Scan: c.scanElsewhere(d.Node, d.ID)})
+			out = append(out, verify.Drive{ID: d.ID, Path: string(d.Node) + ":" + d.Path, Store: store, Scan: c.remoteScanner(d.Node, d.ID)})
 		}
 	}
 	return out

@@ -22,10 +22,10 @@ import (
 // MetadataScrub is the worker that reads all blocks of the metadata on this node's drives. Requests and MetadataCheck
 // read only the leaders' replicas, so damage of the others would stay unnoticed until they are needed.
 type MetadataScrub struct {
-	Node  *Node
-	First time.Duration // see FirstScrubDelay
-	next  time.Time     // zero before the first step
-	again time.Time     // earliest time for another attempt to replace known damage
+	Node    *Node
+	First   time.Duration // see FirstScrubDelay
+	next    time.Time     // zero before the first step
+	retryAt time.Time     // earliest time for another attempt to replace known damage
 }
 
 // FirstScrubDelay is the time from a start to the first scrub, so that a node that restarts daily is scrubbed, too.
@@ -36,33 +36,33 @@ func (*MetadataScrub) Name() string { return "metadata scrub" }
 
 // Step implements worker.Worker.
 func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
-	n, rested := w.Node, time.Now()
+	n, resumed := w.Node, time.Now()
 	if w.next.IsZero() {
-		w.next = rested.Add(w.First)
+		w.next = resumed.Add(w.First)
 	}
 	// The scrubs of IntactReplicas find damage, too.
-	if rested.Before(w.next) && (rested.Before(w.again) || len(n.Groups.Damaged()) == 0) {
+	if resumed.Before(w.next) && (resumed.Before(w.retryAt) || len(n.Groups.Damaged()) == 0) {
 		return 0, false, nil
 	}
 	found, err := n.Groups.Scrub(ctx, func() {
-		retry.Sleep(ctx, metadataCheckRest*time.Since(rested))
-		rested = time.Now()
+		retry.Sleep(ctx, pauseFactor*time.Since(resumed))
+		resumed = time.Now()
 	})
 	if err != nil {
 		return 0, false, err
 	}
-	w.next = time.Now().Add(metadataCheckEvery)
+	w.next = time.Now().Add(checkInterval)
 	if len(found) == 0 {
 		return 0, false, nil
 	}
-	w.again = time.Now().Add(metadataCheckAgain)
+	w.retryAt = time.Now().Add(recheckInterval)
 	// Another node may be about to discard its own store, so only replicas that were just read count.
 	intact, err := n.IntactReplicas(ctx)
 	if err != nil {
 		return 0, false, err
 	}
 	for _, d := range found {
-		if continuesWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
+		if hasQuorumWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
 			n.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
 			continue
@@ -73,8 +73,8 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	return int64(len(found)), false, nil
 }
 
-// metadataScrubWait limits the time in which another node reads all of its metadata without a pause.
-const metadataScrubWait = time.Hour
+// remoteScrubTimeout limits the time in which another node reads all of its metadata without a pause.
+const remoteScrubTimeout = time.Hour
 
 // IntactReplicas scrubs the metadata on all nodes now, and returns the replicas that run on undamaged drives. The
 // replicas of a node that does not respond are missing. Error: ctx's.
@@ -113,7 +113,7 @@ func (n *Node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []s
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, metadataScrubWait)
+	ctx, cancel := context.WithTimeout(ctx, remoteScrubTimeout)
 	defer cancel()
 	resp, err := nodepb.NewStatusClient(conn).ScrubMetadata(ctx, &nodepb.ScrubMetadataRequest{})
 	return resp.GetIntact(), err
@@ -132,9 +132,9 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	return problems
 }
 
-// continuesWithout reports whether every group with a replica on a drive has enough intact voters on other drives.
+// hasQuorumWithout reports whether every group with a replica on a drive has enough intact voters on other drives.
 // local is the status of the groups in this process, which is newer than the topology.
-func continuesWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive storage.DriveID, intact map[cluster.ReplicaID]bool) bool {
+func hasQuorumWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive storage.DriveID, intact map[cluster.ReplicaID]bool) bool {
 	for _, g := range local {
 		if !slices.ContainsFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return r.Drive == drive }) {
 			continue

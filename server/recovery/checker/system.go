@@ -33,9 +33,9 @@ type Secrets struct {
 	Plaintext   bool         // the cluster runs without TLS
 }
 
-// others checks the system group: its own rows, identities, encryption keys, and what ranges know about buckets.
-func (v *verifier) others(ctx context.Context, found func(status.Problem)) error {
-	var suspects []suspicion
+// checkSystem checks the system group: its own rows, identities, encryption keys, and what ranges know about buckets.
+func (v *verifier) checkSystem(ctx context.Context, found func(status.Problem)) error {
+	var mismatches []bucketMismatch
 	err := v.c.ReadSystem(ctx, func(r pebble.Reader) (err error) {
 		view := multiraft.Snapshot(r)
 		defer view.Close()
@@ -56,8 +56,8 @@ func (v *verifier) others(ctx context.Context, found func(status.Problem)) error
 		} else if err != nil {
 			return err
 		}
-		if suspects, err = v.buckets.suspects(view); errs.Is(err, errs.Corrupt) {
-			suspects, err = nil, nil
+		if mismatches, err = v.buckets.mismatches(view); errs.Is(err, errs.Corrupt) {
+			mismatches, err = nil, nil
 		}
 		return err
 	})
@@ -68,22 +68,24 @@ func (v *verifier) others(ctx context.Context, found func(status.Problem)) error
 		found(status.Problem{Kind: verify.KindMetadata, Unchecked: errs.Is(err, errs.Unavailable), Detail: "the system group cannot be read: " + err.Error()})
 		return nil
 	}
-	return v.checkBuckets(ctx, suspects, found)
+	return v.checkBuckets(ctx, mismatches, found)
 }
 
-// still is the system group as of one moment, for packages that usually ask its leader. It rejects all changes.
-type still struct{ sysstate.View }
+// systemSnapshot is the system group as of one moment, for packages that usually ask its leader. It rejects all changes.
+type systemSnapshot struct{ sysstate.View }
 
-func (s still) Configuration(_ context.Context, fn func(sysstate.Reader) error) error { return fn(s) }
-func (s still) System(_ context.Context, fn func(sysstate.Reader) error) error        { return fn(s) }
-func (still) ConfigMark() (uint64, bool)                                              { return 1, true }
-func (still) Sys(context.Context, *metapb.SysCommand) (*metapb.SysResult, error) {
+func (s systemSnapshot) Configuration(_ context.Context, fn func(sysstate.Reader) error) error {
+	return fn(s)
+}
+func (s systemSnapshot) System(_ context.Context, fn func(sysstate.Reader) error) error { return fn(s) }
+func (systemSnapshot) ConfigMark() (uint64, bool)                                       { return 1, true }
+func (systemSnapshot) Sys(context.Context, *metapb.SysCommand) (*metapb.SysResult, error) {
 	return nil, errs.New(errs.InvalidState, "verify", "", "a check changes nothing")
 }
 
 func (v *verifier) checkIdentities(ctx context.Context, r pebble.Reader, found func(what, why string)) error {
 	cfg := v.c.Secrets.IAM
-	cfg.Meta = still{sysstate.NewView(r)}
+	cfg.Meta = systemSnapshot{sysstate.NewView(r)}
 	s, err := iam.New(cfg)
 	if err != nil {
 		return err
@@ -93,12 +95,12 @@ func (v *verifier) checkIdentities(ctx context.Context, r pebble.Reader, found f
 
 // checkKeys opens every encryption key, and one data key of each kind that objects have.
 func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(status.Problem)) error {
-	meta, asked := still{sysstate.NewView(r)}, map[string]bool{}
+	meta, requested := systemSnapshot{sysstate.NewView(r)}, map[string]bool{}
 	kmsCfg := v.c.Secrets.KMS
 	kmsCfg.Meta = meta
 	kmsCfg.Open = func(o *kms.ExternalService) (kms.Wrapper, error) {
 		w, err := v.c.Secrets.KMS.Open(o)
-		return once{w, o.Name, asked}, err
+		return onceWrapper{w, o.Name, requested}, err
 	}
 	keys := kms.New(kmsCfg)
 	ring := true // it opens; otherwise, no other key does
@@ -113,13 +115,13 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 		cfg.Keys = v.c.Secrets.ForeignKeys
 	}
 	store := objects.New(cfg)
-	for _, s := range v.keys.held {
+	for _, s := range v.keys.samples {
 		if b, err := meta.BucketByID(s.Bucket); err == nil {
 			s.BucketName = b.Name
 		}
 		_, err := store.DataKey(ctx, &s) // no other call: the key that seals new ones may not exist yet
 		// Keys that an operator disabled or deleted are no fault.
-		if err == nil || errors.Is(err, errAsked) || kms.Is(err, kms.Disabled) || kms.Is(err, kms.InvalidState) || kms.Is(err, kms.NotFound) || !ring && v.c.Secrets.ForeignKeys == nil {
+		if err == nil || errors.Is(err, errAlreadyRequested) || kms.Is(err, kms.Disabled) || kms.Is(err, kms.InvalidState) || kms.Is(err, kms.NotFound) || !ring && v.c.Secrets.ForeignKeys == nil {
 			continue
 		}
 		if kms.Is(err, kms.DependencyTimeout) {
@@ -131,27 +133,27 @@ func (v *verifier) checkKeys(ctx context.Context, r pebble.Reader, found func(st
 	return nil
 }
 
-// once asks an external key service only once to decrypt with each of its keys.
-type once struct {
+// onceWrapper asks an external key service only once to decrypt with each of its keys.
+type onceWrapper struct {
 	kms.Wrapper
-	name  string
-	asked map[string]bool
+	name      string
+	requested map[string]bool
 }
 
-var errAsked = errs.New(errs.InvalidState, "verify", "", "the key service was asked before")
+var errAlreadyRequested = errs.New(errs.InvalidState, "verify", "", "the key service was asked before")
 
-func (o once) Unwrap(ctx context.Context, key string, sealed []byte) ([]byte, error) {
-	if o.asked[o.name+"/"+key] {
-		return nil, errAsked
+func (o onceWrapper) Unwrap(ctx context.Context, key string, sealed []byte) ([]byte, error) {
+	if o.requested[o.name+"/"+key] {
+		return nil, errAlreadyRequested
 	}
-	o.asked[o.name+"/"+key] = true
+	o.requested[o.name+"/"+key] = true
 	return o.Wrapper.Unwrap(ctx, key, sealed)
 }
 
 // keySamples are one object or part for each key that protects data keys, and for each way in which data is stored.
 type keySamples struct {
-	seen map[keyKind]bool
-	held []objects.Held
+	seen    map[keyKind]bool
+	samples []objects.Held
 }
 
 type keyKind struct {
@@ -166,8 +168,8 @@ const keySamplesMax = 100_000
 
 func newKeySamples() *keySamples { return &keySamples{seen: map[keyKind]bool{}} }
 
-// note takes a row as a sample if there is none of its kind yet.
-func (k *keySamples) note(it *rangestate.Item) {
+// add takes a row as a sample if there is none of its kind yet.
+func (k *keySamples) add(it *rangestate.Item) {
 	h := objects.Held{Bucket: it.Bucket, Binding: crypt.KeyBinding{Owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}}}
 	var write []byte
 	switch {
@@ -177,7 +179,7 @@ func (k *keySamples) note(it *rangestate.Item) {
 		h.Data, h.Binding.Size, h.Binding.Part, write = it.Part.Data, int64(it.Part.Size), it.Part.Number, it.Part.WriteId
 	}
 	s := h.Data.GetSeal()
-	if s == nil || len(k.held) >= keySamplesMax || h.Encryption.GetMode() == metapb.Encryption_SSE_C {
+	if s == nil || len(k.samples) >= keySamplesMax || h.Encryption.GetMode() == metapb.Encryption_SSE_C {
 		return
 	}
 	kind := keyKind{it.Bucket, s.By, it.Part != nil, len(h.Data.Inline) > 0}
@@ -193,5 +195,5 @@ func (k *keySamples) note(it *rangestate.Item) {
 	k.seen[kind] = true
 	copy(h.Binding.Owner.Write[:], write)
 	h.Data, h.Encryption = &metapb.Data{Seal: s.CloneVT(), Chunks: nil}, h.Encryption.CloneVT()
-	k.held = append(k.held, h)
+	k.samples = append(k.samples, h)
 }

@@ -66,7 +66,7 @@ func (s *store) loseAndRestore(from backup.Folder) {
 	if err != nil {
 		s.Fatal(err)
 	}
-	got, err := core.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, b, backup.Wish{}, nil)
+	got, err := core.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, b, backup.RestoreOptions{}, nil)
 	if err != nil {
 		s.Fatal(err)
 	}

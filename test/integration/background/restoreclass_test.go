@@ -178,7 +178,7 @@ func TestRestoreAfterChangeOfZones(t *testing.T) {
 				testkit.Must(t, s.fs.Rename("/mnt/5", "/mnt/away"))
 				b, err := backup.Open(t.Context(), from)
 				testkit.Must(t, err)
-				_, err = core.RestoreMetadata(t.Context(), cfg, core.Env{FS: s.fs}, b, backup.Wish{Replace: true}, nil)
+				_, err = core.RestoreMetadata(t.Context(), cfg, core.Env{FS: s.fs}, b, backup.RestoreOptions{Replace: true}, nil)
 				testkit.Must(t, err)
 				s.openInZones(zones...)
 				time.Sleep(30 * time.Second)

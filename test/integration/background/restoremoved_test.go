@@ -35,7 +35,7 @@ func (s *store) replaceMetadata(from backup.Folder) {
 	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone, cfg.Reserve = "/data", s.zones, s.drives, 1
 	b, err := backup.Open(s.Context(), from)
 	if err == nil {
-		_, err = core.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, b, backup.Wish{Replace: true}, nil)
+		_, err = core.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, b, backup.RestoreOptions{Replace: true}, nil)
 	}
 	if err != nil {
 		s.Fatal(err)

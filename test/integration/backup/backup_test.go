@@ -149,7 +149,7 @@ func (w *world) restore(fs *vfsx.Mem, from string, replace bool) error {
 	if err := b.Verify(w.t.Context(), nil); err != nil {
 		return err
 	}
-	_, err = core.RestoreMetadata(w.t.Context(), w.settings(), core.Env{FS: fs}, b, backup.Wish{Replace: replace}, nil)
+	_, err = core.RestoreMetadata(w.t.Context(), w.settings(), core.Env{FS: fs}, b, backup.RestoreOptions{Replace: replace}, nil)
 	return err
 }
 

@@ -157,7 +157,7 @@ func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 		RecoverOffline: func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
 			return core.RecoverStopped(ctx, cfg, core.Env{FS: m.fs}, lost, planned)
 		},
-		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.Wish, progress func(backup.Progress)) (backup.Restored, error) {
+		RestoreMetadata: func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
 			return server.RestoreMetadata(ctx, cfg, core.Env{FS: m.fs}, from, wish, progress)
 		},
 	}

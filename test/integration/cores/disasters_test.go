@@ -397,7 +397,7 @@ func (d *doomed) metadataIsLost() {
 			d.must(n.Start(d.Context()))
 		}
 	}
-	d.must(restore(d.T, d.c, at, from.from, backup.Wish{}))
+	d.must(restore(d.T, d.c, at, from.from, backup.RestoreOptions{}))
 	d.start()
 	d.want = map[string][]byte{}
 	for key, body := range from.want {

@@ -116,7 +116,7 @@ func TestBackupFromBeforeOtherAuthorities(t *testing.T) {
 		}
 		newest := identityOf(t, first).Pin()
 		loseAll(t, c)
-		if err := restore(t, c, first, b, backup.Wish{}); err != nil {
+		if err := restore(t, c, first, b, backup.RestoreOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := first.Start(t.Context()); err != nil {
@@ -210,7 +210,7 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 		time.Sleep(2 * time.Minute) // until the drives have copies of the keys
 	}
 	loseAll(t, c)
-	if err := restore(t, c, first, from, backup.Wish{}); err != nil {
+	if err := restore(t, c, first, from, backup.RestoreOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := first.Start(t.Context()); err != nil {

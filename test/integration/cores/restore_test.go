@@ -58,7 +58,7 @@ func loseMetadata(t *testing.T, n *netcluster.Node, dir string) {
 }
 
 // restore restores the metadata at a node that is stopped.
-func restore(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, b *backup.Backup, wish backup.Wish) error {
+func restore(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, b *backup.Backup, wish backup.RestoreOptions) error {
 	t.Helper()
 	host := c.Net.Host(n.Place())
 	defer host.Kill()
@@ -88,7 +88,7 @@ func restoreACluster(t *testing.T, kept bool) {
 	for _, n := range c.Nodes {
 		dirs[n] = driveDir(n)
 	}
-	refused := func(b *backup.Backup, wish backup.Wish, kind errs.Kind, words string) {
+	refused := func(b *backup.Backup, wish backup.RestoreOptions, kind errs.Kind, words string) {
 		t.Helper()
 		if err := restore(t, c, first, b, wish); !errs.Is(err, kind) || !strings.Contains(err.Error(), words) {
 			t.Errorf("%+v: %v; it should say %q", wish, err, words)
@@ -124,23 +124,23 @@ func restoreACluster(t *testing.T, kept bool) {
 	}
 
 	stop(first)
-	refused(b, backup.Wish{}, errs.Conflict, "has metadata")
+	refused(b, backup.RestoreOptions{}, errs.Conflict, "has metadata")
 	loseMetadata(t, first, dirs[first])
-	refused(b, backup.Wish{Replace: true}, errs.Conflict, "the cluster still has its metadata")
+	refused(b, backup.RestoreOptions{Replace: true}, errs.Conflict, "the cluster still has its metadata")
 	stop(c.Nodes[1:]...)
-	refused(b, backup.Wish{}, errs.Conflict, "--lost b1,c1")
+	refused(b, backup.RestoreOptions{}, errs.Conflict, "--lost b1,c1")
 	loseMetadata(t, c.Nodes[1], dirs[c.Nodes[1]])
 	if !kept {
 		loseMetadata(t, last, dirs[last])
 	}
 	start(c.Nodes[1])
-	refused(b, backup.Wish{Lost: []string{"b1"}}, errs.Conflict, "b1 responds, so it is not lost")
-	refused(b, backup.Wish{Lost: []string{"c1", "d1"}}, errs.Conflict, `no other node "d1"`)
+	refused(b, backup.RestoreOptions{Lost: []string{"b1"}}, errs.Conflict, "b1 responds, so it is not lost")
+	refused(b, backup.RestoreOptions{Lost: []string{"c1", "d1"}}, errs.Conflict, `no other node "d1"`)
 	start(last)
 	if kept {
-		refused(b, backup.Wish{}, errs.Conflict, "'cairn recover' continues with that copy")
+		refused(b, backup.RestoreOptions{}, errs.Conflict, "'cairn recover' continues with that copy")
 	}
-	if err := restore(t, c, first, b, backup.Wish{Replace: kept}); err != nil {
+	if err := restore(t, c, first, b, backup.RestoreOptions{Replace: kept}); err != nil {
 		t.Fatal(err)
 	}
 	start(first)

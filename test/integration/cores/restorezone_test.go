@@ -55,7 +55,7 @@ func TestRecoveryAfterChangeOfZone(t *testing.T) {
 					}
 					testkit.Must(t, c.Nodes[1].Start(t.Context()))
 					testkit.Must(t, c.Nodes[2].Start(t.Context()))
-					testkit.Must(t, restore(t, c, first, b, backup.Wish{}))
+					testkit.Must(t, restore(t, c, first, b, backup.RestoreOptions{}))
 					testkit.Must(t, first.Start(t.Context()))
 				}
 				time.Sleep(settle)

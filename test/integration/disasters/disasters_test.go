@@ -375,7 +375,7 @@ func (l *life) metadataIsLost() {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = "/data", 1
 	l.config(&cfg)
-	_, err = core.RestoreMetadata(l.Context(), cfg, core.Env{FS: l.fs}, b, backup.Wish{}, nil)
+	_, err = core.RestoreMetadata(l.Context(), cfg, core.Env{FS: l.fs}, b, backup.RestoreOptions{}, nil)
 	l.must(err)
 	l.want = map[string][]byte{}
 	for key, p := range from.want {

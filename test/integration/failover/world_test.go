@@ -74,7 +74,7 @@ func (s *store) restore(dir string) {
 	testkit.Must(s.T, err)
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = s.dir, 1
-	_, err = server.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, from, backup.Wish{Replace: true}, nil)
+	_, err = server.RestoreMetadata(s.Context(), cfg, core.Env{FS: s.fs}, from, backup.RestoreOptions{Replace: true}, nil)
 	testkit.Must(s.T, err)
 	s.start()
 }

@@ -13,8 +13,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// carrier returns the part of an import that brings users and bucket settings into the root account.
-func (c *Core) carrier() *settings.Carrier {
+// settingsImporter returns the part of an import that brings users and bucket settings into the root account.
+func (c *Core) settingsImporter() *settings.Carrier {
 	return settings.New(settings.Config{
 		Identities: c.Identities, Account: config.AccountID(config.RootName), Do: c.localS3(c.Objects), Check: c.localS3(nil),
 		Root: func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },

@@ -35,13 +35,13 @@ func (c *Core) makeRangeWorkers(tune *Tuning) {
 	cfg := tune.Load
 	cfg.Self, cfg.Meter, cfg.Host, cfg.Ranges, cfg.Placer, cfg.Logger = c.nodeID(), &c.meter, c.Groups, c.Splits, c.Controller, c.env.Logger
 	if c.node != nil {
-		cfg.Peer = c.node.loadOf
+		cfg.Peer = c.node.loadClient
 	}
 	c.balancer = balancer.New(cfg)
 }
 
-// loadOf returns the service with which another node reports its load.
-func (n *node) loadOf(id cluster.NodeID) (nodepb.LoadClient, error) {
+// loadClient returns the service with which another node reports its load.
+func (n *node) loadClient(id cluster.NodeID) (nodepb.LoadClient, error) {
 	conn, err := n.client.Conn(id, rpc.Meta)
 	if err != nil {
 		return nil, err
