@@ -103,7 +103,7 @@ pictures: ## regenerate the pictures of the console in docs
 .PHONY: screenshots
 screenshots: ## every page of the console in both themes and three widths, in bin/screenshots
 	mkdir -p bin/screenshots
-	CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots $(GO) test -tags 'e2e long' -count=1 -timeout 20m -run '^TestConsolePictures$$' ./test/e2e
+	CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots $(GO) test -tags 'e2e long' -count=1 -timeout 20m -run '^TestConsolePagesFitEveryScreen$$' ./test/e2e
 
 .PHONY: e2e-console
 e2e-console: ## the web console in Chromium (make tools)
@@ -115,11 +115,11 @@ e2e-cluster: ## clusters of processes: zones stopped and cut off, kills, histori
 
 .PHONY: torture
 torture: ## 15 minutes of clients while nodes and drives come, go and fail, as root in network namespaces; growing, shrinking (make e2e makes each change once)
-	CAIRN_TORTURE=$${CAIRN_TORTURE:-15m} $(GO) test -tags e2e -count=1 -timeout 90m -v -run '^(TestTorture|TestGrowAndShrink|TestGrowingAsTold|TestEmptiedDrive)$$' ./test/e2e
+	CAIRN_TORTURE=$${CAIRN_TORTURE:-15m} $(GO) test -tags e2e -count=1 -timeout 90m -v -run '^(TestTorture|TestGrowAndShrink|TestDocsResizingCommandsWork|TestEmptiedDrive)$$' ./test/e2e
 
 .PHONY: moving-load
 moving-load: ## a load moves through many prefixes of six simulated nodes, and the work of each node is counted (CI runs a short version)
-	$(GO) test -count=$${CAIRN_ROUNDS:-3} -timeout $(E2E_TIMEOUT) -v -run '^(TestLoadMoves|TestWorkIsEven)$$' ./test/integration/cores -load.prefixes 12
+	$(GO) test -count=$${CAIRN_ROUNDS:-3} -timeout $(E2E_TIMEOUT) -v -run '^(TestRangesFollowAMovingLoad|TestWorkIsEven)$$' ./test/integration/cores -load.prefixes 12
 
 .PHONY: sites
 sites: ## replication: two clusters with a bad link and killed leaders, random histories of sites, and each rule removed in turn (CI runs short versions)
@@ -159,14 +159,14 @@ install-test: ## make dist twice, the package on a clean Debian, a short year, t
 year: ## a year of three servers from the package, in minutes: disks, machines, power, addresses, keys, releases (as root; needs Docker)
 	CAIRN_YEAR=long $(GO) test -tags dist -count=1 -timeout 60m -v -run '^TestInstall$$/^year$$' ./test/release/dist
 
-.PHONY: servers-as-told
-servers-as-told: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
-	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestServersAsTold$$' ./test/release/dist
+.PHONY: test-docs-servers
+test-docs-servers: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
+	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestDocsServerCommandsWork$$' ./test/release/dist
 
 .PHONY: kubernetes
 kubernetes: ## the manual's kubectl commands on a real Kubernetes in containers (as root; needs Docker; KUBERNETES names a directory with its binaries)
 	@test -d "$$KUBERNETES" || { echo "set KUBERNETES to a directory with kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy and kubectl of Kubernetes 1.35, etcd and coredns"; exit 1; }
-	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestKubernetesAsTold$$' ./test/release/dist
+	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestDocsKubernetesCommandsWork$$' ./test/release/dist
 
 .PHONY: brokers
 brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/scripts/tools.sh brokers installs them)
@@ -175,30 +175,30 @@ brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/scripts/tool
 
 .PHONY: openbao
 openbao: ## keys in your own Vault or OpenBao (BAO=its binary), which is killed under load; the manual's commands for it
-	$(GO) test -tags 'e2e stores' -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestVault(AsTold)?$$' ./test/e2e
+	$(GO) test -tags 'e2e stores' -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(Vault|DocsVaultCommandsWork)$$' ./test/e2e
 
 .PHONY: sites-s3
 sites-s3: ## replication to MinIO and a Versity gateway (MINIO and VERSITY name their binaries)
 	@test -x "$$MINIO" -a -x "$$VERSITY" || { echo "set MINIO to the path of a minio binary, and VERSITY to that of versitygw"; exit 1; }
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestOtherStores$$' ./test/integration/sites
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestReplicationReachesMinIOAndVersity$$' ./test/integration/sites
 
 .PHONY: originals
 originals: ## the scripts that test the image cairn-minio, with the original programs (MINIO and MC name their binaries)
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOriginals$$' ./cmd/cairn-minio
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -run '^TestOriginalMinIOAndMCGiveTheExpectedResults$$' ./cmd/cairn-minio
 
 .PHONY: migration
 migration: ## imports with many random faults, and from a real MinIO with CAIRN_OBJECTS (a million) small objects (MINIO and MC name its binaries)
 	CAIRN_SEEDS=$${CAIRN_SEEDS:-20} CAIRN_VERSIONS=$${CAIRN_VERSIONS:-1000000} $(GO) test -count=1 -timeout $(E2E_TIMEOUT) ./test/integration/imports
 	CAIRN_OBJECTS=$${CAIRN_OBJECTS:-1000000} MINIO_HOST=192.0.2.1 unshare -rn sh -c 'ip link set lo up && ip address add $$MINIO_HOST/32 dev lo && exec "$$@"' - \
-		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(GoingBack|Speed)?$$' ./test/integration/imports
+		$(GO) test -tags stores -count=1 -timeout 120m -v -run '^TestMinIO(MigrationSurvivesKills|ImportCanBeCanceled|Speed)$$' ./test/integration/imports
 
 .PHONY: import-witness
 import-witness: ## imports from a real MinIO and Versity gateway with restarts behind a proxy, checked with boto3 (MINIO and VERSITYGW name the binaries)
-	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestWitness$$' ./test/integration/imports
+	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestIndependentScriptConfirmsImports$$' ./test/integration/imports
 
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
-	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(MinIO|RandomPolicies)$$' ./server/migration/settings
+	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(ImportedUsersKeepTheirAccessOfMinIO|RandomPoliciesAllowNoMoreThanInMinIO)$$' ./server/migration/settings
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestGroupSet(t *testing.T) {
+func TestGroupSetStoresSuccessiveIDsAsRuns(t *testing.T) {
 	var s GroupSet
 	model := map[GroupID]bool{}
 	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(50) {
@@ -24,7 +24,7 @@ func TestGroupSet(t *testing.T) {
 	}
 }
 
-func TestReach(t *testing.T) {
+func TestOnlyARangeThatGrewIsScannedAgain(t *testing.T) {
 	var r Reach
 	for i, c := range []struct {
 		generation uint64

@@ -301,9 +301,9 @@ func answerOfAWS(operation, fault string) string {
 	return ""
 }
 
-// TestFaults checks that every supported operation rejects every fault that the service model knows, and accepts the
+// Every supported operation rejects every fault that the service model knows, and accepts the
 // request without it.
-func TestFaults(t *testing.T) {
+func TestEveryOperationRejectsInvalidInput(t *testing.T) {
 	handled := map[string]bool{}
 	for _, op := range operations() {
 		handled[op.name] = op.handle != nil && op.variant != "old"

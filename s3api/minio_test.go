@@ -50,7 +50,7 @@ func (h *harness) inRegion(region, method, target, body string) answer {
 	return h.send(req)
 }
 
-func TestMinIOHealth(t *testing.T) {
+func TestMinIOHealthChecksReportReadiness(t *testing.T) {
 	var down atomic.Bool
 	h := newHarness(t, asMinIO(), func(c *Config) {
 		c.Domains = []string{"s3.test"}
@@ -77,7 +77,7 @@ func TestMinIOHealth(t *testing.T) {
 	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 404, "NoSuchBucket")
 }
 
-func TestMinIORegionsAndNames(t *testing.T) {
+func TestMinIORegionsAndNamesAreAccepted(t *testing.T) {
 	const location = "<CreateBucketConfiguration><LocationConstraint>local</LocationConstraint></CreateBucketConfiguration>"
 	h, plain := newHarness(t, asMinIO()), newHarness(t)
 	for _, region := range []string{"", "auto", "eu-central-2"} {
@@ -96,7 +96,7 @@ func TestMinIORegionsAndNames(t *testing.T) {
 	h.want(h.inRegion("auto", "GET", "/bucket", ""), 403, "SignatureDoesNotMatch")
 }
 
-func TestMinIOCORS(t *testing.T) {
+func TestMinIOCORSAllowsOnlyConfiguredOrigins(t *testing.T) {
 	const app = "https://app.example.com"
 	allowed := func(a answer) string {
 		return a.Header.Get("Access-Control-Allow-Origin") + " " + a.Header.Get("Access-Control-Allow-Credentials")
@@ -205,8 +205,8 @@ func TestStepsRepeatPanics(t *testing.T) {
 	s.wait()
 }
 
-// TestMinIOTargets: a target keeps MinIO's ARN for the client, and is stored in a form that every release understands.
-func TestMinIOTargets(t *testing.T) {
+// A target keeps MinIO's ARN for the client, and is stored in a form that every release understands.
+func TestMinIOTargetsKeepTheirARNs(t *testing.T) {
 	const arn = "arn:minio:sqs::PRIMARY:webhook"
 	doc := notificationDoc("<QueueConfiguration><Queue>" + arn + "</Queue><Event>s3:ObjectCreated:*</Event></QueueConfiguration>")
 	targets := &announced{}
@@ -243,16 +243,17 @@ func TestAttributesOmitPartCountInBothModes(t *testing.T) {
 	}
 }
 
-// TestQuotesInMessages: minio-go's tests search the body of an error without decoding it.
-func TestQuotesInMessages(t *testing.T) {
+// minio-go's tests search the body of an error without decoding it.
+func TestQuotesInMessagesAreNotEscaped(t *testing.T) {
 	a := newHarness(t).unsigned("GET", "/", "Authorization", "AWS4-HMAC-SHA256 <a=b")
 	if !strings.HasSuffix(a.element("Message"), `unknown field "&lt;a".`) {
 		t.Errorf("got %s, want literal quotes around the escaped field name", a.body)
 	}
 }
 
-// TestMinIOAdvice: MinIO's own paths name what to use instead, but do not hide the keys of a bucket outside the mode.
-func TestMinIOAdvice(t *testing.T) {
+// TestMinIOPathsNameTheirReplacement: MinIO's own paths name what to use instead, but do not hide the keys of a bucket
+// outside the mode.
+func TestMinIOPathsNameTheirReplacement(t *testing.T) {
 	h, plain := newHarness(t, asMinIO("*")), newHarness(t)
 	for _, h := range []*harness{h, plain} {
 		for path, want := range map[string]string{
@@ -275,7 +276,7 @@ func TestMinIOAdvice(t *testing.T) {
 	plain.want(plain.do("PUT", "/minio/admin/v3/info", nil), 200, "")
 }
 
-func TestAdminVersion4IsToldToUseVersion3(t *testing.T) {
+func TestAdminVersion4IsReferredToVersion3(t *testing.T) {
 	h := newHarness(t, asMinIO())
 	h.want(h.unsigned("GET", "/minio/admin/v4/list-users"), http.StatusUpgradeRequired, "")
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestOrderOfFaults checks that of several faults, those of the bucket are reported first, then those of the caller,
+// Of several faults, those of the bucket are reported first, then those of the caller,
 // and then those of the request. The result is the same for a request without other faults.
-func TestOrderOfFaults(t *testing.T) {
+func TestErrorsAreOrderedByBucketCallerAndRequest(t *testing.T) {
 	h := newHarness(t)
 	h.bucket("bucket")
 	stranger := *h
@@ -48,8 +48,8 @@ func TestOrderOfFaults(t *testing.T) {
 	h.want(h.do("PUT", "/new-bucket", []byte("x")), 400, "MalformedXML")
 }
 
-// TestFailedCondition checks that the error names the failed condition.
-func TestFailedCondition(t *testing.T) {
+// The error names the failed condition.
+func TestFailedConditionIsNamedInTheError(t *testing.T) {
 	h := newHarness(t)
 	h.bucket("bucket")
 	h.want(h.do("PUT", "/bucket/k", []byte("body")), 200, "")

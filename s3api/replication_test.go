@@ -85,8 +85,8 @@ func (h *harness) storedReplication() *metapb.ReplicationConfig {
 	return h.fake.buckets["bucket"].Replication
 }
 
-// TestReplicationRoundTrip checks that a configuration is returned exactly as it was put, and stored with its meaning.
-func TestReplicationRoundTrip(t *testing.T) {
+// A configuration is returned exactly as it was put, and stored with its meaning.
+func TestReplicationConfigurationIsReturnedAsPut(t *testing.T) {
 	h, _ := newReplicating(t)
 	h.want(h.do("GET", "/bucket?replication", nil), 404, "ReplicationConfigurationNotFoundError")
 	for _, doc := range []string{
@@ -119,8 +119,8 @@ func TestReplicationRoundTrip(t *testing.T) {
 	}
 }
 
-// TestInvalidReplication checks that an invalid configuration changes nothing, and causes no request to another site.
-func TestInvalidReplication(t *testing.T) {
+// An invalid configuration changes nothing, and causes no request to another site.
+func TestInvalidReplicationChangesNothing(t *testing.T) {
 	h, sites := newReplicating(t)
 	h.want(h.putReplication(fullReplication), 200, "")
 	before := h.storedReplication()
@@ -188,8 +188,8 @@ func TestReplicationNeedsVersioningAndADestination(t *testing.T) {
 	}
 }
 
-// TestReplicationWithoutSiteInARN checks what AWS's own form of an ARN means.
-func TestReplicationWithoutSiteInARN(t *testing.T) {
+// TestReplicationWithoutSiteInARNNeedsAnUnambiguousSite checks what AWS's own form of an ARN means.
+func TestReplicationWithoutSiteInARNNeedsAnUnambiguousSite(t *testing.T) {
 	h, sites := newReplicating(t)
 	first, second := replicationOf(toBucket(1, "arn:aws:s3:::copy", "")), replicationOf(toBucket(1, "arn:aws:s3:::other", ""))
 	sites.names = nil
@@ -236,7 +236,7 @@ func TestSitesBelongToOneAccount(t *testing.T) {
 	}
 }
 
-func TestReplicationStatusHeader(t *testing.T) {
+func TestReplicationStatusHeaderIsReturned(t *testing.T) {
 	h := newHarness(t)
 	for status, want := range map[metapb.ReplicationStatus]string{0: "", 1: "COMPLETED", 2: "PENDING", 3: "FAILED", 4: "REPLICA"} {
 		q := &request{h: h.handler, r: httptest.NewRequest("HEAD", "/bucket/k", nil)}

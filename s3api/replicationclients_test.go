@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestReplicationAsClientsSendIt: mc sends options and parts of filters that are not set as empty elements, and
+// Mc sends options and parts of filters that are not set as empty elements, and
 // Terraform can send a token for object lock.
-func TestReplicationAsClientsSendIt(t *testing.T) {
+func TestReplicationAsClientsSendItIsAccepted(t *testing.T) {
 	h, _ := newReplicating(t)
 	const unset = `<DeleteReplication><Status></Status></DeleteReplication><ExistingObjectReplication><Status></Status></ExistingObjectReplication>` +
 		`<SourceSelectionCriteria><ReplicaModifications><Status></Status></ReplicaModifications></SourceSelectionCriteria>`

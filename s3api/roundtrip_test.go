@@ -6,9 +6,9 @@ import (
 	"cairn/s3api/objects"
 )
 
-// TestRoundTrips checks that tools can read a setting, edit it and write it back. cairn must accept everything that
+// Tools can read a setting, edit it and write it back. cairn must accept everything that
 // cairn, AWS and AWS's console return, with the same meaning.
-func TestRoundTrips(t *testing.T) {
+func TestSettingsCanBeReadAndWrittenBack(t *testing.T) {
 	h := newHarness(t, func(c *Config) { c.ObjectOwnership = objects.ObjectWriter })
 	h.fake.targets = []string{"q", "f"}
 	h.want(h.do("PUT", "/bucket", nil, "X-Amz-Bucket-Object-Lock-Enabled", "true"), 200, "")

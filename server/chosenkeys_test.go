@@ -13,9 +13,9 @@ import (
 	"cairn/server/admin"
 )
 
-// TestChosenKeys: keys from another store work with every kind of signature and in the console, and cannot shadow other
+// Keys from another store work with every kind of signature and in the console, and cannot shadow other
 // keys.
-func TestChosenKeys(t *testing.T) {
+func TestChosenKeysWorkEverywhereAndShadowNoOthers(t *testing.T) {
 	l := newLab(t)
 	for i, key := range []string{"abc", "ABC", "ann@example.com", "a/b+c", "jörg", "ASIAPACIFIC"} {
 		secret := "secret +/=" + key

@@ -31,7 +31,7 @@ func (r *running) visit(url string) *http.Response {
 	return resp
 }
 
-func TestCompatAddresses(t *testing.T) {
+func TestCompatAddressesServeHealthAndConsole(t *testing.T) {
 	r := run(t, compat)
 	if resp := r.visit(r.s3 + "/minio/health/live"); resp.StatusCode != 200 {
 		t.Errorf("the liveness check returned %s, want 200", resp.Status)
@@ -42,8 +42,8 @@ func TestCompatAddresses(t *testing.T) {
 	}
 }
 
-// TestCompatACLs: an ACL that MinIO ignores publishes nothing and needs no permission, even if ACLs are enabled later.
-func TestCompatACLs(t *testing.T) {
+// An ACL that MinIO ignores publishes nothing and needs no permission, even if ACLs are enabled later.
+func TestCompatACLsPublishNothing(t *testing.T) {
 	r, ctx := run(t, compat), t.Context()
 	root, bucket := r.as("ROOTKEY", "root-secret-key"), aws.String("uploads")
 	public := func(key string) *s3.PutObjectInput {

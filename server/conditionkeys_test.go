@@ -32,7 +32,7 @@ func TestDenyHoldsInEveryAPI(t *testing.T) {
 	}
 }
 
-func TestSignatureAgeOfVersion2(t *testing.T) {
+func TestSignatureAgeConditionCoversVersion2(t *testing.T) {
 	l := newLab(t)
 	l.user("zoe", allOwn)
 	l.wants(200, "root", "PUT", "/team/a", nil)

@@ -91,8 +91,8 @@ func prepared(t *testing.T) mc {
 	return root
 }
 
-// TestMinIOAdmin: the calls of a script have their effect on S3, even if the script runs twice.
-func TestMinIOAdmin(t *testing.T) {
+// The calls of a script have their effect on S3, even if the script runs twice.
+func TestMinIOAdminCallsTakeEffectAndCanBeRepeated(t *testing.T) {
 	m := prepared(t)
 	m.writes("app", "app-secret", "AccessDenied")
 	for _, attached := range []int{200, 400} {
@@ -144,7 +144,7 @@ func TestMinIOAdmin(t *testing.T) {
 	m.call(200, "GET info", "", `"onlineDisks":1`, `"buckets":{"count":1}`)
 }
 
-func TestMinIOAdminRejects(t *testing.T) {
+func TestMinIOAdminRejectsInvalidCalls(t *testing.T) {
 	m := prepared(t)
 	m.call(400, "PUT add-user?accessKey=new", `{"secretKey":"not-encrypted-but-long-enough-to-be-taken-for-it"}`, "cannot be decrypted")
 	m.call(400, "PUT add-user?accessKey=new", `!{"secretKey":"short"}`, "secret key")
@@ -167,8 +167,8 @@ func TestMinIOAdminRejects(t *testing.T) {
 	run(t).mc("ROOTKEY", "root-secret-key").call(501, "GET list-users", "", "cairn user", "--compat minio")
 }
 
-// TestMinIOAdminPermissions: each call needs the actions of IAM for what it does, and a Deny of any of them stops it.
-func TestMinIOAdminPermissions(t *testing.T) {
+// Each call needs the actions of IAM for what it does, and a Deny of any of them stops it.
+func TestMinIOAdminCallsNeedTheirIAMActions(t *testing.T) {
 	m := prepared(t)
 	m.call(200, "PUT add-user?accessKey=admin", `!{"secretKey":"admin-secret"}`)
 	m.call(200, attach, `!{"policies":["consoleAdmin"],"user":"admin"}`)
@@ -235,8 +235,8 @@ func TestMinIOAdminPermissions(t *testing.T) {
 	admin.call(200, attach, `!{"policies":["readonly"],"user":"app"}`)
 }
 
-// TestMinIOAdminRecords: records name the caller and what was changed or denied, but no secret.
-func TestMinIOAdminRecords(t *testing.T) {
+// Records name the caller and what was changed or denied, but no secret.
+func TestMinIOAdminRecordsNameTheCallerButNoSecret(t *testing.T) {
 	m := prepared(t)
 	m.must(nil, m.admin.SetTrail(t.Context(), &status.Trail{File: true}))
 	m.call(200, "PUT add-user?accessKey=new&secretKey=hush-query", `!{"secretKey":"hush-user"}`)

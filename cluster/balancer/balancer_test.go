@@ -119,7 +119,7 @@ func TestSplitNeedsLastingDivisibleLoad(t *testing.T) {
 	}
 }
 
-func TestWhenIdleRangesMerge(t *testing.T) {
+func TestIdleRangesMergeOnlyWhenDue(t *testing.T) {
 	for _, byHand := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
 			w := newWorld(100)

@@ -10,9 +10,9 @@ import (
 	"cairn/test/testkit/bubble"
 )
 
-// TestFlappingDrive checks that a drive that repeatedly goes down does not prevent data without redundancy from being
+// A drive that repeatedly goes down does not prevent data without redundancy from being
 // rewritten, and delays other data only for a limited time.
-func TestFlappingDrive(t *testing.T) {
+func TestFlappingDriveDoesNotBlockUrgentRewrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}, NextPG: 1}
 		// Each round adds drives, and groups for all drives. Only the last groups are not outgrown. The first ones have no

@@ -168,7 +168,7 @@ func TestOnlyABannedReplicaOfAMergedRangeIsSetAside(t *testing.T) {
 }
 
 // If each drive was recovered without the other, one of them still continues.
-func TestPairRecoveredTwice(t *testing.T) {
+func TestPairRecoveredTwiceKeepsOneHistory(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
 		for i := range 2 {

@@ -8,9 +8,9 @@ import (
 	"cairn/test/testkit/bubble"
 )
 
-// TestRoundOfAnOldTerm: reads that wait for a round fail as soon as a read of another term takes its place, not only
+// Reads that wait for a round fail as soon as a read of another term takes its place, not only
 // when their own context ends.
-func TestRoundOfAnOldTerm(t *testing.T) {
+func TestRoundOfAnOldTermFailsItsReadsImmediately(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		rs, r := &rounds{running: true}, &replica{cutCh: make(chan struct{})} // a round is in progress
 		old := make(chan error, 1)

@@ -10,7 +10,7 @@ import (
 	"cairn/storage"
 )
 
-func TestDivide(t *testing.T) {
+func TestDivideBalancesLaterRequests(t *testing.T) {
 	const n = 500 // samples in a period
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for _, c := range []struct {

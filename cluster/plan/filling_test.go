@@ -33,7 +33,7 @@ func fillings() *cluster.Topology {
 	return t
 }
 
-func TestFillingOf(t *testing.T) {
+func TestFillingIsComputedForEachGroup(t *testing.T) {
 	top := fillings()
 	for id, want := range map[storage.PGID]Filling{1: NotFilling, 2: NotFilling, 3: FillMissing, 4: FillMissing, 5: FillMissing, 6: FillLeaving, 7: FillEven} {
 		pg := top.PGs[id]
@@ -44,7 +44,7 @@ func TestFillingOf(t *testing.T) {
 }
 
 // While data movement is paused, repair still restores missing redundancy, and the topology itself does not change.
-func TestUrgent(t *testing.T) {
+func TestPausedMovementStillRestoresRedundancy(t *testing.T) {
 	top := fillings()
 	both := top.PGs[7] // one position only moves, the other one lacks redundancy
 	both.ID, both.Drives, both.DirtySince = 8, []storage.DriveID{testID(1), testID(4)}, []storage.Epoch{1, 5}

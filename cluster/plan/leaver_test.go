@@ -9,7 +9,7 @@ import (
 )
 
 // A drive is listed with its node if both were asked to leave.
-func TestLeavers(t *testing.T) {
+func TestRemovedDriveIsListedWithItsNode(t *testing.T) {
 	top := &cluster.Topology{
 		Nodes:  map[cluster.NodeID]cluster.Node{"a": {ID: "a", Zone: "z", Leaving: true}, "b": {ID: "b", Zone: "z"}},
 		Drives: map[storage.DriveID]cluster.Drive{},
@@ -31,7 +31,7 @@ func TestLeavers(t *testing.T) {
 }
 
 // A drive has the last copies if the loss of another one has already used up the redundancy.
-func TestLastCopies(t *testing.T) {
+func TestLastCopiesAreFoundOnceRedundancyIsUsedUp(t *testing.T) {
 	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
 	var ids []storage.DriveID
 	var replicas []cluster.Replica

@@ -151,7 +151,7 @@ func TestLoadSpreadsAndRangesMergeAgain(t *testing.T) {
 	}
 }
 
-func TestLoadThatChangesNothing(t *testing.T) {
+func TestLoadCausesNoStepThatCannotHelp(t *testing.T) {
 	for name, change := range map[string]func(*loadModel){
 		"below the threshold": func(m *loadModel) { m.Ranges[0].Writes, m.Ranges[0].Reads = 500, 1900 },
 		"no key divides it":   func(m *loadModel) { m.Ranges[0].Divisible = false },
@@ -177,7 +177,7 @@ func TestLoadThatChangesNothing(t *testing.T) {
 	}
 }
 
-func TestWhatKeepsRangesApart(t *testing.T) {
+func TestBusyHeldOrLargeRangesDoNotMerge(t *testing.T) {
 	for name, change := range map[string]func(left, right *RangeLoad){
 		"":                   func(_, _ *RangeLoad) {},
 		"in use":             func(left, _ *RangeLoad) { left.Unused = false },

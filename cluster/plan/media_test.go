@@ -84,7 +84,7 @@ func TestFollowerOnAHardDiskIsNotPromotedInsteadOfAnSSD(t *testing.T) {
 	}
 }
 
-func TestFastLeaders(t *testing.T) {
+func TestLeadersPreferFastDrives(t *testing.T) {
 	for media, want := range map[string]string{"hhh": "[1 2 3]", "hsm": "[2 3]", "h?h": "[2]", "s??": "[1 3]"} {
 		w := newWorld(t, zoned(3)).withMedia(media)
 		w.v.Drives[2].Node = "other"

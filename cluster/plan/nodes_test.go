@@ -107,7 +107,7 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 	}
 }
 
-func TestMovesOfVotersOverNodes(t *testing.T) {
+func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 	change := func(fn func(*cluster.Drive), drives ...int) func(*cluster.Topology) {
 		return func(t *cluster.Topology) {
 			for _, n := range drives {

@@ -77,7 +77,7 @@ func TestPrefilledWALRarelyGrows(t *testing.T) {
 }
 
 // A lack of space or memory for the filler does not fail the store. An error of the drive does.
-func TestPrefillErrors(t *testing.T) {
+func TestPrefillErrorsFailTheStoreOnlyForDriveFaults(t *testing.T) {
 	plainAndEncrypted(t, func(t *testing.T, over func(*vfsx.Mem) vfs.FS) {
 		for _, cause := range []error{syscall.ENOSPC, syscall.ENOMEM, vfsx.ErrUnsupported, syscall.EIO} {
 			fs := vfsx.NewMem()
@@ -103,9 +103,10 @@ func TestPrefillErrors(t *testing.T) {
 	})
 }
 
-// TestPowerCutsWithPrefill cuts the power while a store starts, fills, changes and recycles its WALs, and closes. The
-// next round recovers from one of these cuts. The store that checks them does not prefill, like earlier releases.
-func TestPowerCutsWithPrefill(t *testing.T) {
+// TestPowerCutsWithPrefillLoseNoCommit cuts the power while a store starts, fills, changes and recycles its WALs, and
+// closes. The next round recovers from one of these cuts. The store that checks them does not prefill, like earlier
+// releases.
+func TestPowerCutsWithPrefillLoseNoCommit(t *testing.T) {
 	type cut struct {
 		fs           *vfsx.Mem
 		acknowledged uint64

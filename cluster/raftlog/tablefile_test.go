@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestTableFiles writes and reads a table in random pieces. A sync must cover all bytes before it, and a read must
-// return what the plain file returns.
-func TestTableFiles(t *testing.T) {
+// TestTableFilesReadAndSyncLikePlainFiles writes and reads a table in random pieces. A sync must cover all bytes before
+// it, and a read must return what the plain file returns.
+func TestTableFilesReadAndSyncLikePlainFiles(t *testing.T) {
 	for seed := range uint64(20) {
 		r, fs := rand.New(rand.NewPCG(seed, 0)), vfs.NewMem()
 		size := func() int { return 1 + r.IntN([]int{100, 9000, 9000, 3 * tableBufferBytes}[r.IntN(4)]) }

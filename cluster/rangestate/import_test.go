@@ -171,9 +171,9 @@ func (w *importWorld) check() map[string][]int64 {
 	return dates
 }
 
-// TestImportModel mixes repeated, reordered and stale commands of an import with writes of clients and with splits.
-// After a last listing, the bucket must have the writes of both stores in their order.
-func TestImportModel(t *testing.T) {
+// TestImportConvergesDespiteReorderedCommands mixes repeated, reordered and stale commands of an import with writes of
+// clients and with splits. After a last listing, the bucket must have the writes of both stores in their order.
+func TestImportConvergesDespiteReorderedCommands(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newImportWorld(t, seed, []metapb.Versioning{metapb.Versioning_VERSIONING_NEVER, metapb.Versioning_VERSIONING_ENABLED}[seed%2])

@@ -172,7 +172,7 @@ func TestMergeIsDecidedOnce(t *testing.T) {
 }
 
 // A replica whose drive lacks the frozen rows must stop: it would otherwise serve the keys without their last changes.
-func TestMergeWithoutTheFrozenRows(t *testing.T) {
+func TestMergeWithoutTheFrozenRowsStopsTheReplica(t *testing.T) {
 	f := newFamily(t)
 	right := f.split(testGroup, 1, "m")
 	op := got(f.plan(testGroup, right))
@@ -193,7 +193,7 @@ func (f *family) wantBusy(t *testing.T, what string, left, right cluster.GroupID
 }
 
 // One row stands for both after the merge, so a change of the bucket must have reached both or neither.
-func TestMergeWhileABucketChanges(t *testing.T) {
+func TestMergeNeedsTheSameBucketRowInBothRanges(t *testing.T) {
 	f := newFamily(t)
 	f.bucket(1, metapb.Versioning_VERSIONING_NEVER)
 	right := f.split(testGroup, 1, "m")

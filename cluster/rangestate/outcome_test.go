@@ -8,9 +8,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// TestHeldOutcome repeats a PUT whose row holds its outcome, after each thing that can happen to that row. TestRandom
-// does the same with all commands of format 1.
-func TestHeldOutcome(t *testing.T) {
+// TestHeldOutcomeSurvivesChangesOfItsRow repeats a PUT whose row holds its outcome, after each thing that can happen to
+// that row. TestRandom does the same with all commands of format 1.
+func TestHeldOutcomeSurvivesChangesOfItsRow(t *testing.T) {
 	do := func(s *store, op *metapb.RangeCommand) *metapb.RangeResult {
 		op.Version = uint32(cluster.Format3)
 		return s.apply(op)

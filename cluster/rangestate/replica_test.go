@@ -30,7 +30,7 @@ func wantRejected(t *testing.T, what string, res *metapb.RangeResult, kind errs.
 
 // Versions of earlier formats keep their IDs, and come before all later ones, also before those of a gateway that does
 // not know of the new format yet.
-func TestNumbersOverFormats(t *testing.T) {
+func TestVersionsOfEarlierFormatsKeepTheirIDsAndOrder(t *testing.T) {
 	s := newSite(t, 7)
 	s.bucket(1, metapb.Versioning_VERSIONING_ENABLED)
 	old := s.ok(s.put(1, "k"))
@@ -49,7 +49,7 @@ func TestNumbersOverFormats(t *testing.T) {
 }
 
 // A restored site issues no number twice, even if its clock is behind the numbers of the lost versions.
-func TestNumbersAfterARestore(t *testing.T) {
+func TestRestoredSiteIssuesNoNumberTwice(t *testing.T) {
 	s := newSite(t, 1)
 	s.configure(nil)
 	s.write("k")
@@ -157,7 +157,7 @@ func TestQueueFollowsItsBucket(t *testing.T) {
 	}
 }
 
-func TestClosedHome(t *testing.T) {
+func TestClosedHomeAcceptsReplicasButNoClientWrites(t *testing.T) {
 	a, b := twoSites(t)
 	version := a.row(mName{"k", a.write("k").VersionSeq})
 	up := b.on("k", &metapb.CreateUploadOp{Bucket: 1, Key: []byte("k"), Row: &metapb.UploadRow{WriteId: b.id16(), Nonce: 1}})
@@ -194,7 +194,7 @@ func TestOnlyTheHomeExpires(t *testing.T) {
 	}
 }
 
-func TestReplicaRejections(t *testing.T) {
+func TestRejectedReplicaFreesItsChunksAndRemovesNothing(t *testing.T) {
 	a, b := twoSites(t)
 	version := a.row(mName{"k", a.write("k").VersionSeq})
 	b.receive("k", version)
@@ -222,7 +222,7 @@ func TestReplicaRejections(t *testing.T) {
 }
 
 // A destination's default retention protects replicas, and does not count as a difference.
-func TestDefaultRetentionOfReplicas(t *testing.T) {
+func TestDefaultRetentionProtectsReplicas(t *testing.T) {
 	a, b := twoSites(t)
 	b.configure(func(row *metapb.BucketRow) { row.DefaultLockMode, row.DefaultLockDays = compliance, 1 })
 	res := a.write("k")

@@ -7,7 +7,7 @@ import (
 	"cairn/cluster"
 )
 
-func TestFill(t *testing.T) {
+func TestFillIsComputedForEachRange(t *testing.T) {
 	s, now := New(Config{RowsMax: 1000, BytesMax: 100_000}), time.Now()
 	s.ranges = map[cluster.GroupID]*tally{
 		2: {size: size{countedAt: now}},

@@ -21,7 +21,7 @@ func TestMergeNeedsFormat3(t *testing.T) {
 }
 
 // A system group that was recovered from an old copy may lack several merges.
-func TestUnpublishedMerges(t *testing.T) {
+func TestUnpublishedMergesReachARecoveredSystemGroup(t *testing.T) {
 	top := &cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{cluster.SystemGroup: {}}}
 	for id := cluster.FirstRange; id < 6; id++ {
 		top.Groups[id] = cluster.Group{ID: id, Bounds: cluster.Bounds{Start: cluster.Pos{Bucket: storage.BucketID(id - cluster.FirstRange)}}}

@@ -9,7 +9,7 @@ import (
 	"cairn/storage/errs"
 )
 
-func TestSetZone(t *testing.T) {
+func TestSetZoneChangesANodeWithItsDrives(t *testing.T) {
 	s := newCluster(t)
 	top := func() *cluster.Topology {
 		top, err := Topology(s.db)

@@ -98,8 +98,9 @@ const (
 	wait   = `curl -sf --retry 1000 --retry-delay 0.1 --retry-all-errors $S3/minio/health/cluster`
 )
 
-// TestImage runs the image's commands as real processes. test/release/dropin does the same in containers.
-func TestImage(t *testing.T) {
+// TestImageCommandsWorkAsProcesses runs the image's commands as real processes. test/release/dropin does the same in
+// containers.
+func TestImageCommandsWorkAsProcesses(t *testing.T) {
 	tier.Integration(t)
 	c := newContainer(t)
 	c.run(
@@ -140,7 +141,7 @@ func TestImage(t *testing.T) {
 	)
 }
 
-// commonSteps have the same results with the original programs: see TestOriginals.
+// commonSteps have the same results with the original programs: see TestOriginalMinIOAndMCGiveTheExpectedResults.
 func commonSteps() []step {
 	return []step{
 		{`mkdir -p src/sub; echo alpha >src/a.txt; echo beta >'src/sub/b +%ü.txt'`, 0, ""},

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestOriginals shows that the expected results are the originals', and that this mc also works with MinIO. MINIO and
-// MC name the binaries.
-func TestOriginals(t *testing.T) {
+// TestOriginalMinIOAndMCGiveTheExpectedResults shows that the expected results are the originals', and that this mc
+// also works with MinIO. MINIO and MC name the binaries.
+func TestOriginalMinIOAndMCGiveTheExpectedResults(t *testing.T) {
 	for name, originals := range map[string]map[string]string{"both": {"minio": "MINIO", "mc": "MC"}, "server": {"minio": "MINIO"}} {
 		t.Run(name, func(t *testing.T) {
 			c := newContainer(t)

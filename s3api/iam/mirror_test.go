@@ -11,9 +11,9 @@ import (
 	"cairn/s3api/rows"
 )
 
-// TestExportAndImport: keys and passwords work on a store with another identity key, which then exports the same rows
+// Keys and passwords work on a store with another identity key, which then exports the same rows
 // and rejects changes.
-func TestExportAndImport(t *testing.T) {
+func TestExportedIdentitiesWorkOnAnotherStore(t *testing.T) {
 	from, to, ctx := newBench(t), newBench(t), t.Context()
 	export := func(b *bench) (all map[string][]byte) {
 		b.want("export", b.m.Configuration(ctx, func(r sysstate.Reader) (err error) {

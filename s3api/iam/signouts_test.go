@@ -9,8 +9,8 @@ import (
 	"cairn/s3api/iam"
 )
 
-// TestSignOut: a sign-out is effective on every gateway immediately, and its row is removed after the session's expiry.
-func TestSignOut(t *testing.T) {
+// A sign-out is effective on every gateway immediately, and its row is removed after the session's expiry.
+func TestSignOutTakesEffectOnEveryGateway(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	other := b.gateway()
 	has := func(key string, want bool) {
@@ -52,8 +52,8 @@ func TestSignOut(t *testing.T) {
 	}
 }
 
-// TestIsLogin: on every gateway, a session that began with a password belongs to the password that was verified.
-func TestIsLogin(t *testing.T) {
+// On every gateway, a session that began with a password belongs to the password that was verified.
+func TestSessionBelongsToTheVerifiedPassword(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	other := b.gateway()
 	b.user("ann")

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestMessageOfClient decrypts the body that mc sent for `mc admin user add x alice alice-secret`.
-func TestMessageOfClient(t *testing.T) {
+// TestMessageOfMCIsDecrypted decrypts the body that mc sent for `mc admin user add x alice alice-secret`.
+func TestMessageOfMCIsDecrypted(t *testing.T) {
 	message, err := base64.StdEncoding.DecodeString("gE8Fe5t/zv56kpiAeEAmxGA0Rz3KMYD/EEnv0Rxrjd0ATLMsjjxzIODZr+Ew+JrF0wILSVY8In9Z4QqgDjOO9dzPvaPkalkcwcpQDsPSts4SCmh/k4/jIhIrYiqIzoEKkAW7fproxMM=")
 	if err != nil {
 		t.Fatal(err)
@@ -17,7 +17,7 @@ func TestMessageOfClient(t *testing.T) {
 	}
 }
 
-func TestRoundTrip(t *testing.T) {
+func TestDecryptReturnsWhatWasEncrypted(t *testing.T) {
 	for _, size := range []int{0, 1, fragmentBytes - 1, fragmentBytes, fragmentBytes + 1, 3 * fragmentBytes} {
 		text := bytes.Repeat([]byte{'x'}, size)
 		message, err := Encrypt("secret", text)
@@ -37,7 +37,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func TestRejected(t *testing.T) {
+func TestWrongSecretsAndDamagedMessagesAreRejected(t *testing.T) {
 	message, err := Encrypt("secret", make([]byte, 2*fragmentBytes))
 	if err != nil {
 		t.Fatal(err)

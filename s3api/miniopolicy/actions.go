@@ -24,8 +24,8 @@ const (
 	writeObjectACL = "PutObjectAcl PutObjectVersionAcl"
 )
 
-// rules returns the rules for all actions except those above. TestRandomPolicies in package carry compares their effect
-// with a real MinIO.
+// rules returns the rules for all actions except those above. TestRandomPoliciesAllowNoMoreThanInMinIO in package carry
+// compares their effect with a real MinIO.
 func (t *translator) rules() []rule {
 	all := []rule{
 		{own: "GetObject GetObjectVersion", by: "GetObject"},

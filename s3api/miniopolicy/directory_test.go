@@ -58,8 +58,8 @@ func (b *bench) refused(key string) {
 	}
 }
 
-// TestNames: names that IAM does not allow, or that differ only in case, are separate users with their own folders.
-func TestNames(t *testing.T) {
+// Names that IAM does not allow, or that differ only in case, are separate users with their own folders.
+func TestNamesThatIAMForbidsAreSeparateUsers(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	b.done(b.PutPolicy(ctx, "my home", document(`{'Effect':'Allow','Action':'s3:*','Resource':'@home/${aws:username}/*'}`)))
 	names := []string{"ann", "Ann", "jörg", "j_rg", "a/b", "e/AIDA", strings.Repeat("x", 100)}
@@ -86,8 +86,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestServiceAccounts: a service account follows its user's permissions and state, within its own limit and time.
-func TestServiceAccounts(t *testing.T) {
+// A service account follows its user's permissions and state, within its own limit and time.
+func TestServiceAccountsFollowTheirUser(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	b.must(b.CreateUser(ctx, miniopolicy.User{Name: "ann", Secret: "12345678", Policies: []string{"readonly"}}))
 	limit := string(document(`{'Effect':'Allow','Action':'s3:*','Resource':'@a/${aws:username}/*'}`))
@@ -123,8 +123,8 @@ func TestServiceAccounts(t *testing.T) {
 	b.expect("free", "", "GetObject b/k")
 }
 
-// TestQuotas: a user with the most policies and groups fits into one transaction, and one more changes nothing.
-func TestQuotas(t *testing.T) {
+// A user with the most policies and groups fits into one transaction, and one more changes nothing.
+func TestQuotasFitIntoOneTransaction(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	u := miniopolicy.User{Name: "ann", Secret: "12345678"}
 	for i := range iam.AdoptedAttachedMax {
@@ -145,7 +145,7 @@ func TestQuotas(t *testing.T) {
 	b.expect("ann", "PutObject a/k", "GetObject n39/k")
 }
 
-func TestNeedsFormat3(t *testing.T) {
+func TestDirectoryNeedsFormat3(t *testing.T) {
 	b := newBench(t)
 	b.meta.Format = cluster.Format2
 	if err := b.PutUser(t.Context(), "ann", "12345678", false); !errs.Is(err, errs.NotImplemented) {

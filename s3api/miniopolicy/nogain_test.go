@@ -13,9 +13,10 @@ type keys map[string][]string
 
 func (k keys) Condition(name string) []string { return k[name] }
 
-// TestNoGain has a request for each rule by which MinIO denies what the same text would allow in cairn.
-// TestRandomPolicies in package carry checks these rules against a real MinIO.
-func TestNoGain(t *testing.T) {
+// TestTranslationAllowsNothingThatMinIODenies has a request for each rule by which MinIO denies what the same text
+// would allow in cairn. TestRandomPoliciesAllowNoMoreThanInMinIO in package carry checks these rules against a real
+// MinIO.
+func TestTranslationAllowsNothingThatMinIODenies(t *testing.T) {
 	const all = `{'Effect':'Allow','Action':'s3:*','Resource':'@*'},`
 	allow := func(actions, rest string) string { return `{'Effect':'Allow','Action':[` + actions + `],` + rest + `}` }
 	deny := func(actions, rest string) string {
@@ -78,9 +79,9 @@ func TestBucketPolicyForObjectsLeavesBucketClosed(t *testing.T) {
 	}
 }
 
-// TestLimitOfServiceAccount: MinIO wants the limit to allow the same action as the parent, and the deletion of versions
-// by name.
-func TestLimitOfServiceAccount(t *testing.T) {
+// TestLimitOfServiceAccountMustAllowTheSameAction: MinIO wants the limit to allow the same action as the parent, and
+// the deletion of versions by name.
+func TestLimitOfServiceAccountMustAllowTheSameAction(t *testing.T) {
 	of := func(actions string) []byte {
 		return document(`{'Effect':'Allow','Action':[` + actions + `],'Resource':'@*'}`)
 	}

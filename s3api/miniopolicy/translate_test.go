@@ -37,7 +37,7 @@ func expect(t *testing.T, what string, id *policy.Identity, ofBucket *policy.Pol
 	}
 }
 
-func TestTranslate(t *testing.T) {
+func TestTranslationKeepsTheMeaningAndNotesChanges(t *testing.T) {
 	const all = `{'Effect':'Allow','Action':['s3:*'],'Resource':['@*']},`
 	for _, c := range []struct{ name, statements, allowed, denied, note string }{
 		{"objects include their bucket", `{'Effect':'Allow','Action':'s3:*','Resource':'@a/*'}`, "ListBucket a, PutObject a/k", "ListBucket ab, PutObject ab/k, cairn:GetStatus", ""},

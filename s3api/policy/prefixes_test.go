@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestListedPrefixes: the prefixes that a user can list are found in the conditions of all policies, with the values of
+// The prefixes that a user can list are found in the conditions of all policies, with the values of
 // variables.
-func TestListedPrefixes(t *testing.T) {
+func TestListedPrefixesAreFoundInAllPolicies(t *testing.T) {
 	id := &Identity{Account: "owner", ARN: "arn:aws:iam::123456789012:user/ann", Name: "ann"}
 	for _, doc := range []string{
 		`{"Version":"2012-10-17","Statement":[

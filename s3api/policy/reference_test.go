@@ -79,9 +79,9 @@ func ofResource(key string) bool {
 	return false
 }
 
-// TestWhoMayDoWhat tests every action of S3, IAM, KMS and STS with every condition key, with and without a value from
-// the client. A statement applies by the key only if AWS lists it for the action.
-func TestWhoMayDoWhat(t *testing.T) {
+// TestDecisionsMatchTheReferenceTable tests every action of S3, IAM, KMS and STS with every condition key, with and
+// without a value from the client. A statement applies by the key only if AWS lists it for the action.
+func TestDecisionsMatchTheReferenceTable(t *testing.T) {
 	aws, more := readReference(t), more()
 	type trial struct {
 		key string
@@ -142,8 +142,8 @@ statement Keep of policy p of user ann names the unknown action iam:CreateKey` {
 	}
 }
 
-// TestMessages: errors about policy documents contain the line and the cause.
-func TestMessages(t *testing.T) {
+// Errors about policy documents contain the line and the cause.
+func TestPolicyErrorsNameLineAndCause(t *testing.T) {
 	const head = "{\n \"Version\": \"2012-10-17\",\n"
 	for _, c := range []struct{ doc, want string }{
 		{head + " // who may read\n \"Statement\": []}", "line 3: JSON has no comments: remove this one"},

@@ -17,9 +17,9 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// TestReadsAcrossChunks checks that a large buffer is filled with few reads of the source, each of which is a system
+// A large buffer is filled with few reads of the source, each of which is a system
 // call in a server.
-func TestReadsAcrossChunks(t *testing.T) {
+func TestReadsAcrossChunksNeedFewSystemCalls(t *testing.T) {
 	data := make([]byte, 1<<20)
 	_, _ = rand.NewChaCha8([32]byte{2}).Read(data)
 	src, reads := bytes.NewReader(signedBody(data, []int{64 << 10}, nil)), 0
@@ -30,9 +30,9 @@ func TestReadsAcrossChunks(t *testing.T) {
 	}
 }
 
-// TestFramingInAnyPieces checks that a body, valid or not, has the same result whether it arrives byte by byte or in
+// A body, valid or not, has the same result whether it arrives byte by byte or in
 // larger pieces, and whatever the size of the caller's buffer.
-func TestFramingInAnyPieces(t *testing.T) {
+func TestFramingInAnyPiecesGivesTheSameResult(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 3))
 	data := make([]byte, 3000)
 	_, _ = rand.NewChaCha8([32]byte{3}).Read(data)

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// TestSignChunks: ChunkReader returns what ChunkWriter has encoded, however it was split into writes. It rejects a body
-// that was changed or cut off.
-func TestSignChunks(t *testing.T) {
+// TestSignedChunksVerifyUnlessChanged: ChunkReader returns what ChunkWriter has encoded, however it was split into
+// writes. It rejects a body that was changed or cut off.
+func TestSignedChunksVerifyUnlessChanged(t *testing.T) {
 	v, keys := NewVerifier(), Keys{AccessKey: "AKIAONE", SecretKey: "its secret"}
 	for _, size := range []int{0, 1, 15, 16, signedChunkBytes - 1, signedChunkBytes, signedChunkBytes + 1, 3*signedChunkBytes + 4096} {
 		data := make([]byte, size)

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestCompatOrigins: origins work as people write them, in the file and in the variable.
-func TestCompatOrigins(t *testing.T) {
+// Origins work as people write them, in the file and in the variable.
+func TestCompatOriginsAreReadFromFileAndVariable(t *testing.T) {
 	t.Setenv("CAIRN_COMPAT", "MinIO ")
 	try := func(want string, args ...string) {
 		t.Helper()

@@ -159,9 +159,9 @@ func (b *fakeBucket) left() string {
 	return strings.Join(out, " ")
 }
 
-// TestEmptyAndRestore: everything is deleted, restored, reduced to the current versions, and deleted permanently,
+// Everything is deleted, restored, reduced to the current versions, and deleted permanently,
 // across pages of a listing. A locked version does not change.
-func TestEmptyAndRestore(t *testing.T) {
+func TestEmptyAndRestoreWorkAcrossPages(t *testing.T) {
 	s := newStage(t)
 	first := []version{{"a", "2", "new"}, {"a", "1", "old"}, {"f/b", "1", "b"}, {"f/c", "3", ""}, {"f/c", "2", ""}, {"f/c", "1", "c"}, {"f/only", "1", ""}, {"g", "1", "g"}}
 	b := &fakeBucket{versions: slices.Clone(first)}
@@ -191,9 +191,9 @@ func TestEmptyAndRestore(t *testing.T) {
 	s.wants("no such thing", 400, resp, text)
 }
 
-// TestRestoreOneFile: a file is restored with all its markers and counts once. Files whose names begin with its name
+// A file is restored with all its markers and counts once. Files whose names begin with its name
 // stay deleted.
-func TestRestoreOneFile(t *testing.T) {
+func TestRestoreOneFileLeavesSimilarNamesDeleted(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{versions: []version{{"a", "3", ""}, {"a", "2", ""}, {"a", "1", "a"}, {"ab", "2", ""}, {"ab", "1", "b"}}}
 	s.s3 = b.serve
@@ -203,9 +203,9 @@ func TestRestoreOneFile(t *testing.T) {
 	}
 }
 
-// TestRestoreByCopy: the last version of each deleted file is copied, but never over a new file. A file that cannot be
+// The last version of each deleted file is copied, but never over a new file. A file that cannot be
 // copied does not stop the others.
-func TestRestoreByCopy(t *testing.T) {
+func TestRestoreByCopyNeverOverwritesANewFile(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{}
 	for _, key := range []string{"archived", "plain", "uploaded"} {
@@ -234,9 +234,9 @@ func TestRestoreByCopy(t *testing.T) {
 	}
 }
 
-// TestSearch: any part of a name is found, in any case and in all subfolders, and each result once. Those in the folder
+// Any part of a name is found, in any case and in all subfolders, and each result once. Those in the folder
 // itself come first.
-func TestSearch(t *testing.T) {
+func TestSearchFindsAnyPartOfANameOnce(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{}
 	for _, key := range []string{"Trip/2026/Harbour.JPG", "Trip/2026/harbour-map.pdf", "Trip/notes.txt", "harbours/a/b", "harbours/a/c", "u\u0308ber.txt", "x/harbours/"} {
@@ -326,7 +326,7 @@ func TestWalksAreLimited(t *testing.T) {
 	s.wants("after they have left", 200, resp, text)
 }
 
-func TestUsage(t *testing.T) {
+func TestUsageCountsCurrentAndPreviousVersions(t *testing.T) {
 	s := newStage(t)
 	s.s3 = (&fakeBucket{versions: []version{{"a", "2", "new"}, {"a", "1", "older"}, {"f/b", "1", "12345678"}, {"f/c", "2", ""}, {"f/c", "1", "c"}}}).serve
 	resp, text := s.ask("GET", "api/usage?bucket=b", "")
@@ -338,9 +338,9 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestWithoutPermissionForVersions: a user who may list and delete files, but not see versions, can delete folders and
+// A user who may list and delete files, but not see versions, can delete folders and
 // see how much space they use.
-func TestWithoutPermissionForVersions(t *testing.T) {
+func TestDeleteAndUsageNeedNoPermissionForVersions(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{versions: []version{{"f/a", "2", "new"}, {"f/a", "1", "older"}}}
 	s.s3 = func(w http.ResponseWriter, r *http.Request, key string) {
@@ -365,9 +365,9 @@ func TestWithoutPermissionForVersions(t *testing.T) {
 	}
 }
 
-// TestVisitors: a visitor gets what the link names and nothing else, and no script of a file runs at the console's
+// A visitor gets what the link names and nothing else, and no script of a file runs at the console's
 // origin.
-func TestVisitors(t *testing.T) {
+func TestVisitorsGetOnlyWhatTheLinkNames(t *testing.T) {
 	s := newStage(t)
 	b := &fakeBucket{versions: []version{{"f/<b>x.html", "1", "<script>"}, {"f/pic.png", "1", "png"}, {"f/sub/deep.txt", "1", "deep"}, {"secret", "1", "secret"}}}
 	s.s3 = b.serve

@@ -120,8 +120,8 @@ func TestObjectKeepsTheRest(t *testing.T) {
 	}
 }
 
-// TestLargeObjectMoves: an object that is too large for one copy is copied in parts, with its tags.
-func TestLargeObjectMoves(t *testing.T) {
+// An object that is too large for one copy is copied in parts, with its tags.
+func TestLargeObjectMovesInPartsWithItsTags(t *testing.T) {
 	s := newStage(t)
 	copies := s.serves(map[string]string{"Content-Type": "text/plain"}, 6<<30+1)
 	resp, text := s.ask("POST", "api/copy", `{"bucket":"b","key":"k","to":"l","move":true}`)
@@ -157,8 +157,8 @@ func TestCopyOmitsRemovedLegalHold(t *testing.T) {
 	}
 }
 
-// TestPolicyForFolder: the policy for a folder never includes other folders whose names begin the same way.
-func TestPolicyForFolder(t *testing.T) {
+// The policy for a folder never includes other folders whose names begin the same way.
+func TestPolicyForFolderExcludesSimilarNames(t *testing.T) {
 	s := newStage(t)
 	resp, text := s.ask("GET", "api/policy?bucket=b&prefix=client-01", "")
 	s.wants("half a name", 400, resp, text)

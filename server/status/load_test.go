@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestPrintLoad(t *testing.T) {
+func TestStatusPrintsTheLoad(t *testing.T) {
 	s := Status{Load: Load{
 		Ranges: []RangeLoad{{Group: 2, Leader: "a1", Writes: 100.2, Reads: 40}, {Group: 3, Leader: "b1", Writes: 50}},
 		Nodes:  []NodeLoad{{Node: "a1", Zone: "a", Leads: 1, Writes: 100.2, Reads: 40, Applied: 150.2}},

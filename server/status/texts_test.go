@@ -2,7 +2,7 @@ package status
 
 import "testing"
 
-func TestToleranceOfPlan(t *testing.T) {
+func TestPlanStatesItsFaultTolerance(t *testing.T) {
 	const nothing = "nothing: no drive may be lost"
 	for want, p := range map[string]Plan{
 		"survives any zone": {Survives: "any zone", ShardsSurvive: "any zone"},

@@ -8,8 +8,8 @@ import (
 	"cairn/test/testkit/bubble"
 )
 
-// TestClassWithoutGroups: a class may use the groups of STANDARD only if it has the same protection level.
-func TestClassWithoutGroups(t *testing.T) {
+// A class may use the groups of STANDARD only if it has the same protection level.
+func TestClassWithoutGroupsFallsBackOnlyToTheSameLevel(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, []int{3}, nil, withClock)
 		c.protectOneDrive()

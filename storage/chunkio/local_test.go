@@ -68,9 +68,9 @@ func TestLocalParityReplacesRemoteData(t *testing.T) {
 	}
 }
 
-// TestLocalParityInTrouble checks that a read returns to the data shards if the local drive is of no help, and does not
+// A read returns to the data shards if the local drive is of no help, and does not
 // try it again for each stripe.
-func TestLocalParityInTrouble(t *testing.T) {
+func TestReadReturnsToDataShardsIfLocalParityFails(t *testing.T) {
 	for name, trouble := range map[string]func(*fakeDrive){
 		"corrupt": func(d *fakeDrive) {
 			for id := range d.shards {
@@ -120,8 +120,8 @@ func (w *writeSizes) Write(p []byte) (int, error) {
 	return w.got.Write(p)
 }
 
-// TestWritesGrow checks that a fast dst gets small writes at first, and entire shards later.
-func TestWritesGrow(t *testing.T) {
+// A fast dst gets small writes at first, and entire shards later.
+func TestWritesGrowForAFastDestination(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, refs, data := withLocal(t, [6]int{})
 		var w writeSizes

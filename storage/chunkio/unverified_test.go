@@ -22,7 +22,7 @@ func (u unverifying) ReadUnverified(ctx context.Context, id storage.ShardID, off
 }
 
 // Checksums are skipped only for clients that authenticate the data, and never in the first stripe.
-func TestUnverifiedReads(t *testing.T) {
+func TestUnverifiedReadsNeedAClientThatAuthenticates(t *testing.T) {
 	var reads atomic.Int64
 	c := newCluster(t, []int{2, 2, 2}, standard, withConfig(func(cfg *Config) {
 		store := cfg.Store

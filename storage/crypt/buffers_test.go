@@ -59,9 +59,9 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestWideBuffers checks that bodies arrive intact at the drives, Tee and Digest, whichever buffers are available and
+// Bodies arrive intact at the drives, Tee and Digest, whichever buffers are available and
 // however their speed changes, and that all buffers are released.
-func TestWideBuffers(t *testing.T) {
+func TestWideBuffersKeepBodiesIntact(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 2))
 	all := make([]byte, 4<<20+opened)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(all)
@@ -111,9 +111,9 @@ func TestTeeGetsWholeChunks(t *testing.T) {
 	})
 }
 
-// TestBodyThatSlowsDown checks that a body that becomes slow neither keeps the plane below waiting for an entire wide
+// A body that becomes slow neither keeps the plane below waiting for an entire wide
 // buffer nor keeps its wide buffers.
-func TestBodyThatSlowsDown(t *testing.T) {
+func TestBodyThatSlowsDownReleasesItsWideBuffers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const size, fast = 8 << 20, 2<<20 + 10_000
 		c := New(nil, ahead)

@@ -11,8 +11,8 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestReserveOfSharedFileSystem checks that drives on one file system do not each spend all of its free space.
-func TestReserveOfSharedFileSystem(t *testing.T) {
+// Drives on one file system do not each spend all of its free space.
+func TestDrivesShareTheFreeSpaceOfTheirFileSystem(t *testing.T) {
 	const capacity, reserve, shardBytes = 12 << 20, 4 << 20, 100_000
 	for _, writers := range []int{1, 40} {
 		t.Run(fmt.Sprint(writers, " writers per drive"), func(t *testing.T) {

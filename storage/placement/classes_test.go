@@ -7,7 +7,7 @@ import (
 	"cairn/storage"
 )
 
-func TestRewriteClass(t *testing.T) {
+func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 	top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
 	for _, d := range drivesIn(2, 2, 2) {
 		top.Drives[d.ID] = d
@@ -29,7 +29,7 @@ func TestRewriteClass(t *testing.T) {
 	}
 }
 
-func TestTwoVotersOnOneNode(t *testing.T) {
+func TestTwoVotersOnOneNodeSurviveADriveOnlyOutsideACluster(t *testing.T) {
 	voters := drivesIn(2)
 	voters[1].Node = voters[0].Node
 	if got := VotersSurvive(voters, HasPairs(&cluster.Topology{})); got.Drives != 1 {

@@ -30,7 +30,7 @@ func (u unverifying) ReadUnverified(ctx context.Context, id storage.ShardID, off
 
 // Other nodes skip checksums only for clients that authenticate the data, and never in the first stripe. The read that
 // follows a wrong tag is a plain one, so it finds the corrupt shard.
-func TestUnverifiedRuns(t *testing.T) {
+func TestUnverifiedRunsNeedAClientThatAuthenticates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newSix(t, byLanes)
 		var first, later atomic.Int64

@@ -28,7 +28,7 @@ func fenced(t *testing.T, n int) []byte {
 
 // Every length that segments and lanes use, with all buffers at the start or at the end of accessible memory. The
 // latter gives every alignment.
-func TestEveryLengthBetweenFences(t *testing.T) {
+func TestNoLengthAccessesMemoryOutsideItsBuffers(t *testing.T) {
 	if !supported() {
 		t.Skip("this processor does not run the assembly")
 	}
@@ -61,7 +61,7 @@ func TestEveryLengthBetweenFences(t *testing.T) {
 }
 
 // The counter wraps within its 32 bits, and never carries into the nonce.
-func TestCounterWraps(t *testing.T) {
+func TestCounterWrapsWithoutChangingTheNonce(t *testing.T) {
 	if !supported() {
 		t.Skip("this processor does not run the assembly")
 	}
@@ -77,7 +77,7 @@ func TestCounterWraps(t *testing.T) {
 }
 
 // Signals of the collector interrupt the assembly, and goroutines share a cipher.
-func TestUnderPreemption(t *testing.T) {
+func TestPreemptionChangesNoResult(t *testing.T) {
 	std, wide := ciphers(t, bytes.Repeat([]byte{9}, 32))
 	var wg sync.WaitGroup
 	for i := range 4 {

@@ -26,7 +26,7 @@ func TestReleaseHasRunTheAssembly(t *testing.T) {
 
 // The test cases are those of David A. McGrew and John Viega, "The Galois/Counter Mode of Operation (GCM)", appendix B,
 // that have a nonce of 96 bits and a key of 128 or 256 bits.
-func TestPublishedVectors(t *testing.T) {
+func TestPublishedVectorsMatch(t *testing.T) {
 	needAssembly(t)
 	const (
 		key        = "feffe9928665731c6d6a8f9467308308"

@@ -59,7 +59,7 @@ func compare(t testing.TB, std, wide cipher.AEAD, nonce, plain, additional []byt
 	check("the memory after the text", mem[len(plain):], append(sealed[len(plain):], after...), nil)
 }
 
-func TestEveryLength(t *testing.T) {
+func TestEveryLengthMatchesTheStandardLibrary(t *testing.T) {
 	r := rand.NewChaCha8([32]byte{1})
 	for _, keyBytes := range []int{16, 24, 32} {
 		for n := range messageMin + 2*groupBytes + 1 {
@@ -71,7 +71,7 @@ func TestEveryLength(t *testing.T) {
 }
 
 // The counter carries into its second and third bytes, and the last lengths are left to the standard library.
-func TestLongMessages(t *testing.T) {
+func TestLongMessagesMatchTheStandardLibrary(t *testing.T) {
 	r := rand.NewChaCha8([32]byte{2})
 	for _, keyBytes := range []int{16, 32} {
 		for _, n := range []int{16<<10 - tagBytes, 64 << 10, messageMax - 1, messageMax, messageMax + 1} {
@@ -117,7 +117,7 @@ func TestDisagreementKeepsTheStandardLibrary(t *testing.T) {
 	}
 }
 
-func TestSwitches(t *testing.T) {
+func TestSwitchesTurnOffTheAssembly(t *testing.T) {
 	const child = "WIDEGCM_TEST_SWITCHED_OFF"
 	if os.Getenv(child) != "" {
 		if std, wide := ciphers(t, make([]byte, 32)); wide != std {
@@ -130,7 +130,7 @@ func TestSwitches(t *testing.T) {
 		settings = append(settings, "fips140=on")
 	}
 	for _, setting := range settings {
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSwitches$")
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSwitchesTurnOffTheAssembly$")
 		cmd.Env = append(os.Environ(), child+"=1", "GODEBUG="+setting)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("GODEBUG=%s: %v\n%s", setting, err, out)

@@ -19,9 +19,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestAccessAsTold runs every command of docs/access.md, word for word but for addresses, in one shell, as somebody who
-// reads the page from its beginning to its end. What the page says of a command's answer must be so.
-func TestAccessAsTold(t *testing.T) {
+// TestDocsAccessCommandsWork runs every command of docs/access.md, word for word but for addresses, in one shell, as
+// somebody who reads the page from its beginning to its end. What the page says of a command's answer must be so.
+func TestDocsAccessCommandsWork(t *testing.T) {
 	cli, knows := awsPath(t)
 	if !knows {
 		t.Skip("NOT RUN: aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")

@@ -39,9 +39,9 @@ func told(t *testing.T, mark string) string {
 	return string(m[1])
 }
 
-// TestBackupAsTold does what docs/operations.md says, word for word but for the folders: a backup, the loss of all
-// metadata, the restoring, and what was written in between.
-func TestBackupAsTold(t *testing.T) {
+// TestDocsBackupCommandsWork does what docs/operations.md says, word for word but for the folders: a backup, the loss
+// of all metadata, the restoring, and what was written in between.
+func TestDocsBackupCommandsWork(t *testing.T) {
 	t.Parallel() // it waits for minutes until the drives were searched
 	p := start(t, zones()...)
 	bin, err := build()
@@ -232,9 +232,9 @@ func (p *process) settings() (env []string) {
 	return env
 }
 
-// TestClusterBackupAsTold: any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it
+// Any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it
 // back as docs/operations.md says, on one of them.
-func TestClusterBackupAsTold(t *testing.T) {
+func TestClusterBackupWorksAsDocumented(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 1)
 	large := noiseBytes(1, 2<<20)
@@ -279,7 +279,7 @@ func TestClusterBackupAsTold(t *testing.T) {
 		t.Errorf("without a node: %v: %s", err, out)
 	}
 	c.all[2].launch()
-	if out := asToldWith(t, first, first.settings(), "restore", "/backup/monday", filepath.Join(dir, "b1")); !strings.Contains(out, "1 buckets") {
+	if out := runDocsBlockWith(t, first, first.settings(), "restore", "/backup/monday", filepath.Join(dir, "b1")); !strings.Contains(out, "1 buckets") {
 		t.Errorf("restore: %s", out)
 	}
 	first.launch()

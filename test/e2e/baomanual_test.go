@@ -14,9 +14,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestVaultAsTold runs the commands of Vault in docs/keys.md as written, with the Vault or OpenBao whose binary BAO
-// names (make openbao). The credentials that they create must work, and must not expire.
-func TestVaultAsTold(t *testing.T) {
+// TestDocsVaultCommandsWork runs the commands of Vault in docs/keys.md as written, with the Vault or OpenBao whose
+// binary BAO names (make openbao). The credentials that they create must work, and must not expire.
+func TestDocsVaultCommandsWork(t *testing.T) {
 	bin := os.Getenv("BAO")
 	if bin == "" {
 		t.Fatal("set BAO to the path of a vault or bao binary")

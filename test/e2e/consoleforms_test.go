@@ -283,10 +283,10 @@ func (s *formStage) submit(name string) (problem string) {
 	return problem
 }
 
-// TestConsoleFormsChangeOnly opens every form of the console that changes something. Saved without a change it makes no
-// difference, and each single change makes exactly that one, to all that forms can change. A new form, or a new
-// control, fails here until formTests has it.
-func TestConsoleFormsChangeOnly(t *testing.T) {
+// TestConsoleFormsChangeOnlyWhatWasEdited opens every form of the console that changes something. Saved without a
+// change it makes no difference, and each single change makes exactly that one, to all that forms can change. A new
+// form, or a new control, fails here until formTests has it.
+func TestConsoleFormsChangeOnlyWhatWasEdited(t *testing.T) {
 	tier.Release(t)
 	all := formTests()
 	var tested []string

@@ -11,8 +11,8 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestConsoleFormsLayout: pages and forms fit any width, and the keyboard reaches everything.
-func TestConsoleFormsLayout(t *testing.T) {
+// Pages and forms fit any width, and the keyboard reaches everything.
+func TestConsoleFormsFitTheScreen(t *testing.T) {
 	tier.Release(t)
 	s := newFormStage(t)
 	for name, f := range formTests() {
@@ -62,8 +62,8 @@ func TestConsoleMoveKeepsAll(t *testing.T) {
 	}
 }
 
-// TestConsoleFormsConflict: a form never writes over the change of another user.
-func TestConsoleFormsConflict(t *testing.T) {
+// A form never writes over the change of another user.
+func TestConsoleFormsNoticeConflicts(t *testing.T) {
 	tier.Release(t)
 	s := newFormStage(t)
 	all := formTests()

@@ -8,8 +8,8 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestConsoleImports takes the steps of an import in the browser, from a second store.
-func TestConsoleImports(t *testing.T) {
+// TestConsoleImportsAnotherStore takes the steps of an import in the browser, from a second store.
+func TestConsoleImportsAnotherStore(t *testing.T) {
 	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p, old := start(t, "--console-listen", at), start(t)

@@ -13,10 +13,10 @@ import (
 // view is a page of the console after some clicks, with | between their labels. It is complete when it shows text.
 type view struct{ name, hash, clicks, text string }
 
-// TestConsolePictures shows every page and dialog in both themes on a phone, a tablet and a wide screen, and checks
-// that nothing is cut off. With CAIRN_E2E_PICTURES, it saves a picture of each in that directory, for a review before a
-// release.
-func TestConsolePictures(t *testing.T) {
+// TestConsolePagesFitEveryScreen shows every page and dialog in both themes on a phone, a tablet and a wide screen, and
+// checks that nothing is cut off. With CAIRN_E2E_PICTURES, it saves a picture of each in that directory, for a review
+// before a release.
+func TestConsolePagesFitEveryScreen(t *testing.T) {
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at, "--zones", "3", "--drives-per-zone", "2")
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))

@@ -71,10 +71,10 @@ type workplace struct {
 	took           int // clicks of the task, or -1 before it is done
 }
 
-// TestConsoleTasks does each common task by the visible labels and counts the clicks: on a desktop, and on a phone
-// behind a proxy that serves the console below a prefix; as root, as a user with one bucket and as a user with one
-// folder. A task that a role is not allowed to do must not be offered to it.
-func TestConsoleTasks(t *testing.T) {
+// TestConsoleTasksNeedFewClicks does each common task by the visible labels and counts the clicks: on a desktop, and on
+// a phone behind a proxy that serves the console below a prefix; as root, as a user with one bucket and as a user with
+// one folder. A task that a role is not allowed to do must not be offered to it.
+func TestConsoleTasksNeedFewClicks(t *testing.T) {
 	tier.Release(t)
 	at := freePorts(t, 1)[0]
 	p := start(t, "--console-listen", at)

@@ -13,9 +13,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestMigrationAsTold runs every command of docs/migration.md, word for word but for the address. A second cairn behind
-// TLS is the old store; 'make migration' does the same with MinIO.
-func TestMigrationAsTold(t *testing.T) {
+// TestDocsMigrationCommandsWork runs every command of docs/migration.md, word for word but for the address. A second
+// cairn behind TLS is the old store; 'make migration' does the same with MinIO.
+func TestDocsMigrationCommandsWork(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(testkit.RepoPath("docs", "migration.md"))
 	if err != nil {

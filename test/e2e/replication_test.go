@@ -25,8 +25,8 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestReplicationAsTold runs every command of docs/replication.md, word for word but for addresses, in one shell and
-// with two servers behind TLS. Comments in the page direct it:
+// TestDocsReplicationCommandsWork runs every command of docs/replication.md, word for word but for addresses, in one
+// shell and with two servers behind TLS. Comments in the page direct it:
 //
 //	# on east                 the following commands go to that store
 //	# west fails              its process is killed
@@ -34,7 +34,7 @@ import (
 //	# west is replaced        an empty store with other credentials takes its address
 //	COMMAND  # prints: TEXT   a line of the command's output begins with TEXT
 //	COMMAND  # fails: TEXT    the command fails, and its output contains TEXT
-func TestReplicationAsTold(t *testing.T) {
+func TestDocsReplicationCommandsWork(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile(testkit.RepoPath("docs", "replication.md"))
 	if err != nil {
@@ -115,8 +115,8 @@ func TestReplicationAsTold(t *testing.T) {
 	t.Logf("%s", &said)
 }
 
-// TestSiteOfAnOlderRelease: a released binary takes the test of a site for another request, and is still recognized.
-func TestSiteOfAnOlderRelease(t *testing.T) {
+// A released binary takes the test of a site for another request, and is still recognized.
+func TestSiteOfAnOlderReleaseIsRecognized(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
 	p := start(t)

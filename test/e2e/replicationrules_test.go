@@ -38,9 +38,9 @@ func documentedRules() map[string]string {
 	}
 }
 
-// TestReplicationClients configures replication between two servers with aws-cli and with the requests of Terraform's
-// provider, and watches it in the console.
-func TestReplicationClients(t *testing.T) {
+// TestClientsCanConfigureReplication configures replication between two servers with aws-cli and with the requests of
+// Terraform's provider, and watches it in the console.
+func TestClientsCanConfigureReplication(t *testing.T) {
 	tier.Release(t)
 	console := freePorts(t, 1)[0]
 	here, there := start(t, "--console-listen", console), start(t)

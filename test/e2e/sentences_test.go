@@ -14,9 +14,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestSentencesAsTold runs the complete commands for clients that the manual has in sentences and tables instead of
-// blocks.
-func TestSentencesAsTold(t *testing.T) {
+// TestDocsInlineClientCommandsWork runs the complete commands for clients that the manual has in sentences and tables
+// instead of blocks.
+func TestDocsInlineClientCommandsWork(t *testing.T) {
 	bin, err := build()
 	if err != nil {
 		t.Fatal(err)

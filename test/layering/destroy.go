@@ -50,14 +50,14 @@ func destroyers() map[string]proof {
 		"server/config.createCredentials": {"root credentials that could not be saved", scratch, ""},
 		"cmd/cairn/cli.file":              {"a part of a salvaged object that could not be written", scratch, ""},
 		"cmd/cairn-minio/mc.saveAliases":  {"the file of aliases", "the user asked for it", ""},
-		"cmd/cairn-minio/mc.removeExtra":  {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImage"},
+		"cmd/cairn-minio/mc.removeExtra":  {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImageCommandsWorkAsProcesses"},
 		"cmd/cairn/cli.writeNew":          {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":        {"the file that the user named", "the user asked for it", ""},
 		"cmd/cairn/cli.tokenFile":         {"the file that the user named for a join token", "it is empty", ""},
 
 		// Share links.
 		"server/console/links.add":    {"links that have ended", "the store's own time has reached their expiration date, or their creator was deleted or disabled", "server/console/links TestLinksAreLimited"},
-		"server/console/links.Revoke": {"a link", "its creator or an administrator asks for it", "server/console/links TestWhoManagesLinks"},
+		"server/console/links.Revoke": {"a link", "its creator or an administrator asks for it", "server/console/links TestManagingLinksNeedsOwnershipOrPermission"},
 
 		// Restored metadata.
 		"cluster/controller.swapDrive": {"the directory in which the restored stores were built", "they have left it, for names that aside.Move has just vacated", "test/integration/backup TestPowerCutsWhileRestoring, TestRestoreDeletesNoMetadata"},
@@ -69,7 +69,7 @@ func destroyers() map[string]proof {
 		"cluster/multiraft.destroy":       {"the rows of a replica", "a Removal, which only a committed configuration gives, or a ban; it is set aside if it is banned, one of the last two, or replaced because its rows differ. Or it never acted, or its range was merged into another one. No merge on the drive needs its rows", "cluster/multiraft TestProofOfARemoval, TestLastOtherReplicaIsSetAside, TestLateNewerReplicaIsSetAside, test/integration/conditions TestDifferingReplicaIsSetAside, test/integration/splits TestFrozenRowsAreKept"},
 		"cluster/controller.sweepStrays":  {"a replica that no topology records", "a Removal: its group has a majority without it", "cluster/controller TestLastCopyIsNoStray"},
 		"cluster/multiraft.bear":          {"rows of a range that was split off", "the split gives this drive no replica of the child, or that replica was removed before the split is replayed", "cluster/multiraft TestNoRowsWithoutAChild"},
-		"cluster/multiraft.clearAbsorbed": {"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge", "test/integration/splits TestSnapshotAfterAMerge"},
+		"cluster/multiraft.clearAbsorbed": {"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge", "test/integration/splits TestSnapshotAfterAMergeReplacesFrozenRows"},
 		"cluster/multiraft.replaceRows":   {"the rows of a replica that gets a snapshot", "the whole snapshot is on this drive, durable, and newer than what is applied", "cluster/multiraft TestCrashInInstall, TestLateSnapshotIsIgnored"},
 		"cluster/multiraft.runInstall":    {"entries that the snapshot contains", "the snapshot's rows are there", "cluster/multiraft TestCrashInInstall"},
 		"cluster/raftlog.encode":          {"entries of the Raft log, and the rows of a replica in it", "Raft replaces entries that were never committed, or drops those whose changes the state has flushed; for a whole replica, see destroy", "cluster/multiraft TestLogIsTruncated"},
@@ -140,7 +140,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.delNull":              {"the row that leads to a noncurrent null version", "the same command removes that version, makes it the current one, or puts another one in its place", "cluster/rangestate TestLockedNullVersion"},
 		"cluster/rangestate.remove":               {"a version's data, and the row of a noncurrent one", "as for erase; or a write replaces it in a bucket whose versioning is off or suspended; or it still is as the rule that expires it requires. No lock protects it", "cluster/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps"},
 		"cluster/rangestate.removeNewest":         {"the row of the current version", "the same command makes it a noncurrent version, or as for remove", "cluster/rangestate TestExpireCurrent"},
-		"cluster/rangestate.erase":                {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock", "cluster/rangestate TestRetention, TestDefaultRetentionOfReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStore"},
+		"cluster/rangestate.erase":                {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock", "cluster/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy"},
 		"cluster/rangestate.place":                {"the row of the current version", "the same command makes it a noncurrent version", "cluster/rangestate TestSitesConverge"},
 		"cluster/rangestate.detach":               {"the row of a version or tombstone", "the same command stores it under the number of its date, which is free", "cluster/rangestate TestOldVersionsAreOrderedByDate, TestManyOldVersionsAreOrderedInSteps"},
 		"cluster/rangestate.moveTimer":            {"a timer", "the same command stores it under the new number of its version", "cluster/rangestate TestTimerFollowsItsVersionToItsDate"},
@@ -150,7 +150,7 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.entryFailed":          {"a waiting entry of a replication queue", "the same command makes it a failed one", "test/integration/sites TestFailuresStayAlone"},
 		"cluster/rangestate.dropQueue":            {"a replication queue", "no rule names its destination, its bucket is dropped and had sent all its changes, or the child of a split has a walk for it", "cluster/rangestate TestRemovedRuleDropsItsQueue, TestQueueFollowsItsBucket"},
 		"cluster/rangestate.dropRows":             {"tombstones, aliases and what an import remembers", "the bucket is dropped and had sent all its changes, or its import has ended", "cluster/rangestate TestBucketWaitsForReplication"},
-		"cluster/rangestate.delAlias":             {"the alias of a version ID", "the same command removes its version", "test/integration/imports TestCancel"},
+		"cluster/rangestate.delAlias":             {"the alias of a version ID", "the same command removes its version", "test/integration/imports TestCancelLeavesNoVersionWithoutData"},
 		"server/migration/importer.put":           {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/replication/failover.record":      {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replication/replicate.Refill":     {"the result of a comparison whose site has another endpoint", derived, ""},

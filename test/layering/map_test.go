@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestPackageMap compares the map of packages in docs/architecture.md with the table of layers: each package is in the
-// map once, in its layer.
-func TestPackageMap(t *testing.T) {
+// TestPackageMapMatchesTheLayers compares the map of packages in docs/architecture.md with the table of layers: each
+// package is in the map once, in its layer.
+func TestPackageMapMatchesTheLayers(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join(root(t), "docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -39,8 +39,8 @@ func TestPackageMap(t *testing.T) {
 	}
 }
 
-// TestDocFunctions finds every function that a page names as in `storage/drive/read.go:ReadAt`.
-func TestDocFunctions(t *testing.T) {
+// TestDocumentedFunctionsExist finds every function that a page names as in `storage/drive/read.go:ReadAt`.
+func TestDocumentedFunctionsExist(t *testing.T) {
 	base := root(t)
 	pages, err := filepath.Glob(filepath.Join(base, "docs", "*.md"))
 	if err != nil {

@@ -90,8 +90,8 @@ func (s testSource) outsideCI(dir string) string {
 	return ""
 }
 
-// TestOutsideCI checks that each way to leave CI is recognized. TestDesignRules and TestRemovalsFitTheCode rely on it.
-func TestOutsideCI(t *testing.T) {
+// Each way to leave CI is recognized. TestDesignRules and TestRemovalsFitTheCode rely on it.
+func TestEveryWayToLeaveCIIsRecognized(t *testing.T) {
 	index := testIndex{}
 	for _, c := range []struct {
 		dir, test string

@@ -19,9 +19,9 @@ var wrap = flag.Bool("wrap", false, "wrap the comments that are too wide, in pla
 // commentWidthMax is the maximum number of characters of a line that contains only a comment. A tab counts as one.
 const commentWidthMax = 120
 
-// TestCommentWidth checks the comments of all Go files, including tests. Preformatted lines and directives may be
-// wider.
-func TestCommentWidth(t *testing.T) {
+// TestCommentWidthIsLimited checks the comments of all Go files, including tests. Preformatted lines and directives may
+// be wider.
+func TestCommentWidthIsLimited(t *testing.T) {
 	top, files := root(t), 0
 	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(top, path)
@@ -43,7 +43,7 @@ func TestCommentWidth(t *testing.T) {
 			return os.WriteFile(path, []byte(wrapped), 0o644)
 		}
 		for _, line := range wide {
-			t.Errorf("%s:%d: the comment is wider than %d characters: run 'go test ./test/layering -run TestCommentWidth -wrap'", rel, line, commentWidthMax)
+			t.Errorf("%s:%d: the comment is wider than %d characters: run 'go test ./test/layering -run TestCommentWidthIsLimited -wrap'", rel, line, commentWidthMax)
 		}
 		return err
 	})
@@ -52,7 +52,7 @@ func TestCommentWidth(t *testing.T) {
 	}
 }
 
-func TestWrapComments(t *testing.T) {
+func TestLongCommentsAreWrapped(t *testing.T) {
 	long := strings.Repeat("word ", 30) + "end"
 	same := "//\t" + long + "\n//go:generate " + long + "\nconst s = `\n// " + long + "\n` // " + long + "\n"
 	got, wide, err := wrapComments("package p\n\n// " + long + "\n// next\n//\n//   - " + long + "\n//   - item\n" + same)

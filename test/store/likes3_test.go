@@ -59,8 +59,8 @@ func inside(w *httptest.ResponseRecorder, name string) string {
 	return text
 }
 
-// TestCopiesLikeS3 checks what CopyObject and UploadPartCopy copy, and what they report.
-func TestCopiesLikeS3(t *testing.T) {
+// TestCopiesBehaveLikeS3 checks what CopyObject and UploadPartCopy copy, and what they report.
+func TestCopiesBehaveLikeS3(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared/a%20b", "blank")
 	c.want("200", "PUT /shared/a+b", "plus", "X-Amz-Tagging:from=source")
@@ -104,9 +104,9 @@ func TestCopiesLikeS3(t *testing.T) {
 	}
 }
 
-// TestCopyInPlace checks that objects can be copied onto themselves to get the new encryption of their bucket, but not
+// Objects can be copied onto themselves to get the new encryption of their bucket, but not
 // without a change.
-func TestCopyInPlace(t *testing.T) {
+func TestCopyInPlaceNeedsAChange(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared/o", "x")
 	const from = "X-Amz-Copy-Source:shared/o"
@@ -126,9 +126,9 @@ func TestCopyInPlace(t *testing.T) {
 	c.want("200", "PUT /shared/o", "", from, "X-Amz-Metadata-Directive:REPLACE")
 }
 
-// TestTimesLikeS3 checks that all responses contain the same time of an object, and that conditions ignore dates in the
+// All responses contain the same time of an object, and that conditions ignore dates in the
 // future.
-func TestTimesLikeS3(t *testing.T) {
+func TestObjectTimesAgreeInAllResponses(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared/o", "x")
 	copied := inside(c.want("200", "PUT /shared/copy", "", "X-Amz-Copy-Source:shared/o"), "LastModified")
@@ -159,8 +159,8 @@ func TestTimesLikeS3(t *testing.T) {
 	c.want("304", "GET /shared/o", "", "If-Modified-Since:"+c.want("200", "HEAD /shared/o", "").Header().Get("Last-Modified"))
 }
 
-// TestStrangersLikeS3 checks what requests without a signature cannot do, whatever a policy allows.
-func TestStrangersLikeS3(t *testing.T) {
+// TestAnonymousRequestsAreLimitedLikeS3 checks what requests without a signature cannot do, whatever a policy allows.
+func TestAnonymousRequestsAreLimitedLikeS3(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared/o", "<script>", "Content-Type:text/plain")
 	c.want("204", "PUT /shared?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:PutObject"],"Resource":"arn:aws:s3:::shared/*"}]}`)
@@ -182,9 +182,9 @@ func TestStrangersLikeS3(t *testing.T) {
 	}
 }
 
-// TestExpectedOwner checks that requests can name the owner of a bucket by the account number, as aws sts
+// Requests can name the owner of a bucket by the account number, as aws sts
 // get-caller-identity prints it, and by the canonical user ID.
-func TestExpectedOwner(t *testing.T) {
+func TestExpectedOwnerAcceptsAccountNumberAndCanonicalID(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared/o", "x")
 	id := inside(c.want("200", "POST /shared/m?uploads", ""), "UploadId")
@@ -210,8 +210,8 @@ func TestExpectedOwner(t *testing.T) {
 	}
 }
 
-// TestCompleteLikeS3 checks which checksums CompleteMultipartUpload needs, ignores and compares.
-func TestCompleteLikeS3(t *testing.T) {
+// TestCompletionChecksChecksumsLikeS3 checks which checksums CompleteMultipartUpload needs, ignores and compares.
+func TestCompletionChecksChecksumsLikeS3(t *testing.T) {
 	c := newClient(t)
 	sum := func(s string) string {
 		n := crc32.ChecksumIEEE([]byte(s))
@@ -250,9 +250,9 @@ func TestCompleteLikeS3(t *testing.T) {
 	}
 }
 
-// TestCustomerKeysLikeS3 checks requests with a key that is not the object's. Reads are denied, and uploads of parts
-// are invalid.
-func TestCustomerKeysLikeS3(t *testing.T) {
+// TestCustomerKeysBehaveLikeS3 checks requests with a key that is not the object's. Reads are denied, and uploads of
+// parts are invalid.
+func TestCustomerKeysBehaveLikeS3(t *testing.T) {
 	c := newClient(t)
 	key := func(letter, of string) []string {
 		const customer = "Server-Side-Encryption-Customer-"
@@ -273,8 +273,8 @@ func TestCustomerKeysLikeS3(t *testing.T) {
 	c.want("400 InvalidRequest", "PUT "+part, "x", key("b", "")...)
 }
 
-// TestLegalHoldOff checks that a hold that is off is accepted wherever one can be set, with object lock and without.
-func TestLegalHoldOff(t *testing.T) {
+// A hold that is off is accepted wherever one can be set, with object lock and without.
+func TestLegalHoldOffIsAcceptedEverywhere(t *testing.T) {
 	c := newClient(t)
 	const off = "X-Amz-Object-Lock-Legal-Hold:OFF"
 	c.want("200", "PUT /locked", "", "X-Amz-Bucket-Object-Lock-Enabled:true")

@@ -117,7 +117,7 @@ func archive(t *testing.T, entries ...entry) string {
 	return b.String()
 }
 
-func TestSnowball(t *testing.T) {
+func TestSnowballArchivesAreExtracted(t *testing.T) {
 	m := openModes(t)
 	large := strings.Repeat("large", 100_000)
 	plain := archive(t, file("./a", "first"), entry{Header: tar.Header{Name: "dir/", Typeflag: tar.TypeDir}}, file("dir/large", large),
@@ -160,7 +160,7 @@ func TestSnowball(t *testing.T) {
 	}
 }
 
-func TestSnowballRejected(t *testing.T) {
+func TestInvalidSnowballArchivesAreRejected(t *testing.T) {
 	m := openModes(t)
 	first := file("first", "text")
 	with := func(name, record, value string) string {
@@ -196,7 +196,7 @@ func TestSnowballRejected(t *testing.T) {
 	m.holds("snowball.tar")
 }
 
-func TestForceDelete(t *testing.T) {
+func TestForceDeleteRemovesAndAuditsEveryKey(t *testing.T) {
 	for _, versioned := range []bool{false, true} {
 		m := openModes(t)
 		for _, key := range []string{"di", "dir", "dir-x", "dir/a", "dirx", "secret/a"} {
@@ -231,7 +231,7 @@ func TestForceDelete(t *testing.T) {
 	}
 }
 
-func TestForceDeleteKeeps(t *testing.T) {
+func TestForceDeleteKeepsProtectedObjects(t *testing.T) {
 	m := openModes(t)
 	m.want(200, "ann", "PUT", "/locked", "", "X-Amz-Bucket-Object-Lock-Enabled:true")
 	m.want(200, "ann", "PUT", "/locked/dir/free", "")
@@ -247,7 +247,7 @@ func TestForceDeleteKeeps(t *testing.T) {
 	m.plain.want(204, "ann", "DELETE", "/empty", "", force) // the header has nothing to do
 }
 
-func TestListingWithMetadata(t *testing.T) {
+func TestListingWithMetadataWorksOnlyInMinIOMode(t *testing.T) {
 	m := openModes(t)
 	for _, key := range []string{"open", "secret/a", "untagged/a"} {
 		m.want(200, "ann", "PUT", "/data/"+key, "", "Content-Type:text/csv", "X-Amz-Meta-Of-Key:<"+key, "X-Amz-Meta-No*element:x", "X-Amz-Tagging:of="+key)

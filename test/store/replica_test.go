@@ -117,8 +117,8 @@ func asTombstone(v *sitepb.Version) {
 
 func inParts(v *sitepb.Version) { v.WithData, v.Parts, v.Row.Etag = false, 1, v.Row.Etag+"-1" }
 
-// TestMalformedReplicaCalls checks that a call that no cairn would send is rejected, and changes nothing.
-func TestMalformedReplicaCalls(t *testing.T) {
+// A call that no cairn would send is rejected, and changes nothing.
+func TestMalformedReplicaCallsChangeNothing(t *testing.T) {
 	r := newReceiving(t)
 	before := r.state()
 	one := &sitepb.PutRequest{Versions: []*sitepb.Version{version("k")}}
@@ -178,9 +178,9 @@ func TestMalformedReplicaCalls(t *testing.T) {
 	}
 }
 
-// TestReplicaPermissions checks that each kind of change needs all of its permissions and no others, and has its audit
+// Each kind of change needs all of its permissions and no others, and has its audit
 // record whether it is allowed or not.
-func TestReplicaPermissions(t *testing.T) {
+func TestReplicaCallsNeedExactlyTheirPermissions(t *testing.T) {
 	r := newReceiving(t)
 	all := []string{"ReplicateObject", "ReplicateTags", "ReplicateDelete", "DeleteObjectVersion", "PutObject", "DeleteObject"}
 	tagged := func(v *sitepb.Version) { v.Row.Attributes.Tags = []*metapb.KV{{Name: "a", Value: "b"}} }
@@ -252,9 +252,9 @@ func (s *oneSite) CheckRules(context.Context, string, *metapb.ReplicationConfig)
 	return nil
 }
 
-// TestWhoMayAddAReplicationRule checks that a user cannot send to a site what the user cannot read, or use a site
+// A user cannot send to a site what the user cannot read, or use a site
 // without permission.
-func TestWhoMayAddAReplicationRule(t *testing.T) {
+func TestReplicationRuleNeedsAccessToObjectsAndSite(t *testing.T) {
 	r, sites := newReceiving(t), &oneSite{}
 	allow := func(action, resource string) string {
 		return `{"Effect":"Allow","Action":"` + action + `","Resource":"arn:aws:` + resource + `"}`

@@ -97,9 +97,9 @@ var configurations = map[string][]string{
 	},
 }
 
-// TestRoundTrips checks that cairn accepts every configuration that AWS returns, unchanged. It must also accept what it
+// cairn accepts every configuration that AWS returns, unchanged. It must also accept what it
 // returns itself, and that must change nothing.
-func TestRoundTrips(t *testing.T) {
+func TestConfigurationsOfAWSAreAcceptedUnchanged(t *testing.T) {
 	e := openEncrypting(t)
 	putTargets(t, e.Core, "mine")
 	h, err := s3api.New(s3api.Config{EncryptBuckets: true, Accounts: func(key string) (string, objects.Account, bool) {

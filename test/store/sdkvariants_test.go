@@ -89,7 +89,7 @@ func TestRejectedCompletionNamesItsCause(t *testing.T) {
 	complete("404 NoSuchUpload", "")
 }
 
-func TestSuspendedVersionsLikeS3(t *testing.T) {
+func TestSuspendedVersionsBehaveLikeS3(t *testing.T) {
 	c := newClient(t)
 	c.want("200", "PUT /shared?versioning", wrapXML("VersioningConfiguration", wrapXML("Status", "Suspended")))
 	c.want("200", "PUT /shared/o", "x")

@@ -34,9 +34,9 @@ func wrongPart(t *testing.T, c *s3.Client, bucket, key *string, etag string) err
 	return err
 }
 
-// TestSentences checks that clients get AWS's messages. The metadata keeps its own reasons for rejections in replicated
+// Clients get AWS's messages. The metadata keeps its own reasons for rejections in replicated
 // state, where they cannot change.
-func TestSentences(t *testing.T) {
+func TestClientsGetTheMessagesOfAWS(t *testing.T) {
 	ctx, c := t.Context(), newPeople(t).as("ann")
 	plain, locked, key := aws.String("plain"), aws.String("locked"), aws.String("key")
 	for _, in := range []*s3.CreateBucketInput{{Bucket: plain}, {Bucket: locked, ObjectLockEnabledForBucket: aws.Bool(true)}} {

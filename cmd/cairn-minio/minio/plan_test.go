@@ -35,7 +35,7 @@ func planFor(t *testing.T, args, environ string, files []string) (*plan, string,
 	return p, root, err
 }
 
-func TestSettings(t *testing.T) {
+func TestMinIOSettingsAreTranslated(t *testing.T) {
 	const local = "server ROOT/d --address 127.0.0.1:0 "
 	for _, c := range []struct {
 		args, environ string
@@ -74,7 +74,7 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestRejected(t *testing.T) {
+func TestUnusableSettingsAreRejectedWithTheirCause(t *testing.T) {
 	const local = "server ROOT/d --address 127.0.0.1:0 "
 	for _, c := range []struct {
 		args, environ string
@@ -108,7 +108,7 @@ func TestRejected(t *testing.T) {
 	}
 }
 
-func TestVariablesWithoutEffect(t *testing.T) {
+func TestVariablesWithoutEffectAreListed(t *testing.T) {
 	p, _, err := planFor(t, "server ROOT/d", "MINIO_BROWSER=off MINIO_UPDATE=off MINIO_KMS_SECRET_KEY=k MINIO_EMPTY= "+
 		"MINIO_DOMAIN=http://s3:9000 MINIO_PORT=tcp://x MINIO_PORT_9000_TCP_ADDR=x MINIO_SERVICE_HOST=x OTHER=x", nil)
 	if err != nil {

@@ -20,8 +20,8 @@ var shell = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?)
 // comment is at the end of a line.
 var comment = regexp.MustCompile(`\s+#\s.*`)
 
-// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManual in test/integration/conditions
-// runs those without one.
+// TestDocumentedBlocks: a test runs each block of commands that has a mark. TestManualCommandBlocksWork in
+// test/integration/conditions runs those without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
 	for _, dir := range []string{"e2e", "dist"} {

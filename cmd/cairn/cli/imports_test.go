@@ -80,8 +80,8 @@ func (f fakeImports) Compare(ctx context.Context, _ func(importer.Count)) (*impo
 func (fakeImports) Switched(context.Context) error { return nil }
 func (fakeImports) Cancel(context.Context) error   { return nil }
 
-// TestImportCommands: each command waits for its result, and its exit code tells a script whether to continue.
-func TestImportCommands(t *testing.T) {
+// Each command waits for its result, and its exit code tells a script whether to continue.
+func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
 	old := " --endpoint https://old.example.com --access-key KEY --secret-key-file " + secretFile(t, "\xef\xbb\xbfhunter2\r\n")
 	problems := importer.Problems{ByKind: map[string]int64{"unreadable": 2}, First: []importer.Problem{{Kind: "unreadable", Bucket: "photos", Key: "a\nb"}}}
 	phases := func(list ...importer.Phase) *importing { return &importing{phases: list} }

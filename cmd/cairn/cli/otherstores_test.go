@@ -13,8 +13,8 @@ import (
 	"cairn/server/config"
 )
 
-// TestOtherStores: cairn creates no store among the data of another product, and writes nothing there.
-func TestOtherStores(t *testing.T) {
+// cairn creates no store among the data of another product, and writes nothing there.
+func TestNoStoreIsCreatedAmongDataOfOtherProducts(t *testing.T) {
 	for _, c := range []struct {
 		files []string
 		args  string // DIR is the directory with the files
@@ -56,9 +56,9 @@ func TestOtherStores(t *testing.T) {
 	}
 }
 
-// TestStoreBesideAnotherOne: released versions created stores in such directories. They open, even if only their drives
+// Released versions created stores in such directories. They open, even if only their drives
 // are left.
-func TestStoreBesideAnotherOne(t *testing.T) {
+func TestExistingStoreOpensBesideAnotherProduct(t *testing.T) {
 	for _, own := range []string{storeFile, filepath.Join("drive", driveFile)} {
 		dir := t.TempDir()
 		writeEmpty(t, filepath.Join(dir, ".minio.sys", "format.json"))

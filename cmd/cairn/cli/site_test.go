@@ -16,8 +16,8 @@ func secretFile(t *testing.T, text string) string {
 	return path
 }
 
-// TestSiteSecret: a secret key is read as editors save it, and no error shows it.
-func TestSiteSecret(t *testing.T) {
+// A secret key is read as editors save it, and no error shows it.
+func TestSiteSecretIsReadAsSavedAndNeverShown(t *testing.T) {
 	for _, saved := range []string{"s3", "s3\n", "\xef\xbb\xbfs3\r\n", "\xff\xfes\x003\x00\r\x00\n\x00", "\n s3 \n\n"} {
 		if spec, err := (&siteAddCmd{SecretFile: secretFile(t, saved)}).spec(); err != nil || spec.SecretKey != "s3" {
 			t.Errorf("%q: got %+v (%v), want the secret key s3", saved, spec, err)
@@ -30,7 +30,7 @@ func TestSiteSecret(t *testing.T) {
 	}
 }
 
-func TestSiteLimit(t *testing.T) {
+func TestSiteLimitIsParsedAsARate(t *testing.T) {
 	for limit, want := range map[string]int64{"": 0, "0": 0, "10MB/s": 10e6, "512KiB/s": 512 << 10, "1G": 1 << 30, "100Mb/s": -1, "100Mbit/s": -1, "-1MB/s": -1, "fast": -1} {
 		spec, err := (&siteAddCmd{SecretFile: secretFile(t, "secret"), Limit: limit}).spec()
 		if (err != nil) != (want < 0) || err == nil && spec.BytesPerSecond != want {

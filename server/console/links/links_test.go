@@ -167,9 +167,9 @@ func TestLinkHasPermissionsOfNow(t *testing.T) {
 	reads("after it is gone", false)
 }
 
-// TestWhoManagesLinks: users see and revoke their own links, and the account itself sees and revokes those of all its
+// Users see and revoke their own links, and the account itself sees and revokes those of all its
 // users.
-func TestWhoManagesLinks(t *testing.T) {
+func TestManagingLinksNeedsOwnershipOrPermission(t *testing.T) {
 	s := newStage(t)
 	ann, bob, root := s.signIn("ann"), s.signIn("bob"), s.signIn("")
 	l, token := s.create(ann, "a", time.Hour)

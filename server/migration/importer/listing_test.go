@@ -36,7 +36,7 @@ func TestListedObjectsAreLatest(t *testing.T) {
 }
 
 // Some stores encode the keys of a listing, and not its marker.
-func TestNextKeyMarker(t *testing.T) {
+func TestNextKeyMarkerMayBeUnencoded(t *testing.T) {
 	for key, encoded := range map[string]string{"a%7a": "a%257a", "a+b": "a%2Bb", "a%": "a%25"} {
 		for _, marker := range []string{key, encoded} {
 			if p, err := parsePage(versionsPage(encoded, marker), false); err != nil || p.next.Key != key {

@@ -110,9 +110,9 @@ func exported() map[string]string {
 	}
 }
 
-// TestUsers: the plan, the import and its repetition say the same, and no user gains permissions from what cairn
+// The plan, the import and its repetition say the same, and no user gains permissions from what cairn
 // already has under the same name.
-func TestUsers(t *testing.T) {
+func TestUsersAreImportedAsPlannedAndGainNothing(t *testing.T) {
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	d, err := b.core.Identities.In(b.cfg.Account)
@@ -156,7 +156,7 @@ func TestUsers(t *testing.T) {
 	b.lists("users all: skipped: root key")(b.Users(ctx, b.old("RustFS", map[string]string{"/rustfs/admin/v3/export-iam": "denied"}).Link, true))
 }
 
-func TestUsersOfOtherProducts(t *testing.T) {
+func TestUsersOfOtherProductsAreImportedOrReported(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
@@ -219,8 +219,8 @@ func settingsOf(bucket string) map[string]string {
 	return docs
 }
 
-// TestBucket: the plan, the import and its repetition say the same, whichever request has failed before.
-func TestBucket(t *testing.T) {
+// The plan, the import and its repetition say the same, whichever request has failed before.
+func TestBucketIsImportedAsPlannedDespiteFailures(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
@@ -256,8 +256,8 @@ func TestBucket(t *testing.T) {
 	b.lists("bucket A_B: skipped: cannot create")(b.Bucket(ctx, old.Link, "A_B", true))
 }
 
-// TestBucketWithObjects: an import does not publish what cairn already has, and leaves its settings alone.
-func TestBucketWithObjects(t *testing.T) {
+// An import does not publish what cairn already has, and leaves its settings alone.
+func TestBucketWithObjectsKeepsItsSettings(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	b.gets(ownRoot, "PUT photos", 200)
 	b.gets(ownRoot, "PUT photos/public-by-name", 200)

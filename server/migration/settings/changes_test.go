@@ -15,9 +15,9 @@ func itemsOf(changes []settings.Change, err error) (items []settings.Item, _ err
 	return items, err
 }
 
-// TestUserChanges: each kind of revocation in the old store is found until cairn has it too, even if the import is
+// Each kind of revocation in the old store is found until cairn has it too, even if the import is
 // repeated. Changes in cairn alone are not.
-func TestUserChanges(t *testing.T) {
+func TestRevocationsInTheOldStoreAreFound(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	d, err := b.core.Identities.In(b.cfg.Account)
 	b.must(err)
@@ -63,7 +63,7 @@ func TestUserChanges(t *testing.T) {
 	b.lists("users all: skipped: cannot be compared")(itemsOf(b.UserChanges(ctx, refused.Link, recorded)))
 }
 
-func TestBucketChanges(t *testing.T) {
+func TestBucketChangesInTheOldStoreAreFound(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	docs := settingsOf("photos")
 	delete(docs, "/photos?publicAccessBlock")

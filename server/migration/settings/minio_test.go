@@ -114,8 +114,9 @@ func (b *bench) decisions(endpoint, root, key string) map[string]bool {
 	return out
 }
 
-// TestMinIO imports the users and buckets of a real MinIO, and sends the same requests to both stores with each key.
-func TestMinIO(t *testing.T) {
+// TestImportedUsersKeepTheirAccessOfMinIO imports the users and buckets of a real MinIO, and sends the same requests to
+// both stores with each key.
+func TestImportedUsersKeepTheirAccessOfMinIO(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	endpoint, mc := startMinIO(b)
 	run := func(lines ...string) {

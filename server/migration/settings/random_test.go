@@ -356,10 +356,10 @@ func inOtherWay(r trial, docs string) (list []trial) {
 	return nil
 }
 
-// TestRandomPolicies imports random users, groups, service accounts and bucket policies from a real MinIO, and sends
-// the same random requests to both stores. cairn must allow nothing that MinIO denies. If it denies more, the import
-// must have named one of the caller's policies. CAIRN_PAIRS is the number of requests.
-func TestRandomPolicies(t *testing.T) {
+// TestRandomPoliciesAllowNoMoreThanInMinIO imports random users, groups, service accounts and bucket policies from a
+// real MinIO, and sends the same random requests to both stores. cairn must allow nothing that MinIO denies. If it
+// denies more, the import must have named one of the caller's policies. CAIRN_PAIRS is the number of requests.
+func TestRandomPoliciesAllowNoMoreThanInMinIO(t *testing.T) {
 	b, ctx := newBench(t), t.Context()
 	endpoint, _ := startMinIO(b)
 	minio, cairn := store{b, endpoint, b.link(endpoint, oldRoot)}, store{b, b.endpoint, b.link(b.endpoint, ownRoot)}

@@ -89,9 +89,9 @@ func (w *world) wantTold(what string, want ...string) {
 
 func down(node string) []status.Node { return []status.Node{{Name: node, State: "down", Version: "1"}} }
 
-// TestTold: targets are notified once when a problem begins, once a day until it is acknowledged, and once when it
+// Targets are notified once when a problem begins, once a day until it is acknowledged, and once when it
 // ends. A recurring problem counts as one.
-func TestTold(t *testing.T) {
+func TestTargetsAreNotifiedAtStartDailyAndAtEnd(t *testing.T) {
 	w := newWorld(t)
 	a := w.node()
 	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"hook", "ops", "hook"}, CapacityDays: 14}); err != nil {

@@ -8,9 +8,9 @@ import (
 	"cairn/server/status"
 )
 
-// TestReplication: sites have the sums of their buckets, buckets have metrics only up to their limit, and outdated
+// Sites have the sums of their buckets, buckets have metrics only up to their limit, and outdated
 // values are absent.
-func TestReplication(t *testing.T) {
+func TestReplicationMetricsAreSummedLimitedAndCurrent(t *testing.T) {
 	s := status.Status{Replication: []status.Replication{
 		{Bucket: "a", Site: "east", RemoteBucket: "x", LagSeconds: 30, Pending: 2, Failed: 1, PendingBytes: 100, Sent: 7, Error: "unreachable"},
 		{Bucket: "b", Site: "east", RemoteBucket: "y", LagSeconds: 5, Pending: 4, PendingBytes: 11, Comparison: &status.ReplicationComparison{Differing: 9, Lacking: 3}},

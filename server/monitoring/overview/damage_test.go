@@ -11,9 +11,9 @@ import (
 	"cairn/storage/repair"
 )
 
-// TestDamageOfAllNodes: the status of any node shows the findings of all nodes, each shard once. Nothing counts as
+// The status of any node shows the findings of all nodes, each shard once. Nothing counts as
 // healthy while a node does not report its findings, or has not checked its data.
-func TestDamageOfAllNodes(t *testing.T) {
+func TestDamageOfAllNodesIsShownOnce(t *testing.T) {
 	drive := storage.DriveID{1}
 	top := &cluster.Topology{
 		Drives: map[storage.DriveID]cluster.Drive{drive: {ID: drive, State: cluster.DriveActive}},

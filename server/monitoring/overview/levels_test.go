@@ -32,7 +32,7 @@ func (s *judgedStore) filled(share float64) placement.Load {
 	return load
 }
 
-func TestPlanProtect(t *testing.T) {
+func TestPlanProtectPredictsRefusalsAndRewrites(t *testing.T) {
 	for _, c := range []struct {
 		name, level, class string
 		drives             int

@@ -13,8 +13,8 @@ import (
 	"cairn/test/testkit/bubble"
 )
 
-// TestBalancingAtASteadyRate: the forecast is exact, although the mean chunk size changes as more groups are counted.
-func TestBalancingAtASteadyRate(t *testing.T) {
+// The forecast is exact, although the mean chunk size changes as more groups are counted.
+func TestBalancingAtASteadyRateHasAnExactForecast(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const rate, seconds, step = 1 << 20, 100, 5
 		left := int64(rate * seconds)
@@ -36,9 +36,9 @@ func TestBalancingAtASteadyRate(t *testing.T) {
 	})
 }
 
-// TestRiskWhileTheLeaderChanges: whichever nodes report the moves, data is healthy only if it is known that none is at
+// Whichever nodes report the moves, data is healthy only if it is known that none is at
 // risk, and status says so if that is not known.
-func TestRiskWhileTheLeaderChanges(t *testing.T) {
+func TestUnknownRiskIsNotHealthyWhileTheLeaderChanges(t *testing.T) {
 	now, drive := time.Unix(5000, 0), storage.DriveID{1}
 	type report struct {
 		leads   bool

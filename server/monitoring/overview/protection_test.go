@@ -68,8 +68,8 @@ func (s *judgedStore) layOut(t *testing.T) {
 	}
 }
 
-// TestProtectionOfEachState compares the sentences with a file that is meant to be read.
-func TestProtectionOfEachState(t *testing.T) {
+// TestProtectionOfEachStateMatchesItsGoldenFile compares the sentences with a file that is meant to be read.
+func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	var got strings.Builder
 	show := func(name string, s *judgedStore) {
 		fmt.Fprintf(&got, "%s\n    %s\n", name, Protection(s.Evidence, &s.Status).Text)

@@ -19,9 +19,9 @@ import (
 	"cairn/storage/repair"
 )
 
-// TestStatusOfEachState compares the output of 'cairn status' with the files in testdata/status, which are meant to be
-// read. After a change, run the test with -update, and read the difference as an operator would.
-func TestStatusOfEachState(t *testing.T) {
+// TestStatusOfEachStateMatchesItsGoldenFile compares the output of 'cairn status' with the files in testdata/status,
+// which are meant to be read. After a change, run the test with -update, and read the difference as an operator would.
+func TestStatusOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	for name, examples := range exampleStates() {
 		t.Run(name, func(t *testing.T) {
 			var got strings.Builder

@@ -11,8 +11,8 @@ import (
 	"cairn/storage/placement"
 )
 
-// TestPlanZone: six nodes in three zones store 3+3. With three of them in one zone, they need more space.
-func TestPlanZone(t *testing.T) {
+// Six nodes in three zones store 3+3. With three of them in one zone, they need more space.
+func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 	for free, refused := range map[int64]bool{900 << 20: false, 1 << 20: true} {
 		top, rows := yard(t, free, 2, 2, 2)
 		s := &status.Status{Drives: rows}
@@ -40,7 +40,7 @@ func TestPlanZone(t *testing.T) {
 	}
 }
 
-func TestZoneChangeObstacle(t *testing.T) {
+func TestZoneChangeObstacleIsNamed(t *testing.T) {
 	for want, change := range map[string]func(*cluster.Topology, *status.Status){
 		"":          func(*cluster.Topology, *status.Status) {},
 		"finalized": func(top *cluster.Topology, _ *status.Status) { top.Format = cluster.Format3 },

@@ -8,7 +8,7 @@ import (
 	"cairn/server/monitoring/smart"
 )
 
-func TestMedium(t *testing.T) {
+func TestMediumIsDetected(t *testing.T) {
 	const partition, array, volume = 8<<8 | 1, 259<<8 | 5, 253 << 8
 	for what, c := range map[string]struct {
 		dev               uint64
@@ -38,7 +38,7 @@ func TestMedium(t *testing.T) {
 	}
 }
 
-func TestDiskName(t *testing.T) {
+func TestDiskNameIdentifiesTheWholeDisk(t *testing.T) {
 	r := &smart.Reader{Sys: sys()}
 	if got := r.DiskName(8<<8 | 1); got != "sda" {
 		t.Errorf("a partition of sda is on %q", got)

@@ -43,7 +43,7 @@ func sys() fstest.MapFS {
 	return files
 }
 
-func TestDisks(t *testing.T) {
+func TestDisksReportTheirHealth(t *testing.T) {
 	const ata = `{"model_name":"WD Red","smart_status":{"passed":false},"temperature":{"current":41},"power_on_time":{"hours":9000},"ata_smart_attributes":{"table":[{"id":5,"raw":{"value":65544}},{"id":197,"raw":{"value":2}},{"id":9,"raw":{"value":1}}]}}`
 	const nvme = `{"smart_status":{"passed":true},"nvme_smart_health_information_log":{"percentage_used":7,"media_errors":1}}`
 	installed := func(_ context.Context, args ...string) ([]byte, error) {

@@ -37,7 +37,7 @@ func (l *descheduled) SetDeadline(t time.Time) error {
 	return err
 }
 
-func TestShutdownOnABusyMachine(t *testing.T) {
+func TestShutdownOnABusyMachineServesWaitingConnections(t *testing.T) {
 	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		t.Fatal(err)

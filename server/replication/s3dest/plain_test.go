@@ -13,7 +13,7 @@ import (
 // Package test/integration/sites tests replication as a whole. These are the cases that are too large or too rare for
 // it.
 
-func TestEvenParts(t *testing.T) {
+func TestEvenPartsCoverTheObject(t *testing.T) {
 	for _, size := range []int64{singleBytesMax + 1, storage.PutBytesMax, partBytes * (labelPart - 1), partBytes*(labelPart-1) + 1, storage.ObjectBytesMax} {
 		sizes, sum := evenParts(size), int64(0)
 		for _, n := range sizes {
@@ -25,7 +25,7 @@ func TestEvenParts(t *testing.T) {
 	}
 }
 
-func TestKMSKeyOfTheRule(t *testing.T) {
+func TestKMSKeyOfTheRuleIsSentIfTheStoreEncrypts(t *testing.T) {
 	k := &key{
 		name: "key", rule: &metapb.ReplicationRule{KmsKey: "theirs", StorageClass: "GLACIER"},
 		want: &metapb.ObjectRow{Seq: 1, Attributes: &metapb.Attributes{StorageClass: "STANDARD_IA", Encryption: &metapb.Encryption{Mode: metapb.Encryption_SSE_KMS, Master: "ours"}}},
@@ -39,7 +39,7 @@ func TestKMSKeyOfTheRule(t *testing.T) {
 	}
 }
 
-func TestSameValue(t *testing.T) {
+func TestEquivalentHeaderValuesAreEqual(t *testing.T) {
 	for _, c := range []struct {
 		name, want, got string
 		same            bool
@@ -58,7 +58,7 @@ func TestSameValue(t *testing.T) {
 	}
 }
 
-func TestRetention(t *testing.T) {
+func TestRetentionNeedsBypassOnlyToBeWeakened(t *testing.T) {
 	now := time.Unix(2_000_000_000, 0)
 	for _, c := range []struct {
 		mode, theirMode   string

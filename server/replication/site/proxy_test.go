@@ -27,8 +27,8 @@ func testLink(t *testing.T, endpoint, ca string) *Link {
 	return l
 }
 
-// TestProxyFromEnvironment: a site is reached through HTTPS_PROXY, unless NO_PROXY names it.
-func TestProxyFromEnvironment(t *testing.T) {
+// A site is reached through HTTPS_PROXY, unless NO_PROXY names it.
+func TestProxyFromEnvironmentIsUsedUnlessExcluded(t *testing.T) {
 	store := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Host) }))
 	defer store.Close()
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -17,8 +17,8 @@ import (
 	"cairn/proto/sitepb"
 )
 
-// TestTrial: each way in which a site can be unusable is reported with its cause.
-func TestTrial(t *testing.T) {
+// Each way in which a site can be unusable is reported with its cause.
+func TestUnusableSiteIsReportedWithItsCause(t *testing.T) {
 	hello := func(store string, ahead time.Duration, format uint32) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) {
 			body, _ := (&sitepb.Hello{Store: store, TimeMs: time.Now().Add(ahead).UnixMilli(), Format: format}).MarshalVT()

@@ -30,7 +30,7 @@ func TestDiskQueuesRequests(t *testing.T) {
 	}
 }
 
-func TestVerify(t *testing.T) {
+func TestVerifyAcceptsOnlyTheExactBody(t *testing.T) {
 	for _, body := range []string{"abcde", "", "abcd", "abcdef", "abxde"} {
 		if err := verify(strings.NewReader(body), []byte("abcde"), make([]byte, 2)); (err == nil) != (body == "abcde") {
 			t.Errorf("%q: got %v, want only abcde to pass", body, err)

@@ -173,7 +173,7 @@ func (s *mixedStore) without(letters string, test func(*mixedStore)) {
 	test(c)
 }
 
-func TestThreeFastAndNineSlowDrives(t *testing.T) {
+func TestClassesAndMetadataUseTheirMedia(t *testing.T) {
 	onMixedStore(t, "abcdefghixyz", func(s *mixedStore) {
 		wait.NoError(s.T, 10*time.Second, func() error { return s.metadataOnSSDs(3) })
 		s.put("hot/before", 1_500_000)
@@ -237,7 +237,7 @@ func TestMetadataMovesToNewSSDsAndLeavesAFullOne(t *testing.T) {
 	})
 }
 
-func TestFullSSDs(t *testing.T) {
+func TestFullSSDsStopOnlyTheirOwnClass(t *testing.T) {
 	onMixedStore(t, "abcdxyz", func(s *mixedStore) {
 		s.assign("hdd,STANDARD=ssd")
 		s.awaitRewrite()

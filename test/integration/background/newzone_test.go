@@ -25,7 +25,7 @@ func storeInZones(t *testing.T, zones ...string) *store {
 	return s
 }
 
-func TestNewDriveWithoutZone(t *testing.T) {
+func TestNewDriveWithoutZoneGetsOneOnlyIfUnambiguous(t *testing.T) {
 	for name, c := range map[string]struct{ first, then, want string }{
 		"the only zone":            {"home,home,home", "home,home,home,", "home"},
 		"no zone is configured":    {"home,home,home", ",,,", "home"},
@@ -57,8 +57,9 @@ func TestNewDriveWithoutZone(t *testing.T) {
 	}
 }
 
-// TestZonePlanDirectlyAfterAChange plans a second change before the controller has created the groups for the first.
-func TestZonePlanDirectlyAfterAChange(t *testing.T) {
+// TestZonePlanWorksDirectlyAfterAChange plans a second change before the controller has created the groups for the
+// first.
+func TestZonePlanWorksDirectlyAfterAChange(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := storeInZones(t, strings.Split("aaaaaa", "")...)
 		s.put("a", 300_000)

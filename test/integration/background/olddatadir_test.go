@@ -58,7 +58,7 @@ func (s *few) registry() string {
 }
 
 // A start does not wait for drives that were replaced after the data directory was backed up.
-func TestOldDataDirAfterReplacement(t *testing.T) {
+func TestOldDataDirDoesNotWaitForReplacedDrives(t *testing.T) {
 	tier.Integration(t)
 	for drives := 2; drives <= 3; drives++ {
 		t.Run(fmt.Sprintf("%d drives", drives), func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestOldDataDirAfterReplacement(t *testing.T) {
 }
 
 // If a drive is missing as well, the start waits. The plan changes nothing, and has the command that ends the wait.
-func TestOldDataDirAndAMissingDrive(t *testing.T) {
+func TestOldDataDirAndAMissingDriveNeedARecovery(t *testing.T) {
 	tier.Integration(t)
 	withOldDataDir(t, 3, func(s *few) {
 		s.lose(1)

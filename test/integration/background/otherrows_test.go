@@ -17,9 +17,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestReplicaWithOtherRows changes a row in one replica of a stopped store. verify must report that replica and nothing
-// else, whatever the group and the drive, even if the replica was the leader.
-func TestReplicaWithOtherRows(t *testing.T) {
+// TestReplicaWithOtherRowsIsReportedByVerify changes a row in one replica of a stopped store. verify must report that
+// replica and nothing else, whatever the group and the drive, even if the replica was the leader.
+func TestReplicaWithOtherRowsIsReportedByVerify(t *testing.T) {
 	tier.Integration(t)
 	for _, key := range []string{"Snzzz", "c\x00\x00\x00\x00\x00\x00\x00\x01zz"} {
 		for drive := range 5 {

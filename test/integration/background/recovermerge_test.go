@@ -14,9 +14,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestRecoverAfterAMerge cuts the power of an idle store some time after a change of its ranges. Half of the drives do
-// not come back. The logs of the others have every command.
-func TestRecoverAfterAMerge(t *testing.T) {
+// TestStoreRecoversAfterAMerge cuts the power of an idle store some time after a change of its ranges. Half of the
+// drives do not come back. The logs of the others have every command.
+func TestStoreRecoversAfterAMerge(t *testing.T) {
 	tier.Integration(t)
 	for name, change := range map[string]func(*store, cluster.GroupID){
 		"only split": func(*store, cluster.GroupID) {},

@@ -142,9 +142,9 @@ func (s *store) adoptAsStandard(before *cluster.Topology) {
 	})
 }
 
-// TestRestoreAfterChangeOfZones restores backups from before and after drives have changed their zones, with the new
-// zones in the configuration. One drive is missing during the restore, and returns.
-func TestRestoreAfterChangeOfZones(t *testing.T) {
+// TestRestoreWorksAfterChangeOfZones restores backups from before and after drives have changed their zones, with the
+// new zones in the configuration. One drive is missing during the restore, and returns.
+func TestRestoreWorksAfterChangeOfZones(t *testing.T) {
 	tier.Integration(t)
 	for name, want := range map[string]string{"older backup": "aabbcc", "newer backup": "aabbcd"} {
 		t.Run(name, func(t *testing.T) {

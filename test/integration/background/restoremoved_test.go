@@ -63,9 +63,9 @@ func (s *store) shardsElsewhere() (whole, all int) {
 	return whole, all
 }
 
-// TestBackupBeforeDisksWereExchanged restores a backup from before most disks were retired and taken out. Their shards
-// have moved to the new disks within the same placement groups.
-func TestBackupBeforeDisksWereExchanged(t *testing.T) {
+// TestBackupBeforeDisksWereExchangedIsRestored restores a backup from before most disks were retired and taken out.
+// Their shards have moved to the new disks within the same placement groups.
+func TestBackupBeforeDisksWereExchangedIsRestored(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := biggerStore(t, true)
@@ -119,9 +119,9 @@ func TestBackupBeforeDisksWereExchanged(t *testing.T) {
 	})
 }
 
-// TestBackupWithADriveThatComesLate restores a backup from before the store grew. The drives that were added since are
-// mounted some minutes after the start.
-func TestBackupWithADriveThatComesLate(t *testing.T) {
+// TestBackupWithADriveThatComesLateIsRestored restores a backup from before the store grew. The drives that were added
+// since are mounted some minutes after the start.
+func TestBackupWithADriveThatComesLateIsRestored(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := smallStore(t, true)
@@ -153,9 +153,9 @@ func TestBackupWithADriveThatComesLate(t *testing.T) {
 	})
 }
 
-// TestBackupWithAHalfRemovedChunk encrypts all objects after the backup, while one drive is down. So that drive keeps
-// its copies of the old chunks, and the others have tombstones.
-func TestBackupWithAHalfRemovedChunk(t *testing.T) {
+// TestBackupWithAHalfRemovedChunkIsRestored encrypts all objects after the backup, while one drive is down. So that
+// drive keeps its copies of the old chunks, and the others have tombstones.
+func TestBackupWithAHalfRemovedChunkIsRestored(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := biggerStore(t, true)

@@ -82,7 +82,7 @@ func (s *few) replicas() (ids []cluster.ReplicaID) {
 
 // An older data directory cannot make the outdated drive win, whether it is from a backup, or the server has run with
 // another one in between, and however late the newer drive is.
-func TestTwoDrivesOldDataDirectory(t *testing.T) {
+func TestTwoDrivesOldDataDirectoryCannotMakeTheOutdatedOneWin(t *testing.T) {
 	tier.Integration(t)
 	for _, second := range []bool{false, true} {
 		for _, late := range []time.Duration{0, 30 * time.Second} {
@@ -173,7 +173,7 @@ func TestTwoDrivesOnlyVoterIsDoubted(t *testing.T) {
 
 // The previous release removed the replicas of a missing drive, and recorded the other one in copies.json. Those
 // replicas are set aside, and the file is removed, because that release would trust it after a rollback.
-func TestTwoDrivesLeftByThePreviousRelease(t *testing.T) {
+func TestTwoDrivesLeftByThePreviousReleaseSetOldReplicasAside(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newFew(t, 2)
@@ -245,7 +245,7 @@ func (s *few) follower() int {
 
 // One bit is wrong on one drive, and the intact drive is away for a moment. Its replicas catch up, and later heal the
 // damaged ones.
-func TestTwoDrivesDamageAndAbsence(t *testing.T) {
+func TestTwoDrivesHealAfterDamageAndAbsence(t *testing.T) {
 	tier.Integration(t)
 	live(t, func(s *few) {
 		s.fillTables()

@@ -78,9 +78,9 @@ func TestRestoreDeletesNoMetadata(t *testing.T) {
 	})
 }
 
-// TestOldBackupWhileDrivesAreAway restores a backup from before eras. Drives that were away must not return with the
-// replaced metadata. If none was away, the release of the backup can still open the store.
-func TestOldBackupWhileDrivesAreAway(t *testing.T) {
+// TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup restores a backup from before eras. Drives that were away must not
+// return with the replaced metadata. If none was away, the release of the backup can still open the store.
+func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 	tier.Integration(t)
 	for _, away := range []bool{true, false} {
 		t.Run(fmt.Sprintf("away %t", away), func(t *testing.T) {

@@ -37,7 +37,7 @@ func (s *merging) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (back
 }
 
 // A backup has every key and every counter once, whether a range is merged away before or after it is read.
-func TestBackupOverAMerge(t *testing.T) {
+func TestBackupOverAMergeHasEveryKeyOnce(t *testing.T) {
 	tier.Integration(t)
 	for name, at := range map[string]*storage.Key{"before": new(storage.Key("m")), "after": nil} {
 		t.Run(name, func(t *testing.T) {

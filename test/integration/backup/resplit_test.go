@@ -35,7 +35,7 @@ func (s *resplitting) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (
 }
 
 // A backup has every counter once, even if a new range has taken the place of a merged one.
-func TestBackupOverAMergeAndASplit(t *testing.T) {
+func TestBackupOverAMergeAndASplitHasEveryCounterOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, fs: vfsx.NewMem()}
 		w.open()

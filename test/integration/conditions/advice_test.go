@@ -582,9 +582,9 @@ func (m *machine) logged(what string) string {
 	return strings.ReplaceAll(lineOf(m.log.String(), what), `\"`, `"`) // the log escapes quotes
 }
 
-// TestAdvice brings a store into each state, reads what cairn recommends there, and runs exactly that. Then the state
-// must be resolved, and all objects must be readable.
-func TestAdvice(t *testing.T) {
+// TestAdviceResolvesEachCondition brings a store into each state, reads what cairn recommends there, and runs exactly
+// that. Then the state must be resolved, and all objects must be readable.
+func TestAdviceResolvesEachCondition(t *testing.T) {
 	tier.Integration(t)
 	for _, a := range advisedStates() {
 		t.Run(strings.ReplaceAll(a.name, " ", "-"), func(t *testing.T) {

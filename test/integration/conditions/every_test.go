@@ -25,17 +25,17 @@ func unadvised() map[string]string {
 		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
 		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
-		"medium-full":          "it needs disks of different sizes: TestFullSSDs in test/integration/background follows its advice",
+		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
 		"replication-restored": "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
-		"replication-store":    "TestMirrorPlanAndConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMove in test/integration/failover follows its advice",
+		"replication-store":    "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveWaitsForTheOperator in test/integration/failover follows its advice",
 	}
 }
 
-// TestEveryCondition checks that there is a state for the advice of each condition, or a reason why there is none.
-func TestEveryCondition(t *testing.T) {
+// There is a state for the advice of each condition, or a reason why there is none.
+func TestEveryConditionHasTestedAdvice(t *testing.T) {
 	known := conditions.ByName()
 	tested := map[string]bool{}
 	for _, a := range advisedStates() {
@@ -62,7 +62,7 @@ func TestEveryCondition(t *testing.T) {
 func untold() map[string]string {
 	const (
 		upgrade = "it needs a store of an earlier release: TestUpgradeOfOneProcess finalizes one"
-		salvage = "TestBackupAsTold restores metadata and runs these commands"
+		salvage = "TestDocsBackupCommandsWork restores metadata and runs these commands"
 		repair  = "it needs damaged metadata: TestDamagedRows repairs it with the same command"
 		keys    = "the command is that of the states 'seal key lost' and 'keys not saved'"
 		restore = "it reads the drives of several machines: TestDataDirectoriesAreLost"
@@ -91,28 +91,29 @@ func untold() map[string]string {
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,
 		"does not replicate, because it has no versioning": sites, "merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,
-		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStart in test/integration/imports follows it",
+		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStartContinuesTheImport in test/integration/imports follows it",
 		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
-		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachines in test/integration/cores follows it",
+		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
 		"Its only voter is on":                       "the command is that of the state 'majority of the nodes lost'",
 		"a zone cannot be changed while node":        "the command is that of the condition node-away",
-		"the stores have not been compared yet":      "it needs two stores: TestMigrationAsTold runs the command in such a state",
+		"the stores have not been compared yet":      "it needs two stores: TestDocsMigrationCommandsWork runs the command in such a state",
 		"or run 'cairn import cancel' if it is lost": "TestImportFromALostStoreCanBeCancelled in test/integration/imports follows it",
-		"run 'cairn user enable ":                    "TestUsers in server/migration/settings enables such a user",
+		"run 'cairn user enable ":                    "TestUsersAreImportedAsPlannedAndGainNothing in server/migration/settings enables such a user",
 		"that 'cairn credentials' shows there":       "the command changes nothing",
 		"is being replaced already, and waits for":   "the command is that of the state 'node away while the authority is replaced'",
 	}
 }
 
-// shows matches commands that change nothing. TestAnswers and TestSiteCommands run them.
+// shows matches commands that change nothing. TestCommandsRecommendedByOthersWork and
+// TestSiteCommandsWorkFromRegistrationToRemoval run them.
 var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)
 
-// TestEveryText checks that a state shows each text that recommends a command that changes something, or that there is
+// A state shows each text that recommends a command that changes something, or that there is
 // a reason why none does.
-func TestEveryText(t *testing.T) {
+func TestEveryTextThatRecommendsAChangeIsTested(t *testing.T) {
 	var told []string
 	for _, a := range advisedStates() {
 		told = append(told, a.from)
@@ -142,8 +143,8 @@ func TestEveryText(t *testing.T) {
 	}
 }
 
-// eachText calls fn with the texts of the packages that report problems. TestEveryCondition covers those of package
-// conditions, and TestAnswers those of the command line.
+// eachText calls fn with the texts of the packages that report problems. TestEveryConditionHasTestedAdvice covers those
+// of package conditions, and TestCommandsRecommendedByOthersWork those of the command line.
 func eachText(t *testing.T, fn func(where, text string)) {
 	t.Helper()
 	for _, dir := range []string{"cluster", "server", "s3api/kms"} {
@@ -175,8 +176,8 @@ func eachText(t *testing.T, fn func(where, text string)) {
 	}
 }
 
-// TestReasons checks that the tests exist that the tables name as reasons.
-func TestReasons(t *testing.T) {
+// The tests exist that the tables name as reasons.
+func TestReasonsNameExistingTests(t *testing.T) {
 	var tests strings.Builder
 	for _, dir := range []string{"cluster", "cmd", "packaging", "s3api", "server", "storage", "test"} {
 		err := filepath.WalkDir("../../../"+dir, func(path string, _ fs.DirEntry, err error) error {
@@ -202,8 +203,8 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// TestAnswers runs commands whose output recommends others, and then exactly those.
-func TestAnswers(t *testing.T) {
+// TestCommandsRecommendedByOthersWork runs commands whose output recommends others, and then exactly those.
+func TestCommandsRecommendedByOthersWork(t *testing.T) {
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
 		m := newMachine(t, "zones: 3", "drives-per-zone: 2")

@@ -26,15 +26,15 @@ var blocks = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?
 func otherPages() map[string]string {
 	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
-		"access": "TestAccessAsTold runs the whole page", "replication": "TestReplicationAsTold runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
-		"migration": "TestMigrationAsTold runs the whole page",
+		"access": "TestDocsAccessCommandsWork runs the whole page", "replication": "TestDocsReplicationCommandsWork runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
+		"migration": "TestDocsMigrationCommandsWork runs the whole page",
 	}
 }
 
 // Reasons for commands that other tests run as written.
 const (
-	byClients = "TestClientCommandsAsTold in test/e2e runs it"
-	byServers = "TestServersAsTold in test/release/dist runs it"
+	byClients = "TestDocsClientCommandsWork in test/e2e runs it"
+	byServers = "TestDocsServerCommandsWork in test/release/dist runs it"
 )
 
 // otherPrograms returns the programs whose commands are not run here.
@@ -305,15 +305,15 @@ func of[V any](table map[string]V, command string) (key string, value V) {
 	return key, value
 }
 
-// TestManual runs the commands of the manual as they are written, page by page, on a cluster with the names of its
-// examples. A block with a mark is run by the test that has the mark (see TestDocumentedBlocks).
-func TestManual(t *testing.T) {
+// TestManualCommandBlocksWork runs the commands of the manual as they are written, page by page, on a cluster with the
+// names of its examples. A block with a mark is run by the test that has the mark (see TestDocumentedBlocks).
+func TestManualCommandBlocksWork(t *testing.T) {
 	tier.Integration(t)
 	pages, err := filepath.Glob("../../../docs/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	clients, err := os.ReadFile("../../e2e/clientstold_test.go")
+	clients, err := os.ReadFile("../../e2e/docsclients_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}

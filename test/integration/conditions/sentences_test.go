@@ -21,15 +21,15 @@ func sentencesElsewhere() []string {
 	return []string{
 		// These two need a restore: testdata/release-after-lost-data.txt in test/model.
 		"cairn salvage relink", "cairn salvage release --force",
-		"cairn lifecycle simulate photos --rules -", // TestSentencesAsTold in test/e2e
-		"cairn dev --simulate-network rules.json",   // TestServersAsTold in test/release/dist, like the next one
+		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e
+		"cairn dev --simulate-network rules.json",   // TestDocsServerCommandsWork in test/release/dist, like the next one
 		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2",
 	}
 }
 
-// TestSentences runs the commands of cairn that the manual has only in sentences and tables. It fails for such a
-// command that neither a block nor this test has.
-func TestSentences(t *testing.T) {
+// TestSentencesOfTheManualHaveWorkingCommands runs the commands of cairn that the manual has only in sentences and
+// tables. It fails for such a command that neither a block nor this test has.
+func TestSentencesOfTheManualHaveWorkingCommands(t *testing.T) {
 	tier.Integration(t)
 	pages, err := filepath.Glob("../../../docs/*.md")
 	if err != nil {

@@ -153,8 +153,9 @@ func (s *advisedStore) want(texts ...string) {
 	}
 }
 
-// TestSiteCommands takes a site from its registration to its removal, with the mistakes that operators make.
-func TestSiteCommands(t *testing.T) {
+// TestSiteCommandsWorkFromRegistrationToRemoval takes a site from its registration to its removal, with the mistakes
+// that operators make.
+func TestSiteCommandsWorkFromRegistrationToRemoval(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {

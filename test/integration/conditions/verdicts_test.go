@@ -100,7 +100,7 @@ func TestDifferingReplicaIsSetAside(t *testing.T) {
 
 // Two of three nodes are rolled back, so most shards of the object "later" are gone. A verification runs before their
 // drives are in use again.
-func TestVerdictsAfterRecovery(t *testing.T) {
+func TestVerdictsAfterRecoveryNameOnlyObjectsThatAreLost(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {

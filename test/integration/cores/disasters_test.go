@@ -35,11 +35,11 @@ const (
 	disasterBack = 10 * time.Minute // the time that a cluster has to return to work once a fault is over
 )
 
-// TestDisasters runs CAIRN_SEEDS random lives of a cluster, 1 by default: clocks of single nodes that jump, disks that
-// are mounted late or filled, lost data directories, power cuts, and metadata that is restored from any earlier backup.
-// Acknowledged data stays, and no node is locked out. Package disasters does the same to a store on one machine. A
-// failure names the seed that repeats it.
-func TestDisasters(t *testing.T) {
+// TestClusterSurvivesRandomDisasters runs CAIRN_SEEDS random lives of a cluster, 1 by default: clocks of single nodes
+// that jump, disks that are mounted late or filled, lost data directories, power cuts, and metadata that is restored
+// from any earlier backup. Acknowledged data stays, and no node is locked out. Package disasters does the same to a
+// store on one machine. A failure names the seed that repeats it.
+func TestClusterSurvivesRandomDisasters(t *testing.T) {
 	tier.Integration(t)
 	n, first := 1, seed.Of(t)
 	if s := os.Getenv("CAIRN_SEEDS"); s != "" {

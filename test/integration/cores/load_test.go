@@ -24,7 +24,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-var prefixesFlag = flag.Int("load.prefixes", 2, "number of prefixes to which the load moves in TestLoadMoves")
+var prefixesFlag = flag.Int("load.prefixes", 2, "number of prefixes to which the load moves in TestRangesFollowAMovingLoad")
 
 // loadPeriod replaces the five seconds in which load is measured.
 const loadPeriod = time.Second
@@ -168,9 +168,9 @@ func (s strictStore) List(ctx context.Context) (map[string]string, error) {
 	return etags, s.check(err)
 }
 
-// TestLoadMoves: a load moves from prefix to prefix. Each prefix is split and led by several nodes, and its ranges
+// A load moves from prefix to prefix. Each prefix is split and led by several nodes, and its ranges
 // merge while the next one is busy. The history is linearizable, and no request fails, even without retries.
-func TestLoadMoves(t *testing.T) {
+func TestRangesFollowAMovingLoad(t *testing.T) {
 	tier.Integration(t)
 	r := linear.NewRecorder()
 	bubble.Test(t, func(t *testing.T) {
@@ -234,9 +234,9 @@ func TestLoadMoves(t *testing.T) {
 	}
 }
 
-// TestHistoriesWhileRangesFollowLoad is TestHistories with ranges that react to every request, so that failures
-// interrupt splits, moves and merges.
-func TestHistoriesWhileRangesFollowLoad(t *testing.T) {
+// TestHistoriesAreLinearizableWhileRangesFollowLoad is TestHistories with ranges that react to every request, so that
+// failures interrupt splits, moves and merges.
+func TestHistoriesAreLinearizableWhileRangesFollowLoad(t *testing.T) {
 	tier.Integration(t)
 	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
 		tune.SplitEvery, tune.LeadersRest = loadPeriod, loadPeriod

@@ -122,7 +122,7 @@ func atLeader(t *testing.T, c *netcluster.Cluster, do func(*core.Core) error) {
 	})
 }
 
-func TestTwoMachines(t *testing.T) {
+func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 	for name, c := range map[string]struct {
 		ownZones bool
 		drives   []int

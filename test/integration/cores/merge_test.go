@@ -42,9 +42,9 @@ func reshape(ctx context.Context, c *netcluster.Cluster, rnd *rand.Rand, keys []
 	return false
 }
 
-// TestHistoriesWhileRangesMerge holds three nodes to linearizability while their ranges split and merge at random:
-// first without trouble, when no request may fail, then with it. In the end, the ranges become one again.
-func TestHistoriesWhileRangesMerge(t *testing.T) {
+// TestHistoriesAreLinearizableWhileRangesMerge holds three nodes to linearizability while their ranges split and merge
+// at random: first without trouble, when no request may fail, then with it. In the end, the ranges become one again.
+func TestHistoriesAreLinearizableWhileRangesMerge(t *testing.T) {
 	tier.Integration(t)
 	keys := []string{"a", "a/", "b", "b/c", "c", "d"}
 	for round := range *roundsFlag {

@@ -39,9 +39,9 @@ func recordAhead(ctx context.Context, n *core.Core, right cluster.GroupID, outco
 	return err
 }
 
-// TestRecoverAfterAMerge cuts the power of an idle cluster five minutes after a change of its ranges. Only one of the
-// three nodes comes back. Its logs have every command, or those of a range lack the last steps of a merge.
-func TestRecoverAfterAMerge(t *testing.T) {
+// TestClusterRecoversAfterAMerge cuts the power of an idle cluster five minutes after a change of its ranges. Only one
+// of the three nodes comes back. Its logs have every command, or those of a range lack the last steps of a merge.
+func TestClusterRecoversAfterAMerge(t *testing.T) {
 	tier.Integration(t)
 	for _, change := range []string{"only split", "merged", "merge undone", "merge missing", "thaw missing"} {
 		t.Run(change, func(t *testing.T) {

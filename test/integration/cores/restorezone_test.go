@@ -17,9 +17,9 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// TestRecoveryAfterChangeOfZone loses metadata after a node has changed its zone, while its configuration still names
-// the old one. A restore returns to the zone in the backup, and a recovery keeps the new one.
-func TestRecoveryAfterChangeOfZone(t *testing.T) {
+// TestRecoveryWorksAfterChangeOfZone loses metadata after a node has changed its zone, while its configuration still
+// names the old one. A restore returns to the zone in the backup, and a recovery keeps the new one.
+func TestRecoveryWorksAfterChangeOfZone(t *testing.T) {
 	tier.Integration(t)
 	for name, want := range map[string]cluster.Zone{"older backup": "a", "newer backup": "attic", "recover": "attic"} {
 		t.Run(name, func(t *testing.T) {

@@ -130,7 +130,7 @@ func TestHomeMovesDuringConditionalWrites(t *testing.T) {
 	})
 }
 
-func TestFirstHome(t *testing.T) {
+func TestFirstHomeNeedsReplicationInBothDirections(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.west.root.makeBucket("archive")
 		w.east.root.makeBucket("archive")
@@ -170,7 +170,7 @@ func TestFirstHome(t *testing.T) {
 	})
 }
 
-func TestInterruptedMove(t *testing.T) {
+func TestInterruptedMoveWaitsForTheOperator(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
@@ -200,7 +200,7 @@ func TestInterruptedMove(t *testing.T) {
 	})
 }
 
-func TestForcedFailoverAndReturn(t *testing.T) {
+func TestForcedFailoverAndReturnKeepTheWritesOfBothSites(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
@@ -242,9 +242,9 @@ func TestForcedFailoverAndReturn(t *testing.T) {
 	})
 }
 
-// TestCancelBeforeCompletion: a move that was cancelled does not complete, although it then finds all queues empty.
+// A move that was cancelled does not complete, although it then finds all queues empty.
 // Homes with the same number are ordered by their stores, so the test runs in both directions.
-func TestCancelBeforeCompletion(t *testing.T) {
+func TestCanceledMoveNeverCompletes(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")

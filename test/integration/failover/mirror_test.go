@@ -28,7 +28,7 @@ func settings(bucket string) [][2]string {
 	}
 }
 
-func TestMirrorPlanAndConsent(t *testing.T) {
+func TestMirrorShowsItsPlanAndNeedsConsent(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.root.do("PUT plain", "")
@@ -81,7 +81,7 @@ func TestMirrorPlanAndConsent(t *testing.T) {
 	})
 }
 
-func TestMirrorFollows(t *testing.T) {
+func TestMirrorFollowsThePrimary(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
@@ -141,8 +141,8 @@ func TestMirrorFollows(t *testing.T) {
 	})
 }
 
-// TestLateCall: a call that was delayed cannot bring back what a later one has removed.
-func TestLateCall(t *testing.T) {
+// A call that was delayed cannot bring back what a later one has removed.
+func TestLateCallRevivesNothing(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --yes")
@@ -163,7 +163,7 @@ func TestLateCall(t *testing.T) {
 	})
 }
 
-func TestPlannedFailoverOfStore(t *testing.T) {
+func TestPlannedFailoverOfStoreSurvivesAPowerCut(t *testing.T) {
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
 		w.west.root.do("PUT docs", "")
@@ -180,8 +180,8 @@ func TestPlannedFailoverOfStore(t *testing.T) {
 	})
 }
 
-// TestFailoverOfClusters: any node takes the commands, and all nodes obey when they return.
-func TestFailoverOfClusters(t *testing.T) {
+// Any node takes the commands, and all nodes obey when they return.
+func TestFailoverOfClustersBindsEveryNode(t *testing.T) {
 	tier.Integration(t)
 	twoSitesOf(t, 2, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")
@@ -209,7 +209,7 @@ func (w *world) thereAndBack() {
 	}
 }
 
-func TestForcedFailoverOfStore(t *testing.T) {
+func TestForcedFailoverOfStoreMakesTheOldPrimaryFollow(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.west.do("replication mirror east --enable-versioning --yes")

@@ -73,8 +73,8 @@ func TestSecondListingsFindWhatPassesMiss(t *testing.T) {
 	}
 }
 
-// TestObjectThatNoListingShows checks that a read imports such an object, and that the report warns of others.
-func TestObjectThatNoListingShows(t *testing.T) {
+// A read imports such an object, and that the report warns of others.
+func TestObjectThatNoListingShowsIsImportedOnRead(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 54, 1)
@@ -92,8 +92,8 @@ func TestObjectThatNoListingShows(t *testing.T) {
 	})
 }
 
-// TestCountsOfMinIO checks that a count above the listings is a problem only if it is from after the switch.
-func TestCountsOfMinIO(t *testing.T) {
+// A count above the listings is a problem only if it is from after the switch.
+func TestCountsOfMinIOMatterOnlyAfterTheSwitch(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 55, 1)
@@ -148,8 +148,8 @@ func TestComparisonDoesNotSwitch(t *testing.T) {
 // noBackend is the response of some reverse proxies while the store behind them restarts.
 func noBackend(w http.ResponseWriter, r *http.Request, _ http.Handler) { http.NotFound(w, r) }
 
-// TestOutageBehindProxy checks that a proxy's 404 is not taken for a missing object.
-func TestOutageBehindProxy(t *testing.T) {
+// A proxy's 404 is not taken for a missing object.
+func TestOutageBehindProxyIsNoMissingObject(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 49, 1)
@@ -195,8 +195,9 @@ func TestListingContinuesAfterProxyOutage(t *testing.T) {
 	})
 }
 
-// TestMarkersListedApart checks the order of one key's versions if a store lists delete markers after all versions.
-func TestMarkersListedApart(t *testing.T) {
+// TestMarkersListedApartKeepTheirOrder checks the order of one key's versions if a store lists delete markers after all
+// versions.
+func TestMarkersListedApartKeepTheirOrder(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 52, 1)
@@ -226,9 +227,9 @@ func asMinIO(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	})(w, r, next)
 }
 
-// TestListingThatEndsEarly imports from a store that, like MinIO without its cache, reports the end of a listing after
-// a marker unless that asks for a new listing.
-func TestListingThatEndsEarly(t *testing.T) {
+// TestListingThatEndsEarlyLosesNoObject imports from a store that, like MinIO without its cache, reports the end of a
+// listing after a marker unless that asks for a new listing.
+func TestListingThatEndsEarlyLosesNoObject(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 62, 1)

@@ -27,9 +27,9 @@ func denyingReads(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	next.ServeHTTP(w, r)
 }
 
-// TestNeedlessCustomerKey checks that a reader's key does not encrypt the copy of an object that has no SSE-C, if the
+// A reader's key does not encrypt the copy of an object that has no SSE-C, if the
 // old store ignores that key.
-func TestNeedlessCustomerKey(t *testing.T) {
+func TestNeedlessCustomerKeyDoesNotEncryptTheCopy(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const prefix = "X-Amz-Server-Side-Encryption-Customer-"
@@ -57,9 +57,9 @@ func TestNeedlessCustomerKey(t *testing.T) {
 	})
 }
 
-// TestPageEndsWithEcho checks that the comparison covers the versions of a key that follow on the next page, if a page
+// The comparison covers the versions of a key that follow on the next page, if a page
 // ends with the copy of a write in cairn.
-func TestPageEndsWithEcho(t *testing.T) {
+func TestComparisonContinuesAfterAPageThatEndsWithAnEcho(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 31, 1)
@@ -85,9 +85,9 @@ func TestPageEndsWithEcho(t *testing.T) {
 	})
 }
 
-// TestUnlistedVersionWithoutData checks that the import ends, and says so, if a version cannot be copied and the
+// The import ends, and says so, if a version cannot be copied and the
 // comparison does not come across it.
-func TestUnlistedVersionWithoutData(t *testing.T) {
+func TestUnlistedVersionWithoutDataIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 32, 1)
@@ -113,9 +113,9 @@ func TestUnlistedVersionWithoutData(t *testing.T) {
 	})
 }
 
-// TestKeptMark checks that a client's write in the old store is imported although the client has kept the metadata of
+// A client's write in the old store is imported although the client has kept the metadata of
 // the previous object, with cairn's mark in it.
-func TestKeptMark(t *testing.T) {
+func TestClientWriteThatKeepsTheMarkIsImported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 34, 1)
@@ -143,9 +143,9 @@ func TestKeptMark(t *testing.T) {
 	})
 }
 
-// TestInclusiveKeyMarker lists a key with more versions than a page has, in a store whose listing begins with the key
-// marker instead of after it.
-func TestInclusiveKeyMarker(t *testing.T) {
+// TestInclusiveKeyMarkerLosesNoVersion lists a key with more versions than a page has, in a store whose listing begins
+// with the key marker instead of after it.
+func TestInclusiveKeyMarkerLosesNoVersion(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 35, 1)

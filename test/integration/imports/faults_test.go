@@ -119,8 +119,8 @@ func TestDifferencesAreReported(t *testing.T) {
 	})
 }
 
-// TestEmptiedOldStore checks that cairn keeps its copies if the old store is emptied before the import has ended.
-func TestEmptiedOldStore(t *testing.T) {
+// cairn keeps its copies if the old store is emptied before the import has ended.
+func TestEmptiedOldStoreDeletesNoCopy(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 8, 1)
@@ -140,9 +140,9 @@ func TestEmptiedOldStore(t *testing.T) {
 	})
 }
 
-// TestOutage checks that the import waits for an old store that is unavailable for an hour and says so, and that
+// The import waits for an old store that is unavailable for an hour and says so, and that
 // clients keep working with what cairn has.
-func TestOutage(t *testing.T) {
+func TestImportWaitsOutAnOutage(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 9, 1)
@@ -177,8 +177,9 @@ func TestOutage(t *testing.T) {
 	})
 }
 
-// TestSimpleStores imports from stores that lack features: versions, tags, reads by part, and dates with milliseconds.
-func TestSimpleStores(t *testing.T) {
+// TestStoresWithFewFeaturesAreImported imports from stores that lack features: versions, tags, reads by part, and dates
+// with milliseconds.
+func TestStoresWithFewFeaturesAreImported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 10, 1)
@@ -233,8 +234,8 @@ func (w *world) awaitUpload() {
 	wait.Until(w, 10*time.Minute, "the import has begun an upload", func() bool { return w.uploads() > 0 })
 }
 
-// TestInterruptedParts checks that the copy of a large object continues with the part at which it has failed.
-func TestInterruptedParts(t *testing.T) {
+// The copy of a large object continues with the part at which it has failed.
+func TestInterruptedCopyResumesAtItsPart(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 11, 1)
@@ -261,8 +262,8 @@ func TestInterruptedParts(t *testing.T) {
 	})
 }
 
-// TestPartsOfDeletedVersions checks that the end of an import frees the parts of a copy that was never completed.
-func TestPartsOfDeletedVersions(t *testing.T) {
+// The end of an import frees the parts of a copy that was never completed.
+func TestPartsOfDeletedVersionsAreFreed(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 16, 1)
@@ -280,8 +281,8 @@ func TestPartsOfDeletedVersions(t *testing.T) {
 	})
 }
 
-// TestRejectedListing checks that a store with versions is not taken for one without after it has rejected a listing.
-func TestRejectedListing(t *testing.T) {
+// A store with versions is not taken for one without after it has rejected a listing.
+func TestRejectedListingDoesNotHideVersions(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 17, 1)
@@ -302,8 +303,8 @@ func TestRejectedListing(t *testing.T) {
 	})
 }
 
-// TestEchoesOfAnEarlierImport checks that a late copy of a delete marker hides nothing in a second import.
-func TestEchoesOfAnEarlierImport(t *testing.T) {
+// A late copy of a delete marker hides nothing in a second import.
+func TestEchoesOfAnEarlierImportHideNothing(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 18, 1)
@@ -325,8 +326,8 @@ func TestEchoesOfAnEarlierImport(t *testing.T) {
 	})
 }
 
-// TestManyVersions imports a key whose versions fill several pages and have the same date.
-func TestManyVersions(t *testing.T) {
+// TestVersionsOfOneDateAreImportedAcrossPages imports a key whose versions fill several pages and have the same date.
+func TestVersionsOfOneDateAreImportedAcrossPages(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 12, 1)
@@ -373,8 +374,8 @@ func rejectingHalf(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	next.ServeHTTP(w, r)
 }
 
-// TestKeysOfBothStores checks which write wins if clients of both stores change a key.
-func TestKeysOfBothStores(t *testing.T) {
+// TestConflictingWritesHaveADefinedWinner checks which write wins if clients of both stores change a key.
+func TestConflictingWritesHaveADefinedWinner(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 14, 1)
@@ -408,9 +409,9 @@ func TestKeysOfBothStores(t *testing.T) {
 	})
 }
 
-// TestLostAlias checks that verify names an imported version that can no longer be found by its ID, and damaged rows of
+// verify names an imported version that can no longer be found by its ID, and damaged rows of
 // an import.
-func TestLostAlias(t *testing.T) {
+func TestLostAliasIsReportedByVerify(t *testing.T) {
 	tier.Integration(t)
 	harness.Unencrypted(t) // the test opens the metadata database itself
 	bubble.Test(t, func(t *testing.T) {

@@ -119,8 +119,8 @@ func TestVerifyKnowsUncopiedVersions(t *testing.T) {
 	})
 }
 
-// TestUncopiedCompositeChecksum checks that an SDK does not take the checksum of an object's parts for one of its data.
-func TestUncopiedCompositeChecksum(t *testing.T) {
+// An SDK does not take the checksum of an object's parts for one of its data.
+func TestUncopiedCompositeChecksumIsNotTakenForAFullOne(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 60, 1)
@@ -184,8 +184,8 @@ func TestChangesReachSecondSite(t *testing.T) {
 	})
 }
 
-// TestTierNamedGlacier checks that the name of MinIO's remote tier does not archive its objects.
-func TestTierNamedGlacier(t *testing.T) {
+// The name of MinIO's remote tier does not archive its objects.
+func TestTierNamedGlacierArchivesNothing(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 64, 1)

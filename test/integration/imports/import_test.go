@@ -66,8 +66,8 @@ func TestEverythingArrives(t *testing.T) {
 	})
 }
 
-// TestUncopiedVersions checks what clients can do with versions whose data is only in the old store.
-func TestUncopiedVersions(t *testing.T) {
+// TestUncopiedVersionsAreUsable checks what clients can do with versions whose data is only in the old store.
+func TestUncopiedVersionsAreUsable(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 2, 1)
@@ -149,9 +149,9 @@ func TestReadVersionsComeFirst(t *testing.T) {
 	})
 }
 
-// TestGoingBack checks that new writes reach the old store, that they do not return as versions, and that nothing is
+// New writes reach the old store, that they do not return as versions, and that nothing is
 // deleted there.
-func TestGoingBack(t *testing.T) {
+func TestWriteBackSendsNewWritesToTheOldStore(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 4, 1)
@@ -196,8 +196,8 @@ func TestGoingBack(t *testing.T) {
 	})
 }
 
-// TestCancel checks that a canceled import leaves no version without data, and can be started again.
-func TestCancel(t *testing.T) {
+// A canceled import leaves no version without data, and can be started again.
+func TestCancelLeavesNoVersionWithoutData(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 5, 1)
@@ -231,8 +231,8 @@ func TestCancel(t *testing.T) {
 	})
 }
 
-// TestBadOptions checks that an import with a mistake says what to correct, and changes nothing.
-func TestBadOptions(t *testing.T) {
+// An import with a mistake says what to correct, and changes nothing.
+func TestBadOptionsAreExplainedAndChangeNothing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 6, 1)
 		w.old.makeBucket("plain", unversioned)
@@ -259,9 +259,9 @@ func TestBadOptions(t *testing.T) {
 	})
 }
 
-// TestRepeatedStart checks that starting again continues an import whose credentials or site are gone, and never
+// Starting again continues an import whose credentials or site are gone, and never
 // replaces another site.
-func TestRepeatedStart(t *testing.T) {
+func TestRepeatedStartContinuesTheImport(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 13, 1)

@@ -115,8 +115,8 @@ func TestCutoffPrecedesTheLastPass(t *testing.T) {
 	})
 }
 
-// TestImportBeforeFormat4 checks that a store whose upgrade is not final merges no late write either, and can finish.
-func TestImportBeforeFormat4(t *testing.T) {
+// A store whose upgrade is not final merges no late write either, and can finish.
+func TestImportBeforeFormat4MergesNoLateWrite(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newSkewedWorld(t, 67, 1, 0, func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format3, true })

@@ -13,9 +13,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestLossDuringTheLastPass removes versions from the old store before they are copied. Only those that clients have
-// deleted before the switch, or have changed in cairn, go without a problem.
-func TestLossDuringTheLastPass(t *testing.T) {
+// TestLossDuringTheLastPassIsReported removes versions from the old store before they are copied. Only those that
+// clients have deleted before the switch, or have changed in cairn, go without a problem.
+func TestLossDuringTheLastPassIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 70, 1)
@@ -46,8 +46,8 @@ func TestLossDuringTheLastPass(t *testing.T) {
 	})
 }
 
-// TestDeniedLocks uses credentials from which the old store hides a property, as MinIO and AWS do.
-func TestDeniedLocks(t *testing.T) {
+// TestDeniedLocksBlockTheImport uses credentials from which the old store hides a property, as MinIO and AWS do.
+func TestDeniedLocksBlockTheImport(t *testing.T) {
 	tier.Integration(t)
 	for _, property := range []string{"retention", "legal-hold", "tagging"} {
 		t.Run(property, func(t *testing.T) {

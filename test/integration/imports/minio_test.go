@@ -218,9 +218,9 @@ func objectsOr(def int) int {
 	return cmp.Or(n, def)
 }
 
-// TestMinIO migrates from the MinIO that MINIO names, with the commands of the manual, while applications switch and
-// both servers are killed. CAIRN_OBJECTS is the number of small objects in the single node.
-func TestMinIO(t *testing.T) {
+// TestMinIOMigrationSurvivesKills migrates from the MinIO that MINIO names, with the commands of the manual, while
+// applications switch and both servers are killed. CAIRN_OBJECTS is the number of small objects in the single node.
+func TestMinIOMigrationSurvivesKills(t *testing.T) {
 	t.Run("node", func(t *testing.T) { migrate(newMigration(t, 1, false), objectsOr(5000)) })
 	t.Run("cluster", func(t *testing.T) { migrate(newMigration(t, 4, false), 1500) })
 }
@@ -306,8 +306,8 @@ func migrate(m *migration, many int) {
 	m.run("cairn verify", 0)
 }
 
-// TestMinIOGoingBack cancels an import as the manual says, and reads an object with SSE-C on the way.
-func TestMinIOGoingBack(t *testing.T) {
+// TestMinIOImportCanBeCanceled cancels an import as the manual says, and reads an object with SSE-C on the way.
+func TestMinIOImportCanBeCanceled(t *testing.T) {
 	m := newMigration(t, 1, true)
 	key := testkit.Content(1, 32)
 	sum := md5.Sum(key)

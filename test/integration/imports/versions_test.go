@@ -16,9 +16,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestVersionsOfOneKey imports a key with CAIRN_VERSIONS (default 5,000) delete markers, 300 of each date. The requests
-// to the old store must grow with the pages, not with the versions.
-func TestVersionsOfOneKey(t *testing.T) {
+// TestVersionsOfOneKeyNeedFewRequests imports a key with CAIRN_VERSIONS (default 5,000) delete markers, 300 of each
+// date. The requests to the old store must grow with the pages, not with the versions.
+func TestVersionsOfOneKeyNeedFewRequests(t *testing.T) {
 	tier.Integration(t)
 	n, _ := strconv.Atoi(os.Getenv("CAIRN_VERSIONS"))
 	n = cmp.Or(n, 5000)

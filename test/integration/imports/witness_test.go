@@ -54,9 +54,10 @@ func startGateway(t *testing.T, store string) *gateway {
 
 func (g *gateway) delay(which func(*http.Request) bool) { g.delays.Store(&which) }
 
-// TestWitness imports from real stores behind a proxy, and restarts them in the middle of the last pass and of the
-// comparison. testdata/witness.py checks the result: either nothing differs, or the report names it.
-func TestWitness(t *testing.T) {
+// TestIndependentScriptConfirmsImports imports from real stores behind a proxy, and restarts them in the middle of the
+// last pass and of the comparison. testdata/witness.py checks the result: either nothing differs, or the report names
+// it.
+func TestIndependentScriptConfirmsImports(t *testing.T) {
 	t.Run("minio", func(t *testing.T) {
 		witness(t, "minio", func(addr string) *program {
 			return startProgram(t, []string{

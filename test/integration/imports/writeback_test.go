@@ -142,9 +142,9 @@ func TestWriteBackDeletesNothing(t *testing.T) {
 	})
 }
 
-// TestStoreThatRedatesVersions checks that a version which gets a new date when it becomes noncurrent stays below the
+// A version which gets a new date when it becomes noncurrent stays below the
 // write that has replaced it.
-func TestStoreThatRedatesVersions(t *testing.T) {
+func TestRedatedVersionStaysBelowItsSuccessor(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 58, 1)
@@ -180,9 +180,9 @@ func TestStoreThatRedatesVersions(t *testing.T) {
 	})
 }
 
-// TestWriteThatARestoreHasLost checks that the report names a key for which the old store has the copy of a later write
+// The report names a key for which the old store has the copy of a later write
 // than cairn knows, as after the restore of a backup.
-func TestWriteThatARestoreHasLost(t *testing.T) {
+func TestWriteThatARestoreHasLostIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 66, 1)

@@ -50,7 +50,7 @@ func TestVerifyComparesParts(t *testing.T) {
 }
 
 // Release 420e29bb ignores the request for details. That is no difference, and the report says what was left out.
-func TestVerifyWithASiteThatHasNoDetails(t *testing.T) {
+func TestVerifyAcceptsASiteThatHasNoDetails(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
 			if !strings.Contains(r.URL.RawQuery, "replica="+sitepb.CallCompare) {
@@ -128,7 +128,7 @@ func TestProofEndsWithTheDestinationsBucket(t *testing.T) {
 }
 
 // The keys of a plan are found across pages, and pages that are equal hide none.
-func TestMergePlanOfSeveralPages(t *testing.T) {
+func TestMergePlanOfSeveralPagesFindsEveryKey(t *testing.T) {
 	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))

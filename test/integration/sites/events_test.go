@@ -48,7 +48,7 @@ func (p *place) replicationEvents() (lines []string) {
 
 // A failure, a missed threshold and the arrival after it each cause one event. The threshold is that of the version's
 // own rule.
-func TestEvents(t *testing.T) {
+func TestFailuresAndDelaysCauseOneEventEach(t *testing.T) {
 	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		c, yes := w.east.core(), true

@@ -75,7 +75,7 @@ func (o *otherNode) send(ctx context.Context, key, version string) error {
 // onlyRejected is the one feature that cairn lacks: it stores that class as STANDARD.
 const onlyRejected = "storage-class:REDUCED_REDUNDANCY"
 
-func TestPlainStore(t *testing.T) {
+func TestPlainStoreGetsEveryKindOfObject(t *testing.T) {
 	plainWorld(t, func(w *world, m *mirror) {
 		if rejects := m.probe(bucket); !slices.Equal(rejects, []string{onlyRejected}) {
 			t.Errorf("cairn rejects %q", rejects)
@@ -86,8 +86,8 @@ func TestPlainStore(t *testing.T) {
 	})
 }
 
-// TestPlainStoreWithFewFeatures: a feature that the store has rejected is not used.
-func TestPlainStoreWithFewFeatures(t *testing.T) {
+// A feature that the store has rejected is not used.
+func TestPlainStoreIsSentNoRejectedFeature(t *testing.T) {
 	tier.Integration(t)
 	harness.Unencrypted(t) // cairn sends no encrypted objects to a store that rejects encryption
 	plainWorld(t, func(w *world, m *mirror) {
@@ -115,7 +115,7 @@ func TestPlainStoreWithFewFeatures(t *testing.T) {
 	})
 }
 
-func TestPlainProbe(t *testing.T) {
+func TestPlainProbeFindsUnsupportedFeatures(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.must(w.west.core().Objects.PutBucketLock(m.Context(), harness.Account, bucket, objects.LockConfig{Mode: "COMPLIANCE", Years: 1}))
@@ -151,9 +151,9 @@ func TestPlainProbe(t *testing.T) {
 	})
 }
 
-// TestPlainWithoutEncryption: an encrypted version is stored without encryption only if the operator has allowed it and
+// An encrypted version is stored without encryption only if the operator has allowed it and
 // the store cannot encrypt.
-func TestPlainWithoutEncryption(t *testing.T) {
+func TestPlainWithoutEncryptionNeedsConsent(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		const header = "X-Amz-Server-Side-Encryption"
@@ -189,9 +189,9 @@ func TestPlainWithoutEncryption(t *testing.T) {
 	})
 }
 
-// TestPlainOutage: changes wait, whether the store is silent or a proxy responds for it. Then only the latest state of
+// Changes wait, whether the store is silent or a proxy responds for it. Then only the latest state of
 // each key is sent, including changes that found the queue full.
-func TestPlainOutage(t *testing.T) {
+func TestPlainOutageEndsWithTheLatestState(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		rules := m.rules()
@@ -231,8 +231,9 @@ func TestPlainOutage(t *testing.T) {
 	})
 }
 
-// TestPlainRepeatedEntries sends all entries again in random order, from another node. That must write nothing.
-func TestPlainRepeatedEntries(t *testing.T) {
+// TestPlainRepeatedEntriesWriteNothing sends all entries again in random order, from another node. That must write
+// nothing.
+func TestPlainRepeatedEntriesWriteNothing(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		other, rnd := newOtherNode(m), rand.New(rand.NewPCG(1, 2))
@@ -275,8 +276,8 @@ func TestPlainRepeatedEntries(t *testing.T) {
 	})
 }
 
-// TestPlainLateWrite holds back a former leader's write until the leader has sent a newer state.
-func TestPlainLateWrite(t *testing.T) {
+// TestPlainLateWriteDoesNotWin holds back a former leader's write until the leader has sent a newer state.
+func TestPlainLateWriteDoesNotWin(t *testing.T) {
 	tier.Integration(t)
 	for _, c := range []struct {
 		name                      string
@@ -342,8 +343,8 @@ func TestPlainLateWrite(t *testing.T) {
 	}
 }
 
-// TestPlainUploads interrupts uploads.
-func TestPlainUploads(t *testing.T) {
+// TestPlainUploadsSurviveInterruptions interrupts uploads.
+func TestPlainUploadsSurviveInterruptions(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		m.replicate(m.rules())
@@ -472,8 +473,8 @@ func TestPlainDeletesNeedARule(t *testing.T) {
 	})
 }
 
-// TestPlainCompareAcrossPages: the versions of one key fill more than a page, and each difference is reported once.
-func TestPlainCompareAcrossPages(t *testing.T) {
+// The versions of one key fill more than a page, and each difference is reported once.
+func TestPlainComparisonWorksAcrossPages(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		var writers sync.WaitGroup
@@ -500,8 +501,8 @@ func TestPlainCompareAcrossPages(t *testing.T) {
 	})
 }
 
-// TestPlainDeniedKey: a key that the store denies stops neither a walk nor other keys.
-func TestPlainDeniedKey(t *testing.T) {
+// A key that the store denies stops neither a walk nor other keys.
+func TestPlainDeniedKeyStopsNoOtherKey(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
@@ -521,8 +522,8 @@ func TestPlainDeniedKey(t *testing.T) {
 	})
 }
 
-// TestPlainLoops: copies do not circle between two stores, or within one.
-func TestPlainLoops(t *testing.T) {
+// Copies do not circle between two stores, or within one.
+func TestPlainCopiesDoNotCircle(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		back := newMirror(w.west, site.Site{Name: "east", Endpoint: "http://east:9000", AccessKey: "replicator", SecretKey: w.east.secret})

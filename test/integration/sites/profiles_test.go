@@ -202,9 +202,9 @@ func profileWorld(t *testing.T, p profile, test func(*mirror, *mock)) {
 	})
 }
 
-// TestProfiles: each store can be registered and gets every kind of object. A comparison finds them equal, a resync
+// Each store can be registered and gets every kind of object. A comparison finds them equal, a resync
 // sends nothing, and real differences still show.
-func TestProfiles(t *testing.T) {
+func TestEveryStoreProfileGetsEqualCopies(t *testing.T) {
 	tier.Integration(t)
 	for name, p := range profiles() {
 		t.Run(name, func(t *testing.T) {
@@ -282,8 +282,8 @@ func TestUploadWithEvenPartsResumes(t *testing.T) {
 	})
 }
 
-// TestDeniedFeature: a store that denies a feature can be registered without it, but only on request.
-func TestDeniedFeature(t *testing.T) {
+// A store that denies a feature can be registered without it, but only on request.
+func TestDeniedFeatureIsLeftOutOnlyOnRequest(t *testing.T) {
 	tier.Integration(t)
 	plainWorld(t, func(w *world, m *mirror) {
 		newMock(w.west, profile{refuses: func(r *http.Request) (int, string) {
@@ -305,8 +305,8 @@ func TestDeniedFeature(t *testing.T) {
 	})
 }
 
-// TestRuleWithReducedRedundancy: a cairn store keeps such replicas as STANDARD, as it does such uploads.
-func TestRuleWithReducedRedundancy(t *testing.T) {
+// A cairn store keeps such replicas as STANDARD, as it does such uploads.
+func TestRuleWithReducedRedundancyStoresStandard(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, 1)
 		rules := everything(w.west)

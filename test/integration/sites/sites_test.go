@@ -48,7 +48,7 @@ func (p *place) wantStatus(key, version string, want metapb.ReplicationStatus) {
 }
 
 // Every kind of version arrives with all that clients can see of it, whether it is older than the rule or newer.
-func TestEveryKindOfVersion(t *testing.T) {
+func TestEveryKindOfVersionArrives(t *testing.T) {
 	small(t, func(t *testing.T, w *world) {
 		for _, p := range []*place{w.east, w.west} {
 			p.must(p.core().Objects.PutBucketLock(t.Context(), harness.Account, bucket, objects.LockConfig{}))
@@ -90,7 +90,7 @@ func TestEveryKindOfVersion(t *testing.T) {
 }
 
 // The status shows an outage with its cause and its lag, and writes do not wait for it.
-func TestOutage(t *testing.T) {
+func TestOutageIsReportedAndDelaysNoWrite(t *testing.T) {
 	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
@@ -255,7 +255,7 @@ func (p *place) countBytes() *atomic.Int64 {
 
 // The limit holds for the store as a whole, and small objects pass large ones. Once the removal of the rule is
 // acknowledged, not one more byte is sent.
-func TestLimitAndRemoval(t *testing.T) {
+func TestRateLimitHoldsAndRemovedRuleSendsNothing(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
@@ -371,7 +371,7 @@ func TestRemovalAtANodeThatIsCutOff(t *testing.T) {
 }
 
 // A destination that is full is reported as a whole. Its changes stay pending instead of failing one by one.
-func TestFullDestination(t *testing.T) {
+func TestFullDestinationKeepsChangesPending(t *testing.T) {
 	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		w.east.replicate(everything(w.west))
@@ -411,7 +411,7 @@ func TestEarlierDeletionsAreNotRepeated(t *testing.T) {
 }
 
 // Only a policy that names the actions of replication grants them, and deletions of versions need their own.
-func TestWhoMayReplicate(t *testing.T) {
+func TestReplicationNeedsItsOwnActions(t *testing.T) {
 	tier.Integration(t)
 	small(t, func(t *testing.T, w *world) {
 		version := &metapb.ObjectRow{Seq: 1, Nonce: 1, ModifiedMs: 1, Etag: "00"}

@@ -30,8 +30,9 @@ import (
 
 const storeAccessKey, storeSecretKey = "replicator", "secret-of-the-store"
 
-// TestOtherStores replicates to the programs that MINIO and VERSITY name. They listen on loopback only.
-func TestOtherStores(t *testing.T) {
+// TestReplicationReachesMinIOAndVersity replicates to the programs that MINIO and VERSITY name. They listen on loopback
+// only.
+func TestReplicationReachesMinIOAndVersity(t *testing.T) {
 	minio, versity := os.Getenv("MINIO"), os.Getenv("VERSITY")
 	if minio == "" || versity == "" {
 		t.Fatal("set MINIO to the path of a minio binary, and VERSITY to that of versitygw")

@@ -169,9 +169,9 @@ func (w *world) faults(rnd *rand.Rand) map[string]func() {
 	}
 }
 
-// TestStorm: both sites accept writes while the link and the nodes fail. CAIRN_ROUNDS (default 1) is how often each
+// Both sites accept writes while the link and the nodes fail. CAIRN_ROUNDS (default 1) is how often each
 // fault occurs, and CAIRN_SEEDS (default 1) the number of histories.
-func TestStorm(t *testing.T) {
+func TestSitesEndEqualDespiteRandomFaults(t *testing.T) {
 	tier.Integration(t)
 	number := func(name string) uint64 {
 		n, _ := strconv.ParseUint(os.Getenv(name), 10, 32)

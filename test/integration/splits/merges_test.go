@@ -21,8 +21,9 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestMergeSeeds is TestSeeds with merges, and with trouble between any two of their steps. No replica may be lost.
-func TestMergeSeeds(t *testing.T) {
+// TestMergesUnderFaultsLoseNoReplica is TestSeeds with merges, and with trouble between any two of their steps. No
+// replica may be lost.
+func TestMergesUnderFaultsLoseNoReplica(t *testing.T) {
 	tier.Integration(t)
 	runSeeds(t, 7, splitAll, merge, merge, merge, merge, powerCut, refill, moveLeader)
 }
@@ -288,7 +289,7 @@ func TestFreezeIsDurable(t *testing.T) {
 }
 
 // A replica that gets a snapshot instead of the merge replaces the frozen rows.
-func TestSnapshotAfterAMerge(t *testing.T) {
+func TestSnapshotAfterAMergeReplacesFrozenRows(t *testing.T) {
 	tier.Integration(t)
 	twoRanges(t, func(w *world, x *merging, slow int) {
 		x.mergeWithout(slow)

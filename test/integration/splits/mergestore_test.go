@@ -47,7 +47,7 @@ func mergeAll(t *testing.T, c *core.Core) {
 }
 
 // No request fails and no listing is wrong while ranges split and merge all the time.
-func TestRangesComeAndGo(t *testing.T) { bubble.Test(t, rangesComeAndGo) }
+func TestRequestsSucceedWhileRangesSplitAndMerge(t *testing.T) { bubble.Test(t, rangesComeAndGo) }
 
 func rangesComeAndGo(t *testing.T) {
 	seed, ctx := seed.Of(t), t.Context()
@@ -130,7 +130,7 @@ func openTwo(t *testing.T, fs *vfsx.Mem) (c *core.Core, b harness.Bucket, right 
 
 // A merge whose conductor is gone is finished if the left range has decided it, and undone if not. A request waits for
 // that.
-func TestInterruptedMerge(t *testing.T) {
+func TestInterruptedMergeIsFinishedOrUndone(t *testing.T) {
 	tier.Integration(t)
 	for name, decided := range map[string]bool{"frozen": false, "decided": true} {
 		t.Run(name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestInterruptedMerge(t *testing.T) {
 }
 
 // A pass over all ranges sees every counter once, wherever a merge comes in between.
-func TestPassOverAMerge(t *testing.T) {
+func TestPassOverAMergeSeesEveryCounterOnce(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ctx := t.Context()

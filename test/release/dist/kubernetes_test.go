@@ -29,9 +29,9 @@ import (
 	"cairn/test/testkit/torture"
 )
 
-// TestKubernetesAsTold runs the manual's kubectl commands on a real Kubernetes, and edits the manifests as the manual
-// says. There is no registry: the machines already have the images.
-func TestKubernetesAsTold(t *testing.T) {
+// TestDocsKubernetesCommandsWork runs the manual's kubectl commands on a real Kubernetes, and edits the manifests as
+// the manual says. There is no registry: the machines already have the images.
+func TestDocsKubernetesCommandsWork(t *testing.T) {
 	programs := kubePrograms(t)
 	first, _, next := releases(t)
 	k := &kubeOperator{ledger: torture.NewLedger(seed.Of(t)), began: time.Now()}

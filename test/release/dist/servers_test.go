@@ -15,9 +15,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestServersAsTold runs the manual's commands that start a server without the package, with their own paths and
-// ports. Each machine has the binary from the release's archive, and no route to other networks.
-func TestServersAsTold(t *testing.T) {
+// TestDocsServerCommandsWork runs the manual's commands that start a server without the package, with their own paths
+// and ports. Each machine has the binary from the release's archive, and no route to other networks.
+func TestDocsServerCommandsWork(t *testing.T) {
 	release, _, next := releases(t)
 	image, network := debianRoot(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	run(t, "docker", "network", "create", "--internal", network)
@@ -26,7 +26,7 @@ func TestServersAsTold(t *testing.T) {
 		m := boot(t, image, "--network", network, "--hostname", host, "--network-alias", host)
 		run(t, "docker", "cp", filepath.Join(release, "cairn-0.1.0-linux-amd64.tar.gz"), m.id+":/srv/")
 		m.sh("mkdir /mnt/disk1")
-		m.asTold("install.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
+		m.runDocsBlock("install.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
 		m.sh("cairn version; test -e /usr/local/share/man/man1/cairn.1 || test -e /usr/local/share/man/man1/cairn.1.gz")
 		return m
 	}
@@ -61,7 +61,7 @@ func TestServersAsTold(t *testing.T) {
 		c.sh("mkdir /mnt/disk2")
 		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "operations.md", "grow"), inline(t, "operations.md", "cairn server --node")})
 	})
-	t.Run("image", func(t *testing.T) { imageAsTold(t, release) })
+	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
 	t.Run("dnf", func(t *testing.T) { dnf(t, network, release) })
 }
@@ -171,9 +171,9 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 	}
 }
 
-// imageAsTold runs the commands for the image. The container, the volume and the port get other names, because this
-// machine may have a cairn of its own.
-func imageAsTold(t *testing.T, release string) {
+// runDocsImageCommands runs the commands for the image. The container, the volume and the port get other names, because
+// this machine may have a cairn of its own.
+func runDocsImageCommands(t *testing.T, release string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

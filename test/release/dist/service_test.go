@@ -34,8 +34,8 @@ export CAIRN_YES=true
 cd /srv
 `
 
-// asTold runs what a page has under a mark, word for word but for what stands in pairs in replace.
-func (m *machine) asTold(page, mark string, replace ...string) string {
+// runDocsBlock runs what a page has under a mark, word for word but for what stands in pairs in replace.
+func (m *machine) runDocsBlock(page, mark string, replace ...string) string {
 	m.t.Helper()
 	return m.sh(operator + strings.NewReplacer(replace...).Replace(documented(m.t, page, mark)))
 }
@@ -99,7 +99,7 @@ func manual(t *testing.T, image, dir string) {
 	m := boot(t, image)
 	m.install(dir)
 	m.sh("sed -i 's/^#listen:/listen:/' /etc/cairn/cairn.yaml; cairn try")
-	m.asTold("keys.md", "seal key")
+	m.runDocsBlock("keys.md", "seal key")
 	m.sh("echo 'seal-key-file: /etc/cairn/seal.key' >>/etc/cairn/cairn.yaml; systemctl restart cairn; cairn keys rotate seal; cairn try")
 
 	store := m.store("photos")
@@ -115,12 +115,12 @@ func manual(t *testing.T, image, dir string) {
 	}
 	for _, week := range []string{"first", "second"} {
 		put(week)
-		m.asTold("operations.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
+		m.runDocsBlock("operations.md", "crontab", "0 3 * * * ", "", `$(date +\%A)`, "monday")
 	}
 	put("written/later")
 
 	m.sh("systemctl stop cairn; rm -r /var/lib/cairn/zone-*/drive-*/{raftlog,state}")
-	m.asTold("operations.md", "restore")
+	m.runDocsBlock("operations.md", "restore")
 	m.sh("cairn health --wait 30s")
 	for _, key := range []string{"first", "second"} {
 		if got, err := store.Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
@@ -128,7 +128,7 @@ func manual(t *testing.T, image, dir string) {
 		}
 	}
 	// The last command works when the drives have been searched.
-	m.asTold("operations.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
+	m.runDocsBlock("operations.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
 	if sum := fmt.Sprintf("%x", sha256.Sum256(body)); !strings.Contains(m.sh("find /tmp/found -type f -exec sha256sum {} +"), sum) {
 		t.Errorf("the object that was written after the backup was not salvaged:\n%s", m.sh("ls -lR /tmp/found"))
 	}
@@ -145,14 +145,14 @@ func nodes(t *testing.T, image, dir string) {
 		m.sh("cairn try")
 	}
 	a.configure(page, "first file", addresses...)
-	a.asTold(page, "first node")
+	a.runDocsBlock(page, "first node")
 	token := filepath.Join(t.TempDir(), "b1.token")
 	run(t, "docker", "cp", a.id+":/srv/b1.token", token)
 	run(t, "docker", "cp", token, b.id+":/srv/b1.token")
 	b.sh("mkdir -p /mnt/disk1 /mnt/disk2")
-	b.asTold(page, "next node")
+	b.runDocsBlock(page, "next node")
 	b.configure(page, "next file", addresses...)
-	if out := b.asTold(page, "join"); !strings.Contains(out, "2 of 2 up") {
+	if out := b.runDocsBlock(page, "join"); !strings.Contains(out, "2 of 2 up") {
 		t.Errorf("after the second node has joined:\n%s", out)
 	}
 	if first, second := a.sh("cat /var/lib/cairn/credentials.json"), b.sh("cat /var/lib/cairn/credentials.json"); first != second {
@@ -187,9 +187,9 @@ exit 1`)
 	if out := a.sh("cairn status --all"); strings.Contains(out, "removing node") {
 		t.Errorf("a node leaves without a name or a confirmation:\n%s", out)
 	}
-	if out := a.asTold(page, "leave"); !strings.Contains(out, "removing node") {
+	if out := a.runDocsBlock(page, "leave"); !strings.Contains(out, "removing node") {
 		t.Errorf("a node that was told to leave stays:\n%s", out)
 	}
-	b.asTold("install.md", "remove")
+	b.runDocsBlock("install.md", "remove")
 	b.sh("not command -v cairn; not test -e /var/lib/cairn")
 }

@@ -67,7 +67,7 @@ func eventually(t *testing.T, what string, check func() error) {
 	}
 }
 
-func TestDefinitions(t *testing.T) {
+func TestServiceDefinitionsForMinIOWork(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yaml")
 	if err != nil || len(files) < 80 {
 		t.Fatalf("%d definitions, want at least 80: %v", len(files), err)
@@ -213,8 +213,8 @@ func (p *project) remove() {
 	}
 }
 
-// TestOldVolume: a volume with MinIO's data is explained and stays unchanged.
-func TestOldVolume(t *testing.T) {
+// A volume with MinIO's data is explained and stays unchanged.
+func TestOldVolumeIsExplainedAndUnchanged(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{".minio.sys", "photos"} {
 		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
@@ -227,8 +227,8 @@ func TestOldVolume(t *testing.T) {
 	}
 }
 
-// TestStopClient: as the first process of a container, mc ends on a signal instead of waiting to be killed.
-func TestStopClient(t *testing.T) {
+// As the first process of a container, mc ends on a signal instead of waiting to be killed.
+func TestClientStopsOnASignal(t *testing.T) {
 	id := docker(t, "run", "-d", "--network", "none", image, "ready", "local")
 	t.Cleanup(func() { _, _ = run(context.Background(), "", "docker", "rm", "-f", "-v", id) })
 	eventually(t, "mc", func() error {
@@ -243,8 +243,8 @@ func TestStopClient(t *testing.T) {
 	}
 }
 
-// TestSources: the image contains the source of every program under the GPL or LGPL.
-func TestSources(t *testing.T) {
+// The image contains the source of every program under the GPL or LGPL.
+func TestImageContainsTheSourcesOfGPLPrograms(t *testing.T) {
 	docker(t, "run", "--rm", "--network", "none", "-w", "/usr/share/source", image, "sh", "-ec",
 		`for name in bash busybox glibc; do grep "^$name=" VERSIONS; ls ${name}_*.orig.tar.* ${name}_*.debian.tar.*; done; ls GPL-2 GPL-3 LGPL-2.1`)
 }

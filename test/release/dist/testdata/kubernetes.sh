@@ -1,5 +1,6 @@
 #!/bin/bash
-# Starts the parts of a Kubernetes cluster for TestKubernetesAsTold. It runs in the test's containers, never on a host.
+# Starts the parts of a Kubernetes cluster for TestDocsKubernetesCommandsWork.
+# It runs in the test's containers, never on a host.
 #
 #   kubernetes.sh control      the control plane and DNS, at NET.0.10
 #   kubernetes.sh machine N    a machine for pods, at NET.0.1N; its pods have the addresses NET.N.0/24

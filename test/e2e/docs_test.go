@@ -15,15 +15,15 @@ import (
 	"cairn/server/status"
 )
 
-// asTold runs what docs/operations.md has under a mark at a server, word for word but for what stands in pairs in
+// runDocsBlock runs what docs/operations.md has under a mark at a server, word for word but for what stands in pairs in
 // replace; again for as long as the answer is to wait.
-func asTold(t *testing.T, p *process, mark string, replace ...string) string {
+func runDocsBlock(t *testing.T, p *process, mark string, replace ...string) string {
 	t.Helper()
-	return asToldWith(t, p, nil, mark, replace...)
+	return runDocsBlockWith(t, p, nil, mark, replace...)
 }
 
-// asToldWith is asTold with more in the environment.
-func asToldWith(t *testing.T, p *process, env []string, mark string, replace ...string) string {
+// runDocsBlockWith is runDocsBlock with more in the environment.
+func runDocsBlockWith(t *testing.T, p *process, env []string, mark string, replace ...string) string {
 	t.Helper()
 	bin, err := build()
 	if err != nil {
@@ -47,10 +47,10 @@ func asToldWith(t *testing.T, p *process, env []string, mark string, replace ...
 	}
 }
 
-// TestGrowingAsTold does what docs/operations.md says of growing, replacing and shrinking: a node joins, one of its
-// drives loses its identity and is replaced, the nodes get a new authority, the other drive is taken away, and
+// TestDocsResizingCommandsWork does what docs/operations.md says of growing, replacing and shrinking: a node joins, one
+// of its drives loses its identity and is replaced, the nodes get a new authority, the other drive is taken away, and
 // then the node.
-func TestGrowingAsTold(t *testing.T) {
+func TestDocsResizingCommandsWork(t *testing.T) {
 	long(t)
 	f := newFleet(t)
 	a := f.add("a", 2)
@@ -62,7 +62,7 @@ func TestGrowingAsTold(t *testing.T) {
 
 	c := f.add("c", 2)
 	token := filepath.Join(f.dir, "c1.token")
-	asTold(t, a.process, "grow", "c1.token", token)
+	runDocsBlock(t, a.process, "grow", "c1.token", token)
 	if err := os.WriteFile(filepath.Join(c.data, "credentials.json"), f.keys, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestGrowingAsTold(t *testing.T) {
 		}
 		return ""
 	})
-	asTold(t, a.process, "replace", "/mnt/disk1", drive)
+	runDocsBlock(t, a.process, "replace", "/mnt/disk1", drive)
 	f.until("the drive is replaced", changeMax, f.unfinished)
 
 	authority := func(s *status.Status) (until time.Time) {
@@ -107,7 +107,7 @@ func TestGrowingAsTold(t *testing.T) {
 	}
 	s, _ := f.look()
 	first := authority(&s)
-	asTold(t, a.process, "rotate")
+	runDocsBlock(t, a.process, "rotate")
 	f.until("the nodes have a new authority", changeMax, func(s *status.Status) string {
 		if !authority(s).After(first) {
 			return "it is the old one"
@@ -115,7 +115,7 @@ func TestGrowingAsTold(t *testing.T) {
 		return s.NewAuthority
 	})
 
-	asTold(t, a.process, "shrink", "/mnt/disk2", c.drives[1])
+	runDocsBlock(t, a.process, "shrink", "/mnt/disk2", c.drives[1])
 	f.until("the node has left", changeMax, gone(c))
 	f.leave(c)
 	f.until("all is as meant without it", changeMax, f.unfinished)

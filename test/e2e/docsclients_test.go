@@ -23,7 +23,7 @@ type clientPage struct {
 	fills  []string // pairs of a placeholder and the shell expression for its value
 }
 
-// clientPages returns the pages to run. TestManual fails for a page that is missing here.
+// clientPages returns the pages to run. TestManualCommandBlocksWork fails for a page that is missing here.
 func clientPages() map[string]clientPage {
 	const trust = `echo '{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
   "Principal": {"Federated": "arn:aws:iam::'$ACCOUNT':oidc-provider/login.example.com"}}}' > trust.json`
@@ -62,9 +62,9 @@ func clientCommands(page string) string {
 	return script.String()
 }
 
-// TestClientCommandsAsTold runs the manual's commands for aws-cli and rclone as they are written. TestManual in
-// test/integration/conditions runs the commands of cairn between them.
-func TestClientCommandsAsTold(t *testing.T) {
+// TestDocsClientCommandsWork runs the manual's commands for aws-cli and rclone as they are written.
+// TestManualCommandBlocksWork in test/integration/conditions runs the commands of cairn between them.
+func TestDocsClientCommandsWork(t *testing.T) {
 	bin, err := build()
 	if err != nil {
 		t.Fatal(err)

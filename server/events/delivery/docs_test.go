@@ -11,9 +11,9 @@ import (
 	"cairn/test/testkit"
 )
 
-// TestBoundsAreTold: the manual's statement that events are delivered at least once is next to the limits of that
+// The manual's statement that events are delivered at least once is next to the limits of that
 // guarantee, and these limits match the defaults.
-func TestBoundsAreTold(t *testing.T) {
+func TestDocumentedDeliveryLimitsMatchTheDefaults(t *testing.T) {
 	var c Config
 	c.setDefaults()
 	paragraphs := func(file string) []string {

@@ -109,9 +109,9 @@ func leased(c *core.Core, l *lookups) *objects.Store {
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
-// TestRulesTold checks that reads report the rules that the bucket's range applies, whichever gateway has set them, and
+// Reads report the rules that the bucket's range applies, whichever gateway has set them, and
 // that writes report them at most a minute late. For this, the configuration is read only if the rules have changed.
-func TestRulesTold(t *testing.T) {
+func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := openWith(t, harness.Options{Tune: shareKeys})
 		l := &lookups{}
