@@ -159,8 +159,8 @@ install-test: ## make dist twice, the package on a clean Debian, a short year, t
 year: ## a year of three servers from the package, in minutes: disks, machines, power, addresses, keys, releases (as root; needs Docker)
 	CAIRN_YEAR=long $(GO) test -tags dist -count=1 -timeout 60m -v -run '^TestInstall$$/^year$$' ./test/release/dist
 
-.PHONY: test-docs-servers
-test-docs-servers: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
+.PHONY: docs-servers
+docs-servers: ## the manual's commands that start a server: from the archive, as an image, as a cluster (as root; needs Docker)
 	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestDocsServerCommandsWork$$' ./test/release/dist
 
 .PHONY: kubernetes

@@ -31,8 +31,10 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // mesh is the network between nodes in one process, without a byte on any wire.
@@ -56,7 +58,7 @@ type member1 struct {
 	addr string
 	fs   *vfsx.Mem
 	cfg  Config
-	log  *lines
+	log  *testkit.LogBuffer
 	p    *process
 }
 
@@ -301,7 +303,7 @@ func newMesh(t *testing.T) *mesh {
 
 // node makes a node with so many drives, which is not started yet.
 func (m *mesh) node(id cluster.NodeID, zone cluster.Zone, drives int) *member1 {
-	n := &member1{m: m, id: id, zone: zone, addr: string(id) + ":9002", fs: vfsx.NewMem(), log: &lines{}, cfg: m.base}
+	n := &member1{m: m, id: id, zone: zone, addr: string(id) + ":9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}, cfg: m.base}
 	for i := range drives {
 		n.cfg.Slots = append(n.cfg.Slots, Slot{Path: fmt.Sprintf("/data/d%d", i+1), Zone: zone})
 	}
@@ -451,21 +453,15 @@ func (m *mesh) n(id cluster.NodeID) *member1 { return m.nodes[id] }
 // within waits until ok answers "", at most so long.
 func (m *mesh) within(d time.Duration, what string, ok func() string) time.Duration {
 	m.t.Helper()
-	began := time.Now()
-	for {
-		why := ok()
-		if why == "" {
-			return time.Since(began)
+	began, why := time.Now(), ""
+	if !wait.Poll(d, 20*time.Millisecond, func() bool { why = ok(); return why == "" }) {
+		var logs strings.Builder
+		for _, n := range m.nodes {
+			fmt.Fprintf(&logs, "--- %s\n%s", n.id, n.log)
 		}
-		if time.Since(began) > d {
-			var logs strings.Builder
-			for _, n := range m.nodes {
-				fmt.Fprintf(&logs, "--- %s\n%s", n.id, n.log)
-			}
-			m.t.Fatalf("%s: %s\n%s", what, why, logs.String())
-		}
-		time.Sleep(20 * time.Millisecond)
+		m.t.Fatalf("%s: %s\n%s", what, why, logs.String())
 	}
+	return time.Since(began)
 }
 
 // alive are the processes that run, by name.
@@ -812,7 +808,7 @@ func TestNodeRefusals(t *testing.T) {
 			}
 		}
 		// Names and zones.
-		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: vfsx.NewMem(), log: &lines{}}
+		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}}
 		twin.cfg.Slots = m.n("b1").cfg.Slots
 		refused("a known name", m.join(twin, m.n("a1")), "already")
 		refused("no token", twin.start(), "join one with a join token")
@@ -853,7 +849,7 @@ func TestNodeRefusals(t *testing.T) {
 		m.within(10*time.Second, "the twin's goodbye is not b1's", func() string { return m.settled(3, 1) })
 
 		// A node of another store, and making a store where one is.
-		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: vfsx.NewMem(), log: &lines{}}
+		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}}
 		foreign.cfg.Slots = m.n("c1").cfg.Slots
 		if err := WriteNode(foreign.fs, "/data", NodeIdentity{StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[cluster.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}}}); err != nil {
 			t.Fatal(err)
@@ -869,7 +865,7 @@ func TestNodeRefusals(t *testing.T) {
 
 		alone := newNode(t, 1).mustStart()
 		alone.stop()
-		over := &member1{m: m, id: "d1", zone: "d", addr: "d1:9002", fs: alone.fs, log: &lines{}}
+		over := &member1{m: m, id: "d1", zone: "d", addr: "d1:9002", fs: alone.fs, log: &testkit.LogBuffer{}}
 		over.cfg.Slots = []Slot{{Path: "/data/e1", Zone: "d"}}
 		over.cfg.Cluster = &Cluster{Init: true}
 		refused("a store of one process is there", over.start(), "single-node store")

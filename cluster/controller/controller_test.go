@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -25,7 +24,9 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 // node is a configured process that can be started and stopped.
@@ -35,7 +36,7 @@ type node struct {
 	cfg  Config
 	host *multiraft.Host
 	ctl  *Controller
-	log  *lines
+	log  *testkit.LogBuffer
 	now  func() time.Time
 
 	faults   *faults       // nil: none
@@ -68,26 +69,8 @@ func (f *faults) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 	return f.Host.Propose(ctx, g, data)
 }
 
-// lines is a log that tests can look at.
-type lines struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 func newNode(t *testing.T, perZone ...int) *node {
-	n := &node{t: t, fs: vfsx.NewMem(), log: &lines{}, now: time.Now}
+	n := &node{t: t, fs: vfsx.NewMem(), log: &testkit.LogBuffer{}, now: time.Now}
 	n.cfg.Slots = slotsIn(perZone...)
 	return n
 }
@@ -162,16 +145,10 @@ func (n *node) restart() {
 // eventually waits until ok answers "".
 func (n *node) eventually(what string, ok func() string) {
 	n.t.Helper()
-	deadline := time.Now().Add(2 * time.Minute) // of a busy machine
-	for {
-		why := ok()
-		if why == "" {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("%s: %s\n%s", what, why, n.log)
-		}
-		time.Sleep(5 * time.Millisecond)
+	const limit = 2 * time.Minute // enough for a busy machine
+	var why string
+	if !wait.Poll(limit, 5*time.Millisecond, func() bool { why = ok(); return why == "" }) {
+		n.t.Fatalf("%s: %s\n%s", what, why, n.log)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 const testStore = "5a5a"
@@ -53,12 +54,7 @@ func newScene(t *testing.T, perZone ...int) *scene {
 	return s
 }
 
-func (s *scene) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-}
+func (s *scene) must(err error) { s.t.Helper(); testkit.Must(s.t, err) }
 
 // format makes the drives with these numbers (from 1) in their slots.
 func (s *scene) format(ns ...int) {

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 )
 
 // three starts three nodes, and waits until nothing changes any more.
@@ -32,7 +33,7 @@ func (m *mesh) change() {
 
 // clone returns a copy of a running node.
 func (n *member1) clone(address string) *member1 {
-	return &member1{m: n.m, id: n.id, zone: n.zone, addr: address, fs: n.fs.KillClone(), cfg: n.cfg, log: &lines{}}
+	return &member1{m: n.m, id: n.id, zone: n.zone, addr: address, fs: n.fs.KillClone(), cfg: n.cfg, log: &testkit.LogBuffer{}}
 }
 
 // replicasOn returns the recorded replicas of a node.

@@ -29,6 +29,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 )
 
@@ -120,12 +121,7 @@ func (s *eventStore) open(t *metapb.SysTarget) (target.Target, error) {
 	return b, nil
 }
 
-func (s *eventStore) must(err error) {
-	s.Helper()
-	if err != nil {
-		s.Fatal(err)
-	}
-}
+func (s *eventStore) must(err error) { s.Helper(); testkit.Must(s, err) }
 
 // webhook returns a valid target to which the tests never connect.
 func webhook(name string) *metapb.SysTarget {

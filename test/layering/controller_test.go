@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // controllerPart is a type of cluster/controller, with the number of methods that it may declare.
@@ -39,7 +41,7 @@ func TestControllerPartsStaySmallAndLayered(t *testing.T) {
 			return true
 		})
 	}
-	paths, err := filepath.Glob(filepath.Join(root(t), "cluster", "controller", "*.go"))
+	paths, err := filepath.Glob(testkit.RepoPath("cluster", "controller", "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 const module = "cairn"
@@ -46,22 +48,10 @@ func testPackage(rel string) bool {
 	return base != "test" && strings.HasSuffix(base, "test")
 }
 
-func root(t *testing.T) string {
-	t.Helper()
-	dir, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(dir, "go.mod")); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
 func list(t *testing.T) []*goPackage {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-e", "-json=Dir,ImportPath,Name,GoFiles,CgoFiles,IgnoredGoFiles,Imports", "./...")
-	cmd.Dir = root(t)
+	cmd.Dir = testkit.RepoPath()
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -360,7 +350,7 @@ func rootIdent(e ast.Expr) *ast.Ident {
 // TestBubbles sees that tests run in test/testkit/bubble's bubbles and not in bare ones, for the reason given there.
 func TestBubbles(t *testing.T) {
 	bare := regexp.MustCompile(`\bsynctest\.(` + `Test|Run)\(`)
-	base := root(t)
+	base := testkit.RepoPath()
 	seen := 0
 	err := filepath.WalkDir(base, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
@@ -392,7 +382,7 @@ func TestNothingOfTheMachine(t *testing.T) {
 	for _, parts := range [][]string{{`/wo`, `rk/`}, {`/ro`, `ot/`}, {`/ho`, `me/[a-z]`}, {`/Us`, `ers/`}, {`/tmp/`, `contracts`}, {`C:`, `\\`}} {
 		bad = append(bad, regexp.MustCompile(strings.Join(parts, "")))
 	}
-	base := root(t)
+	base := testkit.RepoPath()
 	seen := 0
 	err := filepath.WalkDir(base, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

@@ -6,12 +6,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestPackageMapMatchesTheLayers compares the map of packages in docs/architecture.md with the table of layers: each
 // package is in the map once, in its layer.
 func TestPackageMapMatchesTheLayers(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(root(t), "docs", "architecture.md"))
+	doc, err := os.ReadFile(testkit.RepoPath("docs", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +43,7 @@ func TestPackageMapMatchesTheLayers(t *testing.T) {
 
 // TestDocumentedFunctionsExist finds every function that a page names as in `storage/drive/read.go:ReadAt`.
 func TestDocumentedFunctionsExist(t *testing.T) {
-	base := root(t)
+	base := testkit.RepoPath()
 	pages, err := filepath.Glob(filepath.Join(base, "docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +71,7 @@ func TestDocumentedFunctionsExist(t *testing.T) {
 
 // TestDocRoutes: docs/operations.md has every route of the admin API.
 func TestDocRoutes(t *testing.T) {
-	base := root(t)
+	base := testkit.RepoPath()
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "operations.md"))
 	if err != nil {
 		t.Fatal(err)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // once says which packages or files may call what there should be one way for, each with what for. Whoever else needs
@@ -156,7 +158,7 @@ func TestUnused(t *testing.T) {
 // testFiles parses what sources leaves out because it is for tests, whatever its build tags.
 func testFiles(t *testing.T) (out []*ast.File) {
 	t.Helper()
-	base := root(t)
+	base := testkit.RepoPath()
 	err := filepath.WalkDir(base, func(path string, e os.DirEntry, err error) error {
 		if err != nil || e.IsDir() || !strings.HasSuffix(path, ".go") {
 			return err

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestRefusalsKeepTheirTexts: a state machine keeps the outcome of a command, with the text of a refusal, as part of
@@ -20,7 +22,7 @@ func TestRefusalsKeepTheirTexts(t *testing.T) {
 	known, found := strings.Split(strings.TrimSpace(string(file)), "\n"), map[string]bool{}
 	refusal := regexp.MustCompile(`refuse\(errs\.\w+, ("(?:[^"\\]|\\.)*")`)
 	for _, dir := range []string{"sysstate", "rangestate"} {
-		sources, err := filepath.Glob(filepath.Join("..", "..", "cluster", dir, "*.go"))
+		sources, err := filepath.Glob(testkit.RepoPath("cluster", dir, "*.go"))
 		if err != nil || len(sources) == 0 {
 			t.Fatalf("want Go files in cluster/%s, found none (%v)", dir, err)
 		}

@@ -6,13 +6,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestDesignRules holds the comments that cite a design rule and the list of them in docs/design-rules.md together:
 // each rule that is cited is in the list, and each test that the list names exists and runs in CI.
 func TestDesignRules(t *testing.T) {
 	index := testIndex{}
-	base := root(t)
+	base := testkit.RepoPath()
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
 	if err != nil {
 		t.Fatal(err)

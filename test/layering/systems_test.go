@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
 
@@ -39,7 +40,7 @@ type checker struct {
 func (c *checker) check(t *testing.T, system string, info *types.Info) map[string][]*ast.File {
 	goos, goarch, _ := strings.Cut(system, "/")
 	cmd := exec.Command("go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Standard", "./cmd/cairn")
-	cmd.Dir = root(t)
+	cmd.Dir = testkit.RepoPath()
 	cmd.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // testSource is a test function with the other functions of its directory.
@@ -29,7 +31,7 @@ func (x testIndex) in(t *testing.T, dir string) map[string]testSource {
 	if tests, ok := x[dir]; ok {
 		return tests
 	}
-	files, err := filepath.Glob(filepath.Join(root(t), dir, "*_test.go"))
+	files, err := filepath.Glob(testkit.RepoPath(dir, "*_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,7 +120,7 @@ func TestEveryWayToLeaveCIIsRecognized(t *testing.T) {
 // would otherwise be skipped.
 func TestDocumentedTestsRun(t *testing.T) {
 	index := testIndex{}
-	pages, err := filepath.Glob(filepath.Join(root(t), "docs", "*.md"))
+	pages, err := filepath.Glob(testkit.RepoPath("docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

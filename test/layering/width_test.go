@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"cairn/test/testkit"
 )
 
 var wrap = flag.Bool("wrap", false, "wrap the comments that are too wide, in place")
@@ -22,7 +24,7 @@ const commentWidthMax = 120
 // TestCommentWidthIsLimited checks the comments of all Go files, including tests. Preformatted lines and directives may
 // be wider.
 func TestCommentWidthIsLimited(t *testing.T) {
-	top, files := root(t), 0
+	top, files := testkit.RepoPath(), 0
 	err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(top, path)
 		switch {

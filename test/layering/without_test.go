@@ -7,13 +7,15 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // TestRemovalsFitTheCode checks the scripts that remove rules from the code, which take too long for CI: each text that
 // they replace and each test that they run still exists. docs/design-rules.md names the tests of the safeguards.
 func TestRemovalsFitTheCode(t *testing.T) {
 	index := testIndex{}
-	base := root(t)
+	base := testkit.RepoPath()
 	check := func(script string) string {
 		out, err := exec.CommandContext(t.Context(), "bash", filepath.Join(base, script), "--check").CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "found ") {

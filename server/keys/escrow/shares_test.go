@@ -11,6 +11,7 @@ import (
 	"cairn/server/config"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
 )
 
@@ -44,12 +45,7 @@ type shareModel struct {
 	removed  int                 // how many of them, since all drives were last up
 }
 
-func (m *shareModel) ok(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
-}
+func (m *shareModel) ok(err error) { m.Helper(); testkit.Must(m, err) }
 
 func (m *shareModel) addDrive() {
 	m.made++

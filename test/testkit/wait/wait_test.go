@@ -51,3 +51,15 @@ func TestFailureNamesTheConditionOrTheLastError(t *testing.T) {
 		}
 	})
 }
+
+func TestPollKeepsItsPauseAndEndsAfterTheLimit(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		checks := 0
+		if met := Poll(time.Minute, time.Second, func() bool { checks++; return false }); met || checks != 62 {
+			t.Errorf("got %t after %d checks, want false after one check for each second from 0 to 61", met, checks)
+		}
+		if !Poll(0, time.Second, func() bool { return true }) {
+			t.Error("got false, want true for a condition that is already met")
+		}
+	})
+}
