@@ -249,12 +249,12 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	defer watchers.Wait()
 	defer stopWatch()
 	if s.tracer != nil {
-		watchers.Go(func() { s.tracer.Run(watching) })
+		watchers.Go(func() { s.tracer.Run(s.core.Runner.Service(watching, "traces")) })
 	}
-	watchers.Go(func() { s.alarms.Run(watching) })
-	watchers.Go(func() { history.Run(watching) })
+	watchers.Go(func() { s.alarms.Run(s.core.Runner.Service(watching, "alarms")) })
+	watchers.Go(func() { history.Run(s.core.Runner.Service(watching, "traffic history")) })
 	if s.tls != nil {
-		go s.tls.Watch(watching, 10*time.Second)
+		go s.tls.Watch(s.core.Runner.Service(watching, "TLS certificate"), 10*time.Second)
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
 	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)

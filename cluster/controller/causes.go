@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/vfsx"
 )
 
@@ -100,15 +101,15 @@ func (r *retries) failed(err error, inUse bool, tick time.Duration) {
 		r.broken++
 	}
 	c := causeOf(err)
-	pause := c.first
+	pause := time.Duration(c.first) * tick
 	if r.tries > 0 {
-		pause = min(c.most, max(1, c.first)<<min(r.tries, 16))
+		pause = retry.Delay(max(tick, pause), time.Duration(c.most)*tick, r.tries+1)
 	}
 	if r.broken >= failuresMax && c.most > 0 {
-		pause = longRest
+		pause = longRest * tick
 	}
 	r.tries++
-	r.at = time.Now().Add(time.Duration(pause) * tick)
+	r.at = time.Now().Add(pause)
 }
 
 // again has the drive tried at the next look: something in the directory has changed.

@@ -17,6 +17,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/storage/worker"
 )
 
 // Slot is a configured place for one drive.
@@ -74,10 +75,11 @@ type Config struct {
 	Cluster *Cluster       // nil: this process is the whole store
 	FS      vfsx.FS
 	Now     func() time.Time
-	Rand    io.Reader    // of ids; must not fail (crypto/rand.Reader)
-	Logger  *slog.Logger // nil discards
-	Groups  Groups       // the controller closes it, also when Open fails
-	Voters  int          // voters of every group: 1, 3 or 5; 0 is as many as the drives can carry
+	Rand    io.Reader      // of ids; must not fail (crypto/rand.Reader)
+	Logger  *slog.Logger   // nil discards
+	Runner  *worker.Runner // lists the loops; may be nil
+	Groups  Groups         // the controller closes it, also when Open fails
+	Voters  int            // voters of every group: 1, 3 or 5; 0 is as many as the drives can carry
 	// Classes are the storage classes that placement groups are made for; nil is STANDARD.
 	Classes []storage.StorageClass
 	PGsMax  int // placement groups per class and scheme, unless there are many drives (placement.GroupsFor); 0 is 64

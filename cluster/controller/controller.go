@@ -84,24 +84,24 @@ func (c *Controller) Start(ctx context.Context) error {
 	for _, s := range c.localDrives.slots {
 		c.loops.Go(func() { c.watcher.watchSlot(run, s) })
 	}
-	c.loops.Go(func() { c.reconciler.mainLoop(run) })
-	c.loops.Go(func() { c.reconciler.recordLoop(run, c.placer.growPGs) })
-	c.loops.Go(func() { c.replicaManager.groupLoop(run) })
-	c.loops.Go(func() { c.localDrives.registryLoop(run) })
-	c.loops.Go(func() { c.placer.balanceLoop(run) })
-	c.loops.Go(func() { c.placer.leaveLoop(run) })
-	c.loops.Go(func() { c.localDrives.speed.speedLoop(run) })
-	c.loops.Go(func() { c.witnesses.checkpointLoop(run) })
+	c.loops.Go(func() { c.reconciler.mainLoop(c.cfg.Runner.Service(run, "topology")) })
+	c.loops.Go(func() { c.reconciler.recordLoop(c.cfg.Runner.Service(run, "drive records"), c.placer.growPGs) })
+	c.loops.Go(func() { c.replicaManager.groupLoop(c.cfg.Runner.Service(run, "metadata replicas")) })
+	c.loops.Go(func() { c.localDrives.registryLoop(c.cfg.Runner.Service(run, "drive registry")) })
+	c.loops.Go(func() { c.placer.balanceLoop(c.cfg.Runner.Service(run, "balance")) })
+	c.loops.Go(func() { c.placer.leaveLoop(c.cfg.Runner.Service(run, "removals")) })
+	c.loops.Go(func() { c.localDrives.speed.speedLoop(c.cfg.Runner.Service(run, "drive speed")) })
+	c.loops.Go(func() { c.witnesses.checkpointLoop(c.cfg.Runner.Service(run, "checkpoints")) })
 	if !c.cfg.KeepFormat {
-		c.loops.Go(func() { c.sessions.formatLoop(run) })
-		c.loops.Go(func() { c.placer.liftLoop(run) })
+		c.loops.Go(func() { c.sessions.formatLoop(c.cfg.Runner.Service(run, "format")) })
+		c.loops.Go(func() { c.placer.liftLoop(c.cfg.Runner.Service(run, "placement groups")) })
 	}
 	if c.cfg.Cluster == nil {
 		c.lease.readyOnce()
 		return nil
 	}
-	c.loops.Go(func() { c.sessions.sessionLoop(run) })
-	c.loops.Go(func() { c.sessions.leadLoop(run) })
+	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
+	c.loops.Go(func() { c.sessions.leadLoop(c.cfg.Runner.Service(run, "silent nodes")) })
 	return nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/storage"
+	"cairn/storage/worker"
 )
 
 // refresh publishes the topology if there is a newer one.
@@ -31,6 +32,7 @@ func (ld *localDrives) refresh(ctx context.Context) {
 	}
 	if err != nil {
 		if ctx.Err() == nil {
+			worker.Fail(ctx, err)
 			ld.note("topology", slog.LevelWarn, fmt.Sprintf("the topology cannot be read: %v", err))
 		}
 		return

@@ -13,6 +13,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // reconciler keeps the drives of this node and the system group's records of them consistent, in both directions.
@@ -38,7 +40,7 @@ func (rc *reconciler) mainLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(rc.cfg.Tick)
 	defer ticker.Stop()
 	var looked time.Time
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return
@@ -49,10 +51,8 @@ func (rc *reconciler) mainLoop(ctx context.Context) {
 		case <-changed:
 		}
 		if rest := lookEvery - time.Since(looked); rest > 0 {
-			select {
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, rest) {
 				return
-			case <-time.After(rest):
 			}
 		}
 		rc.dropHung()
@@ -72,7 +72,7 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of
 	// itself.
 	failed := false
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

@@ -12,6 +12,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/drive"
+	"cairn/storage/worker"
 )
 
 // recordLocally writes a drive's start counter into the registry, before the
@@ -32,7 +33,7 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 	making := ld.making
 	ld.mu.Unlock()
 	if !making {
-		ld.writeRegistry()
+		_ = ld.writeRegistry()
 	}
 }
 
@@ -99,27 +100,28 @@ func (ld *localDrives) registryLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ld.regPoke:
-			ld.flushRegistry()
+			worker.Report(ctx, ld.flushRegistry())
 		case <-ctx.Done():
-			ld.flushRegistry()
+			_ = ld.flushRegistry()
 			return
 		}
 	}
 }
 
 // flushRegistry writes drives.json if it is not as it should be.
-func (ld *localDrives) flushRegistry() {
+func (ld *localDrives) flushRegistry() error {
 	ld.mu.Lock()
 	dirty := ld.regDirty
 	ld.mu.Unlock()
 	if dirty {
-		ld.writeRegistry()
+		return ld.writeRegistry()
 	}
+	return nil
 }
 
 // writeRegistry writes drives.json. If the data directory is not writable, it logs that, but does not stop a store
 // whose drives are fine.
-func (ld *localDrives) writeRegistry() {
+func (ld *localDrives) writeRegistry() error {
 	ld.regMu.Lock()
 	defer ld.regMu.Unlock()
 	ld.mu.Lock()
@@ -132,12 +134,13 @@ func (ld *localDrives) writeRegistry() {
 		ld.regDirty = true
 		ld.mu.Unlock()
 		ld.note("registry", slog.LevelError, fmt.Sprintf("%s in the data directory cannot be written: %v", registryName, err))
-		return
+		return err
 	}
 	ld.mu.Lock()
 	ld.sealed = max(ld.sealed, cluster.Format(reg.Format))
 	ld.mu.Unlock()
 	ld.note("registry", slog.LevelInfo, "")
+	return nil
 }
 
 func (r *registry) equal(o *registry) bool {

@@ -13,6 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // takeBack readmits a replaced drive, because it may have the last copies of some data. The drive takes back its slot
@@ -83,9 +84,7 @@ func (ld *localDrives) askSlot(ctx context.Context, s *slot, r replaceRequest) (
 		case <-ctx.Done():
 			return "", err
 		}
-		select {
-		case <-time.After(ld.cfg.Tick):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, ld.cfg.Tick) {
 			return "", err
 		}
 	}

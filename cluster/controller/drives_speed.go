@@ -14,6 +14,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/placement"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // speedMonitor finds the slow drives of this node. It keeps its measurements in the slots.
@@ -176,7 +177,7 @@ func (sm *speedMonitor) speedLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(sm.cfg.ProbeEvery)
 	defer ticker.Stop()
 	var soon <-chan time.Time
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		regular := false
 		select {
 		case <-ctx.Done():

@@ -13,6 +13,7 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // lease is what this node's session allows it to do, and until when. The type sessions renews it.
@@ -115,9 +116,7 @@ func (l *lease) AwaitInformed(ctx context.Context) error {
 		if time.Now().After(end) {
 			return errs.New(errs.Unavailable, "session", "", "this node does not know which drives are up: it was stopped for a while, or is cut off from the cluster")
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 20*time.Millisecond) {
 			return errs.Wrap(errs.Unavailable, "session", "", ctx.Err())
 		}
 	}

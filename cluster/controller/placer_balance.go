@@ -14,6 +14,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 const (
@@ -46,7 +47,7 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 	defer ticker.Stop()
 	var b balancing
 	var sized sizeReview
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

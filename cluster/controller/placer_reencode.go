@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // A placement group keeps the form with which it was created. A group from the time when there was only one drive has a
@@ -115,7 +116,7 @@ func (pl *placer) liftLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(pl.cfg.Tick)
 	defer ticker.Stop()
 	q := quiet{}
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

@@ -13,6 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // leaveTicks is how long after the last request for a removal data begins to move. Operators name several drives or
@@ -30,7 +31,7 @@ type departures struct {
 func (pl *placer) leaveLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(pl.cfg.Tick)
 	defer ticker.Stop()
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

@@ -21,6 +21,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // replicaManager places the replicas and leaders of the metadata groups that are led here, and reports or removes the
@@ -83,7 +84,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(rm.cfg.Tick)
 	defer ticker.Stop()
 	burst := 0 // moves that followed each other since the last tick
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		only := cluster.GroupID(0) // the group to look at; 0: all
 		select {
 		case <-ctx.Done():
@@ -246,6 +247,7 @@ func (rm *replicaManager) runMove(ctx context.Context, rec cluster.Group, member
 			rm.record(ctx, rec, resolve(rec.Replicas, members), subject)
 		}
 	} else if ctx.Err() == nil && !errs.Is(err, errs.NotLeader) { // the next leader continues
+		worker.Fail(ctx, err)
 		rm.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
 	}
 	rm.moved <- moved{rec.ID, next.Add, err != nil, aside} // has room for all moves

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // sessions renews this node's session, and grants those of all nodes while it leads the system group. The nodes also
@@ -61,11 +64,11 @@ func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
 
 // sessionLoop keeps this node's session with the system group's leader, wherever that is.
 func (ss *sessions) sessionLoop(ctx context.Context) {
-	retry := min(ss.cfg.Cluster.SessionEvery, 250*time.Millisecond)
+	pause := min(ss.cfg.Cluster.SessionEvery, 250*time.Millisecond)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	announced := time.Time{}
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return
@@ -80,7 +83,7 @@ func (ss *sessions) sessionLoop(ctx context.Context) {
 			ss.announce(ctx)
 			announced = time.Now()
 		}
-		timer.Reset(retry)
+		timer.Reset(pause)
 	}
 }
 
@@ -94,6 +97,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 	to := ss.view.systemLeader()
 	for range 2 {
 		if to == "" || ctx.Err() != nil {
+			worker.Fail(ctx, errors.New("the leader of the system group is unknown"))
 			return false
 		}
 		sent := time.Now()
@@ -103,6 +107,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 		}
 		resp, err := ss.askSession(ctx, to, req)
 		if err != nil {
+			worker.Fail(ctx, err)
 			ss.sessionFailed(ctx, to, err)
 			return false
 		}
@@ -226,10 +231,8 @@ func (ss *sessions) AwaitConfig(ctx context.Context, config uint64) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 100*time.Millisecond) {
 			return errs.Wrap(errs.Unavailable, "configuration", "", err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

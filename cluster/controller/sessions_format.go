@@ -13,6 +13,8 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // triedStep is how often the trial time of a version is saved. A restart loses at most this much of it.
@@ -89,10 +91,8 @@ func (ss *sessions) Finalize(ctx context.Context) (cluster.Format, error) {
 		if err == nil && waits != "" {
 			return t.Format, errs.New(errs.Conflict, "finalize", "", waits)
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, ss.cfg.Tick/4) {
 			return t.Format, errs.Wrap(errs.Unavailable, "finalize", "", firstOf(err, ctx.Err()))
-		case <-time.After(ss.cfg.Tick / 4):
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (ss *sessions) askFinal(ctx context.Context) (waits string, err error) {
 func (ss *sessions) formatLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(ss.cfg.Tick)
 	defer ticker.Stop()
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

@@ -18,6 +18,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // sessionTable is the leader's record of the nodes that are up. It is only in memory: a new leader first waits for all
@@ -283,7 +284,7 @@ func (ss *sessions) leadLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(every)
 	defer ticker.Stop()
 	last := time.Now()
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/vfsx"
 )
 
@@ -95,7 +96,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 		}
 	}
 	c.localDrives.refresh(ctx)
-	c.localDrives.flushRegistry() // before the intent goes
+	_ = c.localDrives.flushRegistry() // before the intent goes
 	c.localDrives.warnOfConfiguredZones()
 	if c.clusterView.Topology().Version == 0 {
 		return errs.New(errs.Unavailable, "start", "", "the topology cannot be read")
@@ -163,7 +164,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 		return err
 	}
 	c.localDrives.refresh(ctx)
-	c.localDrives.flushRegistry()
+	_ = c.localDrives.flushRegistry()
 	return nil
 }
 
@@ -200,9 +201,7 @@ func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
 		if c.cfg.Waiting != nil {
 			c.cfg.Waiting(sit.Waits)
 		}
-		select {
-		case <-time.After(c.cfg.Tick):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, c.cfg.Tick) {
 			return nil, errs.New(errs.Unavailable, "start", "", sit.Waits)
 		}
 	}
@@ -227,9 +226,7 @@ func (c *Controller) inspectPatiently(ctx context.Context) (*Situation, error) {
 		if err != nil || !sit.mayLackNewerDrive() || !time.Now().Before(end) {
 			return sit, err
 		}
-		select {
-		case <-time.After(c.cfg.Tick):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, c.cfg.Tick) {
 			return nil, errs.Wrap(errs.Unavailable, "start", "", ctx.Err())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // clusterView is what this node knows about the store, and its client of the system group.
@@ -97,6 +98,7 @@ func (cv *clusterView) Subscribe() (<-chan struct{}, func()) {
 // sys proposes a command of the system group. cmd keeps its id, so that it may be handed in again after OutcomeUnknown.
 func (cv *clusterView) sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
 	res, err := cv.meta.Sys(ctx, cmd)
+	worker.Fail(ctx, err)
 	if err == nil {
 		cv.heardOf(res.Version)
 	}

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Table returns the data recorded by the system group, with a linearizable read. It is for callers that give something
@@ -133,10 +134,8 @@ func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, 
 		if err == nil {
 			return t, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, 100*time.Millisecond) {
 			return nil, errs.Wrap(errs.Unavailable, "topology", "", err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

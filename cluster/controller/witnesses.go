@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // witnesses has other nodes record the checkpoints of this node's drives (see multiraft.Checkpoint).
@@ -46,7 +47,7 @@ func (ws *witnesses) checkpointLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(ws.cfg.Tick)
 	defer ticker.Stop()
 	defer ws.calls.Wait()
-	for {
+	for ; ; worker.Report(ctx, nil) {
 		ws.checkpoint(ctx)
 		select {
 		case <-ctx.Done():

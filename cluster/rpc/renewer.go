@@ -7,6 +7,7 @@ import (
 
 	"cairn/cluster/pki"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 const (
@@ -44,6 +45,7 @@ func (r *Renewer) Run(ctx context.Context) {
 			if err == nil {
 				err = r.Save(next)
 			}
+			worker.Fail(ctx, err)
 			switch {
 			case err == nil:
 				r.Logger.Info("renewed node certificate", "until", next.NotAfter().UTC().Format(time.RFC3339))
@@ -60,6 +62,7 @@ func (r *Renewer) Run(ctx context.Context) {
 				wait = renewRetryEvery
 			}
 		}
+		worker.Report(ctx, nil)
 		news := r.Replaced
 		if replaced {
 			news = nil // the signal is already known, and every response repeats it: only time helps

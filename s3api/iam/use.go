@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 const (
@@ -92,6 +93,7 @@ func (s *Service) Run(ctx context.Context) {
 	for {
 		ended := !retry.Sleep(ctx, usesPause)
 		s.flushUses(context.WithoutCancel(ctx))
+		worker.Report(ctx, nil)
 		if ended {
 			return
 		}
@@ -107,6 +109,7 @@ func (s *Service) flushUses(ctx context.Context) {
 			return
 		}
 		if err := s.writeUses(ctx, some); err != nil {
+			worker.Fail(ctx, err)
 			s.cfg.Logger.Debug("last use of access keys not saved", "error", err)
 			return
 		}

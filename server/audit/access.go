@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/s3xml"
 	"cairn/storage"
+	"cairn/storage/worker"
 )
 
 // Limits for the lines collected in memory.
@@ -175,6 +177,7 @@ func (a *Audit) writeAccessLogs(ctx context.Context) {
 			return
 		case <-every.C:
 			a.flushAccessLogs(ctx, true)
+			worker.Report(ctx, nil)
 		case <-full:
 			a.flushAccessLogs(ctx, false)
 		}
@@ -188,6 +191,7 @@ func (a *Audit) flushAccessLogs(ctx context.Context, all bool) {
 		err := a.putAccessLog(ctx, k, one)
 		if err != nil {
 			trouble = fmt.Sprintf("access logs of %s can't be written to %s: %v", k.source, one.to.Bucket, err)
+			worker.Fail(ctx, errors.New(trouble))
 			if ctx.Err() != nil {
 				one.tries--
 			}

@@ -42,6 +42,7 @@ import (
 	"cairn/server/audit/journal"
 	"cairn/server/events/target"
 	"cairn/storage/vfsx"
+	"cairn/storage/worker"
 )
 
 // Meta is the configuration of the store.
@@ -77,6 +78,7 @@ type Config struct {
 	Region  string
 	Now     func() time.Time
 	Logger  *slog.Logger
+	Runner  *worker.Runner // lists the loops; may be nil
 
 	FileEvery   time.Duration // how long records for a bucket are collected; 0 is a minute
 	AccessEvery time.Duration // how long access logs are collected; 0 is five minutes
@@ -125,8 +127,8 @@ func New(cfg Config) (*Audit, error) {
 func (a *Audit) Start() {
 	ctx, stop := context.WithCancel(context.Background())
 	a.stop = stop
-	a.running.Go(func() { a.ship(ctx) })
-	a.running.Go(func() { a.writeAccessLogs(ctx) })
+	a.running.Go(func() { a.ship(a.cfg.Runner.Service(ctx, "audit delivery")) })
+	a.running.Go(func() { a.writeAccessLogs(a.cfg.Runner.Service(ctx, "access logs")) })
 }
 
 // Stop ends the delivery, writes the collected access logs and closes the journal. All requests must have ended, and

@@ -24,6 +24,7 @@ import (
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
 	"cairn/storage/vfsx"
+	"cairn/storage/worker"
 )
 
 const (
@@ -65,11 +66,13 @@ func (a *Audit) ship(ctx context.Context) {
 			backoff.Reset()
 		}
 		s.note(err, a)
+		worker.Report(ctx, err)
 		if more && err == nil {
 			continue
 		}
 		if err == nil {
 			if err := a.journal.Settle(); err != nil {
+				worker.Fail(ctx, err)
 				s.note(err, a)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/events/target/catalog"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // The cluster CA is replaced in steps that the system group records, so that a node that is killed finds what is left
@@ -63,6 +64,7 @@ func (n *node) changeover(ctx context.Context) {
 		case <-timer.C:
 		}
 		more, err := n.changeOver(ctx, n.c.Controller.Topology(), &done)
+		worker.Report(ctx, err)
 		if err != nil && ctx.Err() == nil {
 			n.c.env.Logger.Debug("certificate authority not replaced yet, will retry", "err", err)
 		}

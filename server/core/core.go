@@ -156,7 +156,7 @@ type Core struct {
 	WideGCM     *widegcm.Guard  // nil: cairn's own AES-GCM is not used
 	Pins        *pins.Registry
 	Objects     *objects.Store
-	Workers     *worker.Runner
+	Runner      *worker.Runner
 	Garbage     *garbage.Collector
 	Repair      RepairWorkers
 	Lifecycle   *lifecycle.Worker
@@ -224,6 +224,7 @@ type RepairWorkers struct {
 func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	env.SetDefaults()
 	c := &Core{cfg: cfg, env: env, Pins: pins.New(), serves: !env.MustExist}
+	c.Runner = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.chooseCryptography(); err != nil {
 		return nil, err
 	}
@@ -267,7 +268,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		oc.Keys, oc.KeyID = objectKeys{c.Keys}, c.Keys.SharedID
 	}
 	oc.ManyAccesses = func() {
-		if h := c.Workers.Handle(accessFlusher{}.Name()); h != nil {
+		if h := c.Runner.Handle(accessFlusher{}.Name()); h != nil {
 			h.Wake()
 		}
 	}
@@ -280,7 +281,6 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.Objects = objects.New(oc)
 	c.makeReplication()
-	c.Workers = worker.New(worker.Config{Logger: env.Logger, Yield: c.yield, Context: chunkio.Background(context.Background())})
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
 		return nil, err
@@ -432,6 +432,7 @@ func (c *Core) tuning() (Tuning, error) {
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
 	t := Tuning{Workers: true, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
 	t.Controller = controller.Config{
+		Runner:  c.Runner,
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
 		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1),
 	}
@@ -521,7 +522,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		}),
 	}
 	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
-		if h := c.Workers.Handle(c.Repair.Healer.Name()); h != nil {
+		if h := c.Runner.Handle(c.Repair.Healer.Name()); h != nil {
 			h.Wake()
 		}
 	}})
@@ -572,7 +573,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Escrow, worker.Options{Interval: 10 * time.Second, BackoffMax: time.Minute}},
 		{bucketFinisher{c}, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
 	} {
-		if _, err := c.Workers.Add(w.worker, w.options); err != nil {
+		if _, err := c.Runner.Add(w.worker, w.options); err != nil {
 			return err
 		}
 	}
@@ -591,11 +592,12 @@ func (c *Core) watch() {
 	go func() {
 		defer close(watched)
 		var others sync.WaitGroup
-		others.Go(func() { c.Identities.Run(watch) })
-		others.Go(func() { c.Replication.Run(watch) })
-		others.Go(func() { c.Replication.CompareMonthly(watch, func() bool { return c.node == nil || c.leadsSystem() }) })
+		others.Go(func() { c.Identities.Run(c.Runner.Service(watch, "access key use")) })
+		others.Go(func() { c.Replication.Run(c.Runner.Service(watch, "replication")) })
+		monthly := c.Runner.Service(watch, "monthly comparison")
+		others.Go(func() { c.Replication.CompareMonthly(monthly, func() bool { return c.node == nil || c.leadsSystem() }) })
 		others.Go(func() { c.Failover.Run(watch) })
-		others.Go(func() { c.Imports.Run(watch) })
+		others.Go(func() { c.Imports.Run(c.Runner.Service(watch, "import")) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()
@@ -620,7 +622,7 @@ func (c *Core) wakeOnChange(ctx context.Context) {
 		}
 		c.Garbage.Unblock()
 		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Lift} {
-			if h := c.Workers.Handle(w.Name()); h != nil {
+			if h := c.Runner.Handle(w.Name()); h != nil {
 				h.Wake()
 			}
 		}
@@ -712,8 +714,8 @@ func (c *Core) Close() error {
 	if c.Sites != nil {
 		c.Sites.Close()
 	}
-	if c.Workers != nil {
-		c.Workers.Stop()
+	if c.Runner != nil {
+		c.Runner.Stop()
 	}
 	if err := c.clock.save(c.Groups.KeptClock()); err != nil {
 		c.env.Logger.Warn("store's time not saved: objects may expire later", "err", err)

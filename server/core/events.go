@@ -19,7 +19,8 @@ func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *
 		open = c.openTarget
 	}
 	return events.New(events.Config{
-		Meta: c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey,
+		Runner: c.Runner,
+		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey,
 		Node: string(c.nodeID()), Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
 	})
 }

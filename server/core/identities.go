@@ -16,6 +16,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/vfsx"
+	"cairn/storage/worker"
 )
 
 // Accounts returns the accounts of a configuration, the root account first.
@@ -63,6 +64,9 @@ func (c *Core) identityKeys() (keys []seal.Key, err error) {
 // CA was replaced. Until then, nodes that joined later cannot read them. Then it removes the key files of the
 // single-node store.
 func (n *node) takeOverIdentities(ctx context.Context) {
+	ctx, done := context.WithCancel(ctx)
+	defer done()
+	ctx = n.c.Runner.Service(ctx, "reseal secrets")
 	backoff := retry.Backoff{Min: changeoverEvery, Max: takeOverMost}
 	for ctx.Err() == nil {
 		err := n.c.Identities.Reseal(ctx)
@@ -75,7 +79,7 @@ func (n *node) takeOverIdentities(ctx context.Context) {
 		if err == nil {
 			err = errors.Join(n.removeSoleKey(escrow.UsersKey().Name), n.removeSoleKey(escrow.EventsKey().Name))
 		}
-		if err == nil {
+		if worker.Report(ctx, err); err == nil {
 			return
 		}
 		n.c.env.Logger.Debug("secrets not sealed with the cluster's key yet, will retry", "err", err)

@@ -32,7 +32,7 @@ func (c *Core) localSealKey(of escrow.KeyFile, create bool) (seal.Key, error) {
 
 // sayWhereKeysLie logs, once in the life of a store, what protects the keys and what must not be lost.
 func (c *Core) sayWhereKeysLie() {
-	if h := c.Workers.Handle(escrow.RecoveryKeyWorkerName); h != nil {
+	if h := c.Runner.Handle(escrow.RecoveryKeyWorkerName); h != nil {
 		h.Wake()
 	}
 	log := c.env.Logger.With("read", "docs/keys.md")

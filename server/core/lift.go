@@ -42,7 +42,7 @@ func (c *Core) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG
 
 func (c *Core) liftHere() *overview.ReencodeReport {
 	l := &overview.ReencodeReport{Groups: c.Repair.Lift.Status()}
-	for _, w := range c.Workers.Status() {
+	for _, w := range c.Runner.Status() {
 		if w.Name == c.Repair.Lift.Name() && w.ETAOK {
 			l.Seconds = w.ETA.Seconds()
 		}

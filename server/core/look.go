@@ -50,6 +50,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Reencode = c.liftHere()
 		l.Encrypting = c.encryptingHere()
 		l.Audit = c.Audit.Here()
+		l.Workers = c.localWorkers()
 		l.SetAside = c.Aside.List()
 		l.Shares = c.Escrow.CurrentSplit()
 	}

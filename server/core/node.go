@@ -547,8 +547,8 @@ func (n *node) serve() {
 			Dialer: n.dialer(), Current: identity, Save: n.saveIdentity, Logger: c.env.Logger,
 			Sign: n.signOwn, Replaced: n.replaced, Addresses: n.addresses,
 		}
-		n.running.Go(func() { renew.Run(bg) })
-		n.running.Go(func() { n.changeover(bg) })
+		n.running.Go(func() { renew.Run(c.Runner.Service(bg, "node certificate")) })
+		n.running.Go(func() { n.changeover(c.Runner.Service(bg, "certificate authority")) })
 	}
 }
 

@@ -31,7 +31,7 @@ func (u *degradedOnly) Topology() *cluster.Topology {
 
 // pauseLift pauses or resumes the worker that rewrites the data of placement groups that the store has outgrown.
 func (c *Core) pauseLift(paused bool) {
-	h := c.Workers.Handle(c.Repair.Lift.Name())
+	h := c.Runner.Handle(c.Repair.Lift.Name())
 	switch {
 	case h == nil:
 	case paused:

@@ -55,7 +55,7 @@ func (c *Core) redundancy(ctx context.Context, t *cluster.Topology) (r status.Re
 // repairing returns how many shards the local workers have repaired since the start of the process, and what they could
 // not repair yet.
 func (c *Core) repairing() (done int64, stuck *overview.StuckReport) {
-	for _, w := range c.Workers.Status() {
+	for _, w := range c.Runner.Status() {
 		switch w.Name {
 		case c.Repair.Rows.Name(), c.Repair.Healer.Name(), c.Repair.Resync.Name():
 			done += w.Done

@@ -18,7 +18,8 @@ import (
 func (c *Core) makeReplication() {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
 	c.Failover = failover.New(failover.Config{
-		Meta: c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Runner: c.Runner,
+		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 		Keys: c.Keys,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)

@@ -31,6 +31,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // Config contains everything from the store that events need. All fields are required unless their comment explains the
@@ -55,8 +56,9 @@ type Config struct {
 	Now         func() time.Time
 	Time        func() cluster.Time // the store's proven time
 	Logger      *slog.Logger
-	Retention   time.Duration // how long events are kept
-	RetainBytes int64         // and how many bytes of them in each range
+	Runner      *worker.Runner // lists the loops; may be nil
+	Retention   time.Duration  // how long events are kept
+	RetainBytes int64          // and how many bytes of them in each range
 }
 
 // Events handles all work on events except writing them: it delivers them, manages the targets, and lets users read
@@ -115,7 +117,8 @@ func (e *Events) Poke() {
 // Start starts to deliver the events of the ranges that are led here.
 func (e *Events) Start() error {
 	w, err := delivery.New(delivery.Config{
-		Meta: e.meta, Open: e.cfg.Open, Logger: e.cfg.Logger, Retention: e.cfg.Retention, RetainBytes: e.cfg.RetainBytes, Time: e.cfg.Time,
+		Runner: e.cfg.Runner,
+		Meta:   e.meta, Open: e.cfg.Open, Logger: e.cfg.Logger, Retention: e.cfg.Retention, RetainBytes: e.cfg.RetainBytes, Time: e.cfg.Time,
 	})
 	if err == nil {
 		e.worker.Store(w)

@@ -5,6 +5,8 @@
 // A worker keeps its own progress, and the runner keeps none. A step is short (about a second).
 // Pause, rate and stop take effect between steps, and a stop also cancels the step's context.
 //
+// A service is a loop with its own schedule. The runner only lists its state and last error.
+//
 // All waiting uses timers of package time, so it costs nothing in testing/synctest.
 package worker
 
@@ -49,7 +51,7 @@ type Options struct {
 	BackoffMin time.Duration // after the first consecutive error; default 1 s
 	BackoffMax time.Duration // maximum; default 5 min
 	Rate       float64       // maximum units per second; 0 is unlimited
-	// Pace, if not nil, returns the rate after each step and replaces Rate and SetRate. Use it for work whose amount
+	// Pace, if not nil, returns the rate after each step and replaces Rate. Use it for work whose amount
 	// changes. It must be cheap.
 	Pace func() float64
 }
@@ -91,6 +93,8 @@ const (
 	Backoff State = "backoff" // the last step failed
 	Paused  State = "paused"
 	Stopped State = "stopped"
+	Active  State = "active"  // a service whose latest round did not fail
+	Failing State = "failing" // a service whose current or latest round failed
 )
 
 // Status is the status of one worker, for status pages and metrics.
@@ -117,8 +121,9 @@ type Runner struct {
 	wg     sync.WaitGroup
 	mu     struct {
 		sync.Mutex
-		handles []*Handle
-		stopped bool
+		handles  []*Handle
+		services []*service
+		stopped  bool
 	}
 }
 
@@ -143,7 +148,7 @@ func (r *Runner) Add(w Worker, o Options) (*Handle, error) {
 		runner: r, worker: w, opts: o,
 		wake: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 	}
-	h.mu.rate, h.mu.state = o.Rate, Waiting
+	h.mu.activity = Activity{Name: w.Name(), State: Waiting}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.stopped {
@@ -196,12 +201,11 @@ type Handle struct {
 	worker  Worker
 	opts    Options
 	wake    chan struct{} // there may be work
-	changed chan struct{} // pause or rate changed
+	changed chan struct{} // paused or resumed
 	mu      struct {
 		sync.Mutex
-		state    State
+		activity Activity
 		paused   bool
-		rate     float64 // limit
 		done     int64
 		steps    int64
 		failures int64
@@ -231,14 +235,6 @@ func (h *Handle) setPaused(p bool) {
 	poke(h.changed)
 }
 
-// SetRate limits the worker to the given number of units per second. 0 is unlimited.
-func (h *Handle) SetRate(unitsPerSecond float64) {
-	h.mu.Lock()
-	h.mu.rate = unitsPerSecond
-	h.mu.Unlock()
-	poke(h.changed)
-}
-
 func poke(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -250,7 +246,7 @@ func poke(c chan struct{}) {
 func (h *Handle) Status() Status {
 	h.mu.Lock()
 	s := Status{
-		Name: h.Name(), State: h.mu.state, Done: h.mu.done, Rate: h.mu.speed.perSecond(),
+		Name: h.Name(), State: h.mu.activity.State, Done: h.mu.done, Rate: h.mu.speed.perSecond(),
 		Steps: h.mu.steps, Failures: h.mu.failures, ErrSince: h.mu.errSince,
 	}
 	if h.mu.lastErr != nil {
@@ -322,13 +318,9 @@ func (h *Handle) waitAllowed(ctx context.Context) bool {
 
 // owed returns the minimum duration of a step of done units at the current rate limit.
 func (h *Handle) owed(done int64) time.Duration {
-	rate := 0.0
+	rate := h.opts.Rate
 	if h.opts.Pace != nil {
 		rate = h.opts.Pace()
-	} else {
-		h.mu.Lock()
-		rate = h.mu.rate
-		h.mu.Unlock()
 	}
 	if rate <= 0 {
 		return 0
@@ -336,7 +328,7 @@ func (h *Handle) owed(done int64) time.Duration {
 	return time.Duration(min(float64(done)/rate, 3600) * float64(time.Second))
 }
 
-// wait waits until the time that until returns. It calls until again when the rate changes. A pause ends the wait.
+// wait waits until the time that until returns. It calls until again after Resume. A pause ends the wait.
 func (h *Handle) wait(ctx context.Context, s State, until func() time.Time) {
 	for {
 		d := time.Until(until())
@@ -392,6 +384,7 @@ func (h *Handle) account(done int64, more bool, start time.Time, err error) time
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mu.steps++
+	h.mu.activity.LastRun = time.Now()
 	h.mu.done += done
 	h.mu.speed.add(done, start, time.Now(), more && err == nil)
 	if err == nil {
@@ -408,6 +401,7 @@ func (h *Handle) account(done int64, more bool, start time.Time, err error) time
 	h.mu.inRow++
 	pause := backoff(h.opts.BackoffMin, h.opts.BackoffMax, h.mu.inRow)
 	h.mu.lastErr = err
+	h.mu.activity.setError(err)
 	h.runner.cfg.Logger.Warn("background work failed", "worker", h.Name(), "in_row", h.mu.inRow, "retry_in", pause, "took", time.Since(start), "err", err)
 	return pause
 }
@@ -421,6 +415,6 @@ func backoff(lo, hi time.Duration, inRow int) time.Duration {
 
 func (h *Handle) setState(s State) {
 	h.mu.Lock()
-	h.mu.state = s
+	h.mu.activity.State = s
 	h.mu.Unlock()
 }

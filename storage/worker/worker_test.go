@@ -170,12 +170,6 @@ func TestRateAndETA(t *testing.T) {
 		if s = h.Status(); s.ETA < 9*time.Second || s.ETA > 11*time.Second {
 			t.Fatalf("eta %v", s.ETA)
 		}
-		h.SetRate(1) // takes effect immediately: the last step now requires 10 s
-		time.Sleep(9 * time.Second)
-		wantSteps(t, f, 1000)
-		h.SetRate(10)
-		time.Sleep(10*time.Second + time.Millisecond)
-		wantSteps(t, f, 1011)
 	})
 }
 

@@ -47,6 +47,7 @@ func layers() map[string]string {
 		"cluster/plan":                 "1c",
 		// 2: the local disk, and the state machines.
 		"storage/vfsx":         "2a",
+		"storage/worker":       "2a",
 		"cluster/netsim":       "2a",
 		"storage/aside":        "2b",
 		"storage/extent":       "2b",
@@ -82,7 +83,6 @@ func layers() map[string]string {
 		"s3api/credentials": "5c",
 		"s3api/ruleauth":    "5d",
 		// 6: work in the background; no worker knows another, only the runner.
-		"storage/worker":               "6a",
 		"server/replication/site":      "6a",
 		"server/replication/replicate": "6b",
 		"server/replication/failover":  "6c",

@@ -25,7 +25,7 @@ func TestSleepAndBackoffUsePackageRetry(t *testing.T) {
 	for _, f := range sources(t) {
 		for _, d := range f.ast.Decls {
 			fn, ok := d.(*ast.FuncDecl)
-			if !ok || strings.HasPrefix(f.pkg.rel(), "cluster/controller") {
+			if !ok {
 				continue
 			}
 			name := f.pkg.rel() + "." + fn.Name.Name

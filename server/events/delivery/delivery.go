@@ -3,6 +3,7 @@ package delivery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Meta is the part of the metadata plane that delivery uses. All reads are linearizable.
@@ -36,11 +38,12 @@ type Config struct {
 	// Open opens a target with its configuration. A nil target accepts every event and sends none.
 	Open        func(t *metapb.SysTarget) (target.Target, error)
 	Logger      *slog.Logger
-	Retention   time.Duration // how long delivered events are kept; default 24 h
-	RetainBytes int64         // of rows retained in one range; default 1 GiB
-	QueueMax    uint64        // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
-	QueueBytes  uint64        // of their rows; default 2 GiB
-	AgeMax      time.Duration // that an event may be queued, unless the target has its own limit; default 7 days
+	Runner      *worker.Runner // lists the loops; may be nil
+	Retention   time.Duration  // how long delivered events are kept; default 24 h
+	RetainBytes int64          // of rows retained in one range; default 1 GiB
+	QueueMax    uint64         // events that may be queued for a target in one range, unless the target has its own limit; default 10 million
+	QueueBytes  uint64         // of their rows; default 2 GiB
+	AgeMax      time.Duration  // that an event may be queued, unless the target has its own limit; default 7 days
 	// Time returns the time that determines the age of events and when timers fire (multiraft.Host.Time). nil: the time is
 	// never known, so no event is dropped for its age and no timer fires.
 	Time func() cluster.Time
@@ -113,6 +116,7 @@ func New(cfg Config) (*Worker, error) {
 		dests: newDestinations(cfg.Meta, cfg.Open, cfg.Logger),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
+	w.ctx = cfg.Runner.Service(w.ctx, "event delivery")
 	w.wg.Go(w.watch)
 	w.wg.Go(func() { w.dests.keep(w.ctx) })
 	return w, nil
@@ -160,6 +164,12 @@ func (w *Worker) watch() {
 			return
 		case <-timer.C:
 			w.follow()
+			for _, t := range w.Status() {
+				if t.LastError != "" {
+					worker.Fail(w.ctx, errors.New(t.Name+": "+t.LastError))
+				}
+			}
+			worker.Report(w.ctx, nil)
 			timer.Reset(pulse.After(followEvery))
 		case <-w.poked:
 			for _, o := range w.ranges {

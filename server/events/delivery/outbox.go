@@ -14,6 +14,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Limits for a single pass of a range's loop.
@@ -81,6 +82,7 @@ func (o *outbox) run() {
 	defer o.cancel()
 	for o.ctx.Err() == nil {
 		if err := o.look(); err != nil && o.ctx.Err() == nil {
+			worker.Fail(o.ctx, err)
 			o.w.cfg.Logger.Debug("cannot process event outbox of range", "range", o.g, "err", err)
 			o.rest = min(2*o.rest, idlePoll)
 		}

@@ -12,6 +12,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Limits for dropping events and for retries.
@@ -122,6 +123,7 @@ func (l *targetQueue) recoverFromFailure(err error) bool {
 		}
 		l.trouble++
 		if l.trouble == troubleLog {
+			worker.Fail(l.ctx, err)
 			l.w.cfg.Logger.Warn("cannot process queued events", "target", l.name, "range", l.o.g, "err", err)
 		}
 		// A first conflict is expected: another target queue has moved the cursor.

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"errors"
 	"math"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 const (
@@ -34,11 +36,13 @@ func (s *Service) Run(ctx context.Context) {
 		if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) && s.cfg.Leads() {
 			var err error
 			if j, err = s.job(ctx); err != nil && !errs.Is(err, errs.NotFound) {
+				worker.Report(ctx, err)
 				continue
 			}
 		}
 		if j == nil || j.Phase.Ended() {
 			j = &job{}
+			worker.Report(ctx, nil) // during an import, publish reports
 		}
 		if j.Turn != turn {
 			stop()
@@ -166,6 +170,10 @@ func (w *work) publish(ctx context.Context) {
 			p.Doing = w.doing[listing] + ", " + w.doing[copying]
 		}
 		w.mu.Unlock()
+		if p.Error != "" {
+			worker.Fail(ctx, errors.New(p.Error))
+		}
+		worker.Report(ctx, nil)
 		seconds, nowCopied, nowFetched := time.Since(at).Seconds(), w.copied.Load(), w.fetched.Load()
 		p.PerSecond, p.BytesPerSecond = math.Ceil(float64(nowCopied-copied)/seconds), math.Ceil(float64(nowFetched-fetched)/seconds)
 		at, copied, fetched = time.Now(), nowCopied, nowFetched

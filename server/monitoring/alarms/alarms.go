@@ -25,6 +25,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // Times.
@@ -301,9 +302,11 @@ func (a *Alarms) Run(ctx context.Context) {
 		if !a.cfg.Leads() {
 			clear(a.wrote)
 			a.times = nil
+			worker.Report(ctx, nil)
 			continue
 		}
-		if err := a.look(ctx); err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
+		err := a.look(ctx)
+		if worker.Report(ctx, err); err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 			a.cfg.Logger.Debug("failed to update alarms", "err", err)
 		}
 	}

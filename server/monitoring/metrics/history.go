@@ -11,6 +11,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/storage/pulse"
+	"cairn/storage/worker"
 )
 
 // History keeps a day of traffic by minute, in about 200 KB. It costs requests nothing, because it reads the existing
@@ -43,6 +44,7 @@ func (h *History) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 			h.sample()
+			worker.Report(ctx, nil)
 		}
 	}
 }

@@ -38,6 +38,7 @@ type NodeReport struct {
 	SetAside     []status.SetAside    `json:"set_aside,omitempty"`
 	Assembly     []string             `json:"assembly,omitempty"` // see status.Status
 	Audit        *status.AuditNode    `json:"audit,omitempty"`
+	Workers      []status.Worker      `json:"workers,omitempty"`
 	Shares       string               `json:"shares,omitempty"`  // identifies the split of the default key that the drives of the node have
 	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone
 

@@ -23,6 +23,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"cairn/storage/worker"
 )
 
 const serviceName = "service.name"
@@ -241,6 +243,7 @@ func (t *Tracer) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 			t.flush(ctx)
+			worker.Report(ctx, nil)
 		}
 	}
 }
@@ -260,6 +263,7 @@ func (t *Tracer) flush(ctx context.Context) {
 			return
 		}
 		if err := t.send(ctx, batch); err != nil {
+			worker.Fail(ctx, err)
 			t.log.Warn("failed to send traces, spans dropped", "to", t.cfg.URL, "spans", len(batch), "err", err)
 			return
 		}

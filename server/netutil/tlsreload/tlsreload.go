@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/storage/textfile"
+	"cairn/storage/worker"
 )
 
 // Pair is a certificate and its key in two PEM files.
@@ -71,6 +72,7 @@ func (p *Pair) Watch(ctx context.Context, interval time.Duration) {
 		case <-tick.C:
 		}
 		changed, err := p.Reload()
+		worker.Report(ctx, err)
 		switch {
 		case err != nil && err.Error() != last:
 			last = err.Error()

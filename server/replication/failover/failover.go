@@ -54,6 +54,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Config configures a Service. All fields are required.
@@ -72,6 +73,7 @@ type Config struct {
 	Leads       func() bool // reports whether this node does the periodic work of the store
 	Now         func() time.Time
 	Logger      *slog.Logger
+	Runner      *worker.Runner // lists the loops; may be nil
 }
 
 const (
@@ -117,20 +119,23 @@ func (s *Service) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	s.greet(ctx)
-	loops.Go(func() { s.repeat(ctx, lookEvery, (&doubting{Service: s}).step) })
-	loops.Go(func() { s.repeat(ctx, contactEvery, s.heartbeat) })
-	s.repeat(ctx, lookEvery, (&mirroring{Service: s}).step)
+	loops.Go(func() { s.repeat(ctx, "failover role", lookEvery, (&doubting{Service: s}).step) })
+	loops.Go(func() { s.repeat(ctx, "failover heartbeat", contactEvery, s.heartbeat) })
+	s.repeat(ctx, "failover mirror", lookEvery, (&mirroring{Service: s}).step)
 }
 
 // repeat calls step periodically while this node leads. With many buckets or users, it pauses longer.
-func (s *Service) repeat(ctx context.Context, every time.Duration, step func(context.Context) error) {
+func (s *Service) repeat(ctx context.Context, name string, every time.Duration, step func(context.Context) error) {
+	ctx = s.cfg.Runner.Service(ctx, name)
 	for pause := pulse.After(every); retry.Sleep(ctx, pause); {
 		began := time.Now()
 		if s.ready() == nil && s.cfg.Leads() {
 			if err := step(ctx); err != nil && ctx.Err() == nil {
+				worker.Fail(ctx, err)
 				s.cfg.Logger.Debug("contact with another site failed, will retry", "err", err)
 			}
 		}
+		worker.Report(ctx, nil)
 		pause = pulse.After(every) + min(2*time.Since(began), 5*every)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // The result of the last comparison of a bucket with a destination is a row of the system group:
@@ -131,9 +132,11 @@ func (s *Service) CompareMonthly(ctx context.Context, here func() bool) {
 	failed := map[string]time.Time{} // by the keys of comparisons
 	for retry.Sleep(ctx, pulse.After(compareLook)) {
 		if !here() {
+			worker.Report(ctx, nil)
 			continue
 		}
-		if err := s.compareDue(ctx, here, failed); err != nil && ctx.Err() == nil {
+		err := s.compareDue(ctx, here, failed)
+		if worker.Report(ctx, err); err != nil && ctx.Err() == nil {
 			s.cfg.Logger.Warn("monthly comparison of sites postponed", "err", err)
 		}
 	}

@@ -15,6 +15,7 @@ package replicate
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -33,6 +34,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Config configures a Service. All fields except Reconcile and Fence are required.
@@ -130,6 +132,7 @@ func (s *Service) Run(ctx context.Context) {
 	for {
 		began := time.Now()
 		every := s.look(ctx, &running)
+		worker.Report(ctx, nil)
 		rest := lookLinger + min(4*time.Since(began), lookIdle) // thousands of queues take a limited part of the time
 		next := began.Add(lookBusy)                             // under load, large batches cost much less than many small ones
 		timer := time.NewTimer(pulse.After(every))
@@ -154,10 +157,14 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 	for _, g := range led {
 		queues, err := s.queues(ctx, g, &metapb.QueuesQuery{})
 		unread[g] = err != nil
+		worker.Fail(ctx, err)
 		for _, q := range queues {
 			id := queueID{g, storage.BucketID(q.Bucket), q.Destination}
 			seen[id], busy = true, busy || q.Row.Error == "" && (q.Row.Waiting > 0 || q.Row.Walk != nil)
 			s.attend(ctx, running, id, q.Row)
+			if q.Row.Error != "" {
+				worker.Fail(ctx, errors.New(q.Destination+": "+q.Row.Error))
+			}
 		}
 	}
 	for id := range s.tested {

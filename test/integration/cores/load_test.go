@@ -62,7 +62,7 @@ func workOf(t *testing.T, c *netcluster.Cluster) (all []work) {
 // changesOf returns how often the nodes have changed a range because of its load.
 func changesOf(c *netcluster.Cluster) (n int64) {
 	for _, node := range c.Nodes {
-		n += coreAt(node).Workers.Handle("load").Status().Done
+		n += coreAt(node).Runner.Handle("load").Status().Done
 	}
 	return n
 }
