@@ -469,9 +469,11 @@ func TestReplicasElsewhere(t *testing.T) {
 				t.Errorf("replica %+v", r)
 			}
 		}
-		all, err := c.all[0].router.StatusOfAll(t.Context())
-		if err != nil || len(all) != 5 || len(all[nodeID(3)]) != 1 || !all[nodeID(3)][0].Local {
-			t.Errorf("status %+v, %v", all, err)
+		for i := range c.all {
+			groups, err := c.all[0].router.Status(t.Context(), nodeID(i))
+			if err != nil || i == 3 && (len(groups) != 1 || !groups[0].Local) {
+				t.Errorf("node %d reports %+v, %v; want a response, and node 3 to lead its only group", i, groups, err)
+			}
 		}
 		if err := from.TransferLeader(t.Context(), g, replicaOn(g, 0).ID); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,6 @@ package metarpc
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -230,40 +229,4 @@ func (r *Router) contentsOf(ctx context.Context, node cluster.NodeID, g cluster.
 		out = append(out, multiraft.Content{ReplicaStatus: replicaFromPB(pb), Hash: pb.Hash})
 	}
 	return out, nil
-}
-
-// StatusOfAll asks all nodes of the topology for their groups, at the same time. Nodes that do not respond are missing
-// in the result and named in the error.
-func (r *Router) StatusOfAll(ctx context.Context) (map[cluster.NodeID][]multiraft.GroupStatus, error) {
-	type answer struct {
-		node   cluster.NodeID
-		groups []multiraft.GroupStatus
-		err    error
-	}
-	nodes := []cluster.NodeID{r.cfg.Self}
-	for _, n := range r.cfg.Topology().SortedNodes() {
-		if n.ID != r.cfg.Self {
-			nodes = append(nodes, n.ID)
-		}
-	}
-	answers := make(chan answer, len(nodes))
-	for _, n := range nodes {
-		go func() {
-			ctx, cancel := context.WithTimeout(ctx, r.cfg.AnswerTimeout)
-			defer cancel()
-			groups, err := r.Status(ctx, n)
-			answers <- answer{n, groups, err}
-		}()
-	}
-	out := map[cluster.NodeID][]multiraft.GroupStatus{}
-	var all []error
-	for range nodes {
-		a := <-answers
-		if a.err != nil {
-			all = append(all, errs.Wrap(errs.Unavailable, "metarpc.status", string(a.node), a.err))
-			continue
-		}
-		out[a.node] = a.groups
-	}
-	return out, errors.Join(all...)
 }

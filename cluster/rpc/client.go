@@ -184,16 +184,6 @@ func (c *Client) RoundTrip(node cluster.NodeID) (time.Duration, bool) {
 	return time.Duration(best), best > 0
 }
 
-// PeerInfo returns what the node reported about itself when it was last connected.
-func (c *Client) PeerInfo(node cluster.NodeID) (Peer, bool) {
-	for _, co := range c.all(node) {
-		if p := co.peer.Load(); p != nil {
-			return *p, true
-		}
-	}
-	return Peer{}, false
-}
-
 // LastError returns why a node is unreachable, or nil.
 func (c *Client) LastError(node cluster.NodeID) error {
 	if c.Reachable(node) {

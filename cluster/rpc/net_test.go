@@ -936,3 +936,13 @@ func FuzzGreeting(f *testing.F) {
 		}
 	})
 }
+
+// PeerInfo returns what the node reported about itself when it was last connected.
+func (c *Client) PeerInfo(node cluster.NodeID) (Peer, bool) {
+	for _, co := range c.all(node) {
+		if p := co.peer.Load(); p != nil {
+			return *p, true
+		}
+	}
+	return Peer{}, false
+}
