@@ -2,9 +2,9 @@ package cluster
 
 import "strings"
 
-// Argument returns text, quoted if necessary, as one shell argument of a command that cairn recommends. Messages show
-// such commands in single quotes, so Argument uses double quotes.
-func Argument(text string) string {
+// ShellArgument returns text, quoted if necessary, as one shell argument of a command that cairn recommends. Messages
+// show such commands in single quotes, so it uses double quotes.
+func ShellArgument(text string) string {
 	plain := func(r rune) bool {
 		return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune("_./:=@%+,-", r)
 	}

@@ -12,8 +12,8 @@ type Merge struct {
 	RightGeneration uint64
 }
 
-// Standing is what the state on one drive says about the part of a range in merges.
-type Standing struct {
+// MergeState is what the state on one drive says about the part of a range in merges.
+type MergeState struct {
 	Exists     bool // the state has the range; if not, the other fields are zero
 	Generation uint64
 
@@ -60,11 +60,12 @@ func (t *Topology) Merged(g GroupID) bool {
 	return !exists
 }
 
-// Reach remembers the bounds of ranges, for a worker that scans each range once. The zero value is ready to use.
-type Reach struct{ seen map[GroupID]Group }
+// BoundsTracker remembers the bounds of ranges, for a worker that scans each range once. The zero value is ready to
+// use.
+type BoundsTracker struct{ seen map[GroupID]Group }
 
 // Unchanged returns groups without those that may have got keys from a merge since the last call. It reuses the slice.
-func (r *Reach) Unchanged(t *Topology, groups []GroupID) []GroupID {
+func (r *BoundsTracker) Unchanged(t *Topology, groups []GroupID) []GroupID {
 	before := r.seen
 	r.seen = t.Groups
 	return slices.DeleteFunc(groups, func(g GroupID) bool {

@@ -25,7 +25,7 @@ func TestGroupSetStoresSuccessiveIDsAsRuns(t *testing.T) {
 }
 
 func TestOnlyARangeThatGrewIsScannedAgain(t *testing.T) {
-	var r Reach
+	var r BoundsTracker
 	for i, c := range []struct {
 		generation uint64
 		end        Pos

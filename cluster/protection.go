@@ -27,7 +27,7 @@ const (
 const LevelDrivesMax = 4
 
 // Level is the failures that stored shards are meant to survive. For LevelAuto, its fields record what the drives have
-// allowed: see plan.FollowDrives.
+// allowed: see plan.AdaptToDrives.
 type Level struct {
 	Mode LevelMode
 	// Drives is the number of drives that may fail in any combination, for LevelDrives and LevelAuto.
@@ -76,7 +76,7 @@ type Protection struct {
 	Classes map[storage.StorageClass]Level
 	// Media contains SSDLabel or HDDLabel for the classes that are assigned to a medium, with the keys of Classes.
 	Media map[storage.StorageClass]Label
-	// Displaced contains the keys of Media that had to leave their medium, and have not returned: see plan.FollowMedia.
+	// Displaced contains the keys of Media that had to leave their medium, and have not returned: see plan.AdaptToMedia.
 	Displaced map[storage.StorageClass]bool
 }
 

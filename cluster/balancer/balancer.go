@@ -47,7 +47,7 @@ type Config struct {
 
 	Threshold  float64       // see plan.Loads; 0: the load is only measured
 	Every      time.Duration // length of a period; default 5 s
-	Rest       time.Duration // between two moves in one range; default 30 s
+	Cooldown   time.Duration // between two moves in one range; default 30 s
 	CopyAfter  time.Duration // how long a range must be busy before its voters move; default 1 min
 	MergeAfter time.Duration // how long ranges must be idle before they merge; default 10 min
 	HoldFor    time.Duration // how long a bound stays unless it is known to result from load; default 7 days
@@ -58,7 +58,7 @@ func (c *Config) setDefaults() {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	for d, usual := range map[*time.Duration]time.Duration{
-		&c.Every: 5 * time.Second, &c.Rest: 30 * time.Second, &c.CopyAfter: time.Minute, &c.MergeAfter: 10 * time.Minute,
+		&c.Every: 5 * time.Second, &c.Cooldown: 30 * time.Second, &c.CopyAfter: time.Minute, &c.MergeAfter: 10 * time.Minute,
 		&c.HoldFor: 7 * 24 * time.Hour,
 	} {
 		if *d <= 0 {
@@ -69,19 +69,19 @@ func (c *Config) setDefaults() {
 
 // Balancer is the worker that measures and distributes load. It is safe for concurrent use, except for Step.
 type Balancer struct {
-	cfg     Config
-	turned  time.Time                    // start of the current period; Step only
-	swapped time.Time                    // when a voter was last asked to move; Step only
-	history map[cluster.GroupID]*history // empty unless the system group is led here; Step only
-	mu      struct {
+	cfg         Config
+	periodStart time.Time                         // start of the current period; Step only
+	swapped     time.Time                         // when a voter was last asked to move; Step only
+	history     map[cluster.GroupID]*rangeHistory // empty unless the system group is led here; Step only
+	mu          struct {
 		sync.Mutex
-		led      map[cluster.GroupID]*measured // ranges whose leaders are in this process
-		splitOff map[cluster.GroupID]time.Time // ranges that result from a split by load, and since when that is known
+		led      map[cluster.GroupID]*measurement // ranges whose leaders are in this process
+		splitOff map[cluster.GroupID]time.Time    // ranges that result from a split by load, and since when that is known
 	}
 }
 
-// measured is the load of a range in the last periods with one leader and the same bounds. It is immutable.
-type measured struct {
+// measurement is the load of a range in the last periods with one leader and the same bounds. It is immutable.
+type measurement struct {
 	term, generation uint64
 	periods          int // number of complete ones
 	earlier, later   rates
@@ -99,7 +99,7 @@ func (r *rates) load() float64 { return plan.Load(r.writes, r.reads) }
 // New returns a Balancer.
 func New(cfg Config) *Balancer {
 	cfg.setDefaults()
-	b := &Balancer{cfg: cfg, history: map[cluster.GroupID]*history{}}
+	b := &Balancer{cfg: cfg, history: map[cluster.GroupID]*rangeHistory{}}
 	b.mu.splitOff = map[cluster.GroupID]time.Time{}
 	return b
 }
@@ -130,22 +130,22 @@ func (b *Balancer) enabled(t *cluster.Topology) bool {
 // measure ends the current period and begins the next one.
 func (b *Balancer) measure(t *cluster.Topology, groups []multiraft.GroupStatus) {
 	now := time.Now()
-	seconds := now.Sub(b.turned).Seconds()
+	seconds := now.Sub(b.periodStart).Seconds()
 	if seconds <= 0 {
 		return
 	}
-	b.turned = now
-	led := map[cluster.GroupID]*measured{}
+	b.periodStart = now
+	led := map[cluster.GroupID]*measurement{}
 	for _, g := range groups {
 		if g.Local && g.Group != cluster.SystemGroup {
-			led[g.Group] = &measured{term: g.Term, generation: t.Groups[g.Group].Generation}
+			led[g.Group] = &measurement{term: g.Term, generation: t.Groups[g.Group].Generation}
 		}
 	}
 	size := uint64(0)
 	if b.cfg.Peer != nil && b.enabled(t) {
 		size = samplesMax
 	}
-	ended := b.cfg.Meter.turn(slices.Collect(maps.Keys(led)), size)
+	ended := b.cfg.Meter.rotate(slices.Collect(maps.Keys(led)), size)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -173,7 +173,7 @@ func (b *Balancer) measure(t *cluster.Topology, groups []multiraft.GroupStatus) 
 
 // Rates returns the writes and reads per second of a range in the last period. They are 0 unless it is led here.
 func (b *Balancer) Rates(g cluster.GroupID) (writes, reads float64) {
-	if m := b.measured(g); m != nil {
+	if m := b.measurementOf(g); m != nil {
 		return m.later.writes, m.later.reads
 	}
 	return 0, 0
@@ -182,18 +182,18 @@ func (b *Balancer) Rates(g cluster.GroupID) (writes, reads float64) {
 // Places reports whether load determines the leader of a range that is led here. Nothing else should move it then,
 // unless its drive is unfit.
 func (b *Balancer) Places(g cluster.GroupID) bool {
-	m := b.measured(g)
+	m := b.measurementOf(g)
 	return m != nil && b.enabled(b.cfg.Placer.Topology()) && time.Since(m.busyAt) < b.cfg.CopyAfter
 }
 
-func (b *Balancer) measured(g cluster.GroupID) *measured {
+func (b *Balancer) measurementOf(g cluster.GroupID) *measurement {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.led[g]
 }
 
-// noteSplitOff records that ranges result from a split by load.
-func (b *Balancer) noteSplitOff(groups ...uint64) {
+// recordSplitOff records that ranges result from a split by load.
+func (b *Balancer) recordSplitOff(groups ...uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range groups {

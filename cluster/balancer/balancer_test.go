@@ -164,7 +164,7 @@ func BenchmarkMeter(b *testing.B) {
 	m, command := &Meter{}, put("some/key/of/usual/length")
 	for i := 0; b.Loop(); i++ {
 		if i%50_000 == 0 {
-			m.turn([]cluster.GroupID{cluster.FirstRange}, samplesMax)
+			m.rotate([]cluster.GroupID{cluster.FirstRange}, samplesMax)
 		}
 		m.Wrote(cluster.FirstRange, command)
 	}

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	reportTimeout = 2 * time.Second
-	stepTimeout   = 30 * time.Second
-	swapShows     = 3 * time.Second // until the topology shows that a voter is moving
-	stepsMax      = 16              // per period; they run at the same time
+	reportTimeout    = 2 * time.Second
+	stepTimeout      = 30 * time.Second
+	swapVisibleAfter = 3 * time.Second // until the topology shows that a voter is moving
+	stepsMax         = 16              // per period; they run at the same time
 
-	// crowdedHaste divides MergeAfter while there are too many ranges for another split, so that the remains of an
+	// mergeSpeedup divides MergeAfter while there are too many ranges for another split, so that the remains of an
 	// earlier load do not block the present one.
-	crowdedHaste = 10
+	mergeSpeedup = 10
 )
 
-// history is what the leader of the system group has observed of a range.
-type history struct {
+// rangeHistory is what the leader of the system group has observed of a range.
+type rangeHistory struct {
 	seen    time.Time // first
 	busy    time.Time // last time it was not idle; initially, seen
 	idle    time.Time // last time it was idle; initially, seen
@@ -33,8 +33,8 @@ type history struct {
 	refused time.Time // when it last could not be merged into the range before it
 }
 
-// reported is the load of a range according to the node that leads it.
-type reported struct {
+// loadReport is the load of a range according to the node that leads it.
+type loadReport struct {
 	*nodepb.RangeLoad
 	node cluster.NodeID
 }
@@ -74,18 +74,18 @@ func (b *Balancer) distribute(ctx context.Context, t *cluster.Topology) (done in
 }
 
 // collect asks all nodes for their load. The ranges of a node that does not respond are missing in the result.
-func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster.GroupID]reported {
+func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster.GroupID]loadReport {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	all := map[cluster.GroupID]reported{}
+	all := map[cluster.GroupID]loadReport{}
 	var mu sync.Mutex
 	add := func(node cluster.NodeID, report *nodepb.LoadReport) {
-		b.noteSplitOff(report.SplitOff...)
+		b.recordSplitOff(report.SplitOff...)
 		mu.Lock()
 		defer mu.Unlock()
 		for _, r := range report.Ranges {
 			if g := cluster.GroupID(r.Group); r.Term >= all[g].GetTerm() {
-				all[g] = reported{r, node}
+				all[g] = loadReport{r, node}
 			}
 		}
 	}
@@ -108,11 +108,11 @@ func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster
 }
 
 // loads updates the history and returns the input of the plan. complete is false if the load of a range is unknown.
-func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]reported, now time.Time) (l *plan.Loads, complete bool) {
-	maps.DeleteFunc(b.history, func(g cluster.GroupID, _ *history) bool { _, exists := t.Groups[g]; return !exists })
+func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]loadReport, now time.Time) (l *plan.Loads, complete bool) {
+	maps.DeleteFunc(b.history, func(g cluster.GroupID, _ *rangeHistory) bool { _, exists := t.Groups[g]; return !exists })
 	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
-	l.TwoNodes = plan.Primary(t, plan.Staying(t)) != ""
-	l.Swapping = now.Sub(b.swapped) < swapShows
+	l.TwoNodes = plan.Primary(t, plan.RemainingDrives(t)) != ""
+	l.Swapping = now.Sub(b.swapped) < swapVisibleAfter
 	b.mu.Lock()
 	splitOff := maps.Clone(b.mu.splitOff)
 	b.mu.Unlock()
@@ -122,7 +122,7 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]report
 		}
 		h := b.history[id]
 		if h == nil {
-			h = &history{seen: now, busy: now, idle: now}
+			h = &rangeHistory{seen: now, busy: now, idle: now}
 			b.history[id] = h
 		}
 		r, ok := reports[id]
@@ -138,14 +138,14 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]report
 		_, byLoad := splitOff[id]
 		l.Ranges = append(l.Ranges, plan.RangeLoad{
 			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill,
-			Resting: now.Sub(h.moved) < b.cfg.Rest, Lasting: now.Sub(h.idle) >= b.cfg.CopyAfter,
+			InCooldown: now.Sub(h.moved) < b.cfg.Cooldown, Sustained: now.Sub(h.idle) >= b.cfg.CopyAfter,
 			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor || now.Sub(h.refused) < b.cfg.MergeAfter,
 		})
 	}
 	slices.SortFunc(l.Ranges, func(x, y plan.RangeLoad) int { return x.Bounds.Start.Compare(y.Bounds.Start) })
 	mergeAfter := b.cfg.MergeAfter
-	if l.Crowded() {
-		mergeAfter /= crowdedHaste
+	if l.TooManySmallRanges() {
+		mergeAfter /= mergeSpeedup
 	}
 	for i := range l.Ranges {
 		l.Ranges[i].Unused = now.Sub(b.history[l.Ranges[i].ID].busy) >= mergeAfter
@@ -182,7 +182,7 @@ func (b *Balancer) send(ctx context.Context, t *cluster.Topology, node cluster.N
 
 func (b *Balancer) call(ctx context.Context, node cluster.NodeID, req *nodepb.LoadStep) error {
 	if node == b.cfg.Self {
-		return b.carryOut(ctx, req)
+		return b.execute(ctx, req)
 	}
 	peer, err := b.cfg.Peer(node)
 	if err != nil {

@@ -87,8 +87,8 @@ func (m *Meter) Read(g cluster.GroupID, at cluster.Pos) {
 // Totals returns the number of writes and reads since the start of the process.
 func (m *Meter) Totals() (writes, reads uint64) { return m.writes.Load(), m.reads.Load() }
 
-// turn begins a period for the given ranges, with samples of the given size, and returns the period that has ended.
-func (m *Meter) turn(groups []cluster.GroupID, size uint64) map[cluster.GroupID]*period {
+// rotate begins a period for the given ranges, with samples of the given size, and returns the period that has ended.
+func (m *Meter) rotate(groups []cluster.GroupID, size uint64) map[cluster.GroupID]*period {
 	next := make(map[cluster.GroupID]*period, len(groups))
 	for _, g := range groups {
 		next[g] = &period{writes: reservoir{size: size}, reads: reservoir{size: size}}

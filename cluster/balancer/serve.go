@@ -24,14 +24,14 @@ func (s server) Report(context.Context, *nodepb.LoadRequest) (*nodepb.LoadReport
 }
 
 func (s server) Step(ctx context.Context, step *nodepb.LoadStep) (*nodepb.LoadStepAnswer, error) {
-	return &nodepb.LoadStepAnswer{}, s.b.carryOut(ctx, step)
+	return &nodepb.LoadStepAnswer{}, s.b.execute(ctx, step)
 }
 
 // report returns the load of the ranges that this node has led for two periods, and still leads.
 func (b *Balancer) report() *nodepb.LoadReport {
 	out := &nodepb.LoadReport{}
 	for _, g := range b.cfg.Host.Status() {
-		m := b.measured(g.Group)
+		m := b.measurementOf(g.Group)
 		if m == nil || m.periods < 2 || !g.Local || g.Term != m.term {
 			continue
 		}
@@ -39,7 +39,7 @@ func (b *Balancer) report() *nodepb.LoadReport {
 		if low.load() > high.load() {
 			low, high = high, low
 		}
-		_, divisible := plan.Divide(m.earlier.samples, m.later.samples, 0.5)
+		_, divisible := plan.SplitKey(m.earlier.samples, m.later.samples, 0.5)
 		out.Ranges = append(out.Ranges, &nodepb.RangeLoad{
 			Group: uint64(g.Group), Term: m.term, Generation: m.generation, Writes: low.writes, Reads: low.reads, Peak: high.load(),
 			Divisible: divisible, Fill: b.cfg.Ranges.Fill(g.Group),
@@ -56,8 +56,8 @@ func (b *Balancer) report() *nodepb.LoadReport {
 	return out
 }
 
-// carryOut changes a range that is led here. Conflict: the step was planned for a state that has changed.
-func (b *Balancer) carryOut(ctx context.Context, req *nodepb.LoadStep) error {
+// execute changes a range that is led here. Conflict: the step was planned for a state that has changed.
+func (b *Balancer) execute(ctx context.Context, req *nodepb.LoadStep) error {
 	g := cluster.GroupID(req.Group)
 	switch step := req.Step.(type) {
 	case *nodepb.LoadStep_Split:
@@ -83,17 +83,17 @@ func (b *Balancer) carryOut(ctx context.Context, req *nodepb.LoadStep) error {
 
 // split splits a range so that it keeps about the given share of its load.
 func (b *Balancer) split(ctx context.Context, g cluster.GroupID, share float64) error {
-	m := b.measured(g)
+	m := b.measurementOf(g)
 	if m == nil || m.generation != b.cfg.Placer.Topology().Groups[g].Generation {
 		return errs.New(errs.Conflict, "balancer", "", "the range has changed since it was measured")
 	}
-	at, ok := plan.Divide(m.earlier.samples, m.later.samples, share)
+	at, ok := plan.SplitKey(m.earlier.samples, m.later.samples, share)
 	if !ok {
 		return errs.New(errs.Conflict, "balancer", "", "no key divides the load")
 	}
 	child, err := b.cfg.Ranges.Split(ctx, g, at)
 	if err == nil {
-		b.noteSplitOff(uint64(child))
+		b.recordSplitOff(uint64(child))
 	}
 	return err
 }

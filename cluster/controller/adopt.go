@@ -27,22 +27,24 @@ import (
 //  2. node.json names the node. From here on the start is that of a node.
 //  3. drive.json and drives.json follow as drives are opened and the topology is published. Whoever reads them before
 //  goes by the
-//     node's names (inspect, look).
+//     node's names (inspect, inspectSlot).
 
-// soleNode is the name of the node of a single-node store.
-const soleNode cluster.NodeID = "node-1"
+// singleNodeID is the name of the node of a single-node store.
+const singleNodeID cluster.NodeID = "node-1"
 
-// SoleStore returns the ID of the single-node store that a data directory belongs to, or "" if it belongs to none.
-func SoleStore(fsys vfsx.FS, dir string) (string, error) {
-	reg, err := readSole(fsys, dir)
+// SingleNodeStoreID returns the ID of the single-node store that a data directory belongs to, or "" if it belongs to
+// none.
+func SingleNodeStoreID(fsys vfsx.FS, dir string) (string, error) {
+	reg, err := readSingleNodeRegistry(fsys, dir)
 	if err != nil || reg == nil {
 		return "", err
 	}
 	return reg.StoreID, nil
 }
 
-// readSole is the registry of a store of one process; nil if there is none, or if it was not complete yet.
-func readSole(fsys vfsx.FS, dir string) (*registry, error) {
+// readSingleNodeRegistry is the registry of a store of one process; nil if there is none, or if it was not complete
+// yet.
+func readSingleNodeRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 	id, err := readNode(fsys, dir)
 	if err != nil || id != nil {
 		return nil, err
@@ -51,7 +53,7 @@ func readSole(fsys vfsx.FS, dir string) (*registry, error) {
 	if err != nil {
 		return nil, errs.Wrap(errs.KindOf(err), "start", filepath.Join(dir, intentName), err)
 	}
-	if in != nil && in.Node != soleNode {
+	if in != nil && in.Node != singleNodeID {
 		return nil, nil // a cluster's first node, which was being made
 	}
 	reg, err := readRegistry(fsys, dir)
@@ -61,9 +63,9 @@ func readSole(fsys vfsx.FS, dir string) (*registry, error) {
 	return reg, errs.Wrap(errs.KindOf(err), "start", filepath.Join(dir, registryName), err)
 }
 
-// checkSole returns an error if the single-node store in the data directory cannot become the first node of a cluster
-// with this configuration.
-func checkSole(cfg *Config, reg *registry) error {
+// checkAdoptable returns an error if the single-node store in the data directory cannot become the first node of a
+// cluster with this configuration.
+func checkAdoptable(cfg *Config, reg *registry) error {
 	refuse := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir, format, args...)
 	}
@@ -74,11 +76,11 @@ func checkSole(cfg *Config, reg *registry) error {
 	for _, s := range cfg.Slots {
 		configured[cfg.slotName(s.Path)] = true
 		st, ident, err := drive.Inspect(cfg.FS, s.Path)
-		if err == nil && st == drive.Formatted && ident.StoreID == reg.StoreID && ident.Node != string(soleNode) {
+		if err == nil && st == drive.Formatted && ident.StoreID == reg.StoreID && ident.Node != string(singleNodeID) {
 			return refuse("the directory belongs to node %s (zone %s) of the cluster %s, but has no %s: restore that from a backup, or write store_id, node and zone into it again, with format 1", ident.Node, ident.Zone, ident.StoreID, nodeName)
 		}
-		if err == nil && st == drive.Empty && !reg.names(cfg.slotName(s.Path)) {
-			if why := bare(cfg.FS, s.Path); why != "" { // the disk may contain the store that this machine should continue with
+		if err == nil && st == drive.Empty && !reg.hasSlot(cfg.slotName(s.Path)) {
+			if why := unmountedByFstab(cfg.FS, s.Path); why != "" { // the disk may contain the store that this machine should continue with
 				return errs.Newf(errs.Unavailable, "start", s.Path, "%s: mount the disk before this node creates a cluster", why)
 			}
 		}
@@ -105,17 +107,17 @@ func checkSole(cfg *Config, reg *registry) error {
 func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) (err error) {
 	node := metapb.SysNode{Id: string(cfg.Node), Zone: string(cfg.Cluster.Zone)}
 	sealed := cfg.Cluster.SealedCA
-	cfg.Cluster, cfg.Node, cfg.KeepFormat = nil, soleNode, true
+	cfg.Cluster, cfg.Node, cfg.KeepFormat = nil, singleNodeID, true
 	if err := cfg.complete(); err != nil {
 		cfg.Groups.Close()
 		return err
 	}
-	reg, err := readSole(cfg.FS, cfg.DataDir)
+	reg, err := readSingleNodeRegistry(cfg.FS, cfg.DataDir)
 	if err != nil || reg == nil {
 		cfg.Groups.Close()
 		return errors.Join(err, errs.New(errs.InvalidArgument, "start", cfg.DataDir, "there is no single-node store"))
 	}
-	cfg.Slots = soleZones(&cfg, reg)
+	cfg.Slots = slotsInRecordedZones(&cfg, reg)
 	c, err := New(cfg)
 	if err != nil {
 		return err
@@ -124,14 +126,14 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	if c.lock, err = lockDir(cfg.FS, c.cfg.DataDir); err != nil {
 		return err
 	}
-	sit, err := inspect(&c.cfg)
+	state, err := inspect(&c.cfg)
 	if err != nil {
 		return err
 	}
-	if err := sit.canStart(); err != nil {
+	if err := state.canStart(); err != nil {
 		return err
 	}
-	if err := c.openFound(sit); err != nil {
+	if err := c.openFound(state); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.StartTimeout)
@@ -139,19 +141,19 @@ func Adopt(ctx context.Context, cfg Config, reseal func([]*metapb.SysTarget) ([]
 	if err := c.waitLeaders(ctx); err != nil {
 		return err
 	}
-	if err := c.recordFirst(ctx, &node, sealed, reseal); err != nil {
+	if err := c.recordFirstNode(ctx, &node, sealed, reseal); err != nil {
 		return err
 	}
 	return WriteNode(cfg.FS, c.cfg.DataDir, NodeIdentity{StoreID: reg.StoreID, Node: cluster.NodeID(node.Id), Zone: cluster.Zone(node.Zone)})
 }
 
-// soleZones are the slots in the zones that the store of one process has for them: they may have other names than the
-// node's, and be several.
-func soleZones(cfg *Config, reg *registry) []Slot {
+// slotsInRecordedZones are the slots in the zones that the store of one process has for them: they may have other names
+// than the node's, and be several.
+func slotsInRecordedZones(cfg *Config, reg *registry) []Slot {
 	slots := slices.Clone(cfg.Slots)
 	for i := range slots {
 		s := &slots[i]
-		if r := slices.IndexFunc(reg.Drives, func(r record) bool {
+		if r := slices.IndexFunc(reg.Drives, func(r driveRecord) bool {
 			return r.Path == cfg.slotName(s.Path) && r.State != cluster.DriveRemoved && !r.Unrecorded
 		}); r >= 0 {
 			s.Zone = reg.Drives[r].Zone
@@ -166,9 +168,9 @@ func soleZones(cfg *Config, reg *registry) []Slot {
 // secretsMax bounds the sealed secrets in one command: a target's have 64 KiB at most, a command 4 MiB.
 const secretsMax = 32
 
-// recordFirst records the first node in the system group. Secrets that do not fit into one command follow in further
-// commands: they are not used before the start has finished, and an interrupted start is repeated.
-func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
+// recordFirstNode records the first node in the system group. Secrets that do not fit into one command follow in
+// further commands: they are not used before the start has finished, and an interrupted start is repeated.
+func (c *Controller) recordFirstNode(ctx context.Context, node *metapb.SysNode, sealed []byte, reseal func([]*metapb.SysTarget) ([]*metapb.SysTarget, error)) error {
 	var t *cluster.Topology
 	var targets []*metapb.SysTarget
 	err := c.clusterView.meta.SysRead(ctx, func(r pebble.Reader) (err error) {
@@ -189,7 +191,7 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 		for _, t := range targets[:n] {
 			op.Targets = append(op.Targets, &metapb.SysTarget{Name: t.Name, Kind: t.Kind, Generation: t.Generation, Secrets: t.Secrets})
 		}
-		if _, err := c.clusterView.sys(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}); err != nil {
+		if _, err := c.clusterView.propose(ctx, &metapb.SysCommand{Version: uint32(t.Format), Op: &metapb.SysCommand_FirstNode{FirstNode: op}}); err != nil {
 			return errs.Wrap(errs.KindOf(err), "start", c.cfg.DataDir, err)
 		}
 		targets = targets[n:]
@@ -205,8 +207,8 @@ func (c *Controller) recordFirst(ctx context.Context, node *metapb.SysNode, seal
 	return nil
 }
 
-// checkStillSole refuses to run a store as a single-node store after it was converted to the first node of a cluster.
-func checkStillSole(t *cluster.Topology) error {
+// checkNotAdopted refuses to run a store as a single-node store after it was converted to the first node of a cluster.
+func checkNotAdopted(t *cluster.Topology) error {
 	for _, n := range t.SortedNodes() {
 		return errs.Newf(errs.InvalidArgument, "start", "", "an interrupted start was converting the store to node %s of a cluster: continue that (--node %s --zone %s --cluster-init)", n.ID, n.ID, n.Zone)
 	}

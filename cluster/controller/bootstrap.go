@@ -35,28 +35,28 @@ func NewStateMachine(g cluster.GroupID) multiraft.StateMachine {
 
 func (c *Controller) intentPath() string { return filepath.Join(c.cfg.DataDir, intentName) }
 
-// makeDrives generates the IDs of a new store, or uses the IDs generated before a crash, and formats the drives. It has
-// three atomic steps: write the intent, format the drives, and record that all drives are formatted. Groups are created
-// only afterwards, so a drive that is found empty later has lost data.
-func (c *Controller) makeDrives(sit *Situation) error {
-	in := sit.intent
+// formatFirstDrives generates the IDs of a new store, or uses the IDs generated before a crash, and formats the drives.
+// It has three atomic steps: write the intent, format the drives, and record that all drives are formatted. Groups are
+// created only afterwards, so a drive that is found empty later has lost data.
+func (c *Controller) formatFirstDrives(state *StartupState) error {
+	in := state.intent
 	if in == nil {
 		var err error
-		if in, err = c.draw(); err != nil {
+		if in, err = c.newIntent(); err != nil {
 			return err
 		}
 		for _, s := range c.localDrives.slots { // before the first byte of a store is written
-			if err := c.localDrives.prepareFolder(s.Slot); err != nil {
+			if err := c.localDrives.prepareDir(s.Slot); err != nil {
 				return err
 			}
 		}
 		if err := writeJSON(c.cfg.FS, c.intentPath(), in); err != nil {
 			return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), err)
 		}
-		sit.intent, sit.StoreID = in, in.StoreID
+		state.intent, state.StoreID = in, in.StoreID
 	}
 	for i, s := range c.localDrives.slots {
-		f := &sit.Slots[i]
+		f := &state.Slots[i]
 		d, err := in.drive(s.name)
 		if err != nil {
 			return err
@@ -65,7 +65,7 @@ func (c *Controller) makeDrives(sit *Situation) error {
 			continue
 		}
 		f.Identity = drive.Identity{Format: in.Format, StoreID: in.StoreID, DriveID: d, Node: string(c.cfg.Node), Zone: string(s.Zone), Path: s.name}
-		if err := c.localDrives.prepareFolder(s.Slot); err != nil {
+		if err := c.localDrives.prepareDir(s.Slot); err != nil {
 			return err
 		}
 		if err := drive.Format(c.cfg.FS, s.Path, f.Identity); err != nil {
@@ -81,7 +81,7 @@ func (c *Controller) makeDrives(sit *Situation) error {
 }
 
 // drive returns the ID that was generated for a slot.
-func (in *intent) drive(name string) (storage.DriveID, error) {
+func (in *bootstrapIntent) drive(name string) (storage.DriveID, error) {
 	for _, d := range in.Drives {
 		if d.Path == name {
 			return storage.ParseDriveID(d.ID)
@@ -90,8 +90,8 @@ func (in *intent) drive(name string) (storage.DriveID, error) {
 	return storage.DriveID{}, errs.Newf(errs.Corrupt, "start", intentName, "no drive for slot %s", name)
 }
 
-// draw generates all IDs of a new store.
-func (c *Controller) draw() (*intent, error) {
+// newIntent generates all IDs of a new store.
+func (c *Controller) newIntent() (*bootstrapIntent, error) {
 	if err := c.localDrives.checkFirstLabels(); err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (c *Controller) draw() (*intent, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := &intent{Format: int(c.cfg.Format), StoreID: hex16(store), Node: c.cfg.Node, CreatedMS: c.cfg.Now().UnixMilli()}
+	in := &bootstrapIntent{Format: int(c.cfg.Format), StoreID: hex16(store), Node: c.cfg.Node, CreatedMS: c.cfg.Now().UnixMilli()}
 	if cl := c.cfg.Cluster; cl != nil && cl.StoreID != "" {
 		in.StoreID = cl.StoreID
 	}
@@ -116,7 +116,7 @@ func (c *Controller) draw() (*intent, error) {
 	if c.cfg.Format >= cluster.Format4 {
 		in.AutoDrives = placement.AutoLevel(drives, c.firstSizes(drives)).Drives
 	}
-	voters := plan.ChooseVoters(drives, c.cfg.Voters, c.cfg.pairs(c.cfg.Format))
+	voters := plan.ChooseVoters(drives, c.cfg.Voters, c.cfg.allowsPairs(c.cfg.Format))
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
 		for _, d := range voters {
 			id, err := c.newReplicaID(g)
@@ -145,10 +145,10 @@ func (c *Controller) firstSizes(drives []cluster.Drive) map[storage.DriveID]int6
 	return sizes
 }
 
-// birth gives birth to the first groups on the drives, which are open. It may
+// createFirstGroups creates the first groups on the drives, which are open. It may
 // run again after a crash: replicas that exist stay as they are, the others have never acted.
-func (c *Controller) birth(in *intent) error {
-	op, groups, err := c.birthOp(in)
+func (c *Controller) createFirstGroups(in *bootstrapIntent) error {
+	op, groups, err := c.initStoreOp(in)
 	if err != nil {
 		return err
 	}
@@ -166,8 +166,8 @@ func (c *Controller) birth(in *intent) error {
 	return nil
 }
 
-// birthOp is the first content of the system group. The same intent gives the same op.
-func (c *Controller) birthOp(in *intent) (*metapb.InitStoreOp, []cluster.Group, error) {
+// initStoreOp is the first content of the system group. The same intent gives the same op.
+func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []cluster.Group, error) {
 	protection := in.protection()
 	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format), Protection: sysstate.ProtectionToRows(protection)}
 	if cl := c.cfg.Cluster; cl != nil {
@@ -206,6 +206,6 @@ func (c *Controller) birthOp(in *intent) (*metapb.InitStoreOp, []cluster.Group, 
 	return op, groups, err
 }
 
-func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
+func bigEndian64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }
 
 func hex16(b [16]byte) string { return hex.EncodeToString(b[:]) }

@@ -42,7 +42,7 @@ var outages = []outage{
 // without it, must not use it while the cause lasts, and must use it again afterwards, without a restart.
 func TestDrivesReturnWhenTheCauseEnds(t *testing.T) {
 	t.Parallel()
-	for _, c := range causes {
+	for _, c := range failureCauses {
 		if !slices.ContainsFunc(outages, func(o outage) bool { return o.cause == c.name }) {
 			t.Errorf("no test for %q", c.name)
 		}
@@ -101,12 +101,12 @@ func (o outage) run(t *testing.T) {
 	}
 }
 
-// TestPausesGrow checks when a drive is tried again that fails again and again.
-func TestPausesGrow(t *testing.T) {
+// TestReopenBackoffGrows checks when a drive is tried again that fails again and again.
+func TestReopenBackoffGrows(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		var r retries
+		var r reopenBackoff
 		pause := func(err error, inUse bool) time.Duration {
-			r.failed(err, inUse, time.Second)
+			r.recordFailure(err, inUse, time.Second)
 			return time.Until(r.at)
 		}
 		for i, want := range []time.Duration{10, 20, 40, 80, 160, 320, 600, 600} {
@@ -127,7 +127,7 @@ func TestPausesGrow(t *testing.T) {
 		if got := time.Until(r.at); got != 6*time.Hour {
 			t.Errorf("a drive that fails whenever it is used is tried again after %v", got)
 		}
-		if r.again(); r.rest() {
+		if r.reset(); r.waiting() {
 			t.Error("another disk has to wait")
 		}
 	})

@@ -417,7 +417,7 @@ func (m *mesh) join(n *member1, through *member1) error {
 	if err := through.p.ctl.NewToken(ctx, id, time.Hour); err != nil {
 		return err
 	}
-	nodes, err := through.p.ctl.Admit(ctx, Joining{Token: id, Key: []byte(n.id), Node: n.id, Zone: n.zone, Addresses: []string{n.addr}})
+	nodes, err := through.p.ctl.Admit(ctx, JoinRequest{Token: id, Key: []byte(n.id), Node: n.id, Zone: n.zone, Addresses: []string{n.addr}})
 	if err != nil {
 		return err
 	}
@@ -596,7 +596,7 @@ func TestSixNodes(t *testing.T) {
 		})
 		m.within(2*time.Minute, "groups of the first nodes end", func() string {
 			t := m.n("a1").p.ctl.Topology()
-			for _, id := range plan.Outgrown(t) {
+			for _, id := range plan.NeedReencoding(t) {
 				if !t.PGs[id].Closed {
 					return fmt.Sprint(id)
 				}
@@ -685,7 +685,7 @@ func TestBlackHoleAndGoodbye(t *testing.T) {
 			}
 			return ""
 		})
-		time.Sleep(informedFor)
+		time.Sleep(topologyAgeMax)
 		if m.n("b2").p.ctl.Informed() || !m.n("a1").p.ctl.Informed() {
 			t.Error("a node that was cut off for long commits writes by its old topology, or one of the others does not by its own")
 		}
@@ -730,7 +730,7 @@ func TestRecordedAsDown(t *testing.T) {
 				tries.Add(1)
 			}
 		}))
-		nodes, err := leader.ctl.nodesHere()
+		nodes, err := leader.ctl.readNodes()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -738,7 +738,7 @@ func TestRecordedAsDown(t *testing.T) {
 			if n.Id == string(leader.n.id) {
 				continue
 			}
-			if err := leader.ctl.nodesDown(t.Context(), []*metapb.NodeRef{{Node: n.Id, Incarnation: n.Incarnation}}); err != nil {
+			if err := leader.ctl.recordNodesDown(t.Context(), []*metapb.NodeRef{{Node: n.Id, Incarnation: n.Incarnation}}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
@@ -787,7 +787,7 @@ func TestIntentLeftOver(t *testing.T) {
 		n.cfg.Cluster = &Cluster{Init: true}
 		n.mustStart()
 		n.stop()
-		if err := writeJSON(n.fs, "/data/"+intentName, &intent{Format: 1, StoreID: m.store, Node: "a1", Formatted: true}); err != nil {
+		if err := writeJSON(n.fs, "/data/"+intentName, &bootstrapIntent{Format: 1, StoreID: m.store, Node: "a1", Formatted: true}); err != nil {
 			t.Fatal(err)
 		}
 		n.mustStart()
@@ -880,7 +880,7 @@ func TestNodeRefusals(t *testing.T) {
 func TestLateSessionCall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var s sessionTable
-		s.lead(1)
+		s.beginTerm(1)
 		grant := func(asked time.Time) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -891,11 +891,11 @@ func TestLateSessionCall(t *testing.T) {
 		quick := time.Now()
 		grant(quick)
 		s.shift(time.Minute) // this process stood still
-		seen := s.nodes["a1"].seen
+		seen := s.nodes["a1"].renewedAt
 		time.Sleep(time.Second)
 		grant(slow)
-		if n := s.nodes["a1"]; !n.asked.Equal(quick) || n.seen.Before(seen) {
-			t.Errorf("asked %v, want %v; seen %v, was %v", n.asked, quick, n.seen, seen)
+		if n := s.nodes["a1"]; !n.leaseRequestedAt.Equal(quick) || n.renewedAt.Before(seen) {
+			t.Errorf("asked %v, want %v; seen %v, was %v", n.leaseRequestedAt, quick, n.renewedAt, seen)
 		}
 	})
 }
@@ -922,11 +922,11 @@ func TestConfigLease(t *testing.T) {
 			t.Helper()
 			ctl := m.n("a1").p.ctl
 			began := time.Now()
-			res, err := ctl.sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_CreateBucket{CreateBucket: &metapb.CreateBucketOp{
+			res, err := ctl.propose(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_CreateBucket{CreateBucket: &metapb.CreateBucketOp{
 				Bucket: &metapb.SysBucket{Name: name, Owner: "ann"},
 			}}})
 			if err == nil {
-				res, err = ctl.sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetBucketState{SetBucketState: &metapb.SetBucketStateOp{
+				res, err = ctl.propose(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetBucketState{SetBucketState: &metapb.SetBucketStateOp{
 					Bucket: res.Bucket.Id, From: metapb.BucketState_BUCKET_CREATING, To: metapb.BucketState_BUCKET_ACTIVE,
 				}}})
 			}
@@ -1065,7 +1065,7 @@ func TestDriveReplacedOnNode(t *testing.T) {
 		m.six()
 		for _, name := range []cluster.NodeID{"b1", "c2", "a1"} {
 			n := m.n(name)
-			before := plan.NodeLeaver(n.p.ctl.Topology(), name).Drives[0]
+			before := plan.NodeRemoval(n.p.ctl.Topology(), name).Drives[0]
 			n.kill() // a drive that dies under a process leaves goroutines for ever, which no bubble likes
 			if err := n.fs.RemoveAll("/data/d1"); err != nil {
 				t.Fatal(err)
@@ -1076,7 +1076,7 @@ func TestDriveReplacedOnNode(t *testing.T) {
 			n.mustStart()
 			m.within(3*time.Minute, string(name)+" has a new drive", func() string {
 				m.clear()
-				if now := plan.NodeLeaver(m.alive()[0].ctl.Topology(), name).Drives; len(now) != 1 || now[0] == before {
+				if now := plan.NodeRemoval(m.alive()[0].ctl.Topology(), name).Drives; len(now) != 1 || now[0] == before {
 					return "the old one is still recorded"
 				}
 				return m.settled(5, 2)

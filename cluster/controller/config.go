@@ -90,12 +90,12 @@ type Config struct {
 	Medium func(dev uint64) cluster.Label
 	// Disk returns the same name for device numbers that are on the same disks. May be nil.
 	Disk func(dev uint64) string
-	// Forsaken reports whether all data in a closed placement group belongs to interrupted writes; see package repair. nil
-	// always reports false.
-	Forsaken func(context.Context, *cluster.Topology, *cluster.PG) bool
-	// Unreferred reports whether the metadata proves that no object has data in these placement groups. nil always reports
-	// false.
-	Unreferred func(context.Context, []storage.PGID) bool
+	// HoldsOnlyUncommitted reports whether all data in a closed placement group belongs to interrupted writes; see package
+	// repair. nil always reports false.
+	HoldsOnlyUncommitted func(context.Context, *cluster.Topology, *cluster.PG) bool
+	// Unreferenced reports whether the metadata proves that no object has data in these placement groups. nil always
+	// reports false.
+	Unreferenced func(context.Context, []storage.PGID) bool
 
 	Format cluster.Format // of a new store; 0 is the newest
 	// FinalizeAfter is how long all nodes must run versions that support a newer format before the store adopts it. Until
@@ -107,7 +107,7 @@ type Config struct {
 	// Waiting is called with the drives that a start waits for, without which the store finds no leader. It may be nil.
 	Waiting func(why string)
 
-	stopped bool // see OpenStopped
+	offline bool // see OpenOffline
 
 	Tick         time.Duration // between looks at a drive; 0 is 1 s
 	ProbeEvery   time.Duration // between regular probes of the speed of a drive in use; 0 is 2 s
@@ -126,7 +126,7 @@ func (c *Config) complete() error {
 		}
 	}
 	if c.Node == "" {
-		c.Node = soleNode
+		c.Node = singleNodeID
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -168,11 +168,11 @@ func (c *Config) complete() error {
 			if s.Path == o.Path {
 				return bad("the directory %s is configured twice: every drive needs its own directory", s.Path)
 			}
-			if within(s.Path, o.Path) || within(o.Path, s.Path) {
+			if isBelow(s.Path, o.Path) || isBelow(o.Path, s.Path) {
 				return bad("the directories %s and %s are nested: every drive needs its own directory", o.Path, s.Path)
 			}
 		}
-		if s.Path == c.DataDir || within(c.DataDir, s.Path) {
+		if s.Path == c.DataDir || isBelow(c.DataDir, s.Path) {
 			return bad("the data directory %s cannot be a drive or be inside one: choose a directory below it, as in %s", c.DataDir, filepath.Join(c.DataDir, "drive-1"))
 		}
 	}
@@ -186,14 +186,14 @@ func setDefault[T comparable](p *T, v T) {
 	}
 }
 
-// within reports whether the clean path p is below dir.
-func within(p, dir string) bool {
+// isBelow reports whether the clean path p is below dir.
+func isBelow(p, dir string) bool {
 	return strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }
 
 // slotName returns how a slot's path is recorded: relative to the data directory if it is below that.
 func (c *Config) slotName(path string) string {
-	if within(path, c.DataDir) {
+	if isBelow(path, c.DataDir) {
 		return strings.TrimPrefix(path[len(c.DataDir):], "/")
 	}
 	return path

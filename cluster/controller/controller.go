@@ -37,7 +37,7 @@ func New(cfg Config) (*Controller, error) {
 		}
 		return nil, err
 	}
-	e := &env{cfg: cfg, log: cfg.Logger, began: time.Now(), poked: make(chan struct{}, 1), notes: map[string]string{}}
+	e := &env{cfg: cfg, log: cfg.Logger, startedAt: time.Now(), poked: make(chan struct{}, 1), lastLogged: map[string]string{}}
 	var incarnation []byte
 	if cfg.Cluster != nil {
 		id, err := e.newID()
@@ -57,7 +57,7 @@ func New(cfg Config) (*Controller, error) {
 		replicaManager: newReplicaManager(e, view, lease, drives),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
 		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives},
-		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, looked: make(chan struct{}, 1)},
+		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, refreshed: make(chan struct{}, 1)},
 		witnesses:      &witnesses{env: e, view: view, lease: lease, sessions: sessions, nodes: map[cluster.NodeID]*witness{}},
 		cancel:         func() {},
 	}, nil
@@ -65,7 +65,7 @@ func New(cfg Config) (*Controller, error) {
 
 // Start makes or opens the store and begins to watch over it.
 // It returns when the store is ready: both first groups have leaders and the topology is
-// published. A refusal (see Situation) is InvalidArgument; a second process is
+// published. A refusal (see StartupState) is InvalidArgument; a second process is
 // Busy; a store without a majority is Unavailable. After an error the controller is closed.
 // ctx is only for the start.
 //
@@ -84,24 +84,24 @@ func (c *Controller) Start(ctx context.Context) error {
 	for _, s := range c.localDrives.slots {
 		c.loops.Go(func() { c.watcher.watchSlot(run, s) })
 	}
-	c.loops.Go(func() { c.reconciler.mainLoop(c.cfg.Runner.Service(run, "topology")) })
+	c.loops.Go(func() { c.reconciler.topologyLoop(c.cfg.Runner.Service(run, "topology")) })
 	c.loops.Go(func() { c.reconciler.recordLoop(c.cfg.Runner.Service(run, "drive records"), c.placer.growPGs) })
 	c.loops.Go(func() { c.replicaManager.groupLoop(c.cfg.Runner.Service(run, "metadata replicas")) })
 	c.loops.Go(func() { c.localDrives.registryLoop(c.cfg.Runner.Service(run, "drive registry")) })
 	c.loops.Go(func() { c.placer.balanceLoop(c.cfg.Runner.Service(run, "balance")) })
-	c.loops.Go(func() { c.placer.leaveLoop(c.cfg.Runner.Service(run, "removals")) })
+	c.loops.Go(func() { c.placer.removalLoop(c.cfg.Runner.Service(run, "removals")) })
 	c.loops.Go(func() { c.localDrives.speed.speedLoop(c.cfg.Runner.Service(run, "drive speed")) })
 	c.loops.Go(func() { c.witnesses.checkpointLoop(c.cfg.Runner.Service(run, "checkpoints")) })
 	if !c.cfg.KeepFormat {
 		c.loops.Go(func() { c.sessions.formatLoop(c.cfg.Runner.Service(run, "format")) })
-		c.loops.Go(func() { c.placer.liftLoop(c.cfg.Runner.Service(run, "placement groups")) })
+		c.loops.Go(func() { c.placer.reencodeLoop(c.cfg.Runner.Service(run, "placement groups")) })
 	}
 	if c.cfg.Cluster == nil {
-		c.lease.readyOnce()
+		c.lease.markReady()
 		return nil
 	}
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
-	c.loops.Go(func() { c.sessions.leadLoop(c.cfg.Runner.Service(run, "silent nodes")) })
+	c.loops.Go(func() { c.sessions.livenessLoop(c.cfg.Runner.Service(run, "silent nodes")) })
 	return nil
 }
 
@@ -114,12 +114,12 @@ func (c *Controller) Close() error {
 		return nil
 	}
 	c.closed = true
-	if c.lease.end != nil {
-		c.lease.end.Stop()
+	if c.lease.expiry != nil {
+		c.lease.expiry.Stop()
 	}
 	c.mu.Unlock()
 	if c.cfg.Cluster != nil {
-		c.sessions.goodbye()
+		c.sessions.sendGoodbye()
 	}
 	c.cancel()
 	done := make(chan struct{})

@@ -158,7 +158,7 @@ func (n *node) path(i int) string { return n.cfg.Slots[i-1].Path }
 // drive is the drive recorded in slot i.
 func (n *node) drive(i int) cluster.Drive {
 	n.t.Helper()
-	d, ok := n.ctl.recorded(n.ctl.Topology(), n.ctl.slots[i-1])
+	d, ok := n.ctl.recordedDrive(n.ctl.Topology(), n.ctl.slots[i-1])
 	if !ok {
 		n.t.Fatalf("no drive is recorded in slot %d", i)
 	}
@@ -216,7 +216,7 @@ func (n *node) append(i int) error {
 func (n *node) settled() string {
 	t := n.ctl.Topology()
 	for i := range n.cfg.Slots {
-		d, ok := n.ctl.recorded(t, n.ctl.slots[i])
+		d, ok := n.ctl.recordedDrive(t, n.ctl.slots[i])
 		if !ok || d.State != cluster.DriveActive || n.ctl.Store(d.ID) == nil {
 			return fmt.Sprintf("slot %d: %+v", i+1, d)
 		}
@@ -669,12 +669,12 @@ func TestOldImageIsReplaced(t *testing.T) {
 		if _, err := n.ctl.ReplaceDrive(t.Context(), "", "/nowhere", false); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), n.path(2)) {
 			t.Error(err)
 		}
-		if told, err := n.ctl.PlanReplace(t.Context(), "", n.path(2)); err != nil || !strings.Contains(told, "creates a new, empty drive at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
-			t.Errorf("the plan: %q, %v", told, err)
+		if message, err := n.ctl.PlanReplace(t.Context(), "", n.path(2)); err != nil || !strings.Contains(message, "creates a new, empty drive at "+n.path(2)) || n.ctl.DriveStatus()[1].Open {
+			t.Errorf("the plan: %q, %v", message, err)
 		}
-		told, err := n.ctl.ReplaceDrive(t.Context(), "node-1", n.path(2), false)
-		if err != nil || !strings.Contains(told, n.path(2)+"/replaced-") {
-			t.Fatal(told, err)
+		message, err := n.ctl.ReplaceDrive(t.Context(), "node-1", n.path(2), false)
+		if err != nil || !strings.Contains(message, n.path(2)+"/replaced-") {
+			t.Fatal(message, err)
 		}
 		n.eventually("settled", n.settled)
 		if n.drive(2).ID == old.ID {
@@ -868,7 +868,7 @@ func TestVotersOfLongLostDrivesAreReplaced(t *testing.T) {
 	n.writable()
 }
 
-func TestRottenMetadataIsReplaced(t *testing.T) {
+func TestCorruptMetadataIsReplaced(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
 	before := n.ctl.Topology().Groups[cluster.SystemGroup]
@@ -942,7 +942,7 @@ func TestCrashWhileReplacing(t *testing.T) {
 // usedFully says why the system group does not know all about slot i's drive.
 func (n *node) usedFully(i int) string {
 	d := n.drive(i)
-	if s, ok := n.ctl.slotOf(d.ID); !ok || !n.ctl.recordedStart(s) {
+	if s, ok := n.ctl.slotOf(d.ID); !ok || !n.ctl.isStartRecorded(s) {
 		return "its start is not recorded"
 	}
 	var recorded uint64
@@ -1133,8 +1133,8 @@ func TestLeaderChangesWhileReplacing(t *testing.T) {
 	o.writable()
 }
 
-// TestSlowCopyHoldsUpNobody has a new copy of one group take for ever: the others get theirs all the same.
-func TestSlowCopyHoldsUpNobody(t *testing.T) {
+// TestSlowCopyDelaysNoOtherGroup has a new copy of one group take for ever: the others get theirs all the same.
+func TestSlowCopyDelaysNoOtherGroup(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
 	n.faults = &faults{}
@@ -1209,13 +1209,13 @@ func TestPublication(t *testing.T) {
 func TestClearDirtyWaits(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1).mustStart()
-	n.ctl.clearing <- struct{}{}
+	n.ctl.reading <- struct{}{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := n.ctl.ClearDirty(ctx, 1, 0, 1); !errs.Is(err, errs.Unavailable) {
 		t.Error(err)
 	}
-	<-n.ctl.clearing
+	<-n.ctl.reading
 }
 
 func idBytes(id storage.DriveID) []byte { return id[:] }
@@ -1254,9 +1254,9 @@ func TestHungDrive(t *testing.T) {
 	}
 }
 
-// TestHungDataFolder has the writing of drives.json hang: topologies are published all the same, and the newest is
+// TestHungDataDirectory has the writing of drives.json hang: topologies are published all the same, and the newest is
 // written in the end.
-func TestHungDataFolder(t *testing.T) {
+func TestHungDataDirectory(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
 	release, once := make(chan struct{}), sync.Once{}
@@ -1309,8 +1309,8 @@ func TestHungDataFolder(t *testing.T) {
 	})
 }
 
-// TestStrangersWhileRunning puts wrong things into the slot of a lost drive.
-func TestStrangersWhileRunning(t *testing.T) {
+// TestForeignContentsOfASlotAreNotUsed puts wrong things into the slot of a lost drive.
+func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 2, 2, 2).mustStart()
 	if err := n.fs.Rename(n.path(6), "/data/away"); err != nil {

@@ -35,16 +35,16 @@ type localDrives struct {
 	// mutex, because its holder waits for drives.
 	publishing chan struct{}
 
-	regMu       sync.Mutex    // held over writing the registry
-	regPoke     chan struct{} // wakes registryLoop
-	triedBefore time.Duration // see triedLocked; set before the loops start
+	regMu          sync.Mutex    // held over writing the registry
+	regPoke        chan struct{} // wakes registryLoop
+	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
 
 	// Guarded by mu.
-	reg      registry
-	regDirty bool
-	making   bool           // a new store, not complete yet
-	sealed   cluster.Format // that drives.json names on disk
-	era      uint64         // the latest that a drive here names; see enterEra
+	reg           registry
+	regDirty      bool
+	bootstrapping bool           // a new store, not complete yet
+	sealed        cluster.Format // that drives.json names on disk
+	era           uint64         // the latest that a drive here names; see enterEra
 }
 
 func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
@@ -53,7 +53,7 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 	for i, s := range e.cfg.Slots {
 		ld.slots = append(ld.slots, &slot{
 			Slot: s, configured: s.Label, index: i, name: e.cfg.slotName(s.Path),
-			poke: make(chan struct{}, 1), asked: make(chan replaceRequest),
+			poke: make(chan struct{}, 1), replaceRequests: make(chan replaceRequest),
 		})
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
@@ -61,45 +61,45 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 }
 
 // slot is a configured drive directory and its state. The fields below the line are guarded by env.mu, except
-// for drv and trouble before the loops start.
+// for drv and problem before the loops start.
 type slot struct {
 	Slot
-	index int
-	name  string        // as recorded
-	poke  chan struct{} // wakes the slot's loop
-	asked chan replaceRequest
+	index           int
+	name            string        // as recorded
+	poke            chan struct{} // wakes the slot's loop
+	replaceRequests chan replaceRequest
 
 	configured cluster.Label // the label that the operator has given
 
-	empty   int          // consecutive checks that found the directory empty; slot loop only
-	retries retries      // slot loop only
-	since   atomic.Int64 // unix ns of the start of a check that has not ended; 0 is none
+	emptyChecks    int           // consecutive checks that found the directory empty; slot loop only
+	backoff        reopenBackoff // slot loop only
+	checkStartedAt atomic.Int64  // unix ns of the start of a check that has not ended; 0 is none
 
 	rolledBack atomic.Pointer[rollback] // see recordRollback
 
-	drv     *drive.Drive    // open; nil if not
-	id      storage.DriveID // of drv, or of the drive that was open here last
-	ident   drive.Identity
-	medium  cluster.Label // detected below drv
-	disk    string        // see placement.Space.Disk
-	lock    io.Closer
-	raft    bool                           // drv was handed to the metadata plane
-	start   *metapb.SysCommand             // DriveStarted that is not recorded yet
-	late    bool                           // a start got TooLate, so it is unknown whether it was recorded
-	pending *metapb.SysCommand             // PutDrive or ReplaceDrive that is not recorded yet
-	epochs  map[storage.PGID]storage.Epoch // that drv has persisted
-	pace    pace                           // of drv; it has a lock of its own
-	against compared                       // see outdo
-	closing chan struct{}                  // closed when the drive that was open here last is closed
-	fail    error                          // why that one failed
-	gone    bool                           // since then the directory was seen without it
-	fails   int                            // how many drives have failed here since the start of the process
-	trouble string                         // why there is no drive, for people; empty if all is well
-	last    storage.DriveID                // recorded in the slot last
-	left    bool                           // that one was retired: the directory is left alone
-	given   bool                           // the start continued without the drive while it was being opened
+	drv           *drive.Drive    // open; nil if not
+	id            storage.DriveID // of drv, or of the drive that was open here last
+	ident         drive.Identity
+	medium        cluster.Label // detected below drv
+	disk          string        // see placement.Space.Disk
+	lock          io.Closer
+	raft          bool                           // drv was handed to the metadata plane
+	start         *metapb.SysCommand             // DriveStarted that is not recorded yet
+	late          bool                           // a start got TooLate, so it is unknown whether it was recorded
+	pending       *metapb.SysCommand             // PutDrive or ReplaceDrive that is not recorded yet
+	epochs        map[storage.PGID]storage.Epoch // that drv has persisted
+	speed         speedTracker                   // of drv; it has a lock of its own
+	epochsChecked epochCheck                     // see advanceEpochs
+	closing       chan struct{}                  // closed when the drive that was open here last is closed
+	fail          error                          // why that one failed
+	gone          bool                           // since then the directory was seen without it
+	fails         int                            // how many drives have failed here since the start of the process
+	problem       string                         // why there is no drive, for people; empty if all is well
+	last          storage.DriveID                // recorded in the slot last
+	released      bool                           // that one was retired: the directory is left alone
+	openAbandoned bool                           // the start continued without the drive while it was being opened
 
-	rowsRead time.Time // see emptyByNow; only the slot's loop uses it
+	rowsRead time.Time // see onlyEmptyGroupsThrottled; only the slot's loop uses it
 }
 
 // Store is a drive of this node as the data plane sees it, or nil if it is failed,
@@ -126,8 +126,8 @@ func (ld *localDrives) StoreID() string {
 	return ld.reg.StoreID // of a node that has not heard of the others yet
 }
 
-// Folder returns the directory of a drive of this process, even if the drive is lost.
-func (ld *localDrives) Folder(d cluster.Drive) string { return ld.cfg.slotPath(d.Path) }
+// DriveDir returns the directory of a drive of this process, even if the drive is lost.
+func (ld *localDrives) DriveDir(d cluster.Drive) string { return ld.cfg.slotPath(d.Path) }
 
 // slotOf is the slot in which a drive is open.
 func (ld *localDrives) slotOf(id storage.DriveID) (*slot, bool) {
@@ -141,15 +141,15 @@ func (ld *localDrives) slotOf(id storage.DriveID) (*slot, bool) {
 	return nil, false
 }
 
-// recordedStart reports whether the system group knows all about the drive in the slot.
-func (ld *localDrives) recordedStart(s *slot) bool {
+// isStartRecorded reports whether the system group knows all about the drive in the slot.
+func (ld *localDrives) isStartRecorded(s *slot) bool {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	return s.drv != nil && s.start == nil && s.pending == nil
 }
 
-// recorded is the drive that the topology has in the slot, and that is not open in another one.
-func (ld *localDrives) recorded(t *cluster.Topology, s *slot) (cluster.Drive, bool) {
+// recordedDrive is the drive that the topology has in the slot, and that is not open in another one.
+func (ld *localDrives) recordedDrive(t *cluster.Topology, s *slot) (cluster.Drive, bool) {
 	for _, d := range t.SortedDrives() {
 		if d.Node == ld.cfg.Node && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
 			return d, true
@@ -169,8 +169,8 @@ func (ld *localDrives) openElsewhere(id storage.DriveID, s *slot) bool {
 	return false
 }
 
-// stillThere checks whether an open drive is still in its directory; if not, it fails.
-func (ld *localDrives) stillThere(id storage.DriveID) bool {
+// isStillInPlace checks whether an open drive is still in its directory; if not, it fails.
+func (ld *localDrives) isStillInPlace(id storage.DriveID) bool {
 	d := (*ld.stores.Load())[id]
 	return d == nil || d.Check() == nil
 }
@@ -199,9 +199,9 @@ func (ld *localDrives) anyStore(id storage.DriveID) storage.ShardStore {
 // anyJoining reports whether a drive of this node is about to be recorded.
 func (ld *localDrives) anyJoining(t *cluster.Topology) bool {
 	for _, s := range ld.slots {
-		_, known := ld.recorded(t, s)
+		_, known := ld.recordedDrive(t, s)
 		ld.mu.Lock()
-		waits := s.pending != nil || !known && s.trouble == ""
+		waits := s.pending != nil || !known && s.problem == ""
 		ld.mu.Unlock()
 		if waits {
 			return true
@@ -230,13 +230,13 @@ func (ld *localDrives) newDrive(s *slot, id storage.DriveID) cluster.Drive {
 	return cluster.Drive{ID: id, Node: ld.cfg.Node, Zone: s.Zone, Path: s.name, State: cluster.DriveActive, Label: s.Label}
 }
 
-func (ld *localDrives) setTrouble(s *slot, err error, format string, args ...any) {
+func (ld *localDrives) setProblem(s *slot, err error, format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	ld.mu.Lock()
-	s.trouble = line
+	s.problem = line
 	if err != nil {
 		s.fail = err
 	}
 	ld.mu.Unlock()
-	ld.note("slot "+s.name, slog.LevelError, line)
+	ld.logOnce("slot "+s.name, slog.LevelError, line)
 }

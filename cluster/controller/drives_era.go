@@ -17,7 +17,7 @@ import (
 // After a restore or a recovery, the metadata is older than the epochs that the drives have received. So the node that
 // begins an era asks the drives of all reachable nodes for their epochs. Drives that could not be asked may remember
 // later epochs and would reject writes. Therefore each drive that is opened is compared with the table once per era,
-// and the placement groups advance beyond its epochs (outdo).
+// and the placement groups advance beyond its epochs (advanceEpochs).
 
 // Memory returns the state of the store that this node's drives remember, and the era of this node's topology.
 func (ld *localDrives) Memory() cluster.Memory {
@@ -30,12 +30,12 @@ func (ld *localDrives) Memory() cluster.Memory {
 	return m
 }
 
-// recall opens drives whose server does not run, and returns what they remember. The caller holds their locks. A drive
-// that does not open remembers nothing; it is an error if none does.
-func recall(cfg *Config, found []Found) (m cluster.Memory, err error) {
+// readEpochHistory opens drives whose server does not run, and returns what they remember. The caller holds their
+// locks. A drive that does not open remembers nothing; it is an error if none does.
+func readEpochHistory(cfg *Config, found []SlotState) (m cluster.Memory, err error) {
 	opened := false
 	for _, f := range found {
-		epochs, bornMS, derr := recallOne(cfg, &f)
+		epochs, bornMS, derr := readDriveEpochs(cfg, &f)
 		if derr != nil {
 			cfg.Logger.Warn("cannot read the epochs of the drive", "path", f.Path, "err", derr)
 			err = derr
@@ -49,7 +49,7 @@ func recall(cfg *Config, found []Found) (m cluster.Memory, err error) {
 	return m, err
 }
 
-func recallOne(cfg *Config, f *Found) (map[storage.PGID]storage.Epoch, int64, error) {
+func readDriveEpochs(cfg *Config, f *SlotState) (map[storage.PGID]storage.Epoch, int64, error) {
 	fsys, err := vfsx.Hold(cfg.FS, f.Path)
 	if err != nil {
 		return nil, 0, err
@@ -67,7 +67,7 @@ func recallOne(cfg *Config, f *Found) (map[storage.PGID]storage.Epoch, int64, er
 }
 
 // eraOf is the latest era that began with a restore, as far as drives know.
-func eraOf(found []Found) (era uint64) {
+func eraOf(found []SlotState) (era uint64) {
 	for _, f := range found {
 		era = max(era, f.Identity.Era)
 	}
@@ -86,7 +86,7 @@ func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) er
 		return nil
 	}
 	entry := aside.Name(aside.Restore, ld.cfg.Now())
-	moved, err := aside.Move(fsys, s.Path, entry, stores()...)
+	moved, err := aside.Move(fsys, s.Path, entry, metadataDirs()...)
 	if err != nil {
 		return err
 	}
@@ -97,22 +97,22 @@ func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) er
 	return nil
 }
 
-// compared is a drive whose memory was compared with the table, and the era of then.
-type compared struct {
+// epochCheck is a drive whose memory was compared with the table, and the era of then.
+type epochCheck struct {
 	drv *drive.Drive
 	era cluster.Era
 }
 
-// outdo advances placement groups beyond the epochs that this node's drives remember. It returns false if not
+// advanceEpochs advances placement groups beyond the epochs that this node's drives remember. It returns false if not
 // everything could be recorded.
-func (rc *reconciler) outdo(ctx context.Context) bool {
+func (rc *reconciler) advanceEpochs(ctx context.Context) bool {
 	era := cluster.EraOf(rc.view.Topology().Version)
 	var table *cluster.Topology // read linearizably: this node's topology may be older than the drives' epochs
 	for _, s := range rc.drives.slots {
 		rc.mu.Lock()
-		d, done := s.drv, s.against
+		d, done := s.drv, s.epochsChecked
 		rc.mu.Unlock()
-		if d == nil || done == (compared{d, era}) || !rc.drives.recordedStart(s) {
+		if d == nil || done == (epochCheck{d, era}) || !rc.drives.isStartRecorded(s) {
 			continue
 		}
 		if table == nil {
@@ -121,18 +121,18 @@ func (rc *reconciler) outdo(ctx context.Context) bool {
 				return false
 			}
 		}
-		if err := rc.outdoDrive(ctx, table, d); err != nil {
-			rc.noteRecord(ctx, s, err)
+		if err := rc.advanceEpochsFor(ctx, table, d); err != nil {
+			rc.logRecordError(ctx, s, err)
 			return false
 		}
 		rc.mu.Lock()
-		s.against = compared{d, era}
+		s.epochsChecked = epochCheck{d, era}
 		rc.mu.Unlock()
 	}
 	return true
 }
 
-func (rc *reconciler) outdoDrive(ctx context.Context, t *cluster.Topology, d *drive.Drive) error {
+func (rc *reconciler) advanceEpochsFor(ctx context.Context, t *cluster.Topology, d *drive.Drive) error {
 	epochs, _, err := d.Memory()
 	if err != nil {
 		return err
@@ -149,10 +149,10 @@ func (rc *reconciler) outdoDrive(ctx context.Context, t *cluster.Topology, d *dr
 	if t.Format < cluster.Format3 {
 		return errs.Newf(errs.Unavailable, "record", d.Dir(), "the drive remembers later epochs of %d placement groups than the metadata, and takes no writes there until the upgrade is final ('cairn cluster finalize')", len(op.Pgs))
 	}
-	if _, err := rc.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {
+	if _, err := rc.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_OutdoEpochs{OutdoEpochs: op}}); err != nil {
 		return err
 	}
-	rc.note("outdo "+d.Dir(), slog.LevelWarn, fmt.Sprintf("%d placement groups were advanced beyond the epochs that the drive at %s remembers from before the restore", len(op.Pgs), d.Dir()))
+	rc.logOnce("outdo "+d.Dir(), slog.LevelWarn, fmt.Sprintf("%d placement groups were advanced beyond the epochs that the drive at %s remembers from before the restore", len(op.Pgs), d.Dir()))
 	rc.drives.refresh(ctx)
 	return nil
 }

@@ -46,13 +46,13 @@ func (ld *localDrives) checkLabelsAtStart() error {
 		return nil
 	}
 	for _, s := range ld.slots {
-		hasShards := slices.ContainsFunc(reg.Drives, func(r record) bool {
+		hasShards := slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
 			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Unrecorded && r.Label != cluster.MetaLabel
 		})
 		if err := checkLabel(s, cluster.Format(reg.Format), hasShards); err != nil {
 			return err
 		}
-		if s.configured != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r record) bool {
+		if s.configured != cluster.MetaLabel && slices.ContainsFunc(reg.Drives, func(r driveRecord) bool {
 			return r.Path == s.name && r.State != cluster.DriveRemoved && !r.Retired && r.Label == cluster.MetaLabel
 		}) {
 			ld.log.Warn("drive keeps its recorded label meta: add label=meta to its configuration, or, to store shards there, retire the drive and add an empty one",

@@ -33,17 +33,17 @@ func (ld *localDrives) fence(fsys vfsx.FS, dir string, id storage.DriveID) (vfsx
 
 // openFound opens the formatted drives, side by side. One that fails to open is
 // left to its loop, if the metadata plane can do without.
-func (ld *localDrives) openFound(sit *Situation) error {
+func (ld *localDrives) openFound(state *StartupState) error {
 	ld.mu.Lock() // other nodes may ask already
-	ld.reg.Format, ld.reg.StoreID, ld.making = int(cluster.Format1), sit.StoreID, sit.intent != nil
-	if sit.registry != nil {
-		ld.reg = *sit.registry
-		ld.sealed = cluster.Format(sit.registry.Format)
-		if sit.registry.Tried == int(cluster.FormatNewest) {
-			ld.triedBefore = time.Duration(sit.registry.TriedS) * time.Second
+	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(cluster.Format1), state.StoreID, state.intent != nil
+	if state.registry != nil {
+		ld.reg = *state.registry
+		ld.sealed = cluster.Format(state.registry.Format)
+		if state.registry.Tried == int(cluster.FormatNewest) {
+			ld.priorTrialTime = time.Duration(state.registry.TriedS) * time.Second
 		}
 	}
-	for _, f := range sit.Slots { // drives.json may be lost
+	for _, f := range state.Slots { // drives.json may be lost
 		ld.reg.Format = max(ld.reg.Format, f.Identity.Format)
 		ld.era = max(ld.era, f.Identity.Era)
 	}
@@ -51,17 +51,17 @@ func (ld *localDrives) openFound(sit *Situation) error {
 	var wg sync.WaitGroup
 	failed := make([]error, len(ld.slots))
 	for i, s := range ld.slots {
-		f := sit.Slots[i]
+		f := state.Slots[i]
 		if !ld.mayOpen(s) {
 			continue
 		}
 		if f.Err != nil {
 			s.fail = f.Err
-			s.trouble = troubleText(&ld.cfg, s.Path, "cannot be read", f.Err)
+			s.problem = problemText(&ld.cfg, s.Path, "cannot be read", f.Err)
 			continue
 		}
-		if f.Hold != "" {
-			ld.setTrouble(s, nil, "%s", f.Hold)
+		if f.HoldReason != "" {
+			ld.setProblem(s, nil, "%s", f.HoldReason)
 			continue
 		}
 		if f.State != drive.Formatted {
@@ -69,18 +69,18 @@ func (ld *localDrives) openFound(sit *Situation) error {
 		}
 		wg.Go(func() {
 			if failed[i] = ld.openSlot(s, f.Identity); failed[i] != nil {
-				s.retries.failed(failed[i], false, ld.cfg.Tick)
-				ld.setTrouble(s, failed[i], "%s", troubleText(&ld.cfg, s.Path, "does not open", failed[i]))
+				s.backoff.recordFailure(failed[i], false, ld.cfg.Tick)
+				ld.setProblem(s, failed[i], "%s", problemText(&ld.cfg, s.Path, "does not open", failed[i]))
 			}
 		})
 	}
 	wg.Wait()
 	for i, s := range ld.slots {
 		if err := failed[i]; err != nil {
-			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || errs.Is(err, errs.AccessDenied) || sit.intent != nil {
+			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || errs.Is(err, errs.AccessDenied) || state.intent != nil {
 				return err // another store's, or no store yet
 			}
-			ld.note("slot "+s.name, slog.LevelError, s.trouble)
+			ld.logOnce("slot "+s.name, slog.LevelError, s.problem)
 		}
 	}
 	return nil
@@ -98,31 +98,31 @@ func (ld *localDrives) mayOpen(s *slot) bool {
 			return false
 		}
 	}
-	return s.drv == nil && !s.retries.rest()
+	return s.drv == nil && !s.backoff.waiting()
 }
 
-// findsNoLeader finds out whether the drives that are open now are too few.
-func (ld *localDrives) findsNoLeader(sit *Situation) {
+// checkOpenQuorum finds out whether the drives that are open now are too few.
+func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 	open := map[string]bool{}
 	ld.mu.Lock()
 	for i, s := range ld.slots {
 		switch {
 		case s.drv == nil:
 		case ld.cfg.Groups.Rejected(s.id) != nil:
-			sit.Slots[i].Hold = "holds an old image, which lacks changes that another drive has seen"
+			state.Slots[i].HoldReason = "holds an old image, which lacks changes that another drive has seen"
 		default:
 			open[s.id.String()] = true
 		}
 	}
 	ld.mu.Unlock()
-	sit.checkQuorum(&ld.cfg, open)
+	state.checkQuorum(&ld.cfg, open)
 }
 
-// prepareFolder creates a drive's directory if it is missing and may be created, and checks that it is writable.
-func (ld *localDrives) prepareFolder(s Slot) error {
+// prepareDir creates a drive's directory if it is missing and may be created, and checks that it is writable.
+func (ld *localDrives) prepareDir(s Slot) error {
 	dir := s.Path
 	if _, err := ld.cfg.FS.Stat(dir); s.Named && errors.Is(err, fs.ErrNotExist) {
-		return errs.New(errs.InvalidArgument, "start", dir, missingFolder(dir))
+		return errs.New(errs.InvalidArgument, "start", dir, missingDirText(dir))
 	}
 	err := vfsx.MakeDir(ld.cfg.FS, dir)
 	if err == nil {
@@ -134,9 +134,9 @@ func (ld *localDrives) prepareFolder(s Slot) error {
 	return errs.Wrap(errs.DriveFailed, "start", dir, err)
 }
 
-// openNow opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the topology
-// names it. Errors: Busy and AccessDenied (the lock), and the errors of drive.Open and AddDrive.
-func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
+// openBlocking opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the
+// topology names it. Errors: Busy and AccessDenied (the lock), and the errors of drive.Open and AddDrive.
+func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	fsys, err := vfsx.Hold(ld.cfg.FS, s.Path)
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
@@ -161,7 +161,7 @@ func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
 	if ld.cfg.Drive != nil {
 		ld.cfg.Drive(&cfg)
 	}
-	if err := ld.tryFailed(fsys, s, cfg.ReserveBytes); err != nil {
+	if err := ld.probeAfterFailure(fsys, s, cfg.ReserveBytes); err != nil {
 		return err
 	}
 	if err := ld.enterEra(fsys, s, &ident); err != nil {
@@ -169,7 +169,7 @@ func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
 	}
 	ident.Starts++
 	ident.Zone = cmp.Or(string(ld.zoneOfDrive(s, ident.DriveID)), ident.Zone) // drive.json cannot change while the drive is open
-	ident.Format = max(ident.Format, int(ld.ability().sealed))
+	ident.Format = max(ident.Format, int(ld.localFormatSupport().sealed))
 	if err := drive.WriteIdentity(fsys, s.Path, ident); err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ld.mu.Lock()
-	if ld.closed || s.given { // Close, or the start, did not wait any longer
+	if ld.closed || s.openAbandoned { // Close, or the start, did not wait any longer
 		ld.mu.Unlock()
 		<-ld.cfg.Groups.DropDrive(ident.DriveID)
 		d.Close()
@@ -192,16 +192,16 @@ func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
 	}
 	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
 	s.epochs = map[storage.PGID]storage.Epoch{}
-	s.fail, s.gone, s.trouble, s.left = nil, false, "", false
+	s.fail, s.gone, s.problem, s.released = nil, false, "", false
 	s.start, s.late, s.pending = startCommand(ident), false, nil
-	if s.since.Load() != 0 {
-		s.since.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
+	if s.checkStartedAt.Load() != 0 {
+		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
 	}
 	ld.mu.Unlock()
-	ld.note("slot "+s.name, slog.LevelInfo, "")
+	ld.logOnce("slot "+s.name, slog.LevelInfo, "")
 	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so
 	// there is time; later changes follow under the lock.
-	ld.pushEpochs(ld.view.Topology(), []*slot{s}, epochsFirst)
+	ld.pushEpochs(ld.view.Topology(), []*slot{s}, firstEpochTimeout)
 	ld.publishing <- struct{}{}
 	defer func() { <-ld.publishing }()
 	ld.pushEpochs(ld.view.Topology(), []*slot{s}, ld.cfg.EpochWait)
@@ -211,7 +211,7 @@ func (ld *localDrives) openNow(s *slot, ident drive.Identity) (err error) {
 		return nil // failed already
 	}
 	ld.changeStores(func(open map[storage.DriveID]*drive.Drive) { open[ident.DriveID] = d })
-	s.retries.opened = time.Now()
+	s.backoff.opened = time.Now()
 	return nil
 }
 
@@ -224,14 +224,14 @@ func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
 	return err
 }
 
-// openSlot is openNow, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
+// openSlot is openBlocking, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
 // drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
 func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
 	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})
 	ld.closes.Go(func() {
-		opened <- ld.openNow(s, ident)
+		opened <- ld.openBlocking(s, ident)
 		ld.mu.Lock()
-		s.given = false
+		s.openAbandoned = false
 		ld.mu.Unlock()
 		close(ended)
 		poke(s.poke)
@@ -252,7 +252,7 @@ func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
 		ld.mu.Lock()
 		open := s.drv != nil
 		if !open {
-			s.given, s.closing = true, ended
+			s.openAbandoned, s.closing = true, ended
 		}
 		ld.mu.Unlock()
 		if !open {
@@ -280,9 +280,10 @@ func (ld *localDrives) responds(s *slot) bool {
 	}
 }
 
-// tryFailed checks, before the drive of a slot is opened again after a failure, whether it can be written and read. A
-// drive that failed for want of space needs an eighth of its reserve: with less, its metadata would take nothing.
-func (ld *localDrives) tryFailed(fsys vfsx.FS, s *slot, reserve int64) error {
+// probeAfterFailure checks, before the drive of a slot is opened again after a failure, whether it can be written and
+// read. A drive that failed for want of space needs an eighth of its reserve: with less, its metadata would take
+// nothing.
+func (ld *localDrives) probeAfterFailure(fsys vfsx.FS, s *slot, reserve int64) error {
 	ld.mu.Lock()
 	err := s.fail
 	ld.mu.Unlock()
@@ -307,8 +308,8 @@ func (ld *localDrives) changeStores(change func(map[storage.DriveID]*drive.Drive
 	ld.stores.Store(&open)
 }
 
-// epochsFirst is how long a drive that was just opened has to persist epochs.
-const epochsFirst = 5 * time.Second
+// firstEpochTimeout is how long a drive that was just opened has to persist epochs.
+const firstEpochTimeout = 5 * time.Second
 
 // addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
 // replaces their replicas.
@@ -341,9 +342,9 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 
 // failSlot drops the slot's drive because of err. It does not block.
 func (ld *localDrives) failSlot(s *slot, d *drive.Drive, err error) {
-	trouble := troubleText(&ld.cfg, s.Path, "failed", err)
+	trouble := problemText(&ld.cfg, s.Path, "failed", err)
 	if ld.closeSlot(s, d, err, trouble) {
-		ld.note("slot "+s.name, slog.LevelError, trouble)
+		ld.logOnce("slot "+s.name, slog.LevelError, trouble)
 		poke(ld.poked)
 	}
 }
@@ -358,7 +359,7 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 	}
 	id, lock, done := s.id, s.lock, make(chan struct{})
 	s.drv, s.lock, s.raft, s.start, s.pending, s.epochs = nil, nil, false, nil, nil, nil
-	s.fail, s.gone, s.closing, s.trouble = err, false, done, trouble
+	s.fail, s.gone, s.closing, s.problem = err, false, done, trouble
 	if err != nil {
 		s.fails++
 	}
@@ -386,12 +387,12 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 func (ld *localDrives) release(s *slot, id storage.DriveID) {
 	ld.mu.Lock()
 	d := s.drv
-	s.left, s.trouble = true, retiredText(id)
+	s.released, s.problem = true, retiredText(id)
 	ld.mu.Unlock()
 	if d != nil {
 		ld.closeSlot(s, d, nil, retiredText(id))
 	}
-	ld.note("slot "+s.name, slog.LevelWarn, retiredText(id))
+	ld.logOnce("slot "+s.name, slog.LevelWarn, retiredText(id))
 }
 
 // closeAll closes the open drives. The metadata plane is closed already.
@@ -421,10 +422,10 @@ func (ld *localDrives) abandonAll(text string) {
 	ld.mu.Lock()
 	ld.lease.refusal = text
 	for _, s := range ld.slots {
-		s.left = true
+		s.released = true
 	}
 	ld.mu.Unlock()
-	ld.noteErr("session", text)
+	ld.logErrorOnce("session", text)
 	for _, s := range ld.slots {
 		ld.mu.Lock()
 		d := s.drv

@@ -33,18 +33,18 @@ func (ld *localDrives) refresh(ctx context.Context) {
 	if err != nil {
 		if ctx.Err() == nil {
 			worker.Fail(ctx, err)
-			ld.note("topology", slog.LevelWarn, fmt.Sprintf("the topology cannot be read: %v", err))
+			ld.logOnce("topology", slog.LevelWarn, fmt.Sprintf("the topology cannot be read: %v", err))
 		}
 		return
 	}
-	ld.note("topology", slog.LevelInfo, "")
+	ld.logOnce("topology", slog.LevelInfo, "")
 	if t.Version == 0 {
 		return // a node that knows no other node yet
 	}
 	ld.publish(t) // also what drives did not take the last time
-	ld.saveRegistry()
+	ld.updateRegistry()
 	if ld.cfg.Cluster != nil {
-		ld.lease.readyOnce()
+		ld.lease.markReady()
 	}
 }
 
@@ -81,7 +81,7 @@ func (ld *localDrives) publish(t *cluster.Topology) {
 	defer func() { <-ld.publishing }()
 	wait := ld.cfg.EpochWait
 	if ld.view.Topology().Version == 0 {
-		wait = epochsFirst // no client writes yet
+		wait = firstEpochTimeout // no client writes yet
 	}
 	ld.pushEpochs(t, ld.slots, wait)
 	ld.view.setTopology(t)
@@ -111,11 +111,11 @@ func (ld *localDrives) pushEpochs(t *cluster.Topology, slots []*slot, wait time.
 		wg.Go(func() {
 			if err := d.SetEpochs(ctx, news); err != nil {
 				if d.Failed() == nil {
-					ld.note("epochs "+s.name, slog.LevelWarn, fmt.Sprintf("the drive %s does not take epochs: %v", s.Path, err))
+					ld.logOnce("epochs "+s.name, slog.LevelWarn, fmt.Sprintf("the drive %s does not take epochs: %v", s.Path, err))
 				}
 				return
 			}
-			ld.note("epochs "+s.name, slog.LevelInfo, "")
+			ld.logOnce("epochs "+s.name, slog.LevelInfo, "")
 			ld.mu.Lock()
 			defer ld.mu.Unlock()
 			if s.drv == d {

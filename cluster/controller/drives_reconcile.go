@@ -24,17 +24,17 @@ type reconciler struct {
 	lease  *lease
 	drives *localDrives
 
-	looked chan struct{} // wakes recordLoop after a round of mainLoop
-	retry  atomic.Bool   // recordLoop tries again what failed
+	refreshed chan struct{} // wakes recordLoop after a round of topologyLoop
+	retry     atomic.Bool   // recordLoop tries again what failed
 }
 
-// lookEvery is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of its rows
-// change one after the other, and each read covers them all. A single change is seen immediately.
-const lookEvery = 20 * time.Millisecond
+// refreshIntervalMin is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of
+// its rows change one after the other, and each read covers them all. A single change is seen immediately.
+const refreshIntervalMin = 20 * time.Millisecond
 
-// mainLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
+// topologyLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
 // names placement groups that are new here.
-func (rc *reconciler) mainLoop(ctx context.Context) {
+func (rc *reconciler) topologyLoop(ctx context.Context) {
 	changed, stop := rc.cfg.Groups.Subscribe(cluster.SystemGroup)
 	defer stop()
 	ticker := pulse.NewTicker(rc.cfg.Tick)
@@ -50,7 +50,7 @@ func (rc *reconciler) mainLoop(ctx context.Context) {
 			rc.retry.Store(true)
 		case <-changed:
 		}
-		if rest := lookEvery - time.Since(looked); rest > 0 {
+		if rest := refreshIntervalMin - time.Since(looked); rest > 0 {
 			if !retry.Sleep(ctx, rest) {
 				return
 			}
@@ -58,16 +58,16 @@ func (rc *reconciler) mainLoop(ctx context.Context) {
 		rc.dropHung()
 		rc.drives.refresh(ctx)
 		looked = time.Now()
-		rc.letGo()
+		rc.closeRemovedDrives()
 		if rc.cfg.Cluster != nil {
 			rc.view.saveNode()
 		}
-		poke(rc.looked)
+		poke(rc.refreshed)
 	}
 }
 
-// recordLoop records the state of the slots after each round of mainLoop. While the system group has no leader, each
-// command waits for one. grow follows each attempt, to put new drives to use, and reports whether it succeeded.
+// recordLoop records the state of the slots after each round of topologyLoop. While the system group has no leader,
+// each command waits for one. grow follows each attempt, to put new drives to use, and reports whether it succeeded.
 func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context) bool) {
 	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of
 	// itself.
@@ -76,7 +76,7 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 		select {
 		case <-ctx.Done():
 			return
-		case <-rc.looked:
+		case <-rc.refreshed:
 		}
 		if rc.retry.Swap(false) {
 			failed = false
@@ -92,7 +92,7 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 func (rc *reconciler) dropHung() {
 	now := time.Now().UnixNano()
 	for _, s := range rc.drives.slots {
-		since := s.since.Load()
+		since := s.checkStartedAt.Load()
 		if since == 0 || now-since < int64(rc.cfg.HangAfter) {
 			continue
 		}
@@ -102,7 +102,7 @@ func (rc *reconciler) dropHung() {
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {
-			rc.drives.setTrouble(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
+			rc.drives.setProblem(s, nil, "does not respond, or is still being opened: cairn uses the drive as soon as it can")
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 	for _, s := range rc.drives.slots {
 		if err := rc.recordSlot(ctx, s); err != nil {
 			all = false
-			rc.noteRecord(ctx, s, err)
+			rc.logRecordError(ctx, s, err)
 		}
 	}
 	t := rc.view.Topology()
@@ -128,36 +128,36 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 		switch {
 		case !open && d.State == cluster.DriveActive:
 			to = cluster.DriveDown
-		case open && d.State == cluster.DriveDown && !down && rc.drives.recordedStart(s):
+		case open && d.State == cluster.DriveDown && !down && rc.drives.isStartRecorded(s):
 			to = cluster.DriveActive
 		default:
 			continue
 		}
-		_, err := rc.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: d.ID[:], State: uint32(to)}}})
+		_, err := rc.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetDriveState{SetDriveState: &metapb.SetDriveStateOp{Drive: d.ID[:], State: uint32(to)}}})
 		subject := "drive " + d.ID.Short()
 		if err != nil {
 			all = false
 			if ctx.Err() == nil {
-				rc.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s as %s: %v", rc.cfg.slotPath(d.Path), to, err))
+				rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s as %s: %v", rc.cfg.slotPath(d.Path), to, err))
 			}
 			continue
 		}
-		rc.note(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
+		rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
 		rc.drives.refresh(ctx)
 	}
-	return rc.outdo(ctx) && all
+	return rc.advanceEpochs(ctx) && all
 }
 
-func (rc *reconciler) noteRecord(ctx context.Context, s *slot, err error) {
+func (rc *reconciler) logRecordError(ctx context.Context, s *slot, err error) {
 	if ctx.Err() == nil {
-		rc.note("record "+s.name, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s yet: %v", s.Path, err))
+		rc.logOnce("record "+s.name, slog.LevelWarn, fmt.Sprintf("cannot record the drive at %s yet: %v", s.Path, err))
 	}
 }
 
 // recordSlot proposes the unrecorded state of the drive in a slot. A drive that the system group rejects must not be
 // used, so it is dropped.
 func (rc *reconciler) recordSlot(ctx context.Context, s *slot) error {
-	rc.noteMoved(s)
+	rc.detectMove(s)
 	rc.mu.Lock()
 	d, pending := s.drv, s.pending
 	rc.mu.Unlock()
@@ -167,7 +167,7 @@ func (rc *reconciler) recordSlot(ctx context.Context, s *slot) error {
 	if pending != nil {
 		err := rc.drives.checkSlotLabel(s)
 		if err == nil {
-			_, err = rc.view.sys(ctx, pending)
+			_, err = rc.view.propose(ctx, pending)
 		}
 		if err != nil {
 			if refused(err) && rc.namesOldZone(ctx, s, pending) {
@@ -195,8 +195,8 @@ func (rc *reconciler) recordSlot(ctx context.Context, s *slot) error {
 	return rc.recordStart(ctx, s)
 }
 
-// noteMoved has the slot of an open drive recorded if another one is: the drive was moved while it was not in use.
-func (rc *reconciler) noteMoved(s *slot) {
+// detectMove has the slot of an open drive recorded if another one is: the drive was moved while it was not in use.
+func (rc *reconciler) detectMove(s *slot) {
 	t := rc.view.Topology()
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
@@ -216,7 +216,7 @@ func (rc *reconciler) recordStart(ctx context.Context, s *slot) error {
 	if err := rc.recordRollback(ctx, s, d); err != nil || start == nil {
 		return err
 	}
-	if _, err := rc.view.sys(ctx, start); err != nil {
+	if _, err := rc.view.propose(ctx, start); err != nil {
 		rc.mu.Lock()
 		if s.start == start && (errs.Is(err, errs.NotFound) || errs.Is(err, errs.TooLate)) {
 			s.start = startCommand(s.ident) // this ID always gets the same response, whatever is recorded meanwhile
@@ -226,7 +226,7 @@ func (rc *reconciler) recordStart(ctx context.Context, s *slot) error {
 		rc.mu.Unlock()
 		switch {
 		case errs.Is(err, errs.NotFound):
-			return rc.unknownDrive(s)
+			return rc.recordUnknownDrive(s)
 		case errs.Is(err, errs.Foreign) && late:
 			// The recorded start may be this one: the next start will show that.
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "record", s.Path, "its start was not recorded in time: it is opened again (%v)", err))
@@ -246,13 +246,13 @@ func (rc *reconciler) recordStart(ctx context.Context, s *slot) error {
 	return nil
 }
 
-// unknownDrive has a drive recorded that was formatted before a crash and never recorded.
-func (rc *reconciler) unknownDrive(s *slot) error {
+// recordUnknownDrive has a drive recorded that was formatted before a crash and never recorded.
+func (rc *reconciler) recordUnknownDrive(s *slot) error {
 	t := rc.view.Topology()
 	if t.Version == 0 {
 		return nil // at start: the loops come to it
 	}
-	old, ok := rc.drives.recorded(t, s)
+	old, ok := rc.drives.recordedDrive(t, s)
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	if s.drv == nil || s.pending != nil {
@@ -273,18 +273,18 @@ func (rc *reconciler) unknownDrive(s *slot) error {
 	return nil
 }
 
-// letGo closes the removed drives of this node, and no longer touches their directories.
-func (rc *reconciler) letGo() {
+// closeRemovedDrives closes the removed drives of this node, and no longer touches their directories.
+func (rc *reconciler) closeRemovedDrives() {
 	t := rc.view.Topology()
 	for _, s := range rc.drives.slots {
-		if now, ok := rc.drives.recorded(t, s); ok {
+		if now, ok := rc.drives.recordedDrive(t, s); ok {
 			rc.mu.Lock()
 			s.last = now.ID
 			rc.mu.Unlock()
 			continue
 		}
 		rc.mu.Lock()
-		d, id, left := s.drv, s.last, s.left
+		d, id, left := s.drv, s.last, s.released
 		if d != nil {
 			id = s.id
 		}
@@ -301,6 +301,6 @@ func (rc *reconciler) namesOldZone(ctx context.Context, s *slot, cmd *metapb.Sys
 	if row == nil || rc.drives.Renew(ctx) != nil {
 		return false
 	}
-	rc.drives.saveRegistry()
+	rc.drives.updateRegistry()
 	return cluster.Zone(row.Zone) != rc.drives.zoneOfDrive(s, storage.DriveID(row.Id))
 }

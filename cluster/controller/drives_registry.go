@@ -18,19 +18,19 @@ import (
 // recordLocally writes a drive's start counter into the registry, before the
 // drive acts. While a new store is made there is no registry: its existence means that the store is complete.
 func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
-	var stands record
-	stands.stand(&ld.cfg, s.Path)
+	var stands driveRecord
+	stands.recordMount(&ld.cfg, s.Path)
 	ld.mu.Lock()
 	reg := registry{Drives: slices.Clone(ld.reg.Drives)}
 	r := reg.find(ident.DriveID)
 	if r == nil {
-		reg.Drives = append(reg.Drives, record{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: cluster.Zone(ident.Zone), State: cluster.DriveActive, Unrecorded: true})
+		reg.Drives = append(reg.Drives, driveRecord{ID: ident.DriveID, IDText: ident.DriveID.String(), Zone: cluster.Zone(ident.Zone), State: cluster.DriveActive, Unrecorded: true})
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
 	r.Mount, r.MountedAt, r.Apart = stands.Mount, stands.MountedAt, stands.Apart
 	ld.reg.Drives = reg.Drives
-	making := ld.making
+	making := ld.bootstrapping
 	ld.mu.Unlock()
 	if !making {
 		_ = ld.writeRegistry()
@@ -38,20 +38,20 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 }
 
 // recordsOf are a topology's drives of this node.
-func (ld *localDrives) recordsOf(t *cluster.Topology) []record {
-	var recs []record
+func (ld *localDrives) recordsOf(t *cluster.Topology) []driveRecord {
+	var recs []driveRecord
 	for _, d := range t.Drives {
 		if d.Node == ld.cfg.Node {
-			recs = append(recs, record{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
+			recs = append(recs, driveRecord{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
 		}
 	}
-	slices.SortFunc(recs, func(a, b record) int { return strings.Compare(a.IDText, b.IDText) })
+	slices.SortFunc(recs, func(a, b driveRecord) int { return strings.Compare(a.IDText, b.IDText) })
 	return recs
 }
 
-// saveRegistry updates the registry from the topology, and has drives.json written if anything changed. It does not
+// updateRegistry updates the registry from the topology, and has drives.json written if anything changed. It does not
 // wait for a disk.
-func (ld *localDrives) saveRegistry() {
+func (ld *localDrives) updateRegistry() {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	t := ld.view.Topology() // under the lock: several look at it, and the newest stays
@@ -86,7 +86,7 @@ func (ld *localDrives) saveRegistry() {
 	}
 	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups}
 	if t.Format < cluster.FormatNewest {
-		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.triedLocked().Truncate(ld.cfg.triedStep()).Seconds())
+		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.trialTimeLocked().Truncate(ld.cfg.trialSaveInterval()).Seconds())
 	}
 	ld.regDirty = ld.regDirty || !next.equal(&old)
 	ld.reg = next
@@ -133,13 +133,13 @@ func (ld *localDrives) writeRegistry() error {
 		ld.mu.Lock()
 		ld.regDirty = true
 		ld.mu.Unlock()
-		ld.note("registry", slog.LevelError, fmt.Sprintf("%s in the data directory cannot be written: %v", registryName, err))
+		ld.logOnce("registry", slog.LevelError, fmt.Sprintf("%s in the data directory cannot be written: %v", registryName, err))
 		return err
 	}
 	ld.mu.Lock()
 	ld.sealed = max(ld.sealed, cluster.Format(reg.Format))
 	ld.mu.Unlock()
-	ld.note("registry", slog.LevelInfo, "")
+	ld.logOnce("registry", slog.LevelInfo, "")
 	return nil
 }
 
@@ -158,23 +158,22 @@ func (ld *localDrives) lostItsVote(g cluster.GroupID, id cluster.ReplicaID) bool
 	return len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == id && m.Voter })
 }
 
-// ability is this node's own.
-func (ld *localDrives) ability() ability {
-	a := ability{newest: cluster.FormatNewest}
+func (ld *localDrives) localFormatSupport() formatSupport {
+	a := formatSupport{newest: cluster.FormatNewest}
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
-	a.sealed, a.tried = ld.sealed, ld.triedLocked()
+	a.sealed, a.trialTime = ld.sealed, ld.trialTimeLocked()
 	return a
 }
 
-// triedLocked is for how long this node has run releases that know the newest format of this one, as far as was written
-// down before this start. No clock is asked, which may be wrong. The caller holds mu.
-func (ld *localDrives) triedLocked() time.Duration {
-	return ld.triedBefore + time.Since(ld.began)
+// trialTimeLocked is for how long this node has run releases that know the newest format of this one, as far as was
+// written down before this start. No clock is asked, which may be wrong. The caller holds mu.
+func (ld *localDrives) trialTimeLocked() time.Duration {
+	return ld.priorTrialTime + time.Since(ld.startedAt)
 }
 
-// seal has this node's files name a format. It waits for no disk: once they do, ability says so.
-func (ld *localDrives) seal(f cluster.Format) {
+// sealFormat has this node's files name a format. It waits for no disk: once they do, localFormatSupport says so.
+func (ld *localDrives) sealFormat(f cluster.Format) {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	if ld.sealed >= f || f > cluster.FormatNewest {

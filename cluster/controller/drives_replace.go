@@ -16,27 +16,27 @@ import (
 	"cairn/storage/retry"
 )
 
-// takeBack readmits a replaced drive, because it may have the last copies of some data. The drive takes back its slot
-// and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the same
-// way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
-func (w *slotWatcher) takeBack(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
+// readmitReplaced readmits a replaced drive, because it may have the last copies of some data. The drive takes back its
+// slot and its positions, and resync compares it with the others. The drive that had them meanwhile may return in the
+// same way. Its metadata replicas are no longer members of their groups, and are removed like all such replicas.
+func (w *slotWatcher) readmitReplaced(ctx context.Context, s *slot, t *cluster.Topology, ident drive.Identity) {
 	if t.Format < cluster.Format2 {
-		w.drives.setTrouble(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
+		w.drives.setProblem(s, nil, "holds drive %s, which was replaced by another one: leave it there, it is readmitted once the upgrade is finalized ('cairn status')", ident.DriveID.Short())
 		return
 	}
 	if was := t.Drives[ident.DriveID].Path; was != s.name {
-		w.drives.setTrouble(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that cairn can compare its data with the other drives", ident.DriveID.Short(), w.cfg.slotPath(was))
+		w.drives.setProblem(s, nil, "holds drive %s, which was replaced by another one: put it back in its place, %s, so that cairn can compare its data with the other drives", ident.DriveID.Short(), w.cfg.slotPath(was))
 		return
 	}
 	op := &metapb.ReturnDriveOp{Drive: ident.DriveID[:], Path: s.name}
-	if other, ok := w.drives.recorded(t, s); ok {
+	if other, ok := w.drives.recordedDrive(t, s); ok {
 		if other.State != cluster.DriveDown {
 			poke(w.poked) // recorded as down first
 			return
 		}
 		op.Instead = other.ID[:]
 	}
-	if _, err := w.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReturnDrive{ReturnDrive: op}}); err != nil {
+	if _, err := w.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReturnDrive{ReturnDrive: op}}); err != nil {
 		w.failOpen(s, fmt.Sprintf("holds drive %s, which was replaced, and it cannot be readmitted yet", ident.DriveID.Short()), err)
 		return
 	}
@@ -51,34 +51,34 @@ func (w *slotWatcher) takeBack(ctx context.Context, s *slot, t *cluster.Topology
 // replaceRequest is an operator's request to replace the contents of a slot's directory with a new drive.
 type replaceRequest struct {
 	force  bool
-	plan   bool // only describe the effect
-	answer chan<- replaceAnswer
+	dryRun bool // only describe the effect
+	result chan<- replaceResult
 }
 
-type replaceAnswer struct {
-	told string
-	err  error
+type replaceResult struct {
+	message string
+	err     error
 }
 
 // replaceWait is how long ReplaceDrive waits for a slot that is busy: with a look at a slow disk, or until its drive is
 // recorded as down.
 const replaceWait = 20 * time.Second
 
-// askSlot passes the operator's request to the slot's loop, and repeats it while the loop returns Busy.
-func (ld *localDrives) askSlot(ctx context.Context, s *slot, r replaceRequest) (string, error) {
+// sendReplaceRequest passes the operator's request to the slot's loop, and repeats it while the loop returns Busy.
+func (ld *localDrives) sendReplaceRequest(ctx context.Context, s *slot, r replaceRequest) (string, error) {
 	err := error(errs.Newf(errs.Unavailable, "replace", s.Path, "the disk does not respond: try again"))
 	for {
-		answer := make(chan replaceAnswer, 1)
-		r.answer = answer
+		answer := make(chan replaceResult, 1)
+		r.result = answer
 		select {
-		case s.asked <- r:
+		case s.replaceRequests <- r:
 		case <-ctx.Done():
 			return "", err
 		}
 		select {
 		case a := <-answer:
 			if !errs.Is(a.err, errs.Busy) {
-				return a.told, a.err
+				return a.message, a.err
 			}
 			err = errs.Newf(errs.Unavailable, "replace", s.Path, "%v", a.err)
 		case <-ctx.Done():
@@ -90,8 +90,8 @@ func (ld *localDrives) askSlot(ctx context.Context, s *slot, r replaceRequest) (
 	}
 }
 
-// replaceHere does in the slot's loop what ReplaceDrive says. Busy: ask again.
-func (w *slotWatcher) replaceHere(ctx context.Context, s *slot, r replaceRequest) (string, error) {
+// handleReplace does in the slot's loop what ReplaceDrive says. Busy: ask again.
+func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceRequest) (string, error) {
 	bad := func(kind errs.Kind, format string, args ...any) (string, error) {
 		return "", errs.Newf(kind, "replace", s.Path, format, args...)
 	}
@@ -112,12 +112,12 @@ func (w *slotWatcher) replaceHere(ctx context.Context, s *slot, r replaceRequest
 	if err != nil {
 		return "", err
 	}
-	old, replaces := w.drives.recorded(t, s)
+	old, replaces := w.drives.recordedDrive(t, s)
 	if replaces && old.State != cluster.DriveDown {
 		poke(w.poked)
 		return bad(errs.Busy, "the previous drive is not recorded as down yet")
 	}
-	if replaces && !r.force && !w.lease.knowsOthers() {
+	if replaces && !r.force && !w.lease.peerStatesSettled() {
 		return bad(errs.Busy, "the node has only just found the cluster, and others that failed together with it may not be recorded as down yet")
 	}
 	found, _, err := drive.Inspect(w.cfg.FS, s.Path)
@@ -128,10 +128,10 @@ func (w *slotWatcher) replaceHere(ctx context.Context, s *slot, r replaceRequest
 		return bad(errs.NotFound, "directory does not exist: mount a disk there, or create the directory")
 	}
 	if w.drives.zoneOfDrive(s, old.ID) == "" {
-		return bad(errs.Conflict, needsZone)
+		return bad(errs.Conflict, needsZoneText)
 	}
-	why := w.loss(ctx, t, s, old, found)
-	if r.plan {
+	why := w.describeDataLoss(ctx, t, s, old, found)
+	if r.dryRun {
 		return planText(t, s, old, why), nil
 	}
 	if why != "" && !r.force {
@@ -141,23 +141,23 @@ func (w *slotWatcher) replaceHere(ctx context.Context, s *slot, r replaceRequest
 	if err != nil {
 		return "", err
 	}
-	w.makeDrive(s, t)
+	w.createDrive(s, t)
 	w.mu.Lock()
-	made, trouble := s.drv != nil, s.trouble
+	made, trouble := s.drv != nil, s.problem
 	id := s.id
 	w.mu.Unlock()
 	if !made {
 		return bad(errs.DriveFailed, "%s", trouble)
 	}
-	told := fmt.Sprintf("a new drive, %s, is being rebuilt at %s: 'cairn status' shows the progress", id.Short(), s.Path)
+	message := fmt.Sprintf("a new drive, %s, is being rebuilt at %s: 'cairn status' shows the progress", id.Short(), s.Path)
 	if aside != "" {
-		told += fmt.Sprintf(". The previous files are in %s: 'cairn status' shows how to free them", filepath.Join(s.Path, aside))
+		message += fmt.Sprintf(". The previous files are in %s: 'cairn status' shows how to free them", filepath.Join(s.Path, aside))
 	}
-	return told, nil
+	return message, nil
 }
 
 // planText describes the effect of replacing a drive.
-func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) string {
+func planText(t *cluster.Topology, s *slot, old cluster.Drive, obstacle string) string {
 	places := 0
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
@@ -170,27 +170,27 @@ func planText(t *cluster.Topology, s *slot, old cluster.Drive, inTheWay string) 
 	if places > 0 {
 		text += fmt.Sprintf("\nit takes the %d positions in placement groups that drive %s had, and is rebuilt from the other drives; until then, their data is degraded", places, old.ID.Short())
 	}
-	if inTheWay != "" {
-		text += "\nIN THE WAY: " + inTheWay
+	if obstacle != "" {
+		text += "\nIN THE WAY: " + obstacle
 	}
 	return text
 }
 
-// loss says what may be lost if a new drive takes the place of old, the one recorded in the slot.
-func (w *slotWatcher) loss(ctx context.Context, t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
+// describeDataLoss says what may be lost if a new drive takes the place of old, the one recorded in the slot.
+func (w *slotWatcher) describeDataLoss(ctx context.Context, t *cluster.Topology, s *slot, old cluster.Drive, found drive.State) string {
 	pgs, groups := plan.LastCopies(t, old.ID)
 	if found != drive.Empty {
-		pgs += plan.AloneOn(t, old.ID)
+		pgs += plan.UnreplicatedOn(t, old.ID)
 	}
 	if groups > 0 || pgs > 0 && !w.onlyEmptyGroups(ctx, t, old.ID) {
 		then := "bring back the drives that are down, and wait until all rebuilds have finished"
-		if plan.Awaited(t, old.ID) {
+		if plan.IsNeededForRebuild(t, old.ID) {
 			then = "other drives are being rebuilt and need this one: bring it back in its latest state"
 		}
 		return fmt.Sprintf("the previous drive %s may have the last copies of some data (placement groups: %d, metadata groups: %d): %s", old.ID.Short(), pgs, groups, then)
 	}
 	w.mu.Lock()
-	reg := registry{Drives: append([]record(nil), w.drives.reg.Drives...)}
+	reg := registry{Drives: append([]driveRecord(nil), w.drives.reg.Drives...)}
 	w.mu.Unlock()
 	if why, known := reg.unmounted(&w.cfg, s.name, s.Path); known {
 		return why + ": mount the new disk first, or the drive fills the file system that contains the directory"
@@ -206,11 +206,11 @@ func (w *slotWatcher) onlyEmptyGroups(ctx context.Context, t *cluster.Topology, 
 	for _, pg := range t.PGs {
 		one := *t
 		one.PGs, one.Groups = map[storage.PGID]cluster.PG{pg.ID: pg}, nil
-		if last, _ := plan.LastCopies(&one, id); last+plan.AloneOn(&one, id) > 0 {
+		if last, _ := plan.LastCopies(&one, id); last+plan.UnreplicatedOn(&one, id) > 0 {
 			pgs = append(pgs, pg.ID)
 		}
 	}
-	return w.cfg.Unreferred != nil && w.cfg.Unreferred(ctx, pgs)
+	return w.cfg.Unreferenced != nil && w.cfg.Unreferenced(ctx, pgs)
 }
 
 // replaceAt passes a request to the slot with the given directory or recorded path.
@@ -218,7 +218,7 @@ func (ld *localDrives) replaceAt(ctx context.Context, path string, r replaceRequ
 	var paths []string
 	for _, s := range ld.slots {
 		if paths = append(paths, s.Path); path == s.name || filepath.Clean(path) == s.Path {
-			return ld.askSlot(ctx, s, r)
+			return ld.sendReplaceRequest(ctx, s, r)
 		}
 	}
 	return "", errs.Newf(errs.NotFound, "replace", "", "node %s has no drive at %s: there are %s", ld.cfg.Node, path, strings.Join(paths, ", "))

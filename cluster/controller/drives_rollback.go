@@ -25,18 +25,18 @@ func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *cluster.Topo
 	_, groups := plan.LastCopies(t, ident.DriveID)
 	switch {
 	case t.Format < cluster.Format4:
-		w.drives.setTrouble(s, nil, "%s. Bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there", why, replaceCommand(&w.cfg, s.Path))
+		w.drives.setProblem(s, nil, "%s. Bring back the drive in its latest state. If that is lost, %s sets the image aside and rebuilds the drive there", why, replaceCommand(&w.cfg, s.Path))
 		return
 	case !current || groups > 0:
-		w.drives.setTrouble(s, nil, "%s. It can catch up only while the metadata has a majority without it: bring back the other drives, or this one in its latest state. %s", why, without)
+		w.drives.setProblem(s, nil, "%s. It can catch up only while the metadata has a majority without it: bring back the other drives, or this one in its latest state. %s", why, without)
 		return
 	}
-	w.drives.setTrouble(s, nil, "%s. cairn lets it catch up", why)
+	w.drives.setProblem(s, nil, "%s. cairn lets it catch up", why)
 	if t.Drives[ident.DriveID].State != cluster.DriveDown {
 		poke(w.poked) // recorded as down first
 		return
 	}
-	if !w.lease.knowsOthers() {
+	if !w.lease.peerStatesSettled() {
 		return
 	}
 	w.mu.Lock()
@@ -45,7 +45,7 @@ func (w *slotWatcher) readmitImage(ctx context.Context, s *slot, t *cluster.Topo
 		starts = max(starts, r.Starts)
 	}
 	w.mu.Unlock()
-	res, err := w.view.sys(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: ident.DriveID[:], Starts: starts}))
+	res, err := w.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: ident.DriveID[:], Starts: starts}))
 	if err == nil {
 		w.drives.refresh(ctx)
 		ident, err = w.renewImage(s, ident, res.Starts)
@@ -83,7 +83,7 @@ func (w *slotWatcher) renewImage(s *slot, ident drive.Identity, starts uint64) (
 	if fsys, err = w.drives.fence(fsys, s.Path, ident.DriveID); err != nil {
 		return ident, err
 	}
-	if _, err := aside.Move(fsys, s.Path, aside.Name(aside.Outdated, w.cfg.Now()), stores()...); err != nil {
+	if _, err := aside.Move(fsys, s.Path, aside.Name(aside.Outdated, w.cfg.Now()), metadataDirs()...); err != nil {
 		return ident, err
 	}
 	ident.Starts = starts
@@ -112,7 +112,7 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	id := d.ID()
 	switch {
 	case t.Format >= cluster.Format4:
-		if _, err := rc.view.sys(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})); err != nil {
+		if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true, MetadataLost: found.lost})); err != nil {
 			return err
 		}
 		rc.log.Warn("drive was rolled back, comparing its data with other drives", "drive", id.Short(), "path", s.Path)
@@ -129,7 +129,7 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	return nil
 }
 
-// oldImage describes a drive that counts fewer starts than the store has seen.
-func oldImage(id drive.Identity, starts uint64) string {
+// oldImageText describes a drive that counts fewer starts than the store has seen.
+func oldImageText(id drive.Identity, starts uint64) string {
 	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d)", id.DriveID.Short(), id.Starts, starts)
 }

@@ -25,12 +25,12 @@ type speedMonitor struct {
 }
 
 const (
-	probesKept  = 4                      // number of recent probes that determine a drive's speed
-	largeKept   = 8                      // the same for large probes, which are not compared directly
-	largeEvery  = 20 * time.Second       // between large probes, if that much is written to the drive
-	probeSoon   = 250 * time.Millisecond // between probes after one that took unusually long
-	quickFor    = time.Minute            // a slow drive is normal again after it has been fast for this long
-	comparedMax = 100                    // number of peers that a drive is compared with: a random sample is as good as all
+	probesKept        = 4                      // number of recent probes that determine a drive's speed
+	largeKept         = 8                      // the same for large probes, which are not compared directly
+	largeEvery        = 20 * time.Second       // between large probes, if that much is written to the drive
+	fastProbeInterval = 250 * time.Millisecond // between probes after one that took unusually long
+	recoveryPeriod    = time.Minute            // a slow drive is normal again after it has been fast for this long
+	comparedMax       = 100                    // number of peers that a drive is compared with: a random sample is as good as all
 )
 
 // How long a drive must be slower than its peers before it counts as slow.
@@ -41,36 +41,36 @@ const (
 	slowLarge          = 30 * time.Second // only large probes are slow: the peers must have had one in the meantime
 )
 
-// pace is the speed of the drive in a slot. The drive is probed while it is used or slow, so an idle store does
+// speedTracker is the speed of the drive in a slot. The drive is probed while it is used or slow, so an idle store does
 // nothing.
-type pace struct {
+type speedTracker struct {
 	mu sync.Mutex
-	measured
+	probeStats
 }
 
-// measured is what probes have found out about one drive.
-type measured struct {
+// probeStats is what probes have found out about one drive.
+type probeStats struct {
 	drive storage.DriveID
 	times [placement.Timed]struct {
 		latest [largeKept]time.Duration
 		n      int
 	}
-	began      time.Time       // of the probe in progress; zero: there is none
-	large      time.Time       // when the latest large probe began
-	bytes      int64           // appended to the drive by then
-	largeNext  bool            // a large probe is due
-	largeOften bool            // a large probe follows each regular one, because the times so far are too few or suspicious
-	lastLarge  placement.Speed // times of the latest large probe
-	last       placement.Speed // times of the latest small probe
-	unjudged   bool            // last is new
-	counted    bool            // doubt includes the latest probe
-	again      bool            // a small probe is due at the next opportunity
-	doubt      doubt
-	speed      placement.Speed
-	behind     streak    // speed is much slower than that of the peers
-	small      streak    // that also applies to small probes alone
-	slowAt     time.Time // since when the drive counts as slow
-	quickAt    time.Time // since when a slow drive is fast; zero: it is not
+	began       time.Time       // of the probe in progress; zero: there is none
+	large       time.Time       // when the latest large probe began
+	bytes       int64           // appended to the drive by then
+	largeNext   bool            // a large probe is due
+	largeOften  bool            // a large probe follows each regular one, because the times so far are too few or suspicious
+	lastLarge   placement.Speed // times of the latest large probe
+	last        placement.Speed // times of the latest small probe
+	unevaluated bool            // last is new
+	counted     bool            // doubt includes the latest probe
+	again       bool            // a small probe is due at the next opportunity
+	suspicion   suspicion
+	speed       placement.Speed
+	behind      streak    // speed is much slower than that of the peers
+	small       streak    // that also applies to small probes alone
+	slowAt      time.Time // since when the drive counts as slow
+	fastSince   time.Time // since when a slow drive is fast; zero: it is not
 }
 
 // streak is the time since which something has been true without a break. It is zero while that is false.
@@ -89,38 +89,38 @@ func (s *streak) lasted(d time.Duration) bool {
 	return !s.since.IsZero() && time.Since(s.since) >= d
 }
 
-// doubt counts the probes of a drive since one of them was slow. The zero value means that there is no doubt.
-type doubt struct {
+// suspicion counts the probes of a drive since one of them was slow. The zero value means that there is no doubt.
+type suspicion struct {
 	since       time.Time
 	slow, quick int
 }
 
 // add counts a probe. The doubt ends when clearly more than a third of the probes were fast.
-func (d *doubt) add(slow bool) {
+func (d *suspicion) add(slow bool) {
 	switch {
 	case slow && d.slow == 0:
-		*d = doubt{since: time.Now(), slow: 1}
+		*d = suspicion{since: time.Now(), slow: 1}
 	case slow:
 		d.slow++
 	case d.slow > 0:
 		if d.quick++; d.quick > d.slow/2+2 {
-			*d = doubt{}
+			*d = suspicion{}
 		}
 	}
 }
 
 // confirmed reports whether two thirds of the probes were slow for a period. If they take so long that there are only
 // a few, four of five must be slow.
-func (d *doubt) confirmed(period time.Duration) bool {
-	if d.slow < int(period/probeSoon)/2 {
+func (d *suspicion) confirmed(period time.Duration) bool {
+	if d.slow < int(period/fastProbeInterval)/2 {
 		return d.slow > 0 && d.slow >= 4*d.quick && time.Since(d.since) >= slowAlone
 	}
 	return d.slow >= 2*d.quick && time.Since(d.since) >= period
 }
 
-// note records a time. The second best of the recent times counts, so that a moment of load does not. None counts
+// record records a time. The second best of the recent times counts, so that a moment of load does not. None counts
 // before there are enough.
-func (m *measured) note(what int, took time.Duration) {
+func (m *probeStats) record(what int, took time.Duration) {
 	if took <= 0 {
 		return // there was nothing to read, or no time passed
 	}
@@ -137,24 +137,24 @@ func (m *measured) note(what int, took time.Duration) {
 	}
 }
 
-// noteSmall records the times of a small probe. If they are unusual for this drive, the next probe follows soon: when
+// recordSmall records the times of a small probe. If they are unusual for this drive, the next probe follows soon: when
 // load slows down all drives, each must know the new times of its peers before it counts as slow.
-func (m *measured) noteSmall(read, write time.Duration) {
-	m.last.Takes[placement.SmallRead], m.last.Takes[placement.SmallWrite], m.unjudged = read, write, true
-	m.note(placement.SmallRead, read)
-	m.note(placement.SmallWrite, write)
+func (m *probeStats) recordSmall(read, write time.Duration) {
+	m.last.Takes[placement.SmallRead], m.last.Takes[placement.SmallWrite], m.unevaluated = read, write, true
+	m.record(placement.SmallRead, read)
+	m.record(placement.SmallWrite, write)
 	m.again = !m.speed.Slow && m.last.SlowerThan([]placement.Speed{m.speed}, true)
 }
 
-// takesRow and speedFrom convert a speed to and from the form in which nodes exchange it.
-func takesRow(takes [placement.Timed]time.Duration) (us []uint64) {
+// latenciesToWire and speedFromWire convert a speed to and from the form in which nodes exchange it.
+func latenciesToWire(takes [placement.Timed]time.Duration) (us []uint64) {
 	for _, t := range takes {
 		us = append(us, uint64(t.Microseconds()))
 	}
 	return us
 }
 
-func speedFrom(r *nodepb.DriveSpace) (s placement.Speed) {
+func speedFromWire(r *nodepb.DriveSpace) (s placement.Speed) {
 	for i, us := range r.TakesUs[:min(len(r.TakesUs), placement.Timed)] {
 		s.Takes[i] = time.Duration(us) * time.Microsecond
 	}
@@ -164,12 +164,12 @@ func speedFrom(r *nodepb.DriveSpace) (s placement.Speed) {
 
 // speedOf returns the speed of the drive in a slot, as far as it is known.
 func (s *slot) speedOf(id storage.DriveID) placement.Speed {
-	s.pace.mu.Lock()
-	defer s.pace.mu.Unlock()
-	if s.pace.drive != id {
+	s.speed.mu.Lock()
+	defer s.speed.mu.Unlock()
+	if s.speed.drive != id {
 		return placement.Speed{}
 	}
-	return s.pace.speed
+	return s.speed.speed
 }
 
 // speedLoop probes the local drives, and compares them with the drives of all nodes.
@@ -187,13 +187,13 @@ func (sm *speedMonitor) speedLoop(ctx context.Context) {
 		case <-soon:
 		}
 		if soon = nil; sm.probeAll(ctx, regular) {
-			soon = time.After(probeSoon)
+			soon = time.After(fastProbeInterval)
 		}
 	}
 }
 
-// probed is a local drive in one round of probes.
-type probed struct {
+// probeTarget is a local drive in one round of probes.
+type probeTarget struct {
 	slot  *slot
 	drive *drive.Drive
 	last  placement.Speed
@@ -201,49 +201,49 @@ type probed struct {
 
 // probeAll judges the local drives and begins their next probes. It reports whether any probe is in progress.
 func (sm *speedMonitor) probeAll(ctx context.Context, regular bool) (probing bool) {
-	var all []probed
+	var all []probeTarget
 	for _, s := range sm.slots {
 		sm.mu.Lock()
 		d := s.drv
 		sm.mu.Unlock()
 		if d != nil && d.Failed() == nil {
-			all = append(all, probed{s, d, s.pace.latest(d.ID(), regular)})
+			all = append(all, probeTarget{s, d, s.speed.latest(d.ID(), regular)})
 		}
 	}
 	compare := false
 	for _, p := range all {
-		compare = sm.judge(p.slot, all) || compare
+		compare = sm.evaluate(p.slot, all) || compare
 	}
 	for _, p := range all {
-		probing = sm.probe(ctx, &p.slot.pace, p.drive, regular, compare) || probing
+		probing = sm.probe(ctx, &p.slot.speed, p.drive, regular, compare) || probing
 	}
 	return probing
 }
 
 // latest returns the times of the drive's latest small probe. A probe that is overdue counts as a write with its
 // time so far.
-func (p *pace) latest(id storage.DriveID, regular bool) placement.Speed {
+func (p *speedTracker) latest(id storage.DriveID, regular bool) placement.Speed {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.drive != id {
-		p.measured = measured{drive: id}
+		p.probeStats = probeStats{drive: id}
 	}
-	if took := time.Since(p.began); !p.began.IsZero() && took >= probeSoon && (regular || !p.began.Equal(p.large)) {
-		p.noteSmall(0, took)
+	if took := time.Since(p.began); !p.began.IsZero() && took >= fastProbeInterval && (regular || !p.began.Equal(p.large)) {
+		p.recordSmall(0, took)
 	}
 	return p.last
 }
 
 // probe begins a probe if one is due, and reports whether one is in progress. If compare is set, even an idle drive is
 // probed, because another one is compared with it.
-func (sm *speedMonitor) probe(ctx context.Context, p *pace, d *drive.Drive, regular, compare bool) bool {
+func (sm *speedMonitor) probe(ctx context.Context, p *speedTracker, d *drive.Drive, regular, compare bool) bool {
 	used, bytes := regular && d.Used(), d.AppendedBytes()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.began.IsZero() {
 		return true
 	}
-	small := used || regular && (p.speed.Slow || p.behind.lasted(0)) || compare || p.again || p.doubt.slow > 0
+	small := used || regular && (p.speed.Slow || p.behind.lasted(0)) || compare || p.again || p.suspicion.slow > 0
 	large := !small && p.largeNext // a large probe follows a small one, so that it does not delay it
 	if !small && !large {
 		return false
@@ -264,25 +264,25 @@ func (sm *speedMonitor) probe(ctx context.Context, p *pace, d *drive.Drive, regu
 		p.began = time.Time{}
 		switch {
 		case err != nil:
-			p.doubt = doubt{}
+			p.suspicion = suspicion{}
 		case large:
 			p.lastLarge.Takes[placement.LargeRead], p.lastLarge.Takes[placement.LargeWrite] = read, write
-			p.note(placement.LargeRead, read)
-			p.note(placement.LargeWrite, write)
+			p.record(placement.LargeRead, read)
+			p.record(placement.LargeWrite, write)
 		default:
-			p.noteSmall(read, write)
+			p.recordSmall(read, write)
 		}
 	})
 	return true
 }
 
-// judge decides whether a drive is slow. It reports whether that is in doubt after more than one slow probe.
-func (sm *speedMonitor) judge(s *slot, local []probed) bool {
-	p := &s.pace
+// evaluate decides whether a drive is slow. It reports whether that is in doubt after more than one slow probe.
+func (sm *speedMonitor) evaluate(s *slot, local []probeTarget) bool {
+	p := &s.speed
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.unjudged && !p.speed.Slow {
-		return p.doubt.slow > 1
+	if !p.unevaluated && !p.speed.Slow {
+		return p.suspicion.slow > 1
 	}
 	peers, neighbors := sm.peersOf(p.drive), sm.neighborsOf(p.drive, local)
 	small, period := p.speed, slowAmongNeighbors
@@ -290,34 +290,34 @@ func (sm *speedMonitor) judge(s *slot, local []probed) bool {
 	if len(neighbors) == 0 {
 		period = slowAlone
 	}
-	if p.unjudged = false; !p.speed.Slow && !p.counted {
-		slow := p.last.SlowerThan(peers, false) && (len(neighbors) == 0 || p.last.SlowerThan(neighbors, false)) && sm.maySlow(p.drive)
+	if p.unevaluated = false; !p.speed.Slow && !p.counted {
+		slow := p.last.SlowerThan(peers, false) && (len(neighbors) == 0 || p.last.SlowerThan(neighbors, false)) && sm.mayMarkSlow(p.drive)
 		if p.counted = slow || p.began.IsZero(); p.counted { // a probe in progress can still turn out to be slow
-			p.doubt.add(slow)
+			p.suspicion.add(slow)
 		}
 	}
 	behind := p.behind.set(p.speed.SlowerThan(peers, p.speed.Slow))
-	certain := p.small.set(small.SlowerThan(peers, false)) && p.doubt.confirmed(period) || p.small.lasted(slowAnyway) || p.behind.lasted(slowLarge)
+	certain := p.small.set(small.SlowerThan(peers, false)) && p.suspicion.confirmed(period) || p.small.lasted(slowAnyway) || p.behind.lasted(slowLarge)
 	n := p.times[placement.LargeWrite].n
-	p.largeOften = n > 0 && n < probesKept || !p.speed.Slow && (behind || p.lastLarge.SlowerThan(peers, false)) && sm.maySlow(p.drive)
+	p.largeOften = n > 0 && n < probesKept || !p.speed.Slow && (behind || p.lastLarge.SlowerThan(peers, false)) && sm.mayMarkSlow(p.drive)
 	switch {
-	case certain && !p.speed.Slow && sm.maySlow(p.drive):
-		p.speed.Slow, p.slowAt, p.quickAt, p.doubt = true, sm.cfg.Now(), time.Time{}, doubt{}
+	case certain && !p.speed.Slow && sm.mayMarkSlow(p.drive):
+		p.speed.Slow, p.slowAt, p.fastSince, p.suspicion = true, sm.cfg.Now(), time.Time{}, suspicion{}
 		sm.log.Warn("drive is much slower than its peers, avoiding it", "drive", p.drive.Short(), "path", s.Path, "takes", p.speed.Takes)
 	case behind:
-		p.quickAt = time.Time{}
-	case p.speed.Slow && p.quickAt.IsZero():
-		p.quickAt = time.Now()
-	case p.speed.Slow && time.Since(p.quickAt) >= quickFor:
+		p.fastSince = time.Time{}
+	case p.speed.Slow && p.fastSince.IsZero():
+		p.fastSince = time.Now()
+	case p.speed.Slow && time.Since(p.fastSince) >= recoveryPeriod:
 		p.speed.Slow = false
 		sm.log.Info("drive is as fast as its peers again", "drive", p.drive.Short(), "path", s.Path, "takes", p.speed.Takes)
 	}
-	return p.doubt.slow > 1
+	return p.suspicion.slow > 1
 }
 
 // neighborsOf returns the latest probes of a drive's peers on this node. They ran at the same moment as its own, and
 // therefore under the same load.
-func (sm *speedMonitor) neighborsOf(id storage.DriveID, local []probed) (neighbors []placement.Speed) {
+func (sm *speedMonitor) neighborsOf(id storage.DriveID, local []probeTarget) (neighbors []placement.Speed) {
 	t := sm.view.Topology()
 	for _, p := range local {
 		if o := p.drive.ID(); isPeer(t, id, o) {
@@ -341,7 +341,7 @@ func (sm *speedMonitor) peersOf(id storage.DriveID) (peers []placement.Speed) {
 	}
 	for o, s := range *spaces {
 		if isPeer(t, id, o) {
-			peers = append(peers, updated(s.Speed))
+			peers = append(peers, clampLargeLatencies(s.Speed))
 		}
 		if len(peers) == comparedMax {
 			break
@@ -350,9 +350,10 @@ func (sm *speedMonitor) peersOf(id storage.DriveID) (peers []placement.Speed) {
 	return peers
 }
 
-// updated returns a peer's speed with times for large probes that are at least those for small ones. Large probes are
-// rare, so their times may be from before the present load. A drive that is probed more often would then seem slow.
-func updated(s placement.Speed) placement.Speed {
+// clampLargeLatencies returns a peer's speed with times for large probes that are at least those for small ones. Large
+// probes are rare, so their times may be from before the present load. A drive that is probed more often would then
+// seem slow.
+func clampLargeLatencies(s placement.Speed) placement.Speed {
 	for _, kinds := range [...][2]int{{placement.LargeRead, placement.SmallRead}, {placement.LargeWrite, placement.SmallWrite}} {
 		if large := &s.Takes[kinds[0]]; *large > 0 {
 			*large = max(*large, s.Takes[kinds[1]])
@@ -361,8 +362,8 @@ func updated(s placement.Speed) placement.Speed {
 	return s
 }
 
-// maySlow reports whether one more drive of this one's zone may be called slow: a quarter of them, or one.
-func (sm *speedMonitor) maySlow(id storage.DriveID) bool {
+// mayMarkSlow reports whether one more drive of this one's zone may be called slow: a quarter of them, or one.
+func (sm *speedMonitor) mayMarkSlow(id storage.DriveID) bool {
 	t, slow, all := sm.view.Topology(), 0, 0
 	for o, s := range *sm.view.Spaces() {
 		if t.Drives[o].Zone == t.Drives[id].Zone && t.Drives[o].State == cluster.DriveActive {
@@ -378,10 +379,10 @@ func (sm *speedMonitor) maySlow(id storage.DriveID) bool {
 // slowText returns since when a drive is slow, how slow, and what to do. "": it is not slow, or as quick as its peers
 // again and only counts as slow until that lasts.
 func (sm *speedMonitor) slowText(s *slot, id storage.DriveID) (since time.Time, text string) {
-	s.pace.mu.Lock()
-	speed, since, quick := s.pace.speed, s.pace.slowAt, !s.pace.quickAt.IsZero()
-	known := s.pace.drive == id
-	s.pace.mu.Unlock()
+	s.speed.mu.Lock()
+	speed, since, quick := s.speed.speed, s.speed.slowAt, !s.speed.fastSince.IsZero()
+	known := s.speed.drive == id
+	s.speed.mu.Unlock()
 	if !known || !speed.Slow || quick {
 		return time.Time{}, ""
 	}
@@ -397,5 +398,5 @@ func (sm *speedMonitor) slowText(s *slot, id storage.DriveID) (since time.Time, 
 	if len(takes) == 0 { // its peers are slower by now
 		return time.Time{}, ""
 	}
-	return since, fmt.Sprintf("slow: %s. It keeps its data and is avoided until it is fast again. If it stays slow, check its cable and its health (smartctl -a). To replace it, first move its data to other drives: 'cairn drive retire %s'", strings.Join(takes, ", "), cluster.Argument(string(sm.cfg.Node)+":"+s.Path))
+	return since, fmt.Sprintf("slow: %s. It keeps its data and is avoided until it is fast again. If it stays slow, check its cable and its health (smartctl -a). To replace it, first move its data to other drives: 'cairn drive retire %s'", strings.Join(takes, ", "), cluster.ShellArgument(string(sm.cfg.Node)+":"+s.Path))
 }

@@ -36,7 +36,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 	out := make([]DriveStatus, len(ld.slots))
 	for i, s := range ld.slots {
 		ld.mu.Lock()
-		d, id, trouble, starts, left, medium := s.drv, s.id, s.trouble, s.ident.Starts, s.left, s.medium
+		d, id, trouble, starts, left, medium := s.drv, s.id, s.problem, s.ident.Starts, s.released, s.medium
 		ld.mu.Unlock()
 		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium}
 		if d != nil {
@@ -45,7 +45,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 			var slow string
 			st.Slow, slow = ld.speed.slowText(s, id)
 			st.Trouble = cmp.Or(trouble, slow)
-		} else if rec, ok := ld.recorded(t, s); ok {
+		} else if rec, ok := ld.recordedDrive(t, s); ok {
 			st.Drive = rec
 		}
 		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)
@@ -54,8 +54,8 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 	return out
 }
 
-// rollbackShown is how long DriveStatus mentions a rollback of a drive that has caught up.
-const rollbackShown = 24 * time.Hour
+// rollbackReportPeriod is how long DriveStatus mentions a rollback of a drive that has caught up.
+const rollbackReportPeriod = 24 * time.Hour
 
 // recentRollback returns when a drive was readmitted as an old image, or zero if that was long ago, and whether it
 // still lacks shards, or its zone lacks replicas.
@@ -65,7 +65,7 @@ func (ld *localDrives) recentRollback(t *cluster.Topology, id storage.DriveID) (
 		return time.Time{}, false
 	}
 	at = time.UnixMilli(ms)
-	recent := ld.cfg.Groups.Now().Sub(at) <= rollbackShown
+	recent := ld.cfg.Groups.Now().Sub(at) <= rollbackReportPeriod
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince { // as the command ReadmitImage has set it
 			moves := !pg.Previous[i].IsZero()

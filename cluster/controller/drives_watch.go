@@ -36,31 +36,30 @@ func (w *slotWatcher) watchSlot(ctx context.Context, s *slot) {
 			return
 		case <-timer.C:
 		case <-s.poke:
-		case r := <-s.asked:
-			told, err := w.replaceHere(ctx, s, r)
-			r.answer <- replaceAnswer{told, err} // has room for it
+		case r := <-s.replaceRequests:
+			message, err := w.handleReplace(ctx, s, r)
+			r.result <- replaceResult{message, err} // has room for it
 			continue
 		}
-		w.step(ctx, s)
+		w.checkSlot(ctx, s)
 		timer.Reset(pulse.After(w.cfg.Tick))
 	}
 }
 
-// step looks at the slot once.
-func (w *slotWatcher) step(ctx context.Context, s *slot) {
+func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	w.mu.Lock()
-	d, closing, left := s.drv, s.closing, s.left
+	d, closing, left := s.drv, s.closing, s.released
 	w.mu.Unlock()
 	if left {
 		return
 	}
-	s.since.Store(time.Now().UnixNano())
-	defer s.since.Store(0)
+	s.checkStartedAt.Store(time.Now().UnixNano())
+	defer s.checkStartedAt.Store(0)
 	if d != nil {
 		err := d.Failed()
 		if err == nil {
 			if err = d.Check(); err == nil {
-				w.lookAtSpace(s, d)
+				w.updateUsage(s, d)
 			}
 		}
 		if err != nil {
@@ -79,83 +78,84 @@ func (w *slotWatcher) step(ctx context.Context, s *slot) {
 	reg := registry{Drives: slices.Clone(w.drives.reg.Drives)}
 	fails, fail := s.fails, s.fail
 	w.mu.Unlock()
-	if fails != s.retries.seen {
-		s.retries.seen = fails
-		s.retries.failed(fail, true, w.cfg.Tick)
+	if fails != s.backoff.seen {
+		s.backoff.seen = fails
+		s.backoff.recordFailure(fail, true, w.cfg.Tick)
 	}
-	f := look(&w.cfg, s.Slot, &reg)
+	f := inspectSlot(&w.cfg, s.Slot, &reg)
 	if vfsx.IsShortage(f.Err) {
 		vfsx.LogResourceShortage(w.cfg.FS, w.log, f.Err)
 		return // this says nothing about the directory: the next check does
 	}
 	if f.Err != nil || f.State != drive.Empty {
-		s.empty = 0
+		s.emptyChecks = 0
 	}
 	if f.Err == nil && f.State != drive.Formatted {
 		w.mu.Lock()
 		s.gone = true
 		w.mu.Unlock()
-		s.retries.again()
+		s.backoff.reset()
 	}
 	switch {
 	case f.Err != nil:
-		w.drives.setTrouble(s, nil, "%s", troubleText(&w.cfg, s.Path, "cannot be read", f.Err))
-	case f.Unmount:
-		w.drives.setTrouble(s, nil, "the directory is empty, and %s: mount the disk. If that is lost, put another one there and rebuild the drive with %s", f.why, replaceCommand(&w.cfg, s.Path))
+		w.drives.setProblem(s, nil, "%s", problemText(&w.cfg, s.Path, "cannot be read", f.Err))
+	case f.Unmounted:
+		w.drives.setProblem(s, nil, "the directory is empty, and %s: mount the disk. If that is lost, put another one there and rebuild the drive with %s", f.why, replaceCommand(&w.cfg, s.Path))
 	case f.State == drive.Missing:
-		w.stepMissing(s)
+		w.handleMissing(s)
 	case f.State == drive.ForeignFiles:
-		w.drives.setTrouble(s, nil, "%s", foreignFiles(&w.cfg, s.Path))
+		w.drives.setProblem(s, nil, "%s", foreignFilesText(&w.cfg, s.Path))
 	case f.State == drive.Empty:
-		if s.empty++; s.empty < 2 {
+		if s.emptyChecks++; s.emptyChecks < 2 {
 			return
 		}
-		w.stepEmpty(ctx, s)
+		w.handleEmpty(ctx, s)
 	default:
-		w.stepFormatted(ctx, s, f.Identity)
+		w.handleFormatted(ctx, s, f.Identity)
 	}
 }
 
-// stepMissing creates the directory of a slot that never had a drive, if that is allowed.
-func (w *slotWatcher) stepMissing(s *slot) {
-	if _, ok := w.drives.recorded(w.view.Topology(), s); ok {
-		w.drives.setTrouble(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
+// handleMissing creates the directory of a slot that never had a drive, if that is allowed.
+func (w *slotWatcher) handleMissing(s *slot) {
+	if _, ok := w.drives.recordedDrive(w.view.Topology(), s); ok {
+		w.drives.setProblem(s, nil, "the directory is missing: bring the drive back, or create an empty directory there to rebuild it")
 		return
 	}
 	if s.Named {
-		w.drives.setTrouble(s, nil, "%s", missingFolder(s.Path))
+		w.drives.setProblem(s, nil, "%s", missingDirText(s.Path))
 		return
 	}
-	if _, err := w.cfg.FS.Stat(filepath.Dir(s.Path)); err != nil && !within(s.Path, w.cfg.DataDir) {
-		w.drives.setTrouble(s, nil, "neither the directory nor its parent exists: mount the disk")
+	if _, err := w.cfg.FS.Stat(filepath.Dir(s.Path)); err != nil && !isBelow(s.Path, w.cfg.DataDir) {
+		w.drives.setProblem(s, nil, "neither the directory nor its parent exists: mount the disk")
 		return
 	}
-	if err := w.drives.prepareFolder(s.Slot); err != nil {
-		w.drives.setTrouble(s, nil, "the directory cannot be created: %v", err)
+	if err := w.drives.prepareDir(s.Slot); err != nil {
+		w.drives.setProblem(s, nil, "the directory cannot be created: %v", err)
 		return
 	}
 	poke(s.poke)
 }
 
-// stepEmpty creates a new drive in an empty directory: an additional one, or a replacement for the one recorded there.
-func (w *slotWatcher) stepEmpty(ctx context.Context, s *slot) {
-	if s.retries.rest() {
+// handleEmpty creates a new drive in an empty directory: an additional one, or a replacement for the one recorded
+// there.
+func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
+	if s.backoff.waiting() {
 		return
 	}
 	t, err := w.view.readTopology(ctx)
 	if err != nil { // no leader now: the directory waits
 		if w.mountAwaited(s) {
-			w.drives.setTrouble(s, nil, "the directory is empty, although a drive of this store belongs there. If its disk is not mounted, mount it")
+			w.drives.setProblem(s, nil, "the directory is empty, although a drive of this store belongs there. If its disk is not mounted, mount it")
 		}
 		return
 	}
-	old, replaces := w.drives.recorded(t, s)
+	old, replaces := w.drives.recordedDrive(t, s)
 	if replaces && old.State != cluster.DriveDown {
 		poke(w.poked) // recorded first, replaced then
 		return
 	}
 	if replaces && old.Leaving {
-		w.drives.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, is being retired: cairn creates no new one here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&w.cfg, s.Path))
+		w.drives.setProblem(s, nil, "the directory is empty, and drive %s, which was here, is being retired: cairn creates no new one here. If one is to take its place, %s", old.ID.Short(), replaceCommand(&w.cfg, s.Path))
 		return
 	}
 	w.mu.Lock()
@@ -164,19 +164,20 @@ func (w *slotWatcher) stepEmpty(ctx context.Context, s *slot) {
 	// here.
 	emptied := s.id == old.ID || w.cfg.Cluster == nil && r != nil && r.MountedAt != "" && !r.Apart
 	w.mu.Unlock()
-	if replaces && !emptied && !w.lease.knowsOthers() {
+	if replaces && !emptied && !w.lease.peerStatesSettled() {
 		return
 	}
-	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.emptyByNow(ctx, t, s, old.ID)) {
-		w.drives.setTrouble(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of some data (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
+	if pgs, groups := plan.LastCopies(t, old.ID); replaces && !emptied && (groups > 0 || pgs > 0 && !w.onlyEmptyGroupsThrottled(ctx, t, s, old.ID)) {
+		w.drives.setProblem(s, nil, "the directory is empty, and drive %s, which was here, may have the last copies of some data (%d placement groups, %d groups of metadata), because other drives are down or being rebuilt: bring them back. To give up permanently lost data, run %s",
 			old.ID.Short(), pgs, groups, replaceCommand(&w.cfg, s.Path, "--force"))
 		return
 	}
-	w.makeDrive(s, t)
+	w.createDrive(s, t)
 }
 
-// emptyByNow is onlyEmptyGroups for a slot that waits. That reads all metadata, so it is tried only now and then.
-func (w *slotWatcher) emptyByNow(ctx context.Context, t *cluster.Topology, s *slot, id storage.DriveID) bool {
+// onlyEmptyGroupsThrottled is onlyEmptyGroups for a slot that waits. That reads all metadata, so it is tried only now
+// and then.
+func (w *slotWatcher) onlyEmptyGroupsThrottled(ctx context.Context, t *cluster.Topology, s *slot, id storage.DriveID) bool {
 	const every = 10 * time.Minute
 	if time.Since(s.rowsRead) < every {
 		return false
@@ -189,19 +190,19 @@ func (w *slotWatcher) emptyByNow(ctx context.Context, t *cluster.Topology, s *sl
 func (w *slotWatcher) mountAwaited(s *slot) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return s.trouble == "" && w.drives.reg.names(s.name)
+	return s.problem == "" && w.drives.reg.hasSlot(s.name)
 }
 
-// makeDrive creates a new drive in an empty directory, in place of the one recorded there.
-func (w *slotWatcher) makeDrive(s *slot, t *cluster.Topology) {
+// createDrive creates a new drive in an empty directory, in place of the one recorded there.
+func (w *slotWatcher) createDrive(s *slot, t *cluster.Topology) {
 	id, err := w.newID()
 	if err != nil {
-		w.drives.setTrouble(s, nil, "%v", err)
+		w.drives.setProblem(s, nil, "%v", err)
 		return
 	}
 	zone := w.drives.zoneOfDrive(s, id)
 	if zone == "" {
-		w.drives.setTrouble(s, nil, needsZone)
+		w.drives.setProblem(s, nil, needsZoneText)
 		return
 	}
 	ident := drive.Identity{Format: int(t.Format), StoreID: t.StoreID, DriveID: id, Node: string(w.cfg.Node), Zone: string(zone), Path: s.name}
@@ -210,19 +211,19 @@ func (w *slotWatcher) makeDrive(s *slot, t *cluster.Topology) {
 		return
 	}
 	w.log.Info("created new drive in empty directory", "drive", storage.DriveID(id).Short(), "path", s.Path)
-	w.adopt(s, t, ident)
+	w.addNewDrive(s, t, ident)
 }
 
-// leaderPatience is how long a drive that came back waits for a leader of the system group. There may be none without
-// this drive.
-const leaderPatience = 2 * time.Second
+// leaderWaitTimeout is how long a drive that came back waits for a leader of the system group. There may be none
+// without this drive.
+const leaderWaitTimeout = 2 * time.Second
 
-// stepFormatted opens a drive that came back, or says why not.
-func (w *slotWatcher) stepFormatted(ctx context.Context, s *slot, ident drive.Identity) {
-	if s.retries.rest() {
+// handleFormatted opens a drive that came back, or says why not.
+func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.Identity) {
+	if s.backoff.waiting() {
 		return
 	}
-	asking, cancel := context.WithTimeout(ctx, leaderPatience)
+	asking, cancel := context.WithTimeout(ctx, leaderWaitTimeout)
 	t, err := w.view.readTopology(asking)
 	cancel()
 	if err != nil {
@@ -232,7 +233,7 @@ func (w *slotWatcher) stepFormatted(ctx context.Context, s *slot, ident drive.Id
 	rec, known := t.Drives[ident.DriveID]
 	w.mu.Lock()
 	fail := s.fail
-	stays := fail != nil && s.ident == ident && !s.gone && causeOf(fail).most == 0
+	stays := fail != nil && s.ident == ident && !s.gone && causeOf(fail).maxTicks == 0
 	reg := registry{Drives: slices.Clone(w.drives.reg.Drives)}
 	w.mu.Unlock()
 	local := reg.find(ident.DriveID)
@@ -241,35 +242,35 @@ func (w *slotWatcher) stepFormatted(ctx context.Context, s *slot, ident drive.Id
 	case ident.StoreID == t.StoreID && retired(t, ident.DriveID):
 		w.drives.release(s, ident.DriveID)
 	case ident.StoreID == t.StoreID && known && rec.State == cluster.DriveRemoved && rec.Node == w.cfg.Node:
-		w.takeBack(ctx, s, t, ident)
+		w.readmitReplaced(ctx, s, t, ident)
 	case stays && !known:
 		return // its problem is reported already
 	case ident.StoreID != w.drives.StoreID():
-		w.drives.setTrouble(s, nil, "%s", foreignStore(&w.cfg, s.Path, ident.StoreID))
+		w.drives.setProblem(s, nil, "%s", foreignStoreText(&w.cfg, s.Path, ident.StoreID))
 	case movedToOtherZone(&w.cfg, s.Slot, path, zone, reg.Drives):
-		w.drives.setTrouble(s, nil, "%s", otherZone(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), ident.DriveID, zone, path))
-	case driveNode(&w.cfg, s.Path, ident) != "":
-		w.drives.setTrouble(s, nil, "%s", driveNode(&w.cfg, s.Path, ident))
-	case w.drives.openElsewhere(ident.DriveID, s) && !w.drives.stillThere(ident.DriveID):
+		w.drives.setProblem(s, nil, "%s", otherZoneText(&w.cfg, slotZone(&w.cfg, s.Slot, reg.Drives), ident.DriveID, zone, path))
+	case otherNodeText(&w.cfg, s.Path, ident) != "":
+		w.drives.setProblem(s, nil, "%s", otherNodeText(&w.cfg, s.Path, ident))
+	case w.drives.openElsewhere(ident.DriveID, s) && !w.drives.isStillInPlace(ident.DriveID):
 		return // the two have changed places, and the other slot finds that out now
 	case w.drives.openElsewhere(ident.DriveID, s):
-		w.drives.setTrouble(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the directory", ident.DriveID.Short())
+		w.drives.setProblem(s, nil, "is a copy of drive %s, which is in use elsewhere: empty the directory", ident.DriveID.Short())
 	case known && rec.Node != w.cfg.Node:
-		w.drives.setTrouble(s, nil, "holds drive %s of node %s", ident.DriveID.Short(), rec.Node)
+		w.drives.setProblem(s, nil, "holds drive %s of node %s", ident.DriveID.Short(), rec.Node)
 	case stays:
 		w.readmitImage(ctx, s, t, err == nil, ident, fmt.Sprintf("holds an old image or a copy of drive %s", ident.DriveID.Short()))
 	case local != nil && ident.Starts < local.Starts && known:
-		w.readmitImage(ctx, s, t, err == nil, ident, oldImage(ident, local.Starts))
+		w.readmitImage(ctx, s, t, err == nil, ident, oldImageText(ident, local.Starts))
 	case local != nil && ident.Starts < local.Starts:
-		w.drives.setTrouble(s, nil, "%s. The drive was never in use: %s sets it aside and creates a new drive there", oldImage(ident, local.Starts), replaceCommand(&w.cfg, s.Path))
-	case !known && err != nil && local.hold(ident) != "":
-		w.drives.setTrouble(s, nil, "%s", local.hold(ident))
+		w.drives.setProblem(s, nil, "%s. The drive was never in use: %s sets it aside and creates a new drive there", oldImageText(ident, local.Starts), replaceCommand(&w.cfg, s.Path))
+	case !known && err != nil && local.holdReason(ident) != "":
+		w.drives.setProblem(s, nil, "%s", local.holdReason(ident))
 	case !known && err == nil:
-		if old, ok := w.drives.recorded(t, s); ok && old.State != cluster.DriveDown {
+		if old, ok := w.drives.recordedDrive(t, s); ok && old.State != cluster.DriveDown {
 			poke(w.poked)
 			return
 		}
-		w.adopt(s, t, ident)
+		w.addNewDrive(s, t, ident)
 	default:
 		w.reopen(s, ident)
 	}
@@ -285,18 +286,18 @@ func (w *slotWatcher) reopen(s *slot, ident drive.Identity) {
 	poke(w.poked)
 }
 
-// adopt opens a formatted drive that the system group does not know and has it recorded.
-func (w *slotWatcher) adopt(s *slot, t *cluster.Topology, ident drive.Identity) {
+// addNewDrive opens a formatted drive that the system group does not know and has it recorded.
+func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Identity) {
 	if err := w.drives.openSlot(s, ident); err != nil {
 		w.failOpen(s, "a new drive, but it does not open", err)
 		return
 	}
-	s.empty = 0
+	s.emptyChecks = 0
 	w.mu.Lock()
 	row := w.drives.driveRow(s, s.ident)
 	w.mu.Unlock()
 	cmd := &metapb.SysCommand{Op: &metapb.SysCommand_PutDrive{PutDrive: &metapb.PutDriveOp{Drive: row}}}
-	if old, ok := w.drives.recorded(t, s); ok {
+	if old, ok := w.drives.recordedDrive(t, s); ok {
 		cmd.Op = &metapb.SysCommand_ReplaceDrive{ReplaceDrive: &metapb.ReplaceDriveOp{Old: old.ID[:], New: row}}
 	}
 	w.drives.setPending(s, cmd)
@@ -305,13 +306,13 @@ func (w *slotWatcher) adopt(s *slot, t *cluster.Topology, ident drive.Identity) 
 
 // failOpen notes that the drive in the slot could not be opened. It is tried again later.
 func (w *slotWatcher) failOpen(s *slot, what string, err error) {
-	s.retries.failed(err, false, w.cfg.Tick)
-	w.drives.setTrouble(s, nil, "%s", troubleText(&w.cfg, s.Path, what, err))
+	s.backoff.recordFailure(err, false, w.cfg.Tick)
+	w.drives.setProblem(s, nil, "%s", problemText(&w.cfg, s.Path, what, err))
 }
 
-// lookAtSpace reads the usage of the drive in a slot. It must be called in the slot's loop, because it accesses the
+// updateUsage reads the usage of the drive in a slot. It must be called in the slot's loop, because it accesses the
 // file system.
-func (w *slotWatcher) lookAtSpace(s *slot, d *drive.Drive) {
+func (w *slotWatcher) updateUsage(s *slot, d *drive.Drive) {
 	free, reserve, err := d.Space()
 	if err != nil {
 		return // a write will report the error
@@ -323,6 +324,6 @@ func (w *slotWatcher) lookAtSpace(s *slot, d *drive.Drive) {
 			space.Disk = s.disk
 			w.mu.Unlock()
 		}
-		w.view.spaces.note(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})
+		w.view.spaces.update(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})
 	}
 }

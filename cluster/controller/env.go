@@ -11,17 +11,17 @@ import (
 
 // env is what all parts of a controller share. It refers to none of them.
 type env struct {
-	cfg   Config
-	log   *slog.Logger
-	began time.Time      // of this process
-	loops sync.WaitGroup // all loops, and the goroutines that they start
-	poked chan struct{}  // wakes mainLoop
+	cfg       Config
+	log       *slog.Logger
+	startedAt time.Time      // of this process
+	loops     sync.WaitGroup // all loops, and the goroutines that they start
+	poked     chan struct{}  // wakes topologyLoop
 
 	// mu guards what follows, and the marked fields of the parts and of slots. It is one lock, because closed must not
 	// change while a drive is taken into use or a lease is extended.
-	mu     sync.Mutex
-	closed bool
-	notes  map[string]string // the last logged message, by subject
+	mu         sync.Mutex
+	closed     bool
+	lastLogged map[string]string // the last logged message, by subject
 }
 
 // poke wakes a loop that waits on ch.
@@ -32,14 +32,14 @@ func poke(ch chan struct{}) {
 	}
 }
 
-// note logs a line about a subject unless it was the last one logged about it; an empty line forgets the subject.
-func (e *env) note(subject string, level slog.Level, line string) {
+// logOnce logs a line about a subject unless it was the last one logged about it; an empty line forgets the subject.
+func (e *env) logOnce(subject string, level slog.Level, line string) {
 	e.mu.Lock()
-	same := e.notes[subject] == line
+	same := e.lastLogged[subject] == line
 	if line == "" {
-		delete(e.notes, subject)
+		delete(e.lastLogged, subject)
 	} else {
-		e.notes[subject] = line
+		e.lastLogged[subject] = line
 	}
 	e.mu.Unlock()
 	if !same && line != "" {
@@ -47,7 +47,7 @@ func (e *env) note(subject string, level slog.Level, line string) {
 	}
 }
 
-func (e *env) noteErr(subject, line string) { e.note(subject, slog.LevelError, line) }
+func (e *env) logErrorOnce(subject, line string) { e.logOnce(subject, slog.LevelError, line) }
 
 // newID returns 16 random bytes that are not all zero.
 func (e *env) newID() (id [16]byte, err error) {
@@ -64,7 +64,7 @@ func (e *env) newReplicaID(g cluster.GroupID) (cluster.ReplicaID, error) {
 	if err := e.cfg.random(b[:]); err != nil {
 		return "", err
 	}
-	return cluster.MakeReplicaID(g, be64(b[:])), nil
+	return cluster.MakeReplicaID(g, bigEndian64(b[:])), nil
 }
 
 // waitBounded waits for done, but not for ever on a hung drive.

@@ -32,8 +32,8 @@ const (
 	fileFormat = int(cluster.FormatNewest)
 )
 
-// record contains the information about a drive that is available without the metadata plane.
-type record struct {
+// driveRecord contains the information about a drive that is available without the metadata plane.
+type driveRecord struct {
 	ID     storage.DriveID    `json:"-"`
 	IDText string             `json:"id"` // 32 hex digits
 	Zone   cluster.Zone       `json:"zone"`
@@ -61,16 +61,16 @@ type groupRecord struct {
 type registry struct {
 	Format  int           `json:"format"` // cluster.Format that may be written here, now or soon
 	StoreID string        `json:"store_id"`
-	Drives  []record      `json:"drives"`
+	Drives  []driveRecord `json:"drives"`
 	Groups  []groupRecord `json:"groups"`
 	// Tried is the newest format of the releases that ran here, and TriedS the time for which they ran, until the format
 	// is final. A release that does not support these fields drops them, and the time then starts again.
 	Tried  int   `json:"tried,omitempty"`
-	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.triedStep
+	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
 }
 
 // find returns the record of a drive, or nil.
-func (r *registry) find(id storage.DriveID) *record {
+func (r *registry) find(id storage.DriveID) *driveRecord {
 	for i := range r.Drives {
 		if r.Drives[i].ID == id {
 			return &r.Drives[i]
@@ -99,8 +99,8 @@ type intentReplica struct {
 	Drive string            `json:"drive"`
 }
 
-// intent is the content of bootstrap.json.
-type intent struct {
+// bootstrapIntent is the content of bootstrap.json.
+type bootstrapIntent struct {
 	Format    int             `json:"format"` // the initial format of the store (cluster.Format)
 	StoreID   string          `json:"store_id"`
 	Node      cluster.NodeID  `json:"node,omitempty"`
@@ -113,7 +113,7 @@ type intent struct {
 }
 
 // protection returns the first levels of the store.
-func (in *intent) protection() cluster.Protection {
+func (in *bootstrapIntent) protection() cluster.Protection {
 	if in.AutoDrives == 0 {
 		return cluster.Protection{}
 	}
@@ -182,8 +182,8 @@ func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 	return r, nil
 }
 
-func readIntent(fsys vfsx.FS, dir string) (*intent, error) {
-	in := &intent{}
+func readIntent(fsys vfsx.FS, dir string) (*bootstrapIntent, error) {
+	in := &bootstrapIntent{}
 	ok, err := readJSON(fsys, filepath.Join(dir, intentName), in)
 	if err != nil || !ok {
 		return nil, err
@@ -212,7 +212,7 @@ func isPermission(err error) bool {
 func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
 	if err != nil {
-		if held(err) {
+		if isLockHeld(err) {
 			return nil, errs.Newf(errs.Busy, "start", dir, "%s uses it: stop that one first, or choose another directory", lockOwner(fsys, dir))
 		}
 		if isPermission(err) {
@@ -228,9 +228,9 @@ func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// held reports whether a lock failed because it is already held. Record locks return EAGAIN or EACCES without a path,
-// but a file that cannot be created returns an error with a path.
-func held(err error) bool {
+// isLockHeld reports whether a lock failed because it is already held. Record locks return EAGAIN or EACCES without a
+// path, but a file that cannot be created returns an error with a path.
+func isLockHeld(err error) bool {
 	var errno syscall.Errno
 	if errors.Is(err, syscall.EAGAIN) {
 		return true

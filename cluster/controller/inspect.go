@@ -17,48 +17,48 @@ import (
 
 const identityFile = "drive.json" // of package drive, for people
 
-// Kind is the kind of a start.
-type Kind uint8
+// StartKind is the kind of a start.
+type StartKind uint8
 
 // Kinds of start.
 const (
-	NewStore      Kind = 1 // nothing exists yet: a store is created
-	ResumeStore   Kind = 2 // the interrupted creation of a store continues
-	ExistingStore Kind = 3
+	NewStore      StartKind = 1 // nothing exists yet: a store is created
+	ResumeStore   StartKind = 2 // the interrupted creation of a store continues
+	ExistingStore StartKind = 3
 )
 
-// Found describes the contents of a slot.
-type Found struct {
+// SlotState describes the contents of a slot.
+type SlotState struct {
 	Slot
-	State    drive.State
-	Identity drive.Identity // if State is drive.Formatted
-	Err      error          // the directory or its identity cannot be read: the drive starts as failed
-	Unmount  bool           // the directory is empty, but its disk may be unmounted: it counts as missing
-	Hold     string         // why the drive is not opened at the start, for operators; the store continues without it
+	State      drive.State
+	Identity   drive.Identity // if State is drive.Formatted
+	Err        error          // the directory or its identity cannot be read: the drive starts as failed
+	Unmounted  bool           // the directory is empty, but its disk may be unmounted: it counts as missing
+	HoldReason string         // why the drive is not opened at the start, for operators; the store continues without it
 
 	name string // as recorded, see Config.slotName
-	why  string // Unmount
+	why  string // Unmounted
 }
 
-// Situation is the state that a start finds before it writes anything.
-type Situation struct {
-	Kind    Kind
+// StartupState is the state that a start finds before it writes anything.
+type StartupState struct {
+	Kind    StartKind
 	StoreID string // of an existing or interrupted store
-	Slots   []Found
+	Slots   []SlotState
 	// Refusals are why the start is refused, each with what to do; none means it is not.
 	Refusals []string
 	// Waits returns why an existing store cannot start yet, with advice, or "" if it can.
 	Waits string
 
 	node     *NodeIdentity // of a node of a cluster that has joined or made its store
-	intent   *intent
+	intent   *bootstrapIntent
 	stale    bool      // there is an intent, but its store was complete before it could be removed
 	registry *registry // nil if there is none
 	damaged  error     // there is one, but it cannot be read
 }
 
 // Err is the refusals as one error, or nil.
-func (s *Situation) Err() error {
+func (s *StartupState) Err() error {
 	if len(s.Refusals) == 0 {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s *Situation) Err() error {
 }
 
 // canStart is Err, and an error for a store that has to wait.
-func (s *Situation) canStart() error {
+func (s *StartupState) canStart() error {
 	if err := s.Err(); err != nil || s.Waits == "" {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *Situation) canStart() error {
 
 // MustExist is canStart, and an error for every start that would make a store, finish the
 // making of one, or make a drive: of a complete store only recorded drives may be missing.
-func (s *Situation) MustExist() error {
+func (s *StartupState) MustExist() error {
 	if err := s.canStart(); err != nil {
 		return err
 	}
@@ -93,8 +93,8 @@ func (s *Situation) MustExist() error {
 		return bad("the creation of store %s was interrupted, and nothing is stored yet: start the server to continue", s.StoreID)
 	}
 	for _, f := range s.Slots {
-		if f.Hold != "" {
-			return bad("drive %s: %s", f.Path, f.Hold)
+		if f.HoldReason != "" {
+			return bad("drive %s: %s", f.Path, f.HoldReason)
 		}
 		if f.Err == nil && (f.State == drive.Empty || f.State == drive.Missing && !s.recorded(f.name)) {
 			return bad("drive %s: the directory is empty, or has never held a drive of this store: opening it would create a new drive. Specify the server's drives, or move the empty directory away", f.Path)
@@ -104,27 +104,27 @@ func (s *Situation) MustExist() error {
 }
 
 // recorded reports whether the registry exists and has a drive in that slot.
-func (s *Situation) recorded(name string) bool {
-	return s.registry != nil && slices.ContainsFunc(s.registry.Drives, func(r record) bool {
+func (s *StartupState) recorded(name string) bool {
+	return s.registry != nil && slices.ContainsFunc(s.registry.Drives, func(r driveRecord) bool {
 		return r.Path == name && r.State != cluster.DriveRemoved
 	})
 }
 
-func (s *Situation) refuse(format string, args ...any) {
+func (s *StartupState) refuse(format string, args ...any) {
 	s.Refusals = append(s.Refusals, fmt.Sprintf(format, args...))
 }
 
 // Inspect examines the data directory and all slots, and returns what a start would do. It writes nothing and takes no
 // lock. An error means that cfg is invalid or that the data directory cannot be read.
-func Inspect(cfg Config) (*Situation, error) {
+func Inspect(cfg Config) (*StartupState, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
 	}
 	return inspect(&cfg)
 }
 
-func inspect(cfg *Config) (*Situation, error) {
-	s := &Situation{}
+func inspect(cfg *Config) (*StartupState, error) {
+	s := &StartupState{}
 	var err error
 	if cfg.Cluster != nil {
 		if s.node, err = readNode(cfg.FS, cfg.DataDir); err != nil {
@@ -150,9 +150,9 @@ func inspect(cfg *Config) (*Situation, error) {
 		}
 	}
 	for _, slot := range cfg.Slots {
-		s.Slots = append(s.Slots, look(cfg, slot, s.registry))
+		s.Slots = append(s.Slots, inspectSlot(cfg, slot, s.registry))
 	}
-	s.decide(cfg)
+	s.determineKind(cfg)
 	s.checkSlots(cfg)
 	switch {
 	case len(s.Refusals) > 0:
@@ -161,34 +161,34 @@ func inspect(cfg *Config) (*Situation, error) {
 	case s.Kind == ExistingStore && s.registry != nil:
 		s.checkRecords(cfg, s.registry.Drives)
 		if s.Waits == "" {
-			s.checkQuorum(cfg, s.here())
+			s.checkQuorum(cfg, s.usableDrives())
 		}
 	}
 	return s, nil
 }
 
-// look reads one slot.
-func look(cfg *Config, slot Slot, reg *registry) Found {
-	f := Found{Slot: slot, name: cfg.slotName(slot.Path)}
+// inspectSlot reads one slot.
+func inspectSlot(cfg *Config, slot Slot, reg *registry) SlotState {
+	f := SlotState{Slot: slot, name: cfg.slotName(slot.Path)}
 	f.State, f.Identity, f.Err = drive.Inspect(cfg.FS, slot.Path)
-	if id := &f.Identity; cfg.Cluster != nil && reg != nil && id.Node == string(soleNode) && reg.has(id.DriveID) { // likewise
+	if id := &f.Identity; cfg.Cluster != nil && reg != nil && id.Node == string(singleNodeID) && reg.has(id.DriveID) { // likewise
 		id.Node, id.Zone = string(cfg.Node), string(cfg.Cluster.Zone)
 	}
 	if f.Err == nil && f.State == drive.Empty && reg != nil {
 		if f.why, _ = reg.unmounted(cfg, f.name, slot.Path); f.why != "" {
-			f.State, f.Unmount = drive.Missing, true
+			f.State, f.Unmounted = drive.Missing, true
 		}
 	}
-	if f.Err == nil && f.State == drive.Empty && (reg == nil || !reg.names(f.name)) {
-		if f.why = bare(cfg.FS, slot.Path); f.why != "" {
-			f.State, f.Unmount = drive.Missing, true
+	if f.Err == nil && f.State == drive.Empty && (reg == nil || !reg.hasSlot(f.name)) {
+		if f.why = unmountedByFstab(cfg.FS, slot.Path); f.why != "" {
+			f.State, f.Unmounted = drive.Missing, true
 		}
 	}
 	return f
 }
 
-// places are the directories of the store's drives.
-func (r *registry) places(cfg *Config) (where []string) {
+// driveDirs are the directories of the store's drives.
+func (r *registry) driveDirs(cfg *Config) (where []string) {
 	for _, d := range r.Drives {
 		if d.isUsed() {
 			where = append(where, cfg.slotPath(d.Path))
@@ -198,15 +198,17 @@ func (r *registry) places(cfg *Config) (where []string) {
 }
 
 // isUsed reports whether the store counts on the drive.
-func (r *record) isUsed() bool { return r.State != cluster.DriveRemoved && !r.Retired && !r.Unrecorded }
-
-// names reports whether a drive is or was in that slot.
-func (r *registry) names(slot string) bool {
-	return slices.ContainsFunc(r.Drives, func(d record) bool { return d.Path == slot })
+func (r *driveRecord) isUsed() bool {
+	return r.State != cluster.DriveRemoved && !r.Retired && !r.Unrecorded
 }
 
-// decide finds the kind of start and the store.
-func (s *Situation) decide(cfg *Config) {
+// hasSlot reports whether a drive is or was in that slot.
+func (r *registry) hasSlot(slot string) bool {
+	return slices.ContainsFunc(r.Drives, func(d driveRecord) bool { return d.Path == slot })
+}
+
+// determineKind finds the kind of start and the store.
+func (s *StartupState) determineKind(cfg *Config) {
 	stores := map[string][]string{}
 	for _, f := range s.Slots {
 		if f.Err == nil && f.State == drive.Formatted {
@@ -220,7 +222,7 @@ func (s *Situation) decide(cfg *Config) {
 		s.Kind, s.StoreID = ExistingStore, s.registry.StoreID
 		if len(stores) == 0 && s.node == nil {
 			s.Waits = fmt.Sprintf("store %s waits for its drives: %s. Mount them, or correct their paths in the configuration. To create another store, choose another data directory",
-				s.StoreID, strings.Join(s.registry.places(cfg), ", "))
+				s.StoreID, strings.Join(s.registry.driveDirs(cfg), ", "))
 		}
 	case len(stores) == 0 && s.damaged != nil && s.node == nil:
 		s.Kind = ExistingStore
@@ -255,9 +257,9 @@ func (s *Situation) decide(cfg *Config) {
 
 // checkSlots rejects slots that are invalid regardless of the store's records. An existing store continues without an
 // invalid drive.
-func (s *Situation) checkSlots(cfg *Config) {
-	readable := slices.ContainsFunc(s.Slots, func(f Found) bool { return f.Err == nil && f.State == drive.Formatted })
-	where := map[storage.DriveID]*Found{}
+func (s *StartupState) checkSlots(cfg *Config) {
+	readable := slices.ContainsFunc(s.Slots, func(f SlotState) bool { return f.Err == nil && f.State == drive.Formatted })
+	where := map[storage.DriveID]*SlotState{}
 	for i := range s.Slots {
 		f := &s.Slots[i]
 		if isPermission(f.Err) && !readable {
@@ -269,14 +271,14 @@ func (s *Situation) checkSlots(cfg *Config) {
 		}
 		switch f.State {
 		case drive.Missing:
-			if s.Kind == NewStore && f.Unmount {
+			if s.Kind == NewStore && f.Unmounted {
 				s.refuse("drive %s: %s: mount the disk, or the drive fills the file system that contains the directory", f.Path, f.why)
 			} else if s.Kind == NewStore {
 				s.checkParent(cfg, f)
 			}
 		case drive.ForeignFiles:
 			if s.Kind == ExistingStore {
-				f.Hold = foreignFiles(cfg, f.Path)
+				f.HoldReason = foreignFilesText(cfg, f.Path)
 				continue
 			}
 			s.refuse("drive %s: the directory holds files that are not cairn's: choose an empty directory", f.Path)
@@ -292,53 +294,53 @@ func (s *Situation) checkSlots(cfg *Config) {
 }
 
 // checkCopy says which of two slots with the same drive is not used.
-func (s *Situation) checkCopy(cfg *Config, a, b *Found) {
+func (s *StartupState) checkCopy(cfg *Config, a, b *SlotState) {
 	if a.Identity.Starts < b.Identity.Starts || a.Identity.Starts == b.Identity.Starts && a.Identity.Path != a.name && b.Identity.Path == b.name {
 		a, b = b, a
 	}
 	why := fmt.Sprintf("holds a copy of drive %s, which is at %s: empty the directory of the copy", b.Identity.DriveID.Short(), a.Path)
-	if sameFolder(cfg, a.Path, b.Path) {
+	if sameDir(cfg, a.Path, b.Path) {
 		why = fmt.Sprintf("is the same directory as %s: configure it once", a.Path)
 	}
 	if s.Kind != ExistingStore {
 		s.refuse("drive %s: %s", b.Path, why)
 		return
 	}
-	if a.Hold == "" {
+	if a.HoldReason == "" {
 		s.checkIdentity(cfg, a)
 	}
-	b.Hold = why
+	b.HoldReason = why
 }
 
 // checkIdentity says why a drive cannot be used in its slot.
-func (s *Situation) checkIdentity(cfg *Config, f *Found) {
+func (s *StartupState) checkIdentity(cfg *Config, f *SlotState) {
 	id := f.Identity
 	if s.Kind != ExistingStore {
 		if id.StoreID != s.StoreID {
 			s.refuse("drive %s belongs to another store (%s, this one is %s): configure the right directory, or empty this one to use it here", f.Path, id.StoreID, s.StoreID)
-		} else if why := driveNode(cfg, f.Path, id); why != "" {
+		} else if why := otherNodeText(cfg, f.Path, id); why != "" {
 			s.refuse("drive %s %s", f.Path, why)
 		}
 		return
 	}
 	switch {
 	case id.StoreID != s.StoreID && (s.registry != nil || s.node != nil):
-		f.Hold = foreignStore(cfg, f.Path, id.StoreID)
-	case driveNode(cfg, f.Path, id) != "":
-		f.Hold = driveNode(cfg, f.Path, id)
+		f.HoldReason = foreignStoreText(cfg, f.Path, id.StoreID)
+	case otherNodeText(cfg, f.Path, id) != "":
+		f.HoldReason = otherNodeText(cfg, f.Path, id)
 	case (s.registry == nil || !s.registry.has(id.DriveID)) && movedToOtherZone(cfg, f.Slot, id.Path, cluster.Zone(id.Zone), nil):
-		f.Hold = otherZone(cfg, f.Zone, id.DriveID, cluster.Zone(id.Zone), id.Path)
+		f.HoldReason = otherZoneText(cfg, f.Zone, id.DriveID, cluster.Zone(id.Zone), id.Path)
 	}
 }
 
-// otherZone says what to do with a drive that was made for another zone than that of its slot.
-func otherZone(cfg *Config, here cluster.Zone, id storage.DriveID, zone cluster.Zone, path string) string {
+// otherZoneText says what to do with a drive that was made for another zone than that of its slot.
+func otherZoneText(cfg *Config, here cluster.Zone, id storage.DriveID, zone cluster.Zone, path string) string {
 	return fmt.Sprintf("is in zone %q, but holds drive %s of zone %q (slot %s), where its data was placed: put it back, or configure it with zone=%s", here, id.Short(), zone, cfg.slotPath(path), zone)
 }
 
-// sameFolder reports whether two paths lead to the same directory. In that case, the advice to empty the copy would
+// sameDir reports whether two paths lead to the same directory. In that case, the advice to empty the copy would
 // destroy the drive.
-func sameFolder(cfg *Config, a, b string) bool {
+func sameDir(cfg *Config, a, b string) bool {
 	x, err1 := cfg.FS.StatID(a)
 	y, err2 := cfg.FS.StatID(b)
 	return err1 == nil && err2 == nil && x.Same(y)
@@ -346,19 +348,19 @@ func sameFolder(cfg *Config, a, b string) bool {
 
 // replaceCommand returns the command that creates a new drive in the directory of a slot.
 func replaceCommand(cfg *Config, path string, flags ...string) string {
-	return "'" + strings.Join(append([]string{"cairn drive replace " + cluster.Argument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
+	return "'" + strings.Join(append([]string{"cairn drive replace " + cluster.ShellArgument(string(cfg.Node)+":"+path)}, flags...), " ") + "'"
 }
 
-func foreignFiles(cfg *Config, path string) string {
+func foreignFilesText(cfg *Config, path string) string {
 	return fmt.Sprintf("the directory holds files but no %s: bring the drive back. If it is lost, %s sets the files aside and rebuilds the drive there", identityFile, replaceCommand(cfg, path))
 }
 
-func foreignStore(cfg *Config, path, store string) string {
+func foreignStoreText(cfg *Config, path, store string) string {
 	return fmt.Sprintf("holds a drive of another store (%s): bring back the right one. If that is lost, %s sets this one aside and rebuilds the drive there", store, replaceCommand(cfg, path))
 }
 
-// missingFolder returns advice for a drive directory that an operator configured and that does not exist.
-func missingFolder(path string) string {
+// missingDirText returns advice for a drive directory that an operator configured and that does not exist.
+func missingDirText(path string) string {
 	if strings.Contains(path, "/~") {
 		return "directory does not exist, and cairn does not expand ~. Write the whole path in the configuration"
 	}
@@ -366,12 +368,12 @@ func missingFolder(path string) string {
 }
 
 // checkParent rejects a missing directory that must not be created.
-func (s *Situation) checkParent(cfg *Config, f *Found) {
-	if f.Named && !f.Unmount {
-		s.refuse("drive %s: %s", f.Path, missingFolder(f.Path))
+func (s *StartupState) checkParent(cfg *Config, f *SlotState) {
+	if f.Named && !f.Unmounted {
+		s.refuse("drive %s: %s", f.Path, missingDirText(f.Path))
 		return
 	}
-	if f.Unmount || within(f.Path, cfg.DataDir) {
+	if f.Unmounted || isBelow(f.Path, cfg.DataDir) {
 		return
 	}
 	if _, err := cfg.FS.Stat(filepath.Dir(f.Path)); errors.Is(err, fs.ErrNotExist) {
@@ -380,7 +382,7 @@ func (s *Situation) checkParent(cfg *Config, f *Found) {
 }
 
 // checkIntent refuses to continue the creation of a store with a different configuration.
-func (s *Situation) checkIntent(cfg *Config) {
+func (s *StartupState) checkIntent(cfg *Config) {
 	giveUp := fmt.Sprintf("Nothing was stored yet: to start over, remove %s and empty the drives", filepath.Join(cfg.DataDir, intentName))
 	byPath := map[string]intentDrive{}
 	for _, d := range s.intent.Drives {
@@ -409,14 +411,14 @@ func (s *Situation) checkIntent(cfg *Config) {
 }
 
 // checkRecords compares the drives found with those that the store has recorded.
-func (s *Situation) checkRecords(cfg *Config, recs []record) {
-	byID := map[storage.DriveID]*record{}
+func (s *StartupState) checkRecords(cfg *Config, recs []driveRecord) {
+	byID := map[storage.DriveID]*driveRecord{}
 	for i := range recs {
 		byID[recs[i].ID] = &recs[i]
 	}
 	for i := range s.Slots {
 		f := &s.Slots[i]
-		if f.Err != nil || f.State != drive.Formatted || f.Hold != "" {
+		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" {
 			continue
 		}
 		id := f.Identity
@@ -425,16 +427,16 @@ func (s *Situation) checkRecords(cfg *Config, recs []record) {
 		case r != nil && r.Unrecorded && id.Starts >= r.Starts:
 			delete(byID, id.DriveID) // nothing else is known of it
 		case r != nil && !r.Retired && r.State != cluster.DriveRemoved && movedToOtherZone(cfg, f.Slot, r.Path, r.Zone, recs):
-			f.Hold = otherZone(cfg, slotZone(cfg, f.Slot, recs), id.DriveID, r.Zone, r.Path)
+			f.HoldReason = otherZoneText(cfg, slotZone(cfg, f.Slot, recs), id.DriveID, r.Zone, r.Path)
 		default:
-			f.Hold = r.hold(id)
+			f.HoldReason = r.holdReason(id)
 		}
 	}
 }
 
-// hold returns why a drive that was found in a slot must not be opened, judging by its record; "" if it may be. A drive
-// without a record is new, or replaces another one and was not recorded in time.
-func (r *record) hold(found drive.Identity) string {
+// holdReason returns why a drive that was found in a slot must not be opened, judging by its record; "" if it may be. A
+// drive without a record is new, or replaces another one and was not recorded in time.
+func (r *driveRecord) holdReason(found drive.Identity) string {
 	switch {
 	case r == nil || r.Unrecorded && found.Starts >= r.Starts:
 		return ""
@@ -443,18 +445,18 @@ func (r *record) hold(found drive.Identity) string {
 	case r.State == cluster.DriveRemoved:
 		return fmt.Sprintf("holds drive %s, which was replaced by another one: it is readmitted once the system group has a leader", found.DriveID.Short())
 	case found.Starts < r.Starts:
-		return oldImage(found, r.Starts) + ", so its metadata cannot be trusted"
+		return oldImageText(found, r.Starts) + ", so its metadata cannot be trusted"
 	}
 	return ""
 }
 
-// SaysOldImage reports whether a DriveStatus.Fault, which may be from another node, is that of a rejected old image.
-func SaysOldImage(fault string) bool { return strings.Contains(fault, "an old image") }
+// IsOldImageFault reports whether a DriveStatus.Fault, which may be from another node, is that of a rejected old image.
+func IsOldImageFault(fault string) bool { return strings.Contains(fault, "an old image") }
 
 // checkQuorum finds out whether the store has to wait for drives, because without them it finds no leader. here are
 // those that it can use.
-func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
-	if cfg.Cluster != nil || cfg.stopped || s.registry == nil {
+func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
+	if cfg.Cluster != nil || cfg.offline || s.registry == nil {
 		return // the others may have one; or it is to be recovered without
 	}
 	if s.registryIsOutdated(here) {
@@ -482,7 +484,7 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 					g.ID, missing[0])
 			}
 			for _, f := range s.Slots {
-				if why := cmp.Or(f.Hold, errText(f.Err)); why != "" {
+				if why := cmp.Or(f.HoldReason, errText(f.Err)); why != "" {
 					s.Waits += fmt.Sprintf(". Drive %s: %s", f.Path, why)
 				}
 			}
@@ -493,8 +495,8 @@ func (s *Situation) checkQuorum(cfg *Config, here map[string]bool) {
 
 // registryIsOutdated reports whether all configured drives are here, and drives.json is older than one of them. Its
 // voters may then be on drives that were replaced long ago. A drive that is merely no longer configured proves nothing.
-func (s *Situation) registryIsOutdated(here map[string]bool) bool {
-	return len(here) == len(s.Slots) && slices.ContainsFunc(s.Slots, func(f Found) bool { return !s.registry.has(f.Identity.DriveID) })
+func (s *StartupState) registryIsOutdated(here map[string]bool) bool {
+	return len(here) == len(s.Slots) && slices.ContainsFunc(s.Slots, func(f SlotState) bool { return !s.registry.has(f.Identity.DriveID) })
 }
 
 // lacksMajority reports whether too few voters are on the given drives.

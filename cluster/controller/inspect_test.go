@@ -74,7 +74,7 @@ func (s *scene) drive(path string, n int, zone cluster.Zone, store string, start
 func (s *scene) record(voters []int, ns ...int) {
 	for _, n := range ns {
 		slot := s.cfg.Slots[n-1]
-		s.reg.Drives = append(s.reg.Drives, record{ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: cluster.DriveActive, Starts: 5})
+		s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: slot.Zone, Path: s.cfg.slotName(slot.Path), State: cluster.DriveActive, Starts: 5})
 	}
 	g := groupRecord{ID: 1}
 	for _, n := range voters {
@@ -86,7 +86,7 @@ func (s *scene) record(voters []int, ns ...int) {
 
 // unrecorded has the registry know of a drive that the store never recorded.
 func (s *scene) unrecorded(n int, path string, starts uint64) {
-	s.reg.Drives = append(s.reg.Drives, record{ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: cluster.DriveActive, Starts: starts, Unrecorded: true})
+	s.reg.Drives = append(s.reg.Drives, driveRecord{ID: testID(n), IDText: testID(n).String(), Zone: "c", Path: s.cfg.slotName(path), State: cluster.DriveActive, Starts: starts, Unrecorded: true})
 	s.write()
 }
 
@@ -116,7 +116,7 @@ func TestInspect(t *testing.T) {
 	cases := map[string]struct {
 		zones []int
 		set   func(*scene)
-		kind  Kind
+		kind  StartKind
 		want  []string // parts of the refusals; none: accepted
 	}{
 		"nothing anywhere": {[]int{1}, nil, NewStore, nil},
@@ -260,21 +260,21 @@ func TestInspect(t *testing.T) {
 			if c.set != nil {
 				c.set(s)
 			}
-			sit, err := Inspect(s.cfg)
+			state, err := Inspect(s.cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if sit.Kind != c.kind {
-				t.Errorf("kind %d, want %d", sit.Kind, c.kind)
+			if state.Kind != c.kind {
+				t.Errorf("kind %d, want %d", state.Kind, c.kind)
 			}
-			err = sit.canStart()
+			err = state.canStart()
 			if len(c.want) == 0 {
 				if err != nil {
 					t.Errorf("refused: %v", err)
 				}
 				return
 			}
-			if want := map[bool]errs.Kind{false: errs.InvalidArgument, true: errs.Unavailable}[len(sit.Refusals) == 0]; !errs.Is(err, want) {
+			if want := map[bool]errs.Kind{false: errs.InvalidArgument, true: errs.Unavailable}[len(state.Refusals) == 0]; !errs.Is(err, want) {
 				t.Fatalf("%v, want a refusal, or what the start waits for", err)
 			}
 			for _, w := range c.want {
@@ -347,14 +347,14 @@ func TestInspectHolds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newScene(t, 1, 1, 1)
 			c.set(s)
-			sit, err := Inspect(s.cfg)
-			if err != nil || sit.Err() != nil {
-				t.Fatal(err, sit.Err())
+			state, err := Inspect(s.cfg)
+			if err != nil || state.Err() != nil {
+				t.Fatal(err, state.Err())
 			}
 			var held []string
-			for _, f := range sit.Slots {
-				if f.Hold != "" {
-					held = append(held, f.Hold)
+			for _, f := range state.Slots {
+				if f.HoldReason != "" {
+					held = append(held, f.HoldReason)
 				}
 			}
 			if len(held) != 1 {
@@ -365,7 +365,7 @@ func TestInspectHolds(t *testing.T) {
 					t.Errorf("%q\ndoes not say %q", held[0], w)
 				}
 			}
-			if err := sit.MustExist(); err == nil {
+			if err := state.MustExist(); err == nil {
 				t.Error("a look from outside would change it")
 			}
 		})
@@ -374,7 +374,7 @@ func TestInspectHolds(t *testing.T) {
 
 // intent writes a bootstrap.json for the configured slots.
 func (s *scene) intent(formatted bool) {
-	in := &intent{Format: 1, StoreID: testStore, Formatted: formatted}
+	in := &bootstrapIntent{Format: 1, StoreID: testStore, Formatted: formatted}
 	for i, slot := range s.cfg.Slots {
 		in.Drives = append(in.Drives, intentDrive{ID: testID(i + 1).String(), Path: s.cfg.slotName(slot.Path), Zone: slot.Zone})
 	}
@@ -390,9 +390,9 @@ func TestInspectMovedDataDir(t *testing.T) {
 	for i := range s.cfg.Slots {
 		s.cfg.Slots[i].Path = "/elsewhere" + strings.TrimPrefix(s.cfg.Slots[i].Path, "/data")
 	}
-	sit, err := Inspect(s.cfg)
-	if err != nil || sit.Err() != nil || sit.Slots[2].State != drive.Missing {
-		t.Fatal(err, sit)
+	state, err := Inspect(s.cfg)
+	if err != nil || state.Err() != nil || state.Slots[2].State != drive.Missing {
+		t.Fatal(err, state)
 	}
 }
 
@@ -405,7 +405,7 @@ type mountFS struct {
 func (m mountFS) StatID(name string) (vfsx.FileID, error) {
 	id, err := m.FS.StatID(name)
 	for dir := range m.mounts {
-		if m.mounts[dir] && (name == dir || within(name, dir)) {
+		if m.mounts[dir] && (name == dir || isBelow(name, dir)) {
 			id.Dev = 99
 		}
 	}
@@ -421,14 +421,14 @@ func TestInspectBareMountPoint(t *testing.T) {
 	third := s.cfg.Slots[2].Path
 	s.must(s.fs.MkdirAll(third, 0o755))
 	s.cfg.FS = mountFS{s.fs, map[string]bool{}}
-	sit, err := Inspect(s.cfg)
-	if err != nil || !sit.Slots[2].Unmount || sit.Slots[2].State != drive.Missing {
-		t.Fatalf("a bare mount point was taken for an empty drive: %+v %v", sit.Slots[2], err)
+	state, err := Inspect(s.cfg)
+	if err != nil || !state.Slots[2].Unmounted || state.Slots[2].State != drive.Missing {
+		t.Fatalf("a bare mount point was taken for an empty drive: %+v %v", state.Slots[2], err)
 	}
 	s.cfg.FS = mountFS{s.fs, map[string]bool{third: true}}
-	sit, err = Inspect(s.cfg)
-	if err != nil || sit.Slots[2].Unmount || sit.Slots[2].State != drive.Empty {
-		t.Fatalf("a new disk mounted there is an empty drive: %+v %v", sit.Slots[2], err)
+	state, err = Inspect(s.cfg)
+	if err != nil || state.Slots[2].Unmounted || state.Slots[2].State != drive.Empty {
+		t.Fatalf("a new disk mounted there is an empty drive: %+v %v", state.Slots[2], err)
 	}
 }
 
@@ -465,15 +465,15 @@ func TestUnmounted(t *testing.T) {
 			}
 			s.record([]int{1, 2, 3}, 1, 2, 3)
 			if s.cfg.FS = mounted(c.then); !c.forgot {
-				s.reg.Drives[2].stand(&s.cfg, dir)
+				s.reg.Drives[2].recordMount(&s.cfg, dir)
 			}
 			s.write()
 			s.cfg.FS = mounted(c.now)
-			sit, err := Inspect(s.cfg)
-			if err != nil || sit.Err() != nil {
-				t.Fatal(err, sit.Err())
+			state, err := Inspect(s.cfg)
+			if err != nil || state.Err() != nil {
+				t.Fatal(err, state.Err())
 			}
-			if f := sit.Slots[2]; f.Unmount != c.missing || c.missing != (f.State == drive.Missing) {
+			if f := state.Slots[2]; f.Unmounted != c.missing || c.missing != (f.State == drive.Missing) {
 				t.Errorf("%+v", f)
 			}
 		})
@@ -520,7 +520,7 @@ func TestLock(t *testing.T) {
 }
 
 // What a newer release wrote is neither guessed at nor written over.
-func TestNewerFiles(t *testing.T) {
+func TestFilesOfANewerReleaseAreRejected(t *testing.T) {
 	for _, name := range []string{registryName, intentName, nodeName} {
 		s := newScene(t, 1, 1)
 		s.format(1, 2)
@@ -562,12 +562,12 @@ func TestNewDriveWaitsForItsDisk(t *testing.T) {
 	s.must(err)
 	s.must(f.Close())
 	s.cfg.FS = mountFS{s.fs, map[string]bool{}}
-	sit, err := Inspect(s.cfg)
-	if err != nil || len(sit.Refusals) != 1 || !strings.Contains(sit.Refusals[0], third+": nothing is mounted at "+third) || !strings.Contains(sit.Refusals[0], "mount the disk") {
-		t.Fatalf("%q %v", sit.Refusals, err)
+	state, err := Inspect(s.cfg)
+	if err != nil || len(state.Refusals) != 1 || !strings.Contains(state.Refusals[0], third+": nothing is mounted at "+third) || !strings.Contains(state.Refusals[0], "mount the disk") {
+		t.Fatalf("%q %v", state.Refusals, err)
 	}
 	s.cfg.FS = mountFS{s.fs, map[string]bool{third: true}}
-	if sit, err = Inspect(s.cfg); err != nil || len(sit.Refusals) > 0 {
-		t.Fatalf("%q %v", sit.Refusals, err)
+	if state, err = Inspect(s.cfg); err != nil || len(state.Refusals) > 0 {
+		t.Fatalf("%q %v", state.Refusals, err)
 	}
 }

@@ -26,31 +26,31 @@ type lease struct {
 	configUntil atomic.Pointer[time.Time] // end of the lease on it
 
 	// Guarded by mu.
-	until       time.Time // the configuration may be read here until then; see isBefore
-	granted     time.Time // when the last renewal was sent that succeeded; zero is never
-	since       time.Time // from when on the session was never over
-	floor       uint64    // the configuration that the copy here must have reached
-	first       uint64    // the newest topology version when the first session was granted
-	refusal     string    // why the session was refused, for people
-	formatWaits string    // why the newest format is not final, as the system group's leader says
-	end         *time.Timer
-	waiting     chan struct{} // closed when a session is granted; nil if no caller waits for one
+	until        time.Time // the configuration may be read here until then; see isBefore
+	granted      time.Time // when the last renewal was sent that succeeded; zero is never
+	since        time.Time // from when on the session was never over
+	minConfig    uint64    // the configuration that the copy here must have reached
+	firstVersion uint64    // the newest topology version when the first session was granted
+	refusal      string    // why the session was refused, for people
+	formatWaits  string    // why the newest format is not final, as the system group's leader says
+	expiry       *time.Timer
+	waiting      chan struct{} // closed when a session is granted; nil if no caller waits for one
 }
 
 // InSession reports whether this node has a session. Without one, it must not begin reads, because other nodes would
 // not know of them.
 func (l *lease) InSession() bool { return l.cfg.Cluster == nil || l.connected() }
 
-// sessionPatience is how long after the end of a session, or the start of the process, another one is worth waiting
+// sessionWaitTimeout is how long after the end of a session, or the start of the process, another one is worth waiting
 // for: with a zone the system group lost its leader, and the rest elects one.
-const sessionPatience = 5 * time.Second
+const sessionWaitTimeout = 5 * time.Second
 
 // AwaitSession returns once this node has a session. Unavailable: it has had none for longer than the loss of a leader
 // explains.
 func (l *lease) AwaitSession(ctx context.Context) error {
 	for !l.InSession() {
 		l.mu.Lock()
-		over := l.began
+		over := l.startedAt
 		if !l.granted.IsZero() {
 			over = l.granted.Add(l.cfg.Cluster.SessionTimeout)
 			if isBefore(time.Now(), over) { // granted since the question
@@ -63,7 +63,7 @@ func (l *lease) AwaitSession(ctx context.Context) error {
 		}
 		waiting := l.waiting
 		l.mu.Unlock()
-		timer := time.NewTimer(time.Until(over.Add(sessionPatience)))
+		timer := time.NewTimer(time.Until(over.Add(sessionWaitTimeout)))
 		select {
 		case <-waiting:
 			timer.Stop()
@@ -77,7 +77,7 @@ func (l *lease) AwaitSession(ctx context.Context) error {
 	return nil
 }
 
-func (l *lease) sessionOver() {
+func (l *lease) onExpiry() {
 	if !l.connected() && l.cfg.Cluster.SessionEnded != nil {
 		l.cfg.Cluster.SessionEnded()
 	}
@@ -90,9 +90,9 @@ func (l *lease) connected() bool {
 	return !l.granted.IsZero() && isBefore(time.Now(), l.granted.Add(l.cfg.Cluster.SessionTimeout))
 }
 
-// informedFor is for how long a topology is recent enough to commit writes by it. With the time that a commit takes it
-// is less than goneFor.
-const informedFor = goneFor / 2
+// topologyAgeMax is for how long a topology is recent enough to commit writes by it. With the time that a commit takes
+// it is less than longDownAfter.
+const topologyAgeMax = longDownAfter / 2
 
 // Informed reports whether this node's knowledge of the drives is recent enough to commit writes that rely on them.
 // After a process was suspended or a machine slept, it is not: placement groups may have ended meanwhile. The next
@@ -104,12 +104,12 @@ func (l *lease) Informed() bool {
 	version, now := l.view.Topology().Version, time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.granted.IsZero() && isBefore(now, l.granted.Add(informedFor)) && (version >= l.view.want || isBefore(now, l.view.wantAt.Add(informedFor)))
+	return !l.granted.IsZero() && isBefore(now, l.granted.Add(topologyAgeMax)) && (version >= l.view.knownVersion || isBefore(now, l.view.knownVersionAt.Add(topologyAgeMax)))
 }
 
 // AwaitInformed returns once Informed. Unavailable: that takes longer than the loss of a leader explains.
 func (l *lease) AwaitInformed(ctx context.Context) error {
-	for end := time.Now().Add(sessionPatience); !l.Informed(); {
+	for end := time.Now().Add(sessionWaitTimeout); !l.Informed(); {
 		if err := l.AwaitSession(ctx); err != nil {
 			return err
 		}
@@ -129,8 +129,8 @@ func isBefore(now, end time.Time) bool {
 	return now.Before(end) && now.Round(0).Before(end.Round(0))
 }
 
-// configHere is the configuration that the copy here has reached; 0 if there is none.
-func (l *lease) configHere() (n uint64) {
+// localConfig is the configuration that the copy here has reached; 0 if there is none.
+func (l *lease) localConfig() (n uint64) {
 	_ = l.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
 		st, err := sysstate.Store(r)
 		if err == nil {
@@ -141,16 +141,16 @@ func (l *lease) configHere() (n uint64) {
 	return n
 }
 
-// configTold is configHere for the system group's leader, which may acknowledge changes up to that point as soon as it
-// receives it. So nothing here may use older cached configuration afterwards.
-func (l *lease) configTold() uint64 {
-	n := l.configHere()
-	l.forgetBefore(n)
+// configToReport is localConfig for the system group's leader, which may acknowledge changes up to that point as soon
+// as it receives it. So nothing here may use older cached configuration afterwards.
+func (l *lease) configToReport() uint64 {
+	n := l.localConfig()
+	l.invalidateConfigBefore(n)
 	return n
 }
 
-// forgetBefore invalidates cached configurations before n.
-func (l *lease) forgetBefore(n uint64) {
+// invalidateConfigBefore invalidates cached configurations before n.
+func (l *lease) invalidateConfigBefore(n uint64) {
 	for {
 		old := l.config.Load()
 		if n <= old || l.config.CompareAndSwap(old, n) {
@@ -177,7 +177,7 @@ func (l *lease) ConfigRead(fn func(r pebble.Reader) error) error {
 		if !isBefore(time.Now(), l.until) {
 			return 0, errs.New(errs.Unavailable, "configuration", "", "this node holds no lease on the configuration now")
 		}
-		return l.floor, nil
+		return l.minConfig, nil
 	}
 	if l.cfg.Cluster == nil {
 		return errs.New(errs.Unavailable, "configuration", "", "read it at the leader, which is in this process")
@@ -219,34 +219,34 @@ func (l *lease) extend(sent time.Time, resp *nodepb.SessionResponse) {
 		l.granted, l.until = sent, sent.Add(time.Duration(resp.LeaseMs)*time.Millisecond)
 		until := l.until
 		l.configUntil.Store(&until)
-		if l.end != nil {
-			l.end.Stop()
+		if l.expiry != nil {
+			l.expiry.Stop()
 		}
-		l.end = time.AfterFunc(time.Until(sent.Add(l.cfg.Cluster.SessionTimeout)), l.sessionOver)
+		l.expiry = time.AfterFunc(time.Until(sent.Add(l.cfg.Cluster.SessionTimeout)), l.onExpiry)
 		if l.waiting != nil {
 			close(l.waiting)
 			l.waiting = nil
 		}
 	}
-	l.floor = max(l.floor, resp.Config)
-	l.forgetBefore(resp.Config)
+	l.minConfig = max(l.minConfig, resp.Config)
+	l.invalidateConfigBefore(resp.Config)
 	l.refusal, l.formatWaits = "", resp.FormatWaits
-	l.first = cmp.Or(l.first, resp.Topology)
+	l.firstVersion = cmp.Or(l.firstVersion, resp.Topology)
 	l.mu.Unlock()
 }
 
-func (l *lease) notified(req *nodepb.NotifyRequest) {
+func (l *lease) handleNotify(req *nodepb.NotifyRequest) {
 	l.mu.Lock()
-	l.floor = max(l.floor, req.Config)
-	l.forgetBefore(req.Config)
+	l.minConfig = max(l.minConfig, req.Config)
+	l.invalidateConfigBefore(req.Config)
 	l.mu.Unlock()
-	l.view.heardOf(req.Topology)
+	l.view.observeVersion(req.Topology)
 }
 
-// knowsOthers reports whether nodes that failed together with this one, as in a power cut, must be recorded as down by
-// now. Until then, their drives seem to have the other copies of this drive's data. Only a leader detects that, and a
-// new leader restarts its timers. So it takes two timeouts from the start of this node's session with the leader.
-func (l *lease) knowsOthers() bool {
+// peerStatesSettled reports whether nodes that failed together with this one, as in a power cut, must be recorded as
+// down by now. Until then, their drives seem to have the other copies of this drive's data. Only a leader detects that,
+// and a new leader restarts its timers. So it takes two timeouts from the start of this node's session with the leader.
+func (l *lease) peerStatesSettled() bool {
 	if l.cfg.Cluster == nil {
 		return true
 	}

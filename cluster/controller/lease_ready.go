@@ -6,12 +6,12 @@ import (
 	"cairn/cluster"
 )
 
-// readyOnce opens the store for requests. A node's copy of the topology may date from two starts ago, so the node is
+// markReady opens the store for requests. A node's copy of the topology may date from two starts ago, so the node is
 // not ready until it has the topology that the system group's leader had when it granted the first session.
-func (l *lease) readyOnce() {
+func (l *lease) markReady() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if v := l.view.Topology().Version; l.cfg.Cluster != nil && (l.first == 0 || v < l.first) {
+	if v := l.view.Topology().Version; l.cfg.Cluster != nil && (l.firstVersion == 0 || v < l.firstVersion) {
 		return // it comes
 	}
 	if !l.isReady() {
@@ -66,7 +66,7 @@ func (l *lease) notReadyNode() string {
 	}
 	for _, g := range l.cfg.Groups.Status() {
 		if g.Leader == "" {
-			if _, ok := l.view.Topology().Groups[g.Group]; ok && l.view.votesHere(g.Group) {
+			if _, ok := l.view.Topology().Groups[g.Group]; ok && l.view.hasLocalReplica(g.Group) {
 				return fmt.Sprintf("group %d of the metadata has no leader: too few of its copies can be reached", g.Group)
 			}
 		}

@@ -25,12 +25,12 @@ type membership struct {
 // NewToken records a join token under its ID (16 to 64 bytes, a hash of the secret that the joining node will present).
 // It admits one node within its lifetime, which is at most 30 days.
 func (ms *membership) NewToken(ctx context.Context, id []byte, life time.Duration) error {
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutToken{PutToken: &metapb.PutTokenOp{Id: id, LivesMs: life.Milliseconds()}}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutToken{PutToken: &metapb.PutTokenOp{Id: id, LivesMs: life.Milliseconds()}}})
 	return err
 }
 
-// Joining describes a node that requests to join the cluster.
-type Joining struct {
+// JoinRequest describes a node that requests to join the cluster.
+type JoinRequest struct {
 	Token     []byte // the token's ID
 	Key       []byte // identifies the key that the node will use, so that a repetition is recognized: a hash, at most 255 bytes
 	Node      cluster.NodeID
@@ -41,7 +41,7 @@ type Joining struct {
 
 // Admit adds a node to the cluster, once for each token. A repetition by the same node with the same key succeeds. It
 // returns all members. Errors are AccessDenied (the token), Conflict (the name), InvalidArgument and Unavailable.
-func (ms *membership) Admit(ctx context.Context, j Joining) ([]cluster.Node, error) {
+func (ms *membership) Admit(ctx context.Context, j JoinRequest) ([]cluster.Node, error) {
 	if strings.ContainsAny(string(j.Node), "/\\ \t\r\n") || strings.ContainsAny(string(j.Zone), "/\\ \t\r\n") {
 		return nil, errs.Newf(errs.InvalidArgument, "join", string(j.Node), "names of nodes and zones have no spaces and slashes")
 	}
@@ -49,7 +49,7 @@ func (ms *membership) Admit(ctx context.Context, j Joining) ([]cluster.Node, err
 	if err != nil {
 		return nil, err
 	}
-	_, err = ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_AddNode{AddNode: &metapb.AddNodeOp{Token: j.Token, Node: &metapb.SysNode{
+	_, err = ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_AddNode{AddNode: &metapb.AddNodeOp{Token: j.Token, Node: &metapb.SysNode{
 		Id: string(j.Node), Zone: string(zone), Addresses: j.Addresses, Version: j.Version, JoinKey: j.Key,
 	}}}})
 	if err != nil {
@@ -69,12 +69,12 @@ func (ms *membership) Admit(ctx context.Context, j Joining) ([]cluster.Node, err
 // Leave requests that a node leaves the cluster, or cancels this. Its data is moved to other nodes as far as they have
 // space. Then the node is removed, which Topology.Nodes shows.
 func (ms *membership) Leave(ctx context.Context, node cluster.NodeID, leaving bool) error {
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveNode{LeaveNode: &metapb.LeaveNodeOp{Node: string(node), Leaving: leaving}}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveNode{LeaveNode: &metapb.LeaveNodeOp{Node: string(node), Leaving: leaving}}})
 	return err
 }
 
 // zoneOfJoining returns the zone that a node joins.
-func (ms *membership) zoneOfJoining(ctx context.Context, j Joining) (cluster.Zone, error) {
+func (ms *membership) zoneOfJoining(ctx context.Context, j JoinRequest) (cluster.Zone, error) {
 	if j.Zone != "" {
 		return j.Zone, nil
 	}
@@ -106,7 +106,7 @@ func (ms *membership) SetZone(ctx context.Context, node cluster.NodeID, id stora
 	if !id.IsZero() {
 		op.Drive = id[:]
 	}
-	if _, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetZone{SetZone: op}}); err != nil {
+	if _, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetZone{SetZone: op}}); err != nil {
 		return err
 	}
 	ms.drives.refresh(ctx)
@@ -120,7 +120,7 @@ func (ms *membership) RetireDrive(ctx context.Context, id storage.DriveID, leavi
 	if err := plan.MayRetire(ms.view.Topology()); err != nil {
 		return err
 	}
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveDrive{LeaveDrive: &metapb.LeaveDriveOp{Drive: id[:], Leaving: leaving}}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_LeaveDrive{LeaveDrive: &metapb.LeaveDriveOp{Drive: id[:], Leaving: leaving}}})
 	return err
 }
 
@@ -137,7 +137,7 @@ func (ms *membership) ReplaceDrive(ctx context.Context, node cluster.NodeID, pat
 // PlanReplace describes the effect of ReplaceDrive and any obstacles. It changes nothing. It returns the errors of
 // ReplaceDrive that force cannot override.
 func (ms *membership) PlanReplace(ctx context.Context, node cluster.NodeID, path string) (string, error) {
-	return ms.replaceDrive(ctx, node, path, replaceRequest{plan: true})
+	return ms.replaceDrive(ctx, node, path, replaceRequest{dryRun: true})
 }
 
 func (ms *membership) replaceDrive(ctx context.Context, node cluster.NodeID, path string, r replaceRequest) (string, error) {
@@ -151,8 +151,8 @@ func (ms *membership) replaceDrive(ctx context.Context, node cluster.NodeID, pat
 		if err != nil {
 			return "", err
 		}
-		resp, err := nodepb.NewMemberClient(conn).ReplaceDrive(ctx, &nodepb.ReplaceDriveRequest{Hello: ms.sessions.hello(), Path: path, Force: r.force, Plan: r.plan})
-		if kind := errs.KindOf(err); resp == nil && (kind == errs.Timeout || kind == errs.Unavailable) && !ms.view.up(node) {
+		resp, err := nodepb.NewMemberClient(conn).ReplaceDrive(ctx, &nodepb.ReplaceDriveRequest{Hello: ms.sessions.hello(), Path: path, Force: r.force, Plan: r.dryRun})
+		if kind := errs.KindOf(err); resp == nil && (kind == errs.Timeout || kind == errs.Unavailable) && !ms.view.isNodeUp(node) {
 			return "", errs.Newf(errs.Unavailable, "replace", "", "node %s is unreachable, and only it can create a drive there: start it first. If the node is permanently lost, run 'cairn cluster leave %s'", node, node)
 		}
 		return resp.GetTold(), err

@@ -34,20 +34,20 @@ func (ms *membership) RotateAuthority(ctx context.Context, next pki.Record, seal
 	row := &metapb.SysCA{
 		Sealed: next.Sealed, Certificate: next.Certificate, Before: next.Before, Handover: next.Handover, NextKey: next.NextKey, KeyBefore: next.KeyBefore,
 	}
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RotateCa{RotateCa: &metapb.RotateCAOp{Next: row, IfSealed: sealed}}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RotateCa{RotateCa: &metapb.RotateCAOp{Next: row, IfSealed: sealed}}})
 	return err
 }
 
 // StepAuthority performs the next step of the replacement.
 func (ms *membership) StepAuthority(ctx context.Context, op *metapb.StepCAOp) error {
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_StepCa{StepCa: op}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_StepCa{StepCa: op}})
 	return err
 }
 
 // ReplaceCA records the cluster's certificate authority if the recorded one is old (nil: none). It returns Conflict if
 // another one is recorded.
 func (ms *membership) ReplaceCA(ctx context.Context, sealed, old []byte) error {
-	_, err := ms.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutCa{PutCa: &metapb.PutCAOp{Sealed: sealed, IfSealed: old}}})
+	_, err := ms.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutCa{PutCa: &metapb.PutCAOp{Sealed: sealed, IfSealed: old}}})
 	return err
 }
 

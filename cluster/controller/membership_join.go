@@ -78,12 +78,12 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
 		resp.Root = s.root
 	}
-	nodes, err := s.Admit(ctx, Joining{
+	nodes, err := s.Admit(ctx, JoinRequest{
 		Token: []byte(pki.TokenID(req.Secret)), Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),
 		Addresses: n.GetAddresses(), Version: n.GetSoftware(),
 	})
 	if err != nil {
-		return nil, s.nameTaken(ctx, node, err)
+		return nil, s.explainNameConflict(ctx, node, err)
 	}
 	for _, o := range nodes {
 		resp.Nodes = append(resp.Nodes, &nodepb.NodeInfo{Node: string(o.ID), Zone: string(o.Zone), Addresses: o.Addresses, Software: o.Version})
@@ -91,10 +91,10 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 	return resp, nil
 }
 
-// nameTaken returns the error for a node whose name belongs to another node that is not running. Usually that is the
-// same machine, reinstalled. The kind is Unavailable, so the node retries, and joins when the old node has been
+// explainNameConflict returns the error for a node whose name belongs to another node that is not running. Usually that
+// is the same machine, reinstalled. The kind is Unavailable, so the node retries, and joins when the old node has been
 // removed.
-func (ms *membership) nameTaken(ctx context.Context, id cluster.NodeID, err error) error {
+func (ms *membership) explainNameConflict(ctx context.Context, id cluster.NodeID, err error) error {
 	if !errs.Is(err, errs.Conflict) {
 		return err
 	}

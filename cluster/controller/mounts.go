@@ -46,9 +46,9 @@ func mountOf(fsys vfsx.FS, dir string) string {
 // fstab lists the file systems to mount on this machine.
 const fstab = "/etc/fstab"
 
-// bare returns the reason why the empty directory of a new drive may be waiting for its disk: the system is configured
-// to mount a disk there, and has not done so. Otherwise it returns "".
-func bare(fsys vfsx.FS, dir string) string {
+// unmountedByFstab returns the reason why the empty directory of a new drive may be waiting for its disk: the system is
+// configured to mount a disk there, and has not done so. Otherwise it returns "".
+func unmountedByFstab(fsys vfsx.FS, dir string) string {
 	f, err := fsys.Open(fstab)
 	if err != nil {
 		return ""
@@ -64,15 +64,15 @@ func bare(fsys vfsx.FS, dir string) string {
 			continue
 		}
 		at := strings.ReplaceAll(fields[1], `\040`, " ")
-		if at != "/" && strings.HasPrefix(at, "/") && (at == dir || within(dir, at)) && !isMount(fsys, at) {
+		if at != "/" && strings.HasPrefix(at, "/") && (at == dir || isBelow(dir, at)) && !isMount(fsys, at) {
 			return fmt.Sprintf("nothing is mounted at %s, though %s names it", at, fstab)
 		}
 	}
 	return ""
 }
 
-// isApart reports whether dir is on another device than the data directory.
-func isApart(cfg *Config, dir string) bool {
+// isOnOtherDevice reports whether dir is on another device than the data directory.
+func isOnOtherDevice(cfg *Config, dir string) bool {
 	d, err := cfg.FS.StatID(dir)
 	if err != nil {
 		return false
@@ -81,14 +81,14 @@ func isApart(cfg *Config, dir string) bool {
 	return err == nil && d.Dev != data.Dev
 }
 
-// stand records the file system of a drive's directory.
-func (r *record) stand(cfg *Config, dir string) {
-	r.Mount, r.MountedAt, r.Apart = isMount(cfg.FS, dir), mountOf(cfg.FS, dir), isApart(cfg, dir)
+// recordMount records the file system of a drive's directory.
+func (r *driveRecord) recordMount(cfg *Config, dir string) {
+	r.Mount, r.MountedAt, r.Apart = isMount(cfg.FS, dir), mountOf(cfg.FS, dir), isOnOtherDevice(cfg, dir)
 }
 
 // unmounted returns the reason why the empty directory of a drive may be the result of a disk that is not mounted, or
 // "" if that is impossible. known is true if it is certain that a disk is missing.
-func (r *record) unmounted(cfg *Config, dir string) (why string, known bool) {
+func (r *driveRecord) unmounted(cfg *Config, dir string) (why string, known bool) {
 	at := r.MountedAt
 	if at == "" && r.Mount {
 		at = dir // the first release recorded only this
@@ -98,7 +98,7 @@ func (r *record) unmounted(cfg *Config, dir string) (why string, known bool) {
 		return "it is not known whether a disk should be mounted there", false
 	case at != "/" && !isMount(cfg.FS, at):
 		return "nothing is mounted at " + at, true
-	case r.Apart && !isApart(cfg, dir): // in a container, the directory itself may always be a mount point
+	case r.Apart && !isOnOtherDevice(cfg, dir): // in a container, the directory itself may always be a mount point
 		return "it is on the disk of the data directory, and the drive was not", true
 	}
 	return "", false

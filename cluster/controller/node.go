@@ -65,9 +65,9 @@ type Cluster struct {
 	LeaderGrace time.Duration
 	// ConfigLease is how long a gateway acts on its copy of the configuration after
 	// it asked for the lease; below SessionTimeout by what clocks may drift in it. 0 is 5/6 of that.
-	ConfigLease time.Duration
-	GrowAfter   time.Duration // drives that join are waited for so long before placement groups are made with them; 0 is 3 s
-	LeadersRest time.Duration // a leader stays at least so long before it is moved to spread the load; 0 is 20 s
+	ConfigLease    time.Duration
+	GrowAfter      time.Duration // drives that join are waited for so long before placement groups are made with them; 0 is 3 s
+	LeaderCooldown time.Duration // a leader stays at least so long before it is moved to spread the load; 0 is 20 s
 }
 
 func (c *Config) completeCluster() error {
@@ -93,7 +93,7 @@ func (c *Config) completeCluster() error {
 	setDefault(&cl.LeaderGrace, 2*time.Second)
 	setDefault(&cl.ConfigLease, cl.SessionTimeout*5/6)
 	setDefault(&cl.GrowAfter, 3*time.Second)
-	setDefault(&cl.LeadersRest, 20*time.Second)
+	setDefault(&cl.LeaderCooldown, 20*time.Second)
 	if cl.ConfigLease >= cl.SessionTimeout {
 		return bad("the configuration lease (%s) must be shorter than the session's timeout (%s)", cl.ConfigLease, cl.SessionTimeout)
 	}
@@ -144,8 +144,8 @@ func PendingStore(fsys vfsx.FS, dir string) (string, error) {
 
 // InspectNode checks whether the data directory belongs to the node that cfg describes. nil means that it belongs to no
 // node yet. The node must then join a store or, with Init, create one, from the existing single-node store if there is
-// one (SoleStore, Adopt). Every obstacle to that, or to a start, is an error with advice. InspectNode writes nothing
-// and takes no lock.
+// one (SingleNodeStoreID, Adopt). Every obstacle to that, or to a start, is an error with advice. InspectNode writes
+// nothing and takes no lock.
 func InspectNode(cfg Config) (*NodeIdentity, error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -173,10 +173,10 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 		}
 		return id, nil
 	}
-	if sole, err := readSole(cfg.FS, cfg.DataDir); err != nil {
+	if sole, err := readSingleNodeRegistry(cfg.FS, cfg.DataDir); err != nil {
 		return nil, err
 	} else if sole != nil {
-		return nil, checkSole(cfg, sole)
+		return nil, checkAdoptable(cfg, sole)
 	}
 	in, err := readIntent(cfg.FS, cfg.DataDir)
 	if err != nil {
@@ -191,7 +191,7 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	for _, s := range cfg.Slots {
 		st, ident, err := drive.Inspect(cfg.FS, s.Path)
 		if err == nil && st == drive.Missing && s.Named {
-			return refuse("drive %s: %s", s.Path, missingFolder(s.Path))
+			return refuse("drive %s: %s", s.Path, missingDirText(s.Path))
 		}
 		if err == nil && st == drive.Formatted {
 			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: restore it from the drives with 'cairn restore keys' (docs/keys.md), or empty the drive", s.Path, ident.StoreID, ident.Node, nodeName)
@@ -200,8 +200,8 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 	return nil, nil
 }
 
-// driveNode says what to do with a drive of another node; "" if it belongs here.
-func driveNode(cfg *Config, path string, ident drive.Identity) string {
+// otherNodeText says what to do with a drive of another node; "" if it belongs here.
+func otherNodeText(cfg *Config, path string, ident drive.Identity) string {
 	if cfg.Cluster == nil || ident.Node == string(cfg.Node) {
 		return ""
 	}

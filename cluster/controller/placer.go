@@ -24,14 +24,14 @@ type placer struct {
 	view   *clusterView
 	drives *localDrives
 
-	evening       atomic.Bool // the plan to balance the drives has moves that have not begun
-	leavers       departures  // guarded by mu
-	emptySearched time.Time   // when giveUpEmpty last read the metadata; only leaveLoop uses it
+	balancePending atomic.Bool    // the plan to balance the drives has moves that have not begun
+	removals       removalTracker // guarded by mu
+	emptySearched  time.Time      // when giveUpEmpty last read the metadata; only removalLoop uses it
 
 	// Only growPGs uses these.
-	planned    string    // the drives that placement groups were planned for last
-	seenDrives string    // the drives at its last call
-	grown      time.Time // when they changed last
+	planned         string    // the drives that placement groups were planned for last
+	seenDrives      string    // the drives at its last call
+	drivesChangedAt time.Time // when they changed last
 }
 
 // groupsOf returns the existing placement groups that a plan could have created.
@@ -53,11 +53,11 @@ func (pl *placer) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
 	return placement.BuildPGs(p, on, pl.cfg.PGsMax)
 }
 
-// fewGroups reports whether a class has fewer placement groups than it should have on this number of drives.
-func (pl *placer) fewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
+// hasTooFewGroups reports whether a class has fewer placement groups than it should have on this number of drives.
+func (pl *placer) hasTooFewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := pl.withRoom(t.Protection, class, small, drives)
+			on := pl.drivesWithCapacity(t.Protection, class, small, drives)
 			p, err := placement.PlanFor(t.Protection, class, on, small)
 			if err != nil {
 				continue
@@ -71,14 +71,14 @@ func (pl *placer) fewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
 	return false
 }
 
-// pgsAtOnce is how many placement groups one command makes.
-const pgsAtOnce = 1000
+// pgsPerCommand is how many placement groups one command makes.
+const pgsPerCommand = 1000
 
 // growPGs makes placement groups that use drives that joined, and those of classes that have none: the
 // store was made by a release that did not know them.
 func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 	t := pl.view.Topology()
-	drives := plan.Homes(t)
+	drives := plan.ShardDrives(t)
 	if pl.cfg.Cluster != nil && !pl.mayGrow(drives) {
 		return true
 	}
@@ -95,7 +95,7 @@ func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 	if set.String() == pl.planned || ctx.Err() != nil {
 		return true
 	}
-	if !fresh && !plan.HasUnusedDrives(t, pl.cfg.Classes) && !pl.fewGroups(t, drives) && plan.AllServed(t, pl.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
+	if !fresh && !plan.HasUnusedDrives(t, pl.cfg.Classes) && !pl.hasTooFewGroups(t, drives) && plan.AllServed(t, pl.cfg.Classes, drives) { // otherwise drives were removed, and the existing groups are too wide
 		pl.planned = set.String()
 		return true
 	}
@@ -104,13 +104,13 @@ func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 	}
 	pgs, err := pl.planPGs(t.Protection, drives)
 	for len(pgs) > 0 && err == nil {
-		n := min(len(pgs), pgsAtOnce)
-		_, err = pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: pgs[:n]}}})
+		n := min(len(pgs), pgsPerCommand)
+		_, err = pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{Pgs: pgs[:n]}}})
 		pgs = pgs[n:]
 	}
 	if err != nil {
 		if ctx.Err() == nil {
-			pl.note("placement", slog.LevelWarn, fmt.Sprintf("cannot create placement groups for new drives or classes: %v", err))
+			pl.logOnce("placement", slog.LevelWarn, fmt.Sprintf("cannot create placement groups for new drives or classes: %v", err))
 		}
 		return false
 	}
@@ -128,10 +128,10 @@ func (pl *placer) mayGrow(drives []cluster.Drive) bool {
 		set.WriteString(d.ID.String())
 	}
 	if set.String() != pl.seenDrives {
-		pl.seenDrives, pl.grown = set.String(), time.Now()
+		pl.seenDrives, pl.drivesChangedAt = set.String(), time.Now()
 	}
 	_, leads := pl.view.leadsSystem()
-	return leads && time.Since(pl.grown) >= pl.cfg.Cluster.GrowAfter
+	return leads && time.Since(pl.drivesChangedAt) >= pl.cfg.Cluster.GrowAfter
 }
 
 // planPGs are the placement groups worth having for the classes in use on these drives.
@@ -139,7 +139,7 @@ func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive)
 	var rows []*metapb.SysPG
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := pl.withRoom(protection, class, small, drives)
+			on := pl.drivesWithCapacity(protection, class, small, drives)
 			plan, err := placement.PlanFor(protection, class, on, small)
 			if err != nil {
 				return nil, err
@@ -152,20 +152,20 @@ func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive)
 	return rows, nil
 }
 
-// withRoom returns the drives for planning new placement groups of a class. Drives that are full or nearly full are
-// omitted, unless the class would be less safe without them, or would have to leave its medium.
-func (pl *placer) withRoom(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
+// drivesWithCapacity returns the drives for planning new placement groups of a class. Drives that are full or nearly
+// full are omitted, unless the class would be less safe without them, or would have to leave its medium.
+func (pl *placer) drivesWithCapacity(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
 	spaces := pl.view.Spaces()
 	if spaces == nil {
 		return drives
 	}
-	roomy := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
-	if len(roomy) < len(drives) {
+	notFull := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return (*spaces)[d.ID].NearlyFull() })
+	if len(notFull) < len(drives) {
 		all, err := placement.PlanFor(protection, class, drives, small)
-		some, err2 := placement.PlanFor(protection, class, roomy, small)
+		some, err2 := placement.PlanFor(protection, class, notFull, small)
 		if err != nil || err2 != nil || !some.CanExtend(all) {
 			return drives
 		}
 	}
-	return roomy
+	return notFull
 }

@@ -18,34 +18,34 @@ import (
 )
 
 const (
-	balanceFrom = 0.05 // drives whose used shares differ by more are evened out,
-	balanceTo   = 0.03 // by a plan after which they differ by less. Differences that remain after a plan are ignored until they reach balanceFrom again
+	balanceThreshold = 0.05 // drives whose used shares differ by more are evened out,
+	balanceTarget    = 0.03 // by a plan after which they differ by less. Differences that remain after a plan are ignored until they reach balanceThreshold again
 
-	planTicks       = 5           // controller ticks between two plans
-	balanceRest     = time.Minute // time until the next attempt if nothing could be done, unless the topology changes
-	movesPerNode    = 2           // positions that are being filled on the drives of a node at the same time
-	planMost        = 256         // maximum number of moves in a plan,
-	planFor         = time.Minute // and its maximum age: then the sizes are read again
-	sizesWait       = 5 * time.Second
-	sizesAtOnce     = 64
-	roomyGroupsMost = 16 // maximum number of placement groups that are created together for a class and scheme whose other groups all have full drives
+	planTicks          = 5           // controller ticks between two plans
+	balanceCooldown    = time.Minute // time until the next attempt if nothing could be done, unless the topology changes
+	movesPerNode       = 2           // positions that are being filled on the drives of a node at the same time
+	planMovesMax       = 256         // maximum number of moves in a plan,
+	planAgeMax         = time.Minute // and its maximum age: then the sizes are read again
+	sizesWait          = 5 * time.Second
+	sizeQueriesMax     = 64
+	freeDriveGroupsMax = 16 // maximum number of placement groups that are created together for a class and scheme whose other groups all have full drives
 )
 
-// balancing contains the state of the balancer between two ticks.
-type balancing struct {
-	going   bool             // drives are being evened out
-	more    bool             // the plan did not contain all necessary moves
-	plan    []placement.Move // remaining moves, in this order
-	planned time.Time
-	rest    time.Time // nothing can be done before this time, unless
-	version uint64    // the topology no longer has this version
+// balanceState contains the state of the balancer between two ticks.
+type balanceState struct {
+	active    bool             // drives are being evened out
+	more      bool             // the plan did not contain all necessary moves
+	plan      []placement.Move // remaining moves, in this order
+	planned   time.Time
+	idleUntil time.Time // nothing can be done before this time, unless
+	version   uint64    // the topology no longer has this version
 }
 
 // balanceLoop evens out the usage of the drives. In a cluster, only the node that leads the system group does it.
 func (pl *placer) balanceLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(pl.cfg.Tick)
 	defer ticker.Stop()
-	var b balancing
+	var b balanceState
 	var sized sizeReview
 	for ; ; worker.Report(ctx, nil) {
 		select {
@@ -55,8 +55,8 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 		}
 		if pl.cfg.Cluster != nil {
 			if _, leads := pl.view.leadsSystem(); !leads {
-				b = balancing{} // the next leader makes a new plan
-				pl.evening.Store(false)
+				b = balanceState{} // the next leader makes a new plan
+				pl.balancePending.Store(false)
 				continue
 			}
 		}
@@ -68,18 +68,18 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 		if spaces == nil {
 			continue
 		}
-		pl.followSizes(ctx, &sized, t, *spaces)
-		pl.openRoom(ctx, t, *spaces)
-		if !t.Paused && !restless(t) {
+		pl.adaptToSizes(ctx, &sized, t, *spaces)
+		pl.addGroupsOnFreeDrives(ctx, t, *spaces)
+		if !t.Paused && !hasUrgentWork(t) {
 			pl.balance(ctx, &b, t, *spaces)
-			pl.evening.Store(b.unfinished())
+			pl.balancePending.Store(b.unfinished())
 		}
 	}
 }
 
-// restless reports whether there is more urgent work than evening out: positions that lack redundancy and can be
+// hasUrgentWork reports whether there is more urgent work than evening out: positions that lack redundancy and can be
 // filled, or leaving nodes and drives.
-func restless(t *cluster.Topology) bool {
+func hasUrgentWork(t *cluster.Topology) bool {
 	for _, n := range t.Nodes {
 		if n.Leaving && n.State != cluster.NodeRemoved {
 			return true
@@ -92,7 +92,7 @@ func restless(t *cluster.Topology) bool {
 	}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
-			if since != 0 && plan.IsUp(t, pg.Drives[i]) && !plan.ByChoice(t, &pg, i) {
+			if since != 0 && plan.IsUp(t, pg.Drives[i]) && !plan.IsVoluntaryMove(t, &pg, i) {
 				return true
 			}
 		}
@@ -101,8 +101,8 @@ func restless(t *cluster.Topology) bool {
 }
 
 // balance moves some positions to emptier drives, if necessary.
-func (pl *placer) balance(ctx context.Context, b *balancing, t *cluster.Topology, spaces placement.Spaces) {
-	if time.Now().Before(b.rest) && t.Version == b.version {
+func (pl *placer) balance(ctx context.Context, b *balanceState, t *cluster.Topology, spaces placement.Spaces) {
+	if time.Now().Before(b.idleUntil) && t.Version == b.version {
 		return
 	}
 	filling := map[cluster.NodeID]int{}
@@ -117,20 +117,20 @@ func (pl *placer) balance(ctx context.Context, b *balancing, t *cluster.Topology
 			}
 		}
 	}
-	if age := time.Since(b.planned); len(b.plan) == 0 && age >= planTicks*pl.cfg.Tick || age > planFor {
-		if !placement.Uneven(t, spaces, b.within()) {
-			b.ended(pl.log)
+	if age := time.Since(b.planned); len(b.plan) == 0 && age >= planTicks*pl.cfg.Tick || age > planAgeMax {
+		if !placement.Uneven(t, spaces, b.tolerance()) {
+			b.finish(pl.log)
 			return
 		}
-		b.plan, b.planned = pl.toEven(ctx, t, spaces, b.within(), planMost), time.Now()
-		b.more = len(b.plan) == planMost
+		b.plan, b.planned = pl.planBalance(ctx, t, spaces, b.tolerance(), planMovesMax), time.Now()
+		b.more = len(b.plan) == planMovesMax
 		switch {
-		case len(b.plan) > 0 && !b.going:
-			b.going = true
+		case len(b.plan) > 0 && !b.active:
+			b.active = true
 			pl.log.Info("drive usage is uneven, moving shards to emptier drives")
 		case len(b.plan) == 0 && len(filling) == 0:
-			b.ended(pl.log)
-			b.rest, b.version = time.Now().Add(balanceRest), t.Version
+			b.finish(pl.log)
+			b.idleUntil, b.version = time.Now().Add(balanceCooldown), t.Version
 		}
 	}
 	moved := map[storage.PGID]bool{} // their epochs have changed
@@ -142,7 +142,7 @@ func (pl *placer) balance(ctx context.Context, b *balancing, t *cluster.Topology
 		case !ok || pg.Closed || pg.Drives[m.Index] != m.From || slices.Contains(pg.Drives, m.To) || !plan.IsUp(t, m.To):
 			return true // outdated
 		}
-		if err := pl.movePlace(ctx, &pg, m.Index, plan.Position{Drive: m.To, Before: m.From, Since: 1}); err != nil {
+		if err := pl.movePosition(ctx, &pg, m.Index, plan.Position{Drive: m.To, Before: m.From, Since: 1}); err != nil {
 			if ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
 				pl.log.Warn("cannot move placement group position to an emptier drive yet", "pg", m.PG, "index", m.Index, "err", err)
 			}
@@ -155,30 +155,30 @@ func (pl *placer) balance(ctx context.Context, b *balancing, t *cluster.Topology
 }
 
 // unfinished reports whether there are necessary moves that have not been started.
-func (b *balancing) unfinished() bool { return b.more || len(b.plan) > 0 }
+func (b *balanceState) unfinished() bool { return b.more || len(b.plan) > 0 }
 
-// within returns the difference between drives from which on moves are planned.
-func (b *balancing) within() float64 {
+// tolerance returns the difference between drives from which on moves are planned.
+func (b *balanceState) tolerance() float64 {
 	if b.unfinished() {
-		return balanceTo
+		return balanceTarget
 	}
-	return balanceFrom
+	return balanceThreshold
 }
 
-// toEven plans the moves that even out the drives, up to the maximum number most. It plans none if, counting only data
-// that can be moved, the drives differ by less than within.
-func (pl *placer) toEven(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, within float64, most int) []placement.Move {
-	load := pl.load(ctx, t, spaces)
-	if within > balanceTo && len(placement.Balance(t, load, within, 1)) == 0 {
+// planBalance plans the moves that even out the drives, up to the maximum number most. It plans none if, counting only
+// data that can be moved, the drives differ by less than within.
+func (pl *placer) planBalance(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, within float64, most int) []placement.Move {
+	load := pl.queryLoad(ctx, t, spaces)
+	if within > balanceTarget && len(placement.Balance(t, load, within, 1)) == 0 {
 		return nil // they only looked uneven because of data that has been moved but not deleted yet
 	}
-	return placement.Balance(t, load, balanceTo, most)
+	return placement.Balance(t, load, balanceTarget, most)
 }
 
 // redirect handles a position whose new drive became full before it had all data. It moves the position to the emptiest
 // suitable drive, which may be the one from which it came.
 func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG, i int) {
-	if !plan.ByChoice(t, pg, i) {
+	if !plan.IsVoluntaryMove(t, pg, i) {
 		return
 	}
 	from, load := t.Drives[pg.Drives[i]], map[cluster.NodeID]int{}
@@ -187,7 +187,7 @@ func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces plac
 	}
 	most := min(max(load[from.Node], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
 	var best cluster.Drive
-	for _, d := range plan.Homes(t) {
+	for _, d := range plan.ShardDrives(t) {
 		space, known := spaces[d.ID]
 		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
 			slices.Contains(pg.Drives, d.ID) || d.Node != from.Node && load[d.Node] >= most {
@@ -204,21 +204,21 @@ func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces plac
 	case pg.Previous[i]:
 		to.Before, to.Since = from.ID, 1 // together they have all data
 	}
-	if err := pl.movePlace(ctx, pg, i, to); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
+	if err := pl.movePosition(ctx, pg, i, to); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
 		pl.log.Warn("cannot move placement group position away from a full drive yet", "pg", pg.ID, "index", i, "err", err)
 	}
 }
 
-func (b *balancing) ended(log *slog.Logger) {
+func (b *balanceState) finish(log *slog.Logger) {
 	b.plan, b.more = nil, false
-	if b.going {
-		b.going = false
+	if b.active {
+		b.active = false
 		log.Info("drive usage is as even as possible")
 	}
 }
 
-// load queries the drives for the sizes of their placement groups. Drives that do not respond are omitted.
-func (pl *placer) load(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) placement.Load {
+// queryLoad queries the drives for the sizes of their placement groups. Drives that do not respond are omitted.
+func (pl *placer) queryLoad(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) placement.Load {
 	store := pl.drives.Store
 	if pl.cfg.Cluster != nil {
 		store = pl.cfg.Cluster.Store
@@ -232,7 +232,7 @@ func (pl *placer) load(ctx context.Context, t *cluster.Topology, spaces placemen
 	var (
 		mu    sync.Mutex
 		wg    sync.WaitGroup
-		slots = make(chan struct{}, sizesAtOnce)
+		slots = make(chan struct{}, sizeQueriesMax)
 	)
 	for id, space := range spaces {
 		sizer, ok := store(id).(storage.Sizer)
@@ -255,9 +255,10 @@ func (pl *placer) load(ctx context.Context, t *cluster.Topology, spaces placemen
 	return l
 }
 
-// openRoom creates placement groups on drives with free space for classes whose groups all contain a full drive, if the
-// class is as safe on these drives. Without such groups, large data would be stored as copies, or not at all.
-func (pl *placer) openRoom(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) {
+// addGroupsOnFreeDrives creates placement groups on drives with free space for classes whose groups all contain a full
+// drive, if the class is as safe on these drives. Without such groups, large data would be stored as copies, or not at
+// all.
+func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) {
 	full := func(id storage.DriveID) bool { return spaces[id].Refuses() }
 	type kind struct {
 		class storage.StorageClass
@@ -278,15 +279,15 @@ func (pl *placer) openRoom(ctx context.Context, t *cluster.Topology, spaces plac
 		return
 	}
 	var pgs []cluster.PG
-	drives := plan.Homes(t)
+	drives := plan.ShardDrives(t)
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := pl.withRoom(t.Protection, class, small, drives)
+			on := pl.drivesWithCapacity(t.Protection, class, small, drives)
 			plan, err := placement.PlanFor(t.Protection, class, on, small)
 			if err != nil || open[kind{class, plan.Scheme.K == 1}] || len(on) == len(drives) || slices.ContainsFunc(on, func(d cluster.Drive) bool { return full(d.ID) }) {
 				continue
 			}
-			pgs = append(pgs, placement.BuildPGs(plan, on, roomyGroupsMost)...)
+			pgs = append(pgs, placement.BuildPGs(plan, on, freeDriveGroupsMax)...)
 		}
 	}
 	pl.addGroups(ctx, "the drives that are not full", pgs)
@@ -298,7 +299,7 @@ func (pl *placer) Load(ctx context.Context, t *cluster.Topology) placement.Load 
 	if spaces == nil {
 		return placement.Load{}
 	}
-	return pl.load(ctx, t, *spaces)
+	return pl.queryLoad(ctx, t, *spaces)
 }
 
 // PauseMoves pauses or resumes the movement of data that has full redundancy: removals, balancing and rewriting. The
@@ -308,20 +309,20 @@ func (pl *placer) PauseMoves(ctx context.Context, paused bool) error {
 	if pl.view.Topology().Format < cluster.Format2 {
 		return errs.New(errs.Conflict, "pause", "", "data movement cannot be paused until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
-	_, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PauseMoves{PauseMoves: &metapb.PauseMovesOp{Paused: paused}}})
+	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PauseMoves{PauseMoves: &metapb.PauseMovesOp{Paused: paused}}})
 	return err
 }
 
-// BytesToEven returns how much data must still move to balance the drives, in addition to the moves in progress.
-func (pl *placer) BytesToEven(ctx context.Context) (sum int64) {
-	t, spaces, within := pl.view.Topology(), pl.view.Spaces(), balanceFrom
-	if pl.evening.Load() {
-		within = balanceTo
+// BytesToBalance returns how much data must still move to balance the drives, in addition to the moves in progress.
+func (pl *placer) BytesToBalance(ctx context.Context) (sum int64) {
+	t, spaces, within := pl.view.Topology(), pl.view.Spaces(), balanceThreshold
+	if pl.balancePending.Load() {
+		within = balanceTarget
 	}
 	if t.Format < cluster.Format2 || spaces == nil || !placement.Uneven(t, *spaces, within) {
 		return 0
 	}
-	for _, m := range pl.toEven(ctx, t, *spaces, within, len(t.PGs)) {
+	for _, m := range pl.planBalance(ctx, t, *spaces, within, len(t.PGs)) {
 		sum += m.Bytes
 	}
 	return sum

@@ -21,8 +21,8 @@ func (pl *placer) fillVacant(ctx context.Context, t *cluster.Topology) {
 			if t.Drives[id].State != cluster.DriveRemoved {
 				continue
 			}
-			if to := plan.HomeOf(t, &pg, i).ID; !to.IsZero() && ctx.Err() == nil {
-				if err := pl.movePlace(ctx, &pg, i, plan.Position{Drive: to, Since: 1}); err != nil && !errs.Is(err, errs.Conflict) {
+			if to := plan.ReplacementDrive(t, &pg, i).ID; !to.IsZero() && ctx.Err() == nil {
+				if err := pl.movePosition(ctx, &pg, i, plan.Position{Drive: to, Since: 1}); err != nil && !errs.Is(err, errs.Conflict) {
 					pl.log.Warn("a vacant position in a placement group cannot be filled yet", "pg", pg.ID, "index", i, "err", err)
 				}
 				break // the group's epoch is another one now
@@ -31,19 +31,20 @@ func (pl *placer) fillVacant(ctx context.Context, t *cluster.Topology) {
 	}
 }
 
-// idleOn returns the placement groups that block a removal although they hold no stored data. They were created when
-// there were more drives, so no other drive can take their positions. They are closed by then (see liftLoop), because
-// clients may write to an open one. idleOn returns nil if anything else remains on the drives.
-func (pl *placer) idleOn(ctx context.Context, t *cluster.Topology, l *plan.Leaver) (idle []uint32) {
+// emptyBlockingGroups returns the placement groups that block a removal although they hold no stored data. They were
+// created when there were more drives, so no other drive can take their positions. They are closed by then (see
+// reencodeLoop), because clients may write to an open one. emptyBlockingGroups returns nil if anything else remains on
+// the drives.
+func (pl *placer) emptyBlockingGroups(ctx context.Context, t *cluster.Topology, l *plan.Removal) (idle []uint32) {
 	left := plan.RemainsOn(t, l.Drives)
-	if t.Format < cluster.Format2 || left.Homeless+left.Last == 0 || left.Moving+left.Replicas > 0 {
+	if t.Format < cluster.Format2 || left.NoReplacement+left.Last == 0 || left.Moving+left.Replicas > 0 {
 		return nil
 	}
 	busy := false
 	plan.EachPosition(t, l.Drives, 0, func(pg *cluster.PG, _ int, _ plan.Obstacle) {
 		switch id := uint32(pg.ID); {
 		case busy || slices.Contains(idle, id):
-		case pg.Closed && (pl.emptied(ctx, t, pg) || pl.forsaken(ctx, t, pg)):
+		case pg.Closed && (pl.isDrained(ctx, t, pg) || pl.holdsOnlyUncommitted(ctx, t, pg)):
 			idle = append(idle, id)
 		default:
 			busy = true
@@ -56,27 +57,27 @@ func (pl *placer) idleOn(ctx context.Context, t *cluster.Topology, l *plan.Leave
 }
 
 const (
-	idleLook = 2 * time.Second // bounds the look into one placement group
-	goneFor  = time.Minute     // after a drive went down, until no write that relied on it is in progress: a write ends with a check of the drives, and is committed within 15 s
+	groupCheckTimeout = 2 * time.Second // bounds the look into one placement group
+	longDownAfter     = time.Minute     // after a drive went down, until no write that relied on it is in progress: a write ends with a check of the drives, and is committed within 15 s
 )
 
-// forsaken reports whether a closed group holds only data of interrupted writes, and whether that data is as safe
-// without the drives that are being removed. One of these writes may still be committed. Its data stays on the other
-// drives until it is known to be unreferenced, which may take a day.
+// holdsOnlyUncommitted reports whether a closed group holds only data of interrupted writes, and whether that data is
+// as safe without the drives that are being removed. One of these writes may still be committed. Its data stays on the
+// other drives until it is known to be unreferenced, which may take a day.
 //
 // It is as safe if it can be read without them, and without drives that have been down for a while: no write that needs
 // those is acknowledged now. But they must be too few to hold anything alone, because their contents are unknown.
-func (pl *placer) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
-	if pl.cfg.Forsaken == nil {
+func (pl *placer) holdsOnlyUncommitted(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
+	if pl.cfg.HoldsOnlyUncommitted == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, idleLook)
+	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
 	stay, gone, needed := 0, 0, false
 	for i, id := range pg.Drives {
-		if d := t.Drives[id]; plan.Leaves(t, id) && d.State != cluster.DriveRemoved {
+		if d := t.Drives[id]; plan.IsLeaving(t, id) && d.State != cluster.DriveRemoved {
 			gone++
-			needed = needed || d.State == cluster.DriveActive || !pl.view.isGone(id)
+			needed = needed || d.State == cluster.DriveActive || !pl.view.isLongDown(id)
 		}
 		if !plan.IsUp(t, id) {
 			continue
@@ -85,22 +86,22 @@ func (pl *placer) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster
 		if store := pl.drives.anyStore(id); store == nil || store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{pg.ID: pg.Epoch}) != nil {
 			return false
 		}
-		if !plan.Leaves(t, id) && pg.DirtySince[i] == 0 {
+		if !plan.IsLeaving(t, id) && pg.DirtySince[i] == 0 {
 			stay++
 		}
 	}
-	return (stay >= int(pg.Scheme.K) || !needed && gone < int(pg.Scheme.K)) && pl.cfg.Forsaken(ctx, t, pg)
+	return (stay >= int(pg.Scheme.K) || !needed && gone < int(pg.Scheme.K)) && pl.cfg.HoldsOnlyUncommitted(ctx, t, pg)
 }
 
-// vacate takes one step towards empty drives and describes the remaining data; "" means none.
-func (pl *placer) vacate(ctx context.Context, t *cluster.Topology, l *plan.Leaver) string {
+// drain takes one step towards empty drives and describes the remaining data; "" means none.
+func (pl *placer) drain(ctx context.Context, t *cluster.Topology, l *plan.Removal) string {
 	goneMS := pl.cfg.Groups.Time().UnixMilli() - pl.cfg.VoterGrace.Milliseconds()
 	plan.EachPosition(t, l.Drives, goneMS, func(pg *cluster.PG, i int, why plan.Obstacle) {
 		if why != plan.NoObstacle || ctx.Err() != nil {
 			return
 		}
 		to, _ := plan.Relocate(t, pg, i)
-		if err := pl.movePlace(ctx, pg, i, to); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
+		if err := pl.movePosition(ctx, pg, i, to); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
 			pl.log.Warn("a position in a placement group cannot be moved yet", "pg", pg.ID, "index", i, "err", err)
 		}
 	})
@@ -110,10 +111,10 @@ func (pl *placer) vacate(ctx context.Context, t *cluster.Topology, l *plan.Leave
 	return ""
 }
 
-// movePlace gives place i of a group to another drive. Resynchronisation fills it, and readers ask the drive before it
-// until that is done.
-func (pl *placer) movePlace(ctx context.Context, pg *cluster.PG, i int, to plan.Position) error {
-	_, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: moveOp(pg, i, to)}})
+// movePosition gives position i of a group to another drive. Resynchronisation fills it, and readers ask the drive
+// before it until that is done.
+func (pl *placer) movePosition(ctx context.Context, pg *cluster.PG, i int, to plan.Position) error {
+	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: moveOp(pg, i, to)}})
 	return err
 }
 
@@ -139,12 +140,12 @@ func (pl *placer) ClearDirty(ctx context.Context, pg storage.PGID, index int, ep
 	if !ok || index < 0 || index >= len(cur.Drives) {
 		return errs.Newf(errs.InvalidArgument, "controller.clear", "", "placement group %d has no shard %d", pg, index)
 	}
-	if id := plan.Holdout(t, &cur, index); !id.IsZero() && cur.Epoch == epoch {
+	if id := plan.BlockingDrive(t, &cur, index); !id.IsZero() && cur.Epoch == epoch {
 		d := t.Drives[id]
 		return errs.Newf(errs.Unavailable, "controller.clear", "", "drive %s at %s:%s is down and may have the last copies of something in placement group %d: bring it back", id.Short(), d.Node, d.Path, pg)
 	}
 	row := sysstate.PGToRow(&cur)
 	row.DirtySince[index], row.Previous[index] = 0, nil
-	_, err = pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: &metapb.UpdatePGOp{Pg: row, IfEpoch: uint64(epoch)}}})
+	_, err = pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: &metapb.UpdatePGOp{Pg: row, IfEpoch: uint64(epoch)}}})
 	return err
 }

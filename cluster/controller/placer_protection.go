@@ -17,8 +17,8 @@ import (
 	"cairn/storage/placement"
 )
 
-// sizeReviewEvery is the interval of followSizes while the topology stays the same: file systems can grow, and data can
-// be deleted.
+// sizeReviewEvery is the interval of adaptToSizes while the topology stays the same: file systems can grow, and data
+// can be deleted.
 const sizeReviewEvery = time.Minute
 
 // SetProtection replaces the levels from with those of to. Groups that do not reach them are closed afterwards, and
@@ -29,42 +29,42 @@ func (pl *placer) SetProtection(ctx context.Context, from, to cluster.Protection
 		return errs.New(errs.Conflict, "protect", "", "the protection cannot be chosen until the upgrade is finalized: 'cairn status' shows what it waits for")
 	}
 	op := &metapb.SetProtectionOp{Protection: sysstate.ProtectionToRows(to), IfProtection: sysstate.ProtectionToRows(from)}
-	if _, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetProtection{SetProtection: op}}); err != nil {
+	if _, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetProtection{SetProtection: op}}); err != nil {
 		return err
 	}
 	pl.drives.refresh(ctx)
 	return nil
 }
 
-// sizeReview records what followSizes has last worked on.
+// sizeReview records what adaptToSizes has last worked on.
 type sizeReview struct {
 	version uint64 // of the topology for which groups were added
 	sizes   map[storage.DriveID]int64
 	at      time.Time // when the level was reviewed for sizes
 }
 
-// followSizes adapts the automatic level, the use of media and the placement groups to the sizes of the drives.
-func (pl *placer) followSizes(ctx context.Context, last *sizeReview, t *cluster.Topology, spaces placement.Spaces) {
+// adaptToSizes adapts the automatic level, the use of media and the placement groups to the sizes of the drives.
+func (pl *placer) adaptToSizes(ctx context.Context, last *sizeReview, t *cluster.Topology, spaces placement.Spaces) {
 	if t.Format < cluster.Format4 {
 		return
 	}
-	sizes, known := spaces.Sizes(plan.Homes(t))
+	sizes, known := spaces.Sizes(plan.ShardDrives(t))
 	if !known {
 		return
 	}
 	if !maps.Equal(sizes, last.sizes) || time.Since(last.at) >= sizeReviewEvery {
-		load := sync.OnceValue(func() placement.Load { return pl.load(ctx, t, spaces) })
-		next, decided := plan.FollowDrives(t, sizes, load)
+		load := sync.OnceValue(func() placement.Load { return pl.queryLoad(ctx, t, spaces) })
+		next, decided := plan.AdaptToDrives(t, sizes, load)
 		if next.Equal(t.Protection) {
 			var counted bool
-			next, counted = plan.FollowMedia(t, load)
+			next, counted = plan.AdaptToMedia(t, load)
 			decided = decided && counted
 		}
 		if !next.Equal(t.Protection) {
 			pl.adaptLevel(ctx, t.Protection, next)
 			return
 		}
-		down := slices.ContainsFunc(plan.Homes(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
+		down := slices.ContainsFunc(plan.ShardDrives(t), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
 		if decided || down { // otherwise, a drive that has just joined will respond soon
 			*last = sizeReview{sizes: sizes, at: time.Now()}
 		}
@@ -78,7 +78,7 @@ func (pl *placer) followSizes(ctx context.Context, last *sizeReview, t *cluster.
 func (pl *placer) adaptLevel(ctx context.Context, from, to cluster.Protection) {
 	if err := pl.SetProtection(ctx, from, to); err != nil {
 		if ctx.Err() == nil {
-			pl.note("protection", slog.LevelWarn, "cannot adapt the protection to the drives yet: "+err.Error())
+			pl.logOnce("protection", slog.LevelWarn, "cannot adapt the protection to the drives yet: "+err.Error())
 		}
 		return
 	}
@@ -97,16 +97,16 @@ func (pl *placer) addGroups(ctx context.Context, purpose string, pgs []cluster.P
 		return
 	}
 	op := &metapb.PutPGsOp{}
-	for i := range pgs[:min(len(pgs), pgsAtOnce)] {
+	for i := range pgs[:min(len(pgs), pgsPerCommand)] {
 		op.Pgs = append(op.Pgs, sysstate.PGToRow(&pgs[i]))
 	}
-	if _, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: op}}); err != nil {
+	if _, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: op}}); err != nil {
 		if ctx.Err() == nil {
-			pl.note(purpose, slog.LevelWarn, "cannot create placement groups for "+purpose+" yet: "+err.Error())
+			pl.logOnce(purpose, slog.LevelWarn, "cannot create placement groups for "+purpose+" yet: "+err.Error())
 		}
 		return
 	}
-	pl.note(purpose, slog.LevelInfo, "")
+	pl.logOnce(purpose, slog.LevelInfo, "")
 	pl.log.Info("created placement groups", "for", purpose, "groups", len(op.Pgs))
 	pl.drives.refresh(ctx)
 }

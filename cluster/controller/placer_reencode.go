@@ -23,34 +23,34 @@ import (
 // workers of package repair rewrite their data in other groups, and they are removed when no drive contains their data.
 
 const (
-	quietFor   = time.Minute      // time without a change of drives before groups are closed: after one zone was added, more may follow
-	busyFor    = 5 * time.Minute  // the same while drives are down or being filled, which is more urgent but may take long
-	bareFor    = 40 * time.Second // time for which better groups must have existed before groups without any redundancy are closed, regardless of other work
-	crampedFor = 5 * time.Second  // time for which the set of leaving drives must be unchanged before groups that block them are closed: more drives may be asked to leave
-	emptyEvery = 5 * time.Second  // interval between searches for closed groups without data
-	emptyLooks = 64               // groups in one search
-	closeMax   = 1000             // groups closed by one command
+	closeDelay            = time.Minute      // time without a change of drives before groups are closed: after one zone was added, more may follow
+	closeDelayBusy        = 5 * time.Minute  // the same while drives are down or being filled, which is more urgent but may take long
+	closeDelayUnprotected = 40 * time.Second // time for which better groups must have existed before groups without any redundancy are closed, regardless of other work
+	closeDelayBlocking    = 5 * time.Second  // time for which the set of leaving drives must be unchanged before groups that block them are closed: more drives may be asked to leave
+	emptyEvery            = 5 * time.Second  // interval between searches for closed groups without data
+	emptyChecksMax        = 64               // groups in one search
+	closeMax              = 1000             // groups closed by one command
 )
 
-// quiet records since when the drives have not changed.
-type quiet struct {
-	version uint64 // of the last processed topology
-	drives  string
-	busy    bool
-	since   time.Time
-	leavers string    // leaving drives
-	left    time.Time // since when they are the same
-	old     []uint32  // groups to close
-	bare    []uint32  // those of them without redundancy
-	naked   time.Time // since when there are such groups
-	cramped []uint32  // those of them that prevent drives from leaving
-	closed  []storage.PGID
-	looked  time.Time // last search for empty groups
-	next    int       // index in closed
+// reencodeState records since when the drives have not changed.
+type reencodeState struct {
+	version          uint64 // of the last processed topology
+	drives           string
+	busy             bool
+	since            time.Time
+	leaving          string    // leaving drives
+	leavingSince     time.Time // since when they are the same
+	toClose          []uint32  // groups to close
+	unprotected      []uint32  // those of them without redundancy
+	unprotectedSince time.Time // since when there are such groups
+	blocking         []uint32  // those of them that prevent drives from leaving
+	closed           []storage.PGID
+	searchedAt       time.Time // last search for empty groups
+	next             int       // index in closed
 }
 
-// look processes a topology.
-func (q *quiet) look(t *cluster.Topology) {
+// update processes a topology.
+func (q *reencodeState) update(t *cluster.Topology) {
 	if t.Version == q.version && !q.since.IsZero() {
 		return
 	}
@@ -58,64 +58,65 @@ func (q *quiet) look(t *cluster.Topology) {
 	var drives, leavers strings.Builder
 	busy := false
 	for _, d := range t.SortedDrives() {
-		if plan.Leaves(t, d.ID) {
+		if plan.IsLeaving(t, d.ID) {
 			leavers.WriteString(d.ID.String())
 		}
-		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, plan.Leaves(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
-		busy = busy || d.State != cluster.DriveActive && !plan.Leaves(t, d.ID)
+		fmt.Fprintf(&drives, "%s %s %s %v,", d.ID, d.Zone, d.Label, plan.IsLeaving(t, d.ID)) // without its state: a drive that repeatedly goes down must not delay all others
+		busy = busy || d.State != cluster.DriveActive && !plan.IsLeaving(t, d.ID)
 	}
 	for _, pg := range t.PGs {
 		for i, since := range pg.DirtySince {
 			moves := since == 1 && !pg.Previous[i].IsZero() // moved between working drives
-			busy = busy || since != 0 && !moves && !plan.Leaves(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i])
+			busy = busy || since != 0 && !moves && !plan.IsLeaving(t, pg.Drives[i]) && plan.IsUp(t, pg.Drives[i])
 		}
 	}
 	if q.since.IsZero() || drives.String() != q.drives {
 		q.since = time.Now()
 	}
-	if q.left.IsZero() || leavers.String() != q.leavers {
-		q.leavers, q.left = leavers.String(), time.Now()
+	if q.leavingSince.IsZero() || leavers.String() != q.leaving {
+		q.leaving, q.leavingSince = leavers.String(), time.Now()
 	}
-	q.drives, q.busy, q.old, q.bare, q.cramped, q.closed = drives.String(), busy, nil, nil, nil, nil
-	for _, id := range plan.Outgrown(t) {
+	q.drives, q.busy, q.toClose, q.unprotected, q.blocking, q.closed = drives.String(), busy, nil, nil, nil, nil
+	for _, id := range plan.NeedReencoding(t) {
 		pg := t.PGs[id]
 		if pg.Closed {
 			q.closed = append(q.closed, id)
 			continue
 		}
-		q.old = append(q.old, uint32(id))
+		q.toClose = append(q.toClose, uint32(id))
 		if pg.Scheme.M == 0 {
-			q.bare = append(q.bare, uint32(id))
+			q.unprotected = append(q.unprotected, uint32(id))
 		}
-		if plan.Cramped(t, &pg) {
-			q.cramped = append(q.cramped, uint32(id))
+		if plan.LacksReplacementDrive(t, &pg) {
+			q.blocking = append(q.blocking, uint32(id))
 		}
 	}
-	if len(q.bare) == 0 {
-		q.naked = time.Time{}
-	} else if q.naked.IsZero() {
-		q.naked = time.Now()
+	if len(q.unprotected) == 0 {
+		q.unprotectedSince = time.Time{}
+	} else if q.unprotectedSince.IsZero() {
+		q.unprotectedSince = time.Now()
 	}
 }
 
 // due returns the groups to close now.
-func (q *quiet) due() []uint32 {
+func (q *reencodeState) due() []uint32 {
 	switch rest := time.Since(q.since); {
-	case rest >= quietFor && !q.busy, rest >= busyFor:
-		return q.old
-	case len(q.bare) > 0 && time.Since(q.naked) >= bareFor:
-		return q.bare
-	case time.Since(q.left) >= crampedFor:
-		return q.cramped
+	case rest >= closeDelay && !q.busy, rest >= closeDelayBusy:
+		return q.toClose
+	case len(q.unprotected) > 0 && time.Since(q.unprotectedSince) >= closeDelayUnprotected:
+		return q.unprotected
+	case time.Since(q.leavingSince) >= closeDelayBlocking:
+		return q.blocking
 	}
 	return nil
 }
 
-// liftLoop closes and removes placement groups that no longer fit the store, on the node that leads the system group.
-func (pl *placer) liftLoop(ctx context.Context) {
+// reencodeLoop closes and removes placement groups that no longer fit the store, on the node that leads the system
+// group.
+func (pl *placer) reencodeLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(pl.cfg.Tick)
 	defer ticker.Stop()
-	q := quiet{}
+	q := reencodeState{}
 	for ; ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
@@ -128,32 +129,32 @@ func (pl *placer) liftLoop(ctx context.Context) {
 		}
 		if pl.cfg.Cluster != nil {
 			if _, leads := pl.view.leadsSystem(); !leads {
-				q.look(t) // the next leader must not have to wait again
+				q.update(t) // the next leader must not have to wait again
 				continue
 			}
 		}
-		q.look(t)
+		q.update(t)
 		if due := q.due(); len(due) > 0 {
 			pl.closePGs(ctx, &q, due)
-		} else if len(q.closed) > 0 && time.Since(q.looked) >= emptyEvery {
+		} else if len(q.closed) > 0 && time.Since(q.searchedAt) >= emptyEvery {
 			pl.removeEmpty(ctx, t, &q)
-			q.looked = time.Now()
+			q.searchedAt = time.Now()
 		}
 	}
 }
 
-func (pl *placer) closePGs(ctx context.Context, q *quiet, pgs []uint32) {
+func (pl *placer) closePGs(ctx context.Context, q *reencodeState, pgs []uint32) {
 	pgs = pgs[:min(closeMax, len(pgs))]
-	_, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ClosePgs{ClosePgs: &metapb.ClosePGsOp{Pgs: pgs}}})
+	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ClosePgs{ClosePgs: &metapb.ClosePGsOp{Pgs: pgs}}})
 	if err != nil {
 		now := time.Now()
-		q.since, q.left, q.naked = now, now, now // do not retry at every tick
+		q.since, q.leavingSince, q.unprotectedSince = now, now, now // do not retry at every tick
 		if ctx.Err() == nil {
-			pl.note("outgrown", slog.LevelWarn, fmt.Sprintf("placement groups that the store has outgrown can't be closed yet: %v", err))
+			pl.logOnce("outgrown", slog.LevelWarn, fmt.Sprintf("placement groups that the store has outgrown can't be closed yet: %v", err))
 		}
 		return
 	}
-	pl.note("outgrown", slog.LevelInfo, "")
+	pl.logOnce("outgrown", slog.LevelInfo, "")
 	pl.log.Info("placement groups no longer fit the store, rewriting their data", "groups", len(pgs))
 	pl.drives.refresh(ctx)
 	// Groups for unequal drives may be among them. Until they have successors, large chunks would be rewritten as copies.
@@ -163,19 +164,19 @@ func (pl *placer) closePGs(ctx context.Context, q *quiet, pgs []uint32) {
 }
 
 // removeEmpty removes closed groups of which no drive contains data.
-func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *quiet) {
+func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *reencodeState) {
 	op := &metapb.RemovePGsOp{}
-	for range min(emptyLooks, len(q.closed)) {
+	for range min(emptyChecksMax, len(q.closed)) {
 		q.next = (q.next + 1) % len(q.closed)
 		pg := t.PGs[q.closed[q.next]]
-		if pl.emptied(ctx, t, &pg) {
+		if pl.isDrained(ctx, t, &pg) {
 			op.Pgs = append(op.Pgs, &metapb.PGAt{Id: uint32(pg.ID), Epoch: uint64(pg.Epoch)})
 		}
 	}
 	if len(op.Pgs) == 0 || ctx.Err() != nil {
 		return
 	}
-	_, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemovePgs{RemovePgs: op}})
+	_, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_RemovePgs{RemovePgs: op}})
 	switch {
 	case err == nil:
 		pl.log.Info("removed empty placement groups that are no longer used", "groups", len(op.Pgs))
@@ -185,7 +186,7 @@ func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *quiet
 	}
 }
 
-// emptied reports whether a closed group contains no data and cannot receive any. First, all its drives persist the
+// isDrained reports whether a closed group contains no data and cannot receive any. First, all its drives persist the
 // epoch in which it was closed. From then on they reject appends of writers that do not know of it yet, and the other
 // writers send none.
 //
@@ -193,8 +194,8 @@ func (pl *placer) removeEmpty(ctx context.Context, t *cluster.Topology, q *quiet
 // tolerates, or fewer than are needed to read anything, the chunk must also have had shards on one of the other drives.
 // If there are more, the group remains, closed and empty, until it is given up by an administrator. A drive that left
 // on request contained no data at that time, and never returns.
-func (pl *placer) emptied(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
-	ctx, cancel := context.WithTimeout(ctx, idleLook)
+func (pl *placer) isDrained(ctx context.Context, t *cluster.Topology, pg *cluster.PG) bool {
+	ctx, cancel := context.WithTimeout(ctx, groupCheckTimeout)
 	defer cancel()
 	storeOf := pl.drives.Store
 	if pl.cfg.Cluster != nil {
@@ -207,7 +208,7 @@ func (pl *placer) emptied(ctx context.Context, t *cluster.Topology, pg *cluster.
 	mayReturn := 0
 	for i, id := range slices.Concat(pg.Drives, pg.Previous) {
 		d := t.Drives[id]
-		lost := d.State != cluster.DriveActive && (d.State != cluster.DriveDown || plan.Leaves(t, id)) // or there is no drive
+		lost := d.State != cluster.DriveActive && (d.State != cluster.DriveDown || plan.IsLeaving(t, id)) // or there is no drive
 		if i < len(pg.Drives) && (lost && !retired(t, id) || plan.Replaced(t, &d)) {
 			mayReturn++
 		}

@@ -16,19 +16,18 @@ import (
 	"cairn/storage/worker"
 )
 
-// leaveTicks is how long after the last request for a removal data begins to move. Operators name several drives or
-// nodes one after the other, and data should not move to the one that is named next.
-const leaveTicks = 5
+// removalDelayTicks is how long after the last request for a removal data begins to move. Operators name several drives
+// or nodes one after the other, and data should not move to the one that is named next.
+const removalDelayTicks = 5
 
-// departures is what this process has seen of those who leave.
-type departures struct {
-	changed time.Time // since then the same ones do
+// removalTracker is what this process has seen of the removals in progress.
+type removalTracker struct {
+	changed time.Time // when the latest one began
 	names   []string
 }
 
-// leaveLoop sees out who leaves. Of a cluster's nodes the one that leads the system group does it; all take note of
-// since when.
-func (pl *placer) leaveLoop(ctx context.Context) {
+// removalLoop advances removals on the node that leads the system group. All nodes track when they began.
+func (pl *placer) removalLoop(ctx context.Context) {
 	ticker := pulse.NewTicker(pl.cfg.Tick)
 	defer ticker.Stop()
 	for ; ; worker.Report(ctx, nil) {
@@ -38,22 +37,22 @@ func (pl *placer) leaveLoop(ctx context.Context) {
 		case <-ticker.C:
 		}
 		t := pl.view.Topology()
-		all := plan.Leavers(t)
-		rested := pl.watchLeavers(all)
+		all := plan.Removals(t)
+		settled := pl.trackRemovals(all)
 		if pl.cfg.Cluster != nil {
 			if _, leads := pl.view.leadsSystem(); !leads {
 				continue
 			}
 		}
 		pl.fillVacant(ctx, t)
-		if rested && !t.Paused {
-			pl.seeOut(ctx, t, all)
+		if settled && !t.Paused {
+			pl.advanceRemovals(ctx, t, all)
 		}
 	}
 }
 
-// watchLeavers takes note of who leaves, and reports whether they have been the same for a while.
-func (pl *placer) watchLeavers(all []plan.Leaver) (rested bool) {
+// trackRemovals records the removals in progress, and reports whether they have been the same for a while.
+func (pl *placer) trackRemovals(all []plan.Removal) (settled bool) {
 	names := make([]string, len(all))
 	for i, l := range all {
 		names[i] = l.Name
@@ -61,50 +60,50 @@ func (pl *placer) watchLeavers(all []plan.Leaver) (rested bool) {
 	now := time.Now()
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
-	known := pl.leavers.names
+	known := pl.removals.names
 	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(known, n) }) {
-		pl.leavers.changed = now
+		pl.removals.changed = now
 	}
-	pl.leavers.names = names
-	return now.Sub(pl.leavers.changed) >= leaveTicks*pl.cfg.Tick
+	pl.removals.names = names
+	return now.Sub(pl.removals.changed) >= removalDelayTicks*pl.cfg.Tick
 }
 
 // undecidedFor is how long it may take to determine that the data of a lost drive is not needed: a minute after it went
-// down, interrupted writes can be recognized (goneFor).
-const undecidedFor = 3 * goneFor
+// down, interrupted writes can be recognized (longDownAfter).
+const undecidedFor = 3 * longDownAfter
 
 // Undecided reports whether cairn is still determining which data existed only on the drives that are being removed.
 // Until then, nothing needs to be given up.
-func (pl *placer) Undecided(l *plan.Leaver) bool {
+func (pl *placer) Undecided(l *plan.Removal) bool {
 	pl.mu.Lock()
-	rested := time.Since(pl.leavers.changed)
+	settled := time.Since(pl.removals.changed)
 	pl.mu.Unlock()
 	t := pl.view.Topology()
 	for _, id := range l.Drives {
-		rested = min(rested, pl.cfg.Now().Sub(time.UnixMilli(t.Drives[id].DownSinceMS)))
+		settled = min(settled, pl.cfg.Now().Sub(time.UnixMilli(t.Drives[id].DownSinceMS)))
 	}
-	return rested < undecidedFor
+	return settled < undecidedFor
 }
 
-// seeOut moves the data of drives and nodes that are being removed, as far as other drives can take it, and removes the
-// empty ones.
-func (pl *placer) seeOut(ctx context.Context, t *cluster.Topology, all []plan.Leaver) {
+// advanceRemovals moves the data of drives and nodes that are being removed, as far as other drives can take it, and
+// removes the empty ones.
+func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all []plan.Removal) {
 	for i := range all {
 		if ctx.Err() != nil {
 			return
 		}
 		l := &all[i]
 		pl.giveUpEmpty(ctx, t, l)
-		why := pl.vacate(ctx, t, l)
+		why := pl.drain(ctx, t, l)
 		idle := []uint32(nil)
 		if why != "" {
-			idle = pl.idleOn(ctx, t, l)
+			idle = pl.emptyBlockingGroups(ctx, t, l)
 		}
 		if why == "" || len(idle) > 0 {
-			_, err := pl.view.sys(ctx, l.Removal(idle, false))
+			_, err := pl.view.propose(ctx, l.FinalCommand(idle, false))
 			if err == nil {
 				pl.log.Info("removal complete, no data remains", "who", l.Name)
-				pl.note("leave "+l.Name, slog.LevelInfo, "")
+				pl.logOnce("leave "+l.Name, slog.LevelInfo, "")
 				pl.drives.refresh(ctx)
 				continue
 			}
@@ -112,7 +111,7 @@ func (pl *placer) seeOut(ctx context.Context, t *cluster.Topology, all []plan.Le
 				why = err.Error()
 			}
 		}
-		pl.note("leave "+l.Name, slog.LevelInfo, why)
+		pl.logOnce("leave "+l.Name, slog.LevelInfo, why)
 	}
 }
 
@@ -128,18 +127,18 @@ const giveUpRounds = 20
 // GiveUp ends the wait for a drive or node that is being removed and is permanently lost. It gives up the data that
 // existed only there. Errors: Conflict if it is not being removed or not down; Unavailable while some of its metadata
 // replicas have not been replaced yet.
-func (pl *placer) GiveUp(ctx context.Context, who plan.Leaver) error {
+func (pl *placer) GiveUp(ctx context.Context, who plan.Removal) error {
 	for range giveUpRounds {
 		t, err := pl.view.readTopology(ctx)
 		if err != nil {
 			return err
 		}
-		all := plan.Leavers(t)
-		i := slices.IndexFunc(all, func(l plan.Leaver) bool { return l.Name == who.Name })
+		all := plan.Removals(t)
+		i := slices.IndexFunc(all, func(l plan.Removal) bool { return l.Name == who.Name })
 		if i < 0 || slices.ContainsFunc(all[i].Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }) || who.Drive.IsZero() && t.Nodes[who.Node].State != cluster.NodeDown {
 			return errs.Newf(errs.Conflict, "leave", "", "%s is not down, or is not being removed: cairn can move its data, so nothing needs to be given up", who.Name)
 		}
-		again, err := pl.giveUpPlaces(ctx, t, &all[i], slices.Collect(maps.Keys(t.PGs)))
+		again, err := pl.giveUpPositions(ctx, t, &all[i], slices.Collect(maps.Keys(t.PGs)))
 		if err != nil {
 			return err
 		}
@@ -152,7 +151,7 @@ func (pl *placer) GiveUp(ctx context.Context, who plan.Leaver) error {
 
 // giveUpRest removes a drive or node whose positions no other drive can take. They stay vacant until one can, and the
 // data that is still readable is rewritten.
-func (pl *placer) giveUpRest(ctx context.Context, t *cluster.Topology, l *plan.Leaver) error {
+func (pl *placer) giveUpRest(ctx context.Context, t *cluster.Topology, l *plan.Removal) error {
 	var pgs []uint32
 	plan.EachPosition(t, l.Drives, 0, func(pg *cluster.PG, _ int, _ plan.Obstacle) { pgs = append(pgs, uint32(pg.ID)) })
 	if len(pgs) == 0 || t.Format < cluster.Format2 {
@@ -161,7 +160,7 @@ func (pl *placer) giveUpRest(ctx context.Context, t *cluster.Topology, l *plan.L
 	if n := plan.RemainsOn(t, l.Drives).Replicas; n > 0 {
 		return errs.Newf(errs.Unavailable, "leave", "", "%d metadata replicas on %s are being recreated elsewhere: repeat the command when status shows none", n, l.Name)
 	}
-	_, err := pl.view.sys(ctx, l.Removal(pgs, true))
+	_, err := pl.view.propose(ctx, l.FinalCommand(pgs, true))
 	return err
 }
 
@@ -173,23 +172,23 @@ const (
 
 // giveUpEmpty ends the wait for lost drives in placement groups that depend on them, if the metadata proves that these
 // groups have no data. So operators need --lost only if they do give up something.
-func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Leaver) {
-	if pl.cfg.Unreferred == nil || t.Format < cluster.Format2 || time.Since(pl.emptySearched) < emptySearchEvery ||
-		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !pl.view.isGone(id) }) {
+func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.Removal) {
+	if pl.cfg.Unreferenced == nil || t.Format < cluster.Format2 || time.Since(pl.emptySearched) < emptySearchEvery ||
+		slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return !pl.view.isLongDown(id) }) {
 		return
 	}
-	pgs := plan.Dependent(t, l.Drives)
+	pgs := plan.DependentPGs(t, l.Drives)
 	if len(pgs) == 0 {
 		return
 	}
 	pl.emptySearched = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, emptySearchWait)
 	defer cancel()
-	if !pl.cfg.Unreferred(ctx, pgs) {
+	if !pl.cfg.Unreferenced(ctx, pgs) {
 		return
 	}
 	for range giveUpRounds {
-		again, err := pl.giveUpPlaces(ctx, t, l, pgs)
+		again, err := pl.giveUpPositions(ctx, t, l, pgs)
 		if err == nil && again {
 			t, err = pl.view.readTopology(ctx)
 		}
@@ -199,16 +198,16 @@ func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.
 	}
 }
 
-// giveUpPlaces gives one place of each of these groups to another drive without asking the one before. again: there may
-// be more.
-func (pl *placer) giveUpPlaces(ctx context.Context, t *cluster.Topology, l *plan.Leaver, pgs []storage.PGID) (again bool, err error) {
+// giveUpPositions gives one position of each of these groups to another drive without asking the one before. again:
+// there may be more.
+func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *plan.Removal, pgs []storage.PGID) (again bool, err error) {
 	mine := l.Drives
 	for _, id := range pgs {
 		pg := t.PGs[id]
 		for i, id := range pg.Drives {
 			to, before := plan.Position{Drive: id, Since: 1}, pg.Previous[i]
 			if slices.Contains(mine, id) {
-				to.Drive = plan.HomeOf(t, &pg, i).ID
+				to.Drive = plan.ReplacementDrive(t, &pg, i).ID
 				if to.Drive.IsZero() && !before.IsZero() && !slices.Contains(mine, before) && t.Drives[before].State != cluster.DriveRemoved {
 					to = plan.Position{Drive: before, Since: 2} // back to its previous drive, which lacks the newer data
 				}
@@ -220,7 +219,7 @@ func (pl *placer) giveUpPlaces(ctx context.Context, t *cluster.Topology, l *plan
 			}
 			op := moveOp(&pg, i, to)
 			op.Lost = l.Lost(t)
-			if _, err := pl.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: op}}); err != nil && !errs.Is(err, errs.Conflict) {
+			if _, err := pl.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_UpdatePg{UpdatePg: op}}); err != nil && !errs.Is(err, errs.Conflict) {
 				return false, err
 			}
 			again = true // its epoch rose: other places of the group are for the next round

@@ -32,48 +32,48 @@ type replicaManager struct {
 	lease  *lease
 	drives *localDrives
 
-	swaps map[cluster.GroupID]wantedSwap // see MoveVoter; guarded by mu
-	moved chan moved                     // the results of moves
+	swaps   map[cluster.GroupID]swapRequest // see MoveVoter; guarded by mu
+	results chan moveResult                 // the results of moves
 
 	// Only groupLoop uses these.
-	moving  map[cluster.GroupID]plan.Move   // moves in progress
-	aside   map[asideKey]time.Time          // drives on which no replica could be created, and when
-	stopped map[cluster.ReplicaID]time.Time // replicas that stopped on working drives, and when
-	missing map[cluster.ReplicaID]time.Time // replicas that are recorded on drives here but do not exist, and since when
-	strays  map[cluster.ReplicaID]int       // how many times in a row a replica here was not recorded
-	leading map[cluster.GroupID]leading     // groups whose leader is here
-	handed  map[cluster.GroupID]time.Time   // see leaveSlowDrive
-	paired  bool                            // see allowPairs
+	moving        map[cluster.GroupID]plan.Move   // moves in progress
+	avoided       map[groupDrive]time.Time        // drives on which no replica could be created, and when
+	stopped       map[cluster.ReplicaID]time.Time // replicas that stopped on working drives, and when
+	missing       map[cluster.ReplicaID]time.Time // replicas that are recorded on drives here but do not exist, and since when
+	strays        map[cluster.ReplicaID]int       // how many times in a row a replica here was not recorded
+	leading       map[cluster.GroupID]leaderTerm  // groups whose leader is here
+	transferredAt map[cluster.GroupID]time.Time   // see moveLeaderOffSlowDrive
+	paired        bool                            // see allowPairs
 }
 
 func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives) *replicaManager {
 	return &replicaManager{
-		env: e, view: view, lease: l, drives: drives, swaps: map[cluster.GroupID]wantedSwap{},
-		moving: map[cluster.GroupID]plan.Move{}, moved: make(chan moved, movesMax), aside: map[asideKey]time.Time{},
+		env: e, view: view, lease: l, drives: drives, swaps: map[cluster.GroupID]swapRequest{},
+		moving: map[cluster.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
 		stopped: map[cluster.ReplicaID]time.Time{}, missing: map[cluster.ReplicaID]time.Time{}, strays: map[cluster.ReplicaID]int{},
-		leading: map[cluster.GroupID]leading{}, handed: map[cluster.GroupID]time.Time{},
+		leading: map[cluster.GroupID]leaderTerm{}, transferredAt: map[cluster.GroupID]time.Time{},
 	}
 }
 
 const (
 	replicaTimeout = 30 * time.Minute // bounds the making of one replica, which copies the whole group
 	removeTimeout  = time.Minute      // bounds the removal of one
-	asideFor       = 30 * time.Second // no replica of a group is made on a drive so long after one could not be made there
+	avoidDriveFor  = 30 * time.Second // no replica of a group is made on a drive so long after one could not be made there
 
 	movesMax  = 64 // groups that change at the same time
 	copiesMax = 4  // of these, groups that get a new replica
 )
 
-// moved is the end of a group's move.
-type moved struct {
-	group  cluster.GroupID
-	add    storage.DriveID // where a replica was to be made, or zero
-	failed bool
-	aside  bool // it could not be made, and is better tried on another drive
+// moveResult is the outcome of a group's move.
+type moveResult struct {
+	group      cluster.GroupID
+	add        storage.DriveID // where a replica was to be made, or zero
+	failed     bool
+	avoidDrive bool // it could not be made, and is better tried on another drive
 }
 
-// asideKey is a drive as a place for a group's replica.
-type asideKey struct {
+// groupDrive is a drive as a place for a group's replica.
+type groupDrive struct {
 	group cluster.GroupID
 	drive storage.DriveID
 }
@@ -89,10 +89,10 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case m := <-rm.moved:
+		case m := <-rm.results:
 			delete(rm.moving, m.group)
-			if m.aside {
-				rm.aside[asideKey{m.group, m.add}] = time.Now()
+			if m.avoidDrive {
+				rm.avoided[groupDrive{m.group, m.add}] = time.Now()
 			}
 			if burst++; m.failed || burst > movesMax {
 				continue
@@ -100,7 +100,7 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 			only = m.group
 		case <-ticker.C:
 			burst = 0
-			rm.allowPairs(rm.drives.ability().sealed)
+			rm.allowPairs(rm.drives.localFormatSupport().sealed)
 		}
 		groups := rm.cfg.Groups.Status()
 		if rm.cfg.Cluster != nil && only == 0 {
@@ -110,20 +110,20 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 			switch {
 			case ctx.Err() != nil, only != 0 && st.Group != only:
 			case rm.cfg.Cluster != nil:
-				rm.tendNode(ctx, st)
+				rm.reconcileClusterGroup(ctx, st)
 			default:
-				rm.tendGroup(ctx, st)
+				rm.reconcileGroup(ctx, st)
 			}
 			if only == 0 && st.Local {
-				rm.leaveSlowDrive(ctx, st)
+				rm.moveLeaderOffSlowDrive(ctx, st)
 			}
 		}
-		maps.DeleteFunc(rm.aside, func(_ asideKey, since time.Time) bool { return time.Since(since) >= asideFor })
+		maps.DeleteFunc(rm.avoided, func(_ groupDrive, since time.Time) bool { return time.Since(since) >= avoidDriveFor })
 	}
 }
 
-// resolve are the members of a group with their drives: Raft knows ids only, the topology the drives.
-func resolve(recorded, members []cluster.Replica) []cluster.Replica {
+// withRecordedDrives returns the members of a group with their drives: Raft knows ids only, the topology the drives.
+func withRecordedDrives(recorded, members []cluster.Replica) []cluster.Replica {
 	out := slices.Clone(members)
 	for i := range out {
 		if !out[i].Drive.IsZero() {
@@ -143,8 +143,8 @@ func resolve(recorded, members []cluster.Replica) []cluster.Replica {
 	return out
 }
 
-// tendGroup begins at most one move in a group, unless one is under way, and has its replicas recorded.
-func (rm *replicaManager) tendGroup(ctx context.Context, st multiraft.GroupStatus) {
+// reconcileGroup begins at most one move in a group, unless one is under way, and has its replicas recorded.
+func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.GroupStatus) {
 	if _, ok := rm.moving[st.Group]; ok || len(rm.moving) >= movesMax {
 		return
 	}
@@ -158,23 +158,23 @@ func (rm *replicaManager) tendGroup(ctx context.Context, st multiraft.GroupStatu
 	if err != nil || len(members) == 0 {
 		return // no leader now
 	}
-	members = resolve(rec.Replicas, members)
+	members = withRecordedDrives(rec.Replicas, members)
 	v := rm.view.replicaView(t, func(id storage.DriveID) bool {
 		if d := t.Drives[id]; d.Node != rm.cfg.Node {
 			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
 		}
 		s, open := rm.drives.slotOf(id)
-		return open && t.Drives[id].State == cluster.DriveActive && rm.drives.recordedStart(s)
+		return open && t.Drives[id].State == cluster.DriveActive && rm.drives.isStartRecorded(s)
 	})
-	v.Swap = rm.swap(g)
-	for k := range rm.aside {
+	v.Swap = rm.requestedSwap(g)
+	for k := range rm.avoided {
 		if k.group == g {
-			v.Aside[k.drive] = true
+			v.Avoid[k.drive] = true
 		}
 	}
 	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
 	for _, r := range st.Replicas {
-		state[r.ID] = rm.fares(&r)
+		state[r.ID] = rm.effectiveState(&r)
 		if r.State != multiraft.ReplicaAway && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID }) {
 			v.Strays = append(v.Strays, cluster.Replica{ID: r.ID, Drive: r.Drive})
 		}
@@ -191,17 +191,17 @@ func (rm *replicaManager) tendGroup(ctx context.Context, st multiraft.GroupStatu
 	}
 	for _, m := range members {
 		if s := state[m.ID]; v.Pairs && !m.Voter && s != multiraft.ReplicaRunning && s != multiraft.ReplicaEmpty {
-			v.Aside[m.Drive] = true // it cannot catch up now
+			v.Avoid[m.Drive] = true // it cannot catch up now
 		}
 		here := rm.cfg.Cluster == nil || t.Drives[m.Drive].Node == rm.cfg.Node
 		v.Members = append(v.Members, plan.Member{Replica: m, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}
 	next := rm.nextMove(v, g)
 	if next == (plan.Move{}) {
-		rm.record(ctx, rec, members, subject)
+		rm.recordReplicas(ctx, rec, members, subject)
 		return
 	}
-	if !next.Add.IsZero() && rm.copies() >= copiesMax {
+	if !next.Add.IsZero() && rm.copiesInProgress() >= copiesMax {
 		return
 	}
 	rm.moving[g] = next
@@ -226,8 +226,8 @@ func (rm *replicaManager) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
 	return v.Next(false)
 }
 
-// copies are the moves under way that make a replica.
-func (rm *replicaManager) copies() (n int) {
+// copiesInProgress counts the running moves that create a replica.
+func (rm *replicaManager) copiesInProgress() (n int) {
 	for _, m := range rm.moving {
 		if !m.Add.IsZero() {
 			n++
@@ -241,16 +241,16 @@ func (rm *replicaManager) runMove(ctx context.Context, rec cluster.Group, member
 	subject := fmt.Sprintf("group %d", rec.ID)
 	aside, err := rm.doMove(ctx, rec, members, next)
 	if err == nil {
-		rm.note(subject, slog.LevelInfo, "")
+		rm.logOnce(subject, slog.LevelInfo, "")
 		if members, err := rm.cfg.Groups.Members(rec.ID); err == nil && len(members) > 0 {
 			rec = rm.view.Topology().Groups[rec.ID]
-			rm.record(ctx, rec, resolve(rec.Replicas, members), subject)
+			rm.recordReplicas(ctx, rec, withRecordedDrives(rec.Replicas, members), subject)
 		}
 	} else if ctx.Err() == nil && !errs.Is(err, errs.NotLeader) { // the next leader continues
 		worker.Fail(ctx, err)
-		rm.note(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
+		rm.logOnce(subject, slog.LevelWarn, fmt.Sprintf("cannot replace a metadata replica of group %d: %v", rec.ID, err))
 	}
-	rm.moved <- moved{rec.ID, next.Add, err != nil, aside} // has room for all moves
+	rm.results <- moveResult{rec.ID, next.Add, err != nil, aside} // has room for all moves
 }
 
 // isLost reports whether a member will not work again under its id: it says so;
@@ -298,7 +298,7 @@ func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members
 		if err := rm.putReplicas(ctx, rec, append(slices.Clone(members), cluster.Replica{ID: replica.ID, Drive: m.Add})); err != nil {
 			return false, err
 		}
-		if err := rm.createAway(ctx, rec.ID, replica); err != nil {
+		if err := rm.createRemoteReplica(ctx, rec.ID, replica); err != nil {
 			return true, err
 		}
 	}
@@ -329,20 +329,20 @@ func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members
 	return err != nil && (aside || gone.Load()), err
 }
 
-// record has a group's replicas recorded if the topology says otherwise.
-func (rm *replicaManager) record(ctx context.Context, rec cluster.Group, members []cluster.Replica, subject string) {
-	if sameReplicas(rec.Replicas, members) && len(rm.outNews(rec)) == 0 || slices.ContainsFunc(members, func(r cluster.Replica) bool { return r.Drive.IsZero() }) {
+// recordReplicas has a group's replicas recorded if the topology says otherwise.
+func (rm *replicaManager) recordReplicas(ctx context.Context, rec cluster.Group, members []cluster.Replica, subject string) {
+	if sameReplicas(rec.Replicas, members) && len(rm.unrecordedBans(rec)) == 0 || slices.ContainsFunc(members, func(r cluster.Replica) bool { return r.Drive.IsZero() }) {
 		return
 	}
 	if err := rm.putReplicas(ctx, rec, members); err != nil && ctx.Err() == nil && !errs.Is(err, errs.Conflict) {
-		rm.note(subject, slog.LevelWarn, fmt.Sprintf("cannot record the metadata replicas of group %d: %v", rec.ID, err))
+		rm.logOnce(subject, slog.LevelWarn, fmt.Sprintf("cannot record the metadata replicas of group %d: %v", rec.ID, err))
 	}
 }
 
 // putReplicas records replicas of a group if they are still recorded as in rec.
 func (rm *replicaManager) putReplicas(ctx context.Context, rec cluster.Group, replicas []cluster.Replica) error {
-	_, err := rm.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: &metapb.SetReplicasOp{
-		Group: uint64(rec.ID), IfMembers: rec.Members, Replicas: sysstate.ReplicasToRow(replicas), Out: rm.outNews(rec),
+	_, err := rm.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: &metapb.SetReplicasOp{
+		Group: uint64(rec.ID), IfMembers: rec.Members, Replicas: sysstate.ReplicasToRow(replicas), Out: rm.unrecordedBans(rec),
 	}}})
 	if err == nil || errs.Is(err, errs.Conflict) {
 		rm.drives.refresh(ctx)
@@ -367,8 +367,8 @@ func sameReplicas(a, b []cluster.Replica) bool {
 // group's replicas. Every node learns them from the topology and stops its own. It also informs returning nodes as soon
 // as they report their replicas.
 
-// outNews returns the replicas that are known to be banned and are not recorded as such.
-func (rm *replicaManager) outNews(rec cluster.Group) (news []string) {
+// unrecordedBans returns the replicas that are known to be banned and are not recorded as such.
+func (rm *replicaManager) unrecordedBans(rec cluster.Group) (news []string) {
 	for _, id := range rm.cfg.Groups.Out(rec.ID) {
 		if !slices.Contains(rec.Out, id) {
 			news = append(news, string(id))
@@ -377,11 +377,11 @@ func (rm *replicaManager) outNews(rec cluster.Group) (news []string) {
 	return news
 }
 
-// fares returns the state of a replica for the planner. A replica that met a command of a newer version has lost
-// nothing, and continues after the upgrade.
-func (rm *replicaManager) fares(r *multiraft.ReplicaStatus) multiraft.ReplicaState {
+// effectiveState returns the state of a replica for the planner. A replica that met a command of a newer version has
+// lost nothing, and continues after the upgrade.
+func (rm *replicaManager) effectiveState(r *multiraft.ReplicaStatus) multiraft.ReplicaState {
 	if r.State == multiraft.ReplicaFailed && errs.Is(r.Err, errs.NotImplemented) {
-		rm.noteErr("replica "+string(r.ID), fmt.Sprintf("a metadata replica stopped, but is intact: %v", r.Err))
+		rm.logErrorOnce("replica "+string(r.ID), fmt.Sprintf("a metadata replica stopped, but is intact: %v", r.Err))
 		return multiraft.ReplicaWaiting
 	}
 	return r.State

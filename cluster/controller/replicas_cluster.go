@@ -16,22 +16,22 @@ import (
 	"cairn/storage/errs"
 )
 
-// leading is since when a group is led here.
-type leading struct {
+// leaderTerm is since when a group is led here.
+type leaderTerm struct {
 	term  uint64
 	since time.Time
 }
 
-// tendNode maintains the local part of a group: replicas that are lost or were replaced and, if this node leads the
-// group, all its replicas.
-func (rm *replicaManager) tendNode(ctx context.Context, st multiraft.GroupStatus) {
+// reconcileClusterGroup maintains the local part of a group: replicas that are lost or were replaced and, if this node
+// leads the group, all its replicas.
+func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraft.GroupStatus) {
 	if !rm.lease.connected() {
 		return
 	}
 	for _, r := range st.Replicas {
 		if rec, ok := recordedReplica(rm.view.Topology(), st.Group, r.ID); ok && !rec.Lost && !r.Drive.IsZero() {
 			_, open := rm.drives.slotOf(r.Drive)
-			if rm.isLost(rec, rm.fares(&r), open) {
+			if rm.isLost(rec, rm.effectiveState(&r), open) {
 				rm.reportLost(ctx, st.Group, r.ID, r.Err)
 			}
 		}
@@ -42,7 +42,7 @@ func (rm *replicaManager) tendNode(ctx context.Context, st multiraft.GroupStatus
 		return
 	}
 	if l := rm.leading[st.Group]; l.term != st.Term {
-		rm.leading[st.Group] = leading{st.Term, time.Now()}
+		rm.leading[st.Group] = leaderTerm{st.Term, time.Now()}
 	}
 	if _, ok := rm.moving[st.Group]; ok {
 		return
@@ -50,13 +50,13 @@ func (rm *replicaManager) tendNode(ctx context.Context, st multiraft.GroupStatus
 	// The previous leader may have been interrupted during a change. So first read the records, then confirm that this
 	// node leads, then read the members.
 	rm.drives.refresh(ctx)
-	if !rm.view.current() {
+	if !rm.view.isCurrent() {
 		return
 	}
 	if err := rm.cfg.Groups.Read(ctx, st.Group, func(pebble.Reader) error { return nil }); err != nil {
 		return
 	}
-	rm.tendGroup(ctx, st)
+	rm.reconcileGroup(ctx, st)
 	if _, ok := rm.moving[st.Group]; ok {
 		return
 	}
@@ -64,8 +64,8 @@ func (rm *replicaManager) tendNode(ctx context.Context, st multiraft.GroupStatus
 	rm.moveLeader(ctx, st)
 }
 
-// createAway makes an empty replica on another node's drive; on one of this node AddReplica does.
-func (rm *replicaManager) createAway(ctx context.Context, g cluster.GroupID, r cluster.Replica) error {
+// createRemoteReplica makes an empty replica on another node's drive; on one of this node AddReplica does.
+func (rm *replicaManager) createRemoteReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error {
 	node := rm.view.Topology().Drives[r.Drive].Node
 	if node == rm.cfg.Node || rm.cfg.Cluster == nil {
 		return nil
@@ -91,7 +91,7 @@ func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.
 	for id, g := range rm.view.Topology().Groups {
 		for _, r := range g.Replicas {
 			s, open := rm.drives.slotOf(r.Drive)
-			if here[r.ID] || r.Lost || !open || !rm.drives.recordedStart(s) || !rm.lease.connected() {
+			if here[r.ID] || r.Lost || !open || !rm.drives.isStartRecorded(s) || !rm.lease.connected() {
 				delete(rm.missing, r.ID)
 				continue
 			}
@@ -110,10 +110,10 @@ func (rm *replicaManager) reportMissing(ctx context.Context, groups []multiraft.
 
 // reportLost has it recorded that a replica here never acts again.
 func (rm *replicaManager) reportLost(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, why error) {
-	_, err := rm.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReplicaLost{ReplicaLost: &metapb.ReplicaLostOp{Group: uint64(g), Replica: string(id)}}})
+	_, err := rm.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ReplicaLost{ReplicaLost: &metapb.ReplicaLostOp{Group: uint64(g), Replica: string(id)}}})
 	if err != nil {
 		if ctx.Err() == nil {
-			rm.note("lost "+string(id), slog.LevelWarn, fmt.Sprintf("cannot report that a metadata replica of group %d is lost: %v", g, err))
+			rm.logOnce("lost "+string(id), slog.LevelWarn, fmt.Sprintf("cannot report that a metadata replica of group %d is lost: %v", g, err))
 		}
 		return
 	}
@@ -170,12 +170,12 @@ func (rm *replicaManager) sweepStrays(ctx context.Context, st multiraft.GroupSta
 		delete(rm.strays, r.ID) // to be looked at again some time later
 		out, err := rm.proveRemoval(ctx, now.Groups[st.Group], r.ID)
 		if err != nil {
-			rm.note("stray "+string(r.ID), slog.LevelInfo, fmt.Sprintf("keeping an unrecorded metadata replica of group %d: its group does not confirm the removal: %v", st.Group, err))
+			rm.logOnce("stray "+string(r.ID), slog.LevelInfo, fmt.Sprintf("keeping an unrecorded metadata replica of group %d: its group does not confirm the removal: %v", st.Group, err))
 			continue
 		}
 		rm.log.Info("removing metadata replica", "group", st.Group, "replica", r.ID, "why", "the group has replaced it")
 		if err := rm.cfg.Groups.DestroyReplica(out); err != nil {
-			rm.note("stray "+string(r.ID), slog.LevelWarn, fmt.Sprintf("cannot remove a metadata replica of group %d: %v", st.Group, err))
+			rm.logOnce("stray "+string(r.ID), slog.LevelWarn, fmt.Sprintf("cannot remove a metadata replica of group %d: %v", st.Group, err))
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (rm *replicaManager) proveRemoval(ctx context.Context, g cluster.Group, id 
 			return err
 		}
 		same := &metapb.SetReplicasOp{Group: uint64(g.ID), IfMembers: g.Members, Replicas: sysstate.ReplicasToRow(g.Replicas)}
-		_, err := rm.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: same}})
+		_, err := rm.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: same}})
 		if errs.Is(err, errs.Conflict) { // a response of the state machine, so it is committed
 			return nil
 		}

@@ -16,11 +16,11 @@ import (
 	"cairn/storage/errs"
 )
 
-// swapWithin is how long a requested swap of voters may wait for its start. Later, the load may be different.
-const swapWithin = 20 * time.Second
+// swapRequestTTL is how long a requested swap of voters may wait for its start. Later, the load may be different.
+const swapRequestTTL = 20 * time.Second
 
-// wantedSwap is a requested swap of voters.
-type wantedSwap struct {
+// swapRequest is a requested swap of voters.
+type swapRequest struct {
 	plan.Swap
 	since time.Time
 }
@@ -31,17 +31,17 @@ type wantedSwap struct {
 func (rm *replicaManager) MoveVoter(g cluster.GroupID, s plan.Swap) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
-	maps.DeleteFunc(rm.swaps, func(_ cluster.GroupID, w wantedSwap) bool { return time.Since(w.since) > replicaTimeout })
-	rm.swaps[g] = wantedSwap{s, time.Now()}
+	maps.DeleteFunc(rm.swaps, func(_ cluster.GroupID, w swapRequest) bool { return time.Since(w.since) > replicaTimeout })
+	rm.swaps[g] = swapRequest{s, time.Now()}
 }
 
-// swap returns the swap that is requested for a group. If it is too late to start it, only From is set, which still
-// selects the voter to remove.
-func (rm *replicaManager) swap(g cluster.GroupID) plan.Swap {
+// requestedSwap returns the swap that is requested for a group. If it is too late to start it, only From is set, which
+// still selects the voter to remove.
+func (rm *replicaManager) requestedSwap(g cluster.GroupID) plan.Swap {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	w := rm.swaps[g]
-	if time.Since(w.since) > swapWithin {
+	if time.Since(w.since) > swapRequestTTL {
 		return plan.Swap{From: w.From}
 	}
 	return w.Swap
@@ -54,34 +54,34 @@ func (rm *replicaManager) MayLead(id storage.DriveID) bool {
 	return known && rm.mayLead(t, cluster.Replica{Drive: id, Voter: true})
 }
 
-// handOverRest is how long a group is left alone after a try to hand it over.
-const handOverRest = 20 * time.Second
+// transferCooldown is how long a group is left alone after a try to hand it over.
+const transferCooldown = 20 * time.Second
 
-// leaveSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit waits for
-// the leader's drive, and for no other that is slow.
-func (rm *replicaManager) leaveSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
+// moveLeaderOffSlowDrive hands a group that is led from a slow drive or medium to a voter on another one: each commit
+// waits for the leader's drive, and for no other that is slow.
+func (rm *replicaManager) moveLeaderOffSlowDrive(ctx context.Context, st multiraft.GroupStatus) {
 	t := rm.view.Topology()
-	voters := rm.leaders(t, st.Group)
+	voters := rm.leaderCandidates(t, st.Group)
 	from, _ := recordedReplica(t, st.Group, st.Leader)
-	slow := rm.view.slowDrive(from.Drive) || rm.mayLead(t, from) && !slices.Contains(voters, from)
+	slow := rm.view.isSlowDrive(from.Drive) || rm.mayLead(t, from) && !slices.Contains(voters, from)
 	if _, moving := rm.moving[st.Group]; moving {
 		return
 	}
-	if !slow || len(voters) == 0 || time.Since(rm.handed[st.Group]) < handOverRest {
+	if !slow || len(voters) == 0 || time.Since(rm.transferredAt[st.Group]) < transferCooldown {
 		return
 	}
 	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	rm.handed[st.Group] = time.Now()
+	rm.transferredAt[st.Group] = time.Now()
 	to := voters[int(st.Group)%len(voters)]
 	if err := rm.cfg.Groups.TransferLeader(ctx, st.Group, to.ID); err != nil {
 		rm.log.Info("a group is still led from a slow drive", "group", st.Group, "err", err)
 	}
 }
 
-// leaders returns the voters to which a group may be handed.
-func (rm *replicaManager) leaders(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
+// leaderCandidates returns the voters to which a group may be handed.
+func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
 	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !rm.mayLead(t, r) })
 	if t.Format < cluster.Format4 {
 		return voters // an older node would hand the group back
@@ -93,7 +93,7 @@ func (rm *replicaManager) leaders(t *cluster.Topology, g cluster.GroupID) []clus
 // or a node that comes and goes.
 func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 	d := t.Drives[r.Drive]
-	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.Leaves(t, d.ID) && !rm.view.slowDrive(d.ID) && rm.view.steady(d.Node) &&
+	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
 		(d.HoldsShards() || !plan.IsWitness(t, d.Node))
 }
 
@@ -102,11 +102,11 @@ func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 // Busy ranges are an exception: package balancer places their leaders.
 func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	l := rm.leading[st.Group]
-	if time.Since(l.since) < rm.cfg.Cluster.LeadersRest {
+	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown {
 		return
 	}
 	t := rm.view.Topology()
-	voters := rm.leaders(t, st.Group)
+	voters := rm.leaderCandidates(t, st.Group)
 	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
 	if placed := rm.cfg.Cluster.PlacedByLoad; len(voters) == 0 || fit && placed != nil && placed(st.Group) {
 		return
@@ -119,9 +119,9 @@ func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStat
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	err := rm.cfg.Groups.TransferLeader(ctx, st.Group, to.ID)
-	rm.leading[st.Group] = leading{st.Term, time.Now()} // not again immediately
+	rm.leading[st.Group] = leaderTerm{st.Term, time.Now()} // not again immediately
 	if err != nil && !errs.Is(err, errs.NotLeader) {
-		rm.note("leader", slog.LevelInfo, fmt.Sprintf("group %d was not handed to node %s: %v", st.Group, t.Drives[to.Drive].Node, err))
+		rm.logOnce("leader", slog.LevelInfo, fmt.Sprintf("group %d was not handed to node %s: %v", st.Group, t.Drives[to.Drive].Node, err))
 		return
 	}
 	rm.log.Debug("handed a group over", "group", st.Group, "node", t.Drives[to.Drive].Node)

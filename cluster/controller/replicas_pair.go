@@ -12,19 +12,19 @@ import (
 // copiesName is a file in the data directory in which earlier releases recorded the drives that may continue alone.
 const copiesName = "copies.json"
 
-// pairs reports whether groups with two voters can continue with one, in a store of this format.
-func (c *Config) pairs(f cluster.Format) bool { return c.Cluster == nil && f >= cluster.Format3 }
+// allowsPairs reports whether groups with two voters can continue with one, in a store of this format.
+func (c *Config) allowsPairs(f cluster.Format) bool { return c.Cluster == nil && f >= cluster.Format3 }
 
 // allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from
 // opening the store. It is called by the start and then by the group loop.
 func (rm *replicaManager) allowPairs(named cluster.Format) {
-	if rm.paired || !rm.cfg.pairs(named) {
+	if rm.paired || !rm.cfg.allowsPairs(named) {
 		return
 	}
 	// After a rollback, the previous release would trust the file, and continue with a drive that is outdated by then.
 	if path := filepath.Join(rm.cfg.DataDir, copiesName); named == cluster.Format3 {
 		if err := removeFile(rm.cfg.FS, path); err != nil {
-			rm.noteErr(copiesName, fmt.Sprintf("cannot remove %s: %v. Until it is removed, the store stops if one of two drives fails", path, err))
+			rm.logErrorOnce(copiesName, fmt.Sprintf("cannot remove %s: %v. Until it is removed, the store stops if one of two drives fails", path, err))
 			return
 		}
 	}
@@ -32,11 +32,11 @@ func (rm *replicaManager) allowPairs(named cluster.Format) {
 	rm.cfg.Groups.ContinueAlone()
 }
 
-// here are the drives that a start opens, by their IDs.
-func (s *Situation) here() map[string]bool {
+// usableDrives are the drives that a start opens, by their IDs.
+func (s *StartupState) usableDrives() map[string]bool {
 	here := map[string]bool{}
 	for _, f := range s.Slots {
-		if f.Err == nil && f.State == drive.Formatted && f.Hold == "" {
+		if f.Err == nil && f.State == drive.Formatted && f.HoldReason == "" {
 			here[f.Identity.DriveID.String()] = true
 		}
 	}
@@ -45,14 +45,14 @@ func (s *Situation) here() map[string]bool {
 
 // mayLackNewerDrive reports whether the store would start without one of its drives, and with a group that may have
 // only one voter. drives.json may be as old as that voter.
-func (s *Situation) mayLackNewerDrive() bool {
+func (s *StartupState) mayLackNewerDrive() bool {
 	if s.Kind != ExistingStore || s.Waits != "" || len(s.Refusals) > 0 {
 		return false
 	}
 	if r := s.registry; r != nil && (r.Format < int(cluster.Format3) || !slices.ContainsFunc(r.Groups, func(g groupRecord) bool { return len(g.Voters) == 1 })) {
 		return false
 	}
-	return slices.ContainsFunc(s.Slots, func(f Found) bool {
+	return slices.ContainsFunc(s.Slots, func(f SlotState) bool {
 		return (f.Err != nil || f.State != drive.Formatted) && (s.registry == nil || s.recorded(f.name) || f.Named && f.State == drive.Missing)
 	})
 }

@@ -27,7 +27,7 @@ import (
 
 // If a store has lost all of its metadata, it is recreated from a backup, on drives that still have their extents:
 //
-//  1. New stores are filled in a directory of their own on each drive that gets a voter (restoreFolder). Until they are
+//  1. New stores are filled in a directory of their own on each drive that gets a voter (restoreDir). Until they are
 //     complete, nothing else has changed. A failed attempt leaves only that directory, which the next one clears.
 //  2. restore.json in the data directory says that they replace the old ones, which are set aside whatever they seem
 //     to contain. A server that finds this file does not start: the restore must be repeated.
@@ -41,9 +41,9 @@ import (
 // nodes, as for every group. Old replicas there are removed, as after a recovery (replicas.go).
 
 const (
-	restoreName   = "restore.json"
-	restoreFolder = "restored.tmp"
-	restoreSpare  = 64 << 20 // bytes that a drive needs besides the rows
+	restoreName     = "restore.json"
+	restoreDir      = "restored.tmp"
+	restoreHeadroom = 64 << 20 // bytes that a drive needs besides the rows
 )
 
 // RestoreSource is a backup: server/recovery/backup.
@@ -61,11 +61,11 @@ type RestoreOptions struct {
 	Progress func(bytes int64)
 	// Others asks the other nodes of a cluster. t is the topology of the backup, plus the nodes that joined later, without
 	// a zone. An error explains why the metadata must not be restored. It is not called for a single-node store.
-	Others func(ctx context.Context, t *cluster.Topology) (Others, error)
+	Others func(ctx context.Context, t *cluster.Topology) (PeerState, error)
 }
 
-// Others describes the old metadata on the other nodes of a cluster.
-type Others struct {
+// PeerState describes the old metadata on the other nodes of a cluster.
+type PeerState struct {
 	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
 	Memory cluster.Memory
 	Joined []cluster.Node // those of t without a zone, with it
@@ -74,8 +74,8 @@ type Others struct {
 	Authority func() (*metapb.SysCA, error)
 }
 
-// Restored is the result of Restore.
-type Restored struct {
+// RestoreResult is the result of Restore.
+type RestoreResult struct {
 	Drives  []string // that were found
 	Missing []string // configured, and not a drive of the store
 	Copies  []string // drives that have a copy of the metadata now
@@ -84,8 +84,8 @@ type Restored struct {
 	Buckets int
 }
 
-// restoring is restore.json.
-type restoring struct {
+// restoreMarker is restore.json.
+type restoreMarker struct {
 	Format int    `json:"format"`
 	Aside  string `json:"aside"`          // the entry for the previous metadata of the drives
 	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
@@ -95,7 +95,7 @@ type restoring struct {
 // checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last
 // restore.
 func checkRestored(cfg *Config) (era uint64, err error) {
-	var r restoring
+	var r restoreMarker
 	there, err := readJSON(cfg.FS, filepath.Join(cfg.DataDir, restoreName), &r)
 	if err != nil || !there || r.Done {
 		return r.Era, err
@@ -106,12 +106,12 @@ func checkRestored(cfg *Config) (era uint64, err error) {
 // Restore recreates the metadata of a store from a backup, in the directories of this process. The server must not be
 // running. Errors, after which nothing has changed: InvalidArgument and Conflict (rejected, with advice), Busy (another
 // process uses the directories), DriveFull.
-func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptions) (out Restored, err error) {
+func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptions) (out RestoreResult, err error) {
 	if err := cfg.complete(); err != nil {
 		return out, err
 	}
 	r := &restore{cfg: &cfg, from: from, o: &o, out: &out}
-	if err := r.look(); err != nil {
+	if err := r.findDrives(); err != nil {
 		return out, err
 	}
 	defer func() {
@@ -125,7 +125,7 @@ func Restore(ctx context.Context, cfg Config, from RestoreSource, o RestoreOptio
 	if err := r.plan(ctx); err != nil {
 		return out, err
 	}
-	drives, err := recall(&cfg, r.found)
+	drives, err := readEpochHistory(&cfg, r.found)
 	if err != nil {
 		return out, errs.Newf(errs.DriveFailed, "restore", "", "no drive can be opened, so their state is unknown: repair them; nothing has changed (%v)", err)
 	}
@@ -144,15 +144,15 @@ type restore struct {
 	cfg       *Config
 	from      RestoreSource
 	o         *RestoreOptions
-	out       *Restored
-	found     []Found
+	out       *RestoreResult
+	found     []SlotState
 	locks     []io.Closer
-	before    *restoring // a swap that was cut off
+	before    *restoreMarker // a swap that was cut off
 	system    sysstate.Described
 	ranges    []rangestate.Described
 	voters    []storage.DriveID
 	groups    []cluster.Group // the system group first, then the ranges in order
-	others    Others
+	others    PeerState
 	later     []cluster.Node // that are not in the backup
 	authority *metapb.SysCA  // that the backup lacks
 	single    bool           // it is of a single-node store, which is a cluster now
@@ -160,15 +160,15 @@ type restore struct {
 	era       cluster.Era    // that begins
 }
 
-// look finds the drives, and rejects any that do not belong to the backup's store.
-func (r *restore) look() error {
+// findDrives finds the drives, and rejects any that do not belong to the backup's store.
+func (r *restore) findDrives() error {
 	if err := r.checkNode(); err != nil {
 		return err
 	}
 	var bad []string
 	where := map[storage.DriveID]string{}
 	for _, s := range r.cfg.Slots {
-		f := look(r.cfg, s, nil)
+		f := inspectSlot(r.cfg, s, nil)
 		switch id := f.Identity; {
 		case f.Err != nil:
 			bad = append(bad, fmt.Sprintf("drive %s: cannot be read: %v", s.Path, f.Err))
@@ -178,8 +178,8 @@ func (r *restore) look() error {
 			bad = append(bad, fmt.Sprintf("drive %s belongs to store %s, the backup is of store %s: name the drives of that one, or take the right backup", s.Path, id.StoreID, r.from.Store()))
 		case where[id.DriveID] != "":
 			bad = append(bad, fmt.Sprintf("drives %s and %s are copies of one drive (%s): name one of them", where[id.DriveID], s.Path, id.DriveID.Short()))
-		case driveNode(r.cfg, s.Path, id) != "":
-			bad = append(bad, fmt.Sprintf("drive %s %s", s.Path, driveNode(r.cfg, s.Path, id)))
+		case otherNodeText(r.cfg, s.Path, id) != "":
+			bad = append(bad, fmt.Sprintf("drive %s %s", s.Path, otherNodeText(r.cfg, s.Path, id)))
 		case movedToOtherZone(r.cfg, s, id.Path, cluster.Zone(id.Zone), nil):
 			bad = append(bad, fmt.Sprintf("drive %s is configured in zone %q, but it was created for zone %q: configure it as the server was", s.Path, s.Zone, id.Zone))
 		default:
@@ -240,7 +240,7 @@ func (r *restore) lock() error {
 		}
 		r.locks = append(r.locks, l)
 	}
-	var before restoring
+	var before restoreMarker
 	there, err := readJSON(r.cfg.FS, filepath.Join(r.cfg.DataDir, restoreName), &before)
 	if err != nil {
 		return err
@@ -271,7 +271,7 @@ func (r *restore) plan(ctx context.Context) error {
 	if r.system.Store.Id != r.from.Store() {
 		return errs.Newf(errs.Corrupt, "restore", "", "the backup is of store %s by its manifest and of %s by its rows", r.from.Store(), r.system.Store.Id)
 	}
-	if err := r.askOthers(ctx); err != nil {
+	if err := r.checkPeers(ctx); err != nil {
 		return err
 	}
 	here := map[storage.DriveID]bool{}
@@ -293,8 +293,8 @@ func (r *restore) plan(ctx context.Context) error {
 		}
 		return errs.New(errs.InvalidArgument, "restore", "", text)
 	}
-	for _, f := range r.voting() {
-		need := r.from.Bytes()*3/2 + restoreSpare
+	for _, f := range r.voterDrives() {
+		need := r.from.Bytes()*3/2 + restoreHeadroom
 		if u, err := r.cfg.FS.GetDiskUsage(f.Path); err == nil && int64(u.AvailBytes) < need {
 			return errs.Newf(errs.DriveFull, "restore", f.Path, "the metadata needs %d MiB on this drive, %d are free: free some space; nothing has changed", need>>20, u.AvailBytes>>20)
 		}
@@ -304,8 +304,8 @@ func (r *restore) plan(ctx context.Context) error {
 	return nil
 }
 
-// askOthers makes sure that the other nodes of a cluster do not have the metadata, and finds its remains.
-func (r *restore) askOthers(ctx context.Context) (err error) {
+// checkPeers makes sure that the other nodes of a cluster do not have the metadata, and finds its remains.
+func (r *restore) checkPeers(ctx context.Context) (err error) {
 	if r.cfg.Cluster == nil {
 		return nil
 	}
@@ -336,8 +336,8 @@ func (r *restore) askOthers(ctx context.Context) (err error) {
 	return err
 }
 
-// voting are the drives that get a copy of the metadata.
-func (r *restore) voting() (out []Found) {
+// voterDrives are the drives that get a copy of the metadata.
+func (r *restore) voterDrives() (out []SlotState) {
 	for _, id := range r.voters {
 		for _, f := range r.found {
 			if f.Identity.DriveID == id {
@@ -355,8 +355,8 @@ func (r *restore) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range r.voting() {
-		dir := filepath.Join(f.Path, restoreFolder)
+	for _, f := range r.voterDrives() {
+		dir := filepath.Join(f.Path, restoreDir)
 		err := vfsx.MakeDir(r.cfg.FS, dir)
 		var fsys vfsx.FS
 		if err == nil {
@@ -370,14 +370,14 @@ func (r *restore) build(ctx context.Context) error {
 		}
 	}
 	if err = r.load(ctx, host); err == nil {
-		err = r.birth(host)
+		err = r.createGroups(host)
 	}
 	return errors.Join(err, host.Close())
 }
 
 // load writes the rows of all groups.
 func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
-	done, told := int64(0), int64(0)
+	done, message := int64(0), int64(0)
 	nowMS := max(r.cfg.Now().UnixMilli(), r.memory.BornMS) // the clock may be slow
 	r.era = max(cluster.EraOf(r.system.Store.Version), r.memory.Era) + 1
 	has := func(b storage.BucketID) bool { return r.system.Buckets[b] }
@@ -387,8 +387,8 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 	return host.Load(func(set func(key, value []byte) error) error {
 		for i := range n {
 			if err := r.from.Rows(ctx, i, func(key, value []byte) error {
-				if done += int64(len(key) + len(value)); done-told > 1<<20 && r.o.Progress != nil {
-					told = done
+				if done += int64(len(key) + len(value)); done-message > 1<<20 && r.o.Progress != nil {
+					message = done
 					r.o.Progress(done)
 				}
 				if _, err := r.ranges[i].Row(key, value); err != nil {
@@ -419,12 +419,12 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 		if err := sysstate.RestoredCluster(r.later, r.authority, set); err != nil {
 			return err
 		}
-		return r.record(set)
+		return r.recordGroups(set)
 	})
 }
 
-// draw assigns new replicas to every group.
-func (r *restore) draw() error {
+// assignReplicas assigns new replicas to every group.
+func (r *restore) assignReplicas() error {
 	ids := []cluster.GroupID{cluster.SystemGroup}
 	for i := range r.ranges {
 		ids = append(ids, cluster.GroupID(r.ranges[i].Descriptor.Group))
@@ -436,7 +436,7 @@ func (r *restore) draw() error {
 			if err := r.cfg.random(b[:]); err != nil {
 				return err
 			}
-			g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.MakeReplicaID(id, be64(b[:])), Drive: d, Voter: true})
+			g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.MakeReplicaID(id, bigEndian64(b[:])), Drive: d, Voter: true})
 		}
 		r.groups = append(r.groups, g)
 	}
@@ -444,9 +444,9 @@ func (r *restore) draw() error {
 	return nil
 }
 
-// record has the system group know the groups.
-func (r *restore) record(set func(key, value []byte) error) error {
-	if err := r.draw(); err != nil {
+// recordGroups has the system group know the groups.
+func (r *restore) recordGroups(set func(key, value []byte) error) error {
+	if err := r.assignReplicas(); err != nil {
 		return err
 	}
 	for i, g := range r.groups {
@@ -469,7 +469,7 @@ func (r *restore) record(set func(key, value []byte) error) error {
 	return nil
 }
 
-func (r *restore) birth(host *multiraft.Host) error {
+func (r *restore) createGroups(host *multiraft.Host) error {
 	for _, g := range r.groups {
 		if err := host.Birth(g, func(*pebble.Batch) error { return nil }); err != nil {
 			return err
@@ -481,12 +481,12 @@ func (r *restore) birth(host *multiraft.Host) error {
 // clear removes the files that an earlier attempt left next to the old stores.
 func (r *restore) clear() {
 	for _, f := range r.found {
-		_ = r.cfg.FS.RemoveAll(filepath.Join(f.Path, restoreFolder)) // otherwise the next attempt removes it, or fails
+		_ = r.cfg.FS.RemoveAll(filepath.Join(f.Path, restoreDir)) // otherwise the next attempt removes it, or fails
 	}
 }
 
-// stores returns the directories of the metadata plane on a drive.
-func stores() []string {
+// metadataDirs returns the directories of the metadata plane on a drive.
+func metadataDirs() []string {
 	return []string{"raftlog", "state", "raftspool", "raftlog.damaged", "state.damaged"}
 }
 
@@ -495,7 +495,7 @@ func stores() []string {
 func (r *restore) swap() error {
 	fsys, marker := r.cfg.FS, filepath.Join(r.cfg.DataDir, restoreName)
 	if r.before == nil {
-		r.before = &restoring{Format: 1, Aside: aside.Name(aside.Restore, r.cfg.Now())}
+		r.before = &restoreMarker{Format: 1, Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
 	r.before.Era = uint64(r.era)
 	if err := writeJSON(fsys, marker, r.before); err != nil {
@@ -504,7 +504,7 @@ func (r *restore) swap() error {
 	for _, f := range r.found {
 		err := r.swapDrive(f.Path)
 		if err == nil {
-			err = r.enter(&f)
+			err = r.recordEra(&f)
 		}
 		if err != nil {
 			return errs.Newf(errs.DriveFailed, "restore", f.Path, "the new metadata cannot be put in its place: repair the drive, and run the same command again (%v)", err)
@@ -530,13 +530,13 @@ func (r *restore) swap() error {
 // interrupted attempt: nothing proves that they are not the old ones.
 func (r *restore) swapDrive(dir string) error {
 	fsys := r.cfg.FS
-	if _, err := aside.Move(fsys, dir, r.before.Aside, stores()...); err != nil {
+	if _, err := aside.Move(fsys, dir, r.before.Aside, metadataDirs()...); err != nil {
 		return err
 	}
 	if _, err := fsys.Stat(filepath.Join(dir, r.before.Aside)); err == nil {
 		r.out.Aside = r.before.Aside
 	}
-	fresh := filepath.Join(dir, restoreFolder)
+	fresh := filepath.Join(dir, restoreDir)
 	for _, name := range []string{"raftlog", "state"} {
 		if err := fsys.Rename(filepath.Join(fresh, name), filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -546,8 +546,8 @@ func (r *restore) swapDrive(dir string) error {
 }
 
 // needsEra reports whether the drives must record the new era. Releases before format 3 would forget it again, so that
-// locks them out (enter). For their backups, it is therefore done only if they are locked out already, or if a drive is
-// away: without the era, its old metadata would lead the same groups when it returns.
+// locks them out (recordEra). For their backups, it is therefore done only if they are locked out already, or if a
+// drive is away: without the era, its old metadata would lead the same groups when it returns.
 func (r *restore) needsEra() bool {
 	if cluster.Format(r.system.Store.StoreFormat) >= cluster.Format3 || len(r.out.Missing) > 0 {
 		return true
@@ -563,9 +563,9 @@ func (r *restore) needsEra() bool {
 	})
 }
 
-// enter records on a drive that its metadata belongs to the new era. This distinguishes it from drives that were down
-// (enterEra).
-func (r *restore) enter(f *Found) error {
+// recordEra records on a drive that its metadata belongs to the new era. This distinguishes it from drives that were
+// down (enterEra).
+func (r *restore) recordEra(f *SlotState) error {
 	if !r.needsEra() {
 		return nil
 	}

@@ -29,7 +29,7 @@ type sessions struct {
 	foundDrives [][]byte      // IDs of the drives that the start has found
 	rejected    chan error    // see Rejected
 	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
-	gone        bool          // a goodbye was said; guarded by call
+	ended       bool          // a goodbye was said; guarded by call
 
 	clones map[cluster.NodeID]clone // guarded by mu
 }
@@ -53,7 +53,7 @@ func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for _, n := range t.Nodes {
-		since, ok := ss.view.downs[n.ID]
+		since, ok := ss.view.nodeDownSince[n.ID]
 		if n.State == cluster.NodeActive || !ok || time.Since(since) < ss.cfg.Cluster.SessionTimeout {
 			out = append(out, n.ID)
 		}
@@ -91,7 +91,7 @@ func (ss *sessions) sessionLoop(ctx context.Context) {
 func (ss *sessions) renew(ctx context.Context) bool {
 	ss.call <- struct{}{}
 	defer func() { <-ss.call }()
-	if ss.gone {
+	if ss.ended {
 		return true // a goodbye is not taken back
 	}
 	to := ss.view.systemLeader()
@@ -101,11 +101,11 @@ func (ss *sessions) renew(ctx context.Context) bool {
 			return false
 		}
 		sent := time.Now()
-		req := ss.tellSpaces(&nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configTold(), JoinedMs: ss.view.joinedMS.Load()})
+		req := ss.addUsageToRequest(&nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), JoinedMs: ss.view.joinedMS.Load()})
 		if req.JoinedMs == 0 {
 			req.DriveIds = ss.foundDrives
 		}
-		resp, err := ss.askSession(ctx, to, req)
+		resp, err := ss.requestSession(ctx, to, req)
 		if err != nil {
 			worker.Fail(ctx, err)
 			ss.sessionFailed(ctx, to, err)
@@ -116,11 +116,11 @@ func (ss *sessions) renew(ctx context.Context) bool {
 			return true
 		}
 		if resp.Rejected != "" {
-			ss.stayOut(resp.Rejected)
+			ss.handleRejection(resp.Rejected)
 			return true
 		}
 		next := cluster.NodeID(resp.SystemLeader)
-		ss.view.peers.hint(next)
+		ss.view.peers.setLeader(next)
 		if next == to {
 			return false
 		}
@@ -129,11 +129,11 @@ func (ss *sessions) renew(ctx context.Context) bool {
 	return false
 }
 
-func (ss *sessions) askSession(ctx context.Context, to cluster.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
+func (ss *sessions) requestSession(ctx context.Context, to cluster.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if to == ss.cfg.Node {
-		return ss.session(ctx, req)
+		return ss.grantSession(ctx, req)
 	}
 	conn, err := ss.cfg.Cluster.Conn(to)
 	if err != nil {
@@ -147,13 +147,13 @@ func (ss *sessions) askSession(ctx context.Context, to cluster.NodeID, req *node
 	return resp, err
 }
 
-// compareMax is the longest call whose response is precise enough to compare clocks.
-const compareMax = 2 * time.Second
+// clockRoundTripMax is the longest call whose response is precise enough to compare clocks.
+const clockRoundTripMax = 2 * time.Second
 
 // compareClocks passes on the clock readings that the system group's leader reports, its own and other nodes'. A node
 // that leads nothing has no other source for them.
 func (ss *sessions) compareClocks(asked time.Time, took time.Duration, clocks map[string]int64) {
-	if took > compareMax {
+	if took > clockRoundTripMax {
 		return
 	}
 	for id, ms := range clocks {
@@ -163,8 +163,8 @@ func (ss *sessions) compareClocks(asked time.Time, took time.Duration, clocks ma
 	}
 }
 
-// clocksHere returns the clock readings that this node has received.
-func (ss *sessions) clocksHere() map[string]int64 {
+// knownClocks returns the clock readings that this node has received.
+func (ss *sessions) knownClocks() map[string]int64 {
 	clocks := map[string]int64{}
 	for id, t := range ss.cfg.Groups.Clocks() {
 		clocks[string(id)] = t.UnixMilli()
@@ -176,11 +176,11 @@ func (ss *sessions) clocksHere() map[string]int64 {
 func (ss *sessions) sessionGranted(sent time.Time, resp *nodepb.SessionResponse) {
 	ss.lease.extend(sent, resp)
 	ss.view.joinedMS.CompareAndSwap(0, resp.JoinedMs)
-	ss.drives.seal(cluster.Format(resp.Seal))
-	ss.note("session", slog.LevelInfo, "")
-	ss.view.heardOf(resp.Topology)
-	ss.hearSpaces(resp)
-	ss.lease.readyOnce()
+	ss.drives.sealFormat(cluster.Format(resp.Seal))
+	ss.logOnce("session", slog.LevelInfo, "")
+	ss.view.observeVersion(resp.Topology)
+	ss.storePeerUsage(resp)
+	ss.lease.markReady()
 }
 
 func (ss *sessions) sessionFailed(ctx context.Context, to cluster.NodeID, err error) {
@@ -196,25 +196,25 @@ func (ss *sessions) sessionFailed(ctx context.Context, to cluster.NodeID, err er
 		ss.mu.Lock()
 		ss.lease.refusal = err.Error()
 		ss.mu.Unlock()
-		ss.noteErr("session", "the cluster does not take this node: "+err.Error())
+		ss.logErrorOnce("session", "the cluster does not take this node: "+err.Error())
 		return
 	}
 	if !ss.lease.connected() {
-		ss.note("session", slog.LevelWarn, fmt.Sprintf("no session with the system group's leader (node %s)", to))
+		ss.logOnce("session", slog.LevelWarn, fmt.Sprintf("no session with the system group's leader (node %s)", to))
 	}
 }
 
-// goodbye records this node as down before it stops, so that other nodes do not call it in vain.
-func (ss *sessions) goodbye() {
+// sendGoodbye records this node as down before it stops, so that other nodes do not call it in vain.
+func (ss *sessions) sendGoodbye() {
 	ss.call <- struct{}{} // no renewal is in progress now, which could arrive after the goodbye
 	defer func() { <-ss.call }()
-	ss.gone = true
+	ss.ended = true
 	if !ss.lease.connected() || len(ss.view.OtherNodes()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	_, err := ss.askSession(ctx, ss.view.systemLeader(), &nodepb.SessionRequest{Hello: ss.hello(), Goodbye: true})
+	_, err := ss.requestSession(ctx, ss.view.systemLeader(), &nodepb.SessionRequest{Hello: ss.hello(), Goodbye: true})
 	if err != nil {
 		ss.log.Info("stopping without a goodbye", "err", err)
 	}
@@ -227,7 +227,7 @@ func (ss *sessions) AwaitConfig(ctx context.Context, config uint64) error {
 		return nil
 	}
 	for {
-		err := ss.awaitAt(ctx, ss.view.systemLeader(), config)
+		err := ss.awaitConfigAt(ctx, ss.view.systemLeader(), config)
 		if err == nil {
 			return nil
 		}
@@ -237,7 +237,7 @@ func (ss *sessions) AwaitConfig(ctx context.Context, config uint64) error {
 	}
 }
 
-func (ss *sessions) awaitAt(ctx context.Context, to cluster.NodeID, config uint64) error {
+func (ss *sessions) awaitConfigAt(ctx context.Context, to cluster.NodeID, config uint64) error {
 	if to == ss.cfg.Node {
 		return ss.awaitConfig(ctx, config)
 	}
@@ -255,8 +255,8 @@ func (ss *sessions) awaitAt(ctx context.Context, to cluster.NodeID, config uint6
 	return err
 }
 
-// tellSpaces adds the usage of the local drives to a session request.
-func (ss *sessions) tellSpaces(req *nodepb.SessionRequest) *nodepb.SessionRequest {
+// addUsageToRequest adds the usage of the local drives to a session request.
+func (ss *sessions) addUsageToRequest(req *nodepb.SessionRequest) *nodepb.SessionRequest {
 	if shown := ss.view.Spaces(); shown != nil {
 		for id := range *ss.drives.stores.Load() {
 			if s, ok := (*shown)[id]; ok {
@@ -270,8 +270,8 @@ func (ss *sessions) tellSpaces(req *nodepb.SessionRequest) *nodepb.SessionReques
 	return req
 }
 
-// hearSpaces stores the usage of other nodes' drives from the leader's response.
-func (ss *sessions) hearSpaces(resp *nodepb.SessionResponse) {
+// storePeerUsage stores the usage of other nodes' drives from the leader's response.
+func (ss *sessions) storePeerUsage(resp *nodepb.SessionResponse) {
 	if len(resp.Drives) == 0 {
 		return
 	}
@@ -279,7 +279,7 @@ func (ss *sessions) hearSpaces(resp *nodepb.SessionResponse) {
 	for id := range *ss.drives.stores.Load() {
 		delete(news, id) // this node has more recent values for its own drives
 	}
-	ss.view.spaces.note(news)
+	ss.view.spaces.update(news)
 	ss.view.spaces.mu.Lock()
 	ss.view.spaces.seen = resp.Spaces
 	ss.view.spaces.mu.Unlock()

@@ -13,14 +13,14 @@ import (
 )
 
 func (ss *sessions) hello() *nodepb.Hello {
-	return ss.tellAbility(&nodepb.Hello{
+	return ss.addFormatSupport(&nodepb.Hello{
 		StoreId: ss.drives.StoreID(), Node: string(ss.cfg.Node), Zone: string(ss.view.Zone()),
 		Incarnation: ss.incarnation, Addresses: ss.cfg.Cluster.Advertise, Version: ss.cfg.Cluster.Version,
 	})
 }
 
-// replicasHere returns the replicas on the drives of this node.
-func (ss *sessions) replicasHere() (out []*nodepb.HelloReplica) {
+// localReplicas returns the replicas on the drives of this node.
+func (ss *sessions) localReplicas() (out []*nodepb.HelloReplica) {
 	for _, st := range ss.cfg.Groups.Status() {
 		for _, r := range st.Replicas {
 			if !r.Drive.IsZero() {
@@ -35,7 +35,7 @@ func (ss *sessions) replicasHere() (out []*nodepb.HelloReplica) {
 func (ss *sessions) announce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.replicasHere()}
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas()}
 	var wg sync.WaitGroup
 	for _, id := range ss.view.OtherNodes() {
 		wg.Go(func() {
@@ -51,7 +51,7 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, req)
 	if err != nil {
 		if ctx.Err() == nil && refused(err) {
-			ss.noteErr("announce "+string(to), "another node refuses this one: "+err.Error())
+			ss.logErrorOnce("announce "+string(to), "another node refuses this one: "+err.Error())
 		}
 		return
 	}
@@ -62,19 +62,19 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	if resp.Rejected != "" {
 		ss.call <- struct{}{}
 		defer func() { <-ss.call }()
-		ss.stayOut(resp.Rejected)
+		ss.handleRejection(resp.Rejected)
 		return
 	}
-	ss.note("announce "+string(to), slog.LevelInfo, "")
+	ss.logOnce("announce "+string(to), slog.LevelInfo, "")
 	for _, r := range resp.Out {
 		ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
 	}
-	ss.view.peers.heard(h, resp.Replicas)
-	ss.view.peers.hearsay(resp.Known, resp.SystemLeader)
+	ss.view.peers.addDirect(h, resp.Replicas)
+	ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
 }
 
-// outOf returns the banned replicas among those of another node.
-func (ss *sessions) outOf(replicas []*nodepb.HelloReplica) (out []*nodepb.HelloReplica) {
+// bannedAmong returns the banned replicas among those of another node.
+func (ss *sessions) bannedAmong(replicas []*nodepb.HelloReplica) (out []*nodepb.HelloReplica) {
 	for i, r := range replicas {
 		if i < replicasMax && slices.Contains(ss.cfg.Groups.Out(cluster.GroupID(r.Group)), cluster.ReplicaID(r.Id)) {
 			out = append(out, r)

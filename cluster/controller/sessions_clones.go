@@ -25,9 +25,9 @@ import (
 // rejection in the data directory, closes its drives, stops, and does not start again.
 
 const (
-	rejectedName     = "rejected.txt"
-	rejectedBytesMax = 4096
-	cloneShown       = time.Hour // how long Clones mentions a clone
+	rejectedName      = "rejected.txt"
+	rejectedBytesMax  = 4096
+	cloneReportPeriod = time.Hour // how long Clones mentions a clone
 )
 
 // clone is a process that this node has rejected as a clone.
@@ -70,7 +70,7 @@ func (ss *sessions) incarnationAt(ctx context.Context, id cluster.NodeID) []byte
 	if err != nil {
 		return nil
 	}
-	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.replicasHere()})
+	resp, _ := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas()})
 	return resp.GetHello().GetIncarnation()
 }
 
@@ -105,7 +105,7 @@ func (ss *sessions) Rejected() <-chan error { return ss.rejected }
 func (ss *sessions) Clones() map[cluster.NodeID][]string {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	maps.DeleteFunc(ss.clones, func(_ cluster.NodeID, c clone) bool { return time.Since(c.at) > cloneShown })
+	maps.DeleteFunc(ss.clones, func(_ cluster.NodeID, c clone) bool { return time.Since(c.at) > cloneReportPeriod })
 	all := map[cluster.NodeID][]string{}
 	for id, clone := range ss.clones {
 		all[id] = clone.addresses
@@ -113,18 +113,18 @@ func (ss *sessions) Clones() map[cluster.NodeID][]string {
 	return all
 }
 
-// stayOut ends this process's part in the cluster. The caller holds ss.call.
-func (ss *sessions) stayOut(why string) {
-	if ss.gone {
+// handleRejection ends this process's part in the cluster. The caller holds ss.call.
+func (ss *sessions) handleRejection(why string) {
+	if ss.ended {
 		return
 	}
-	ss.gone = true
+	ss.ended = true
 	text := rejectedText(&ss.cfg, why)
 	ss.drives.abandonAll(text)
 	if err := vfsx.ReplaceFile(ss.cfg.FS, filepath.Join(ss.cfg.DataDir, rejectedName), []byte(why+"\n")); err != nil {
 		ss.log.Error("failed to record the rejection: do not start this machine again", "err", err)
 	}
-	ss.rejected <- errs.New(errs.InvalidArgument, "start", "", text) // once, because of ss.gone
+	ss.rejected <- errs.New(errs.InvalidArgument, "start", "", text) // once, because of ss.ended
 }
 
 // checkNotRejected returns an error if the cluster has rejected this data directory.

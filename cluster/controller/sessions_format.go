@@ -17,54 +17,54 @@ import (
 	"cairn/storage/worker"
 )
 
-// triedStep is how often the trial time of a version is saved. A restart loses at most this much of it.
-func (c *Config) triedStep() time.Duration { return max(c.FinalizeAfter/144, time.Second) }
+// trialSaveInterval is how often the trial time of a version is saved. A restart loses at most this much of it.
+func (c *Config) trialSaveInterval() time.Duration { return max(c.FinalizeAfter/144, time.Second) }
 
-// ability is which formats a node can read and write, from the first one on, as it says itself.
-type ability struct {
-	newest  cluster.Format
-	sealed  cluster.Format // that its files name: no release that does not know it starts on them
-	tried   time.Duration  // for how long it has run releases that know newest
-	release string
+// formatSupport is which formats a node can read and write, from the first one on, as it says itself.
+type formatSupport struct {
+	newest    cluster.Format
+	sealed    cluster.Format // that its files name: no release that does not know it starts on them
+	trialTime time.Duration  // for how long it has run releases that know newest
+	release   string
 }
 
-// raising is the state of the upgrade to the next format, on the node that leads the system group. Guarded by
+// formatUpgrade is the state of the upgrade to the next format, on the node that leads the system group. Guarded by
 // sessionTable.mu.
-type raising struct {
-	seal  cluster.Format // what all nodes' files have to name before it becomes final
-	asked time.Time      // when an operator last asked to finalize the upgrade now; see ask
-	waits string         // why the newest format is not final yet, for people; empty: nothing is in the way
+type formatUpgrade struct {
+	seal        cluster.Format // what all nodes' files have to name before it becomes final
+	requestedAt time.Time      // when an operator last asked to finalize the upgrade now; see requestFinalize
+	blocker     string         // why the newest format is not final yet, for people; empty: nothing is in the way
 }
 
-// askedFor is how long the request of an operator counts. Finalize repeats it until it is done or rejected.
-const askedFor = 5 * time.Second
+// finalizeRequestTTL is how long the request of an operator counts. Finalize repeats it until it is done or rejected.
+const finalizeRequestTTL = 5 * time.Second
 
-// now reports whether an operator waits for the upgrade to be finalized.
-func (r *raising) now() bool { return time.Since(r.asked) < askedFor }
+// isRequested reports whether an operator waits for the upgrade to be finalized.
+func (r *formatUpgrade) isRequested() bool { return time.Since(r.requestedAt) < finalizeRequestTTL }
 
-// ask accepts an operator's request to finalize the upgrade now, and returns the obstacle, or "" if that is not known
-// yet. A rejection ends the request. Otherwise, the upgrade would be finalized unexpectedly, long after the request,
-// when the obstacle is gone.
-func (r *raising) ask() (waits string) {
-	if !r.now() {
-		r.waits = "" // to be found out again, without the time to roll back
+// requestFinalize accepts an operator's request to finalize the upgrade now, and returns the obstacle, or "" if that is
+// not known yet. A rejection ends the request. Otherwise, the upgrade would be finalized unexpectedly, long after the
+// request, when the obstacle is gone.
+func (r *formatUpgrade) requestFinalize() (waits string) {
+	if !r.isRequested() {
+		r.blocker = "" // to be found out again, without the time to roll back
 	}
-	r.asked = time.Now()
-	if r.waits != "" {
-		r.asked = time.Time{}
+	r.requestedAt = time.Now()
+	if r.blocker != "" {
+		r.requestedAt = time.Time{}
 	}
-	return r.waits
+	return r.blocker
 }
 
-// Format is how far the store and this node are with formats, for people.
-type Format struct {
+// FormatStatus is how far the store and this node are with formats, for people.
+type FormatStatus struct {
 	Newest cluster.Format // that this node can read and write
 	Waits  string         // why it is not the store's yet; empty if it is, or becomes it now
 }
 
 // Format returns the state of an upgrade. The store's own format is in the topology.
-func (ss *sessions) Format() Format {
-	f := Format{Newest: cluster.FormatNewest}
+func (ss *sessions) Format() FormatStatus {
+	f := FormatStatus{Newest: cluster.FormatNewest}
 	t := ss.view.Topology()
 	if t.Version == 0 || t.Format >= f.Newest {
 		return f
@@ -87,30 +87,30 @@ func (ss *sessions) Finalize(ctx context.Context) (cluster.Format, error) {
 		if t.Version != 0 && t.Format >= cluster.FormatNewest {
 			return t.Format, nil
 		}
-		waits, err := ss.askFinal(ctx)
+		waits, err := ss.requestFinalize(ctx)
 		if err == nil && waits != "" {
 			return t.Format, errs.New(errs.Conflict, "finalize", "", waits)
 		}
 		if !retry.Sleep(ctx, ss.cfg.Tick/4) {
-			return t.Format, errs.Wrap(errs.Unavailable, "finalize", "", firstOf(err, ctx.Err()))
+			return t.Format, errs.Wrap(errs.Unavailable, "finalize", "", firstError(err, ctx.Err()))
 		}
 	}
 }
 
-func firstOf(a, b error) error {
+func firstError(a, b error) error {
 	if a != nil {
 		return a
 	}
 	return b
 }
 
-// askFinal passes an operator's request to finalize to the leader of the system group, and returns the obstacle.
-func (ss *sessions) askFinal(ctx context.Context) (waits string, err error) {
+// requestFinalize passes an operator's request to finalize to the leader of the system group, and returns the obstacle.
+func (ss *sessions) requestFinalize(ctx context.Context) (waits string, err error) {
 	if ss.cfg.Cluster == nil {
 		ask := func() string {
 			ss.table.mu.Lock()
 			defer ss.table.mu.Unlock()
-			return ss.table.format.ask()
+			return ss.table.format.requestFinalize()
 		}
 		ask()
 		ss.raiseFormat(ctx)
@@ -119,10 +119,10 @@ func (ss *sessions) askFinal(ctx context.Context) (waits string, err error) {
 	ss.call <- struct{}{} // as for every session: none is asked for after a goodbye
 	defer func() { <-ss.call }()
 	to := ss.view.systemLeader()
-	if to == "" || ss.gone {
+	if to == "" || ss.ended {
 		return "", errs.New(errs.Unavailable, "finalize", "", "the system group has no leader now")
 	}
-	resp, err := ss.askSession(ctx, to, &nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configTold(), Finalize: true})
+	resp, err := ss.requestSession(ctx, to, &nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), Finalize: true})
 	switch {
 	case err != nil:
 		return "", err
@@ -163,15 +163,15 @@ func (ss *sessions) raiseFormat(ctx context.Context) {
 		return
 	}
 	ss.table.mu.Lock()
-	now := ss.table.format.now()
+	now := ss.table.format.isRequested()
 	ss.table.mu.Unlock()
 	to, waits := ss.nextFormat(t, now)
 	ss.table.mu.Lock()
-	if now != ss.table.format.now() { // this result is too old for an operator who asked meanwhile
+	if now != ss.table.format.isRequested() { // this result is too old for an operator who asked meanwhile
 		ss.table.mu.Unlock()
 		return
 	}
-	ss.table.format.waits = waits
+	ss.table.format.blocker = waits
 	if waits == "" {
 		ss.table.format.seal = to
 	}
@@ -179,14 +179,14 @@ func (ss *sessions) raiseFormat(ctx context.Context) {
 	if waits != "" {
 		return
 	}
-	ss.drives.seal(to)
-	if slow := ss.unsealed(t, to); len(slow) > 0 {
+	ss.drives.sealFormat(to)
+	if slow := ss.unsealedNodes(t, to); len(slow) > 0 {
 		return // they were notified, or will be with their next session
 	}
-	_, err := ss.view.sys(ctx, &metapb.SysCommand{Version: uint32(to), Op: &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(to), IfVersion: t.Version}}})
+	_, err := ss.view.propose(ctx, &metapb.SysCommand{Version: uint32(to), Op: &metapb.SysCommand_RaiseFormat{RaiseFormat: &metapb.RaiseFormatOp{Format: uint32(to), IfVersion: t.Version}}})
 	if err != nil {
 		if ctx.Err() == nil && !errs.Is(err, errs.Conflict) { // a node may have joined meanwhile
-			ss.note("format", slog.LevelWarn, fmt.Sprintf("cannot finalize format %d: %v", to, err))
+			ss.logOnce("format", slog.LevelWarn, fmt.Sprintf("cannot finalize format %d: %v", to, err))
 		}
 		return
 	}
@@ -194,33 +194,33 @@ func (ss *sessions) raiseFormat(ctx context.Context) {
 	ss.drives.refresh(ctx)
 }
 
-// abilities are those of all members; nil for one that is not there.
-func (ss *sessions) abilities(t *cluster.Topology) map[cluster.NodeID]*ability {
-	out := map[cluster.NodeID]*ability{}
+// formatSupportByNode has an entry for every member, which is nil if the node is down.
+func (ss *sessions) formatSupportByNode(t *cluster.Topology) map[cluster.NodeID]*formatSupport {
+	out := map[cluster.NodeID]*formatSupport{}
 	if ss.cfg.Cluster == nil {
-		a := ss.drives.ability()
+		a := ss.drives.localFormatSupport()
 		out[ss.cfg.Node] = &a
 		return out
 	}
 	ss.table.mu.Lock()
 	defer ss.table.mu.Unlock()
 	for _, n := range t.SortedNodes() {
-		if ss.awayForGood(&n) {
+		if ss.isPresumedLost(&n) {
 			continue
 		}
 		out[n.ID] = nil
-		if s := ss.table.nodes[n.ID]; s != nil && n.State == cluster.NodeActive && time.Since(s.seen) < ss.cfg.Cluster.SessionTimeout {
-			a := s.ability
+		if s := ss.table.nodes[n.ID]; s != nil && n.State == cluster.NodeActive && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout {
+			a := s.formats
 			out[n.ID] = &a
 		}
 	}
 	return out
 }
 
-// awayForGood reports whether a node that is being removed has been down for so long that it is probably lost. No
+// isPresumedLost reports whether a node that is being removed has been down for so long that it is probably lost. No
 // format waits for it: its removal may need the newer one. Should it return with an older release, it gets no session
-// (see session).
-func (ss *sessions) awayForGood(n *cluster.Node) bool {
+// (see grantSession).
+func (ss *sessions) isPresumedLost(n *cluster.Node) bool {
 	return n.Leaving && n.State == cluster.NodeDown && ss.cfg.Groups.Time().ReachedMS(n.DownSinceMS+ss.cfg.VoterGrace.Milliseconds())
 }
 
@@ -230,7 +230,7 @@ func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format
 	to = cluster.FormatNewest
 	tried, sealed := time.Duration(1<<62), cluster.Format1
 	var away, old []string
-	for id, a := range ss.abilities(t) {
+	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil {
 			away = append(away, string(id))
 			continue
@@ -238,7 +238,7 @@ func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format
 		if a.newest <= t.Format {
 			old = append(old, strings.TrimSpace(fmt.Sprintf("%s %s", id, a.release)))
 		}
-		to, tried, sealed = min(to, a.newest), min(tried, a.tried), max(sealed, a.sealed)
+		to, tried, sealed = min(to, a.newest), min(tried, a.trialTime), max(sealed, a.sealed)
 	}
 	slices.Sort(away)
 	slices.Sort(old)
@@ -253,9 +253,9 @@ func (ss *sessions) nextFormat(t *cluster.Topology, now bool) (to cluster.Format
 	return to, ""
 }
 
-// unsealed are the nodes whose files do not name the format yet.
-func (ss *sessions) unsealed(t *cluster.Topology, to cluster.Format) (out []cluster.NodeID) {
-	for id, a := range ss.abilities(t) {
+// unsealedNodes are the nodes whose files do not name the format yet.
+func (ss *sessions) unsealedNodes(t *cluster.Topology, to cluster.Format) (out []cluster.NodeID) {
+	for id, a := range ss.formatSupportByNode(t) {
 		if a == nil || a.sealed < to {
 			out = append(out, id)
 		}
@@ -263,27 +263,27 @@ func (ss *sessions) unsealed(t *cluster.Topology, to cluster.Format) (out []clus
 	return out
 }
 
-// tellAbility has a hello say which formats this node knows.
-func (ss *sessions) tellAbility(h *nodepb.Hello) *nodepb.Hello {
-	a := ss.drives.ability()
-	h.Format, h.Sealed, h.TriedMs = uint32(a.newest), uint32(a.sealed), a.tried.Milliseconds()
+// addFormatSupport adds the formats that this node supports to h.
+func (ss *sessions) addFormatSupport(h *nodepb.Hello) *nodepb.Hello {
+	a := ss.drives.localFormatSupport()
+	h.Format, h.Sealed, h.TriedMs = uint32(a.newest), uint32(a.sealed), a.trialTime.Milliseconds()
 	return h
 }
 
-// abilityOf returns the formats that a hello announces. The first release announces none.
-func abilityOf(h *nodepb.Hello) ability {
-	return ability{
+// formatSupportOf returns the formats that a hello announces. The first release announces none.
+func formatSupportOf(h *nodepb.Hello) formatSupport {
+	return formatSupport{
 		newest: max(cluster.Format1, cluster.Format(h.Format)), sealed: max(cluster.Format1, cluster.Format(h.Sealed)),
-		tried: time.Duration(h.TriedMs) * time.Millisecond, release: h.Version,
+		trialTime: time.Duration(h.TriedMs) * time.Millisecond, release: h.Version,
 	}
 }
 
 // grantFormat completes the response to a granted session. The caller holds table.mu.
 func (s *sessionTable) grantFormat(req *nodepb.SessionRequest, resp *nodepb.SessionResponse) *nodepb.SessionResponse {
-	s.nodes[cluster.NodeID(req.Hello.Node)].ability = abilityOf(req.Hello)
-	resp.Newest, resp.Seal, resp.FormatWaits = uint32(cluster.FormatNewest), uint32(s.format.seal), s.format.waits
+	s.nodes[cluster.NodeID(req.Hello.Node)].formats = formatSupportOf(req.Hello)
+	resp.Newest, resp.Seal, resp.FormatWaits = uint32(cluster.FormatNewest), uint32(s.format.seal), s.format.blocker
 	if req.Finalize {
-		resp.FormatWaits = s.format.ask()
+		resp.FormatWaits = s.format.requestFinalize()
 	}
 	return resp
 }

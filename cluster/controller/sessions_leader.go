@@ -30,24 +30,24 @@ type sessionTable struct {
 	nodes map[cluster.NodeID]*session
 	acked map[cluster.NodeID]uint64 // the oldest configuration that a node can still use
 
-	format raising
+	format formatUpgrade
 }
 
 type session struct {
-	incarnation []byte
-	seen        time.Time // last renewal
-	asked       time.Time // when the last lease was asked for; every lease of the node ends ConfigLease after this, or before
-	ability     ability
+	incarnation      []byte
+	renewedAt        time.Time // last renewal
+	leaseRequestedAt time.Time // when the last lease was asked for; every lease of the node ends ConfigLease after this, or before
+	formats          formatSupport
 }
 
-// lead resets the sessions for a new term. The caller has verified that this node leads.
-func (s *sessionTable) lead(term uint64) {
+// beginTerm resets the sessions for a new term. The caller has verified that this node leads.
+func (s *sessionTable) beginTerm(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.term != term || s.since.IsZero() {
 		s.term, s.since = term, time.Now()
 		s.nodes, s.acked = map[cluster.NodeID]*session{}, map[cluster.NodeID]uint64{}
-		s.format = raising{waits: "the node that leads the system group does not know the versions of the other nodes yet"}
+		s.format = formatUpgrade{blocker: "the node that leads the system group does not know the versions of the other nodes yet"}
 	}
 }
 
@@ -63,27 +63,27 @@ func (s *sessionTable) shift(by time.Duration) {
 	defer s.mu.Unlock()
 	s.since = s.since.Add(by)
 	for _, n := range s.nodes {
-		n.seen = n.seen.Add(by)
+		n.renewedAt = n.renewedAt.Add(by)
 	}
 }
 
 // grantLocked records a session that is granted now, with a lease that was requested earlier. A slow call may finish
 // after later ones, so it never shortens a lease.
 func (s *sessionTable) grantLocked(id cluster.NodeID, incarnation []byte, asked time.Time) {
-	next := &session{incarnation: incarnation, seen: time.Now(), asked: asked}
+	next := &session{incarnation: incarnation, renewedAt: time.Now(), leaseRequestedAt: asked}
 	if old := s.nodes[id]; old != nil {
-		if old.seen.After(next.seen) {
-			next.seen = old.seen
+		if old.renewedAt.After(next.renewedAt) {
+			next.renewedAt = old.renewedAt
 		}
-		if old.asked.After(asked) {
-			next.asked = old.asked
+		if old.leaseRequestedAt.After(asked) {
+			next.leaseRequestedAt = old.leaseRequestedAt
 		}
 	}
 	s.nodes[id] = next
 }
 
-// session grants a node its session and configuration lease, if the system group is led here.
-func (ss *sessions) session(ctx context.Context, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
+// grantSession grants a node its session and configuration lease, if the system group is led here.
+func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
 	h := req.Hello
 	elsewhere := &nodepb.SessionResponse{}
 	term, leads := ss.view.leadsSystem()
@@ -93,7 +93,7 @@ func (ss *sessions) session(ctx context.Context, req *nodepb.SessionRequest) (*n
 		}
 		return elsewhere, nil
 	}
-	ss.table.lead(term)
+	ss.table.beginTerm(term)
 	asked := time.Now() // before the configuration is read: no lease granted on it lasts longer
 	row, st, err := ss.nodeRow(ctx, h.Node)
 	if errs.Is(err, errs.NotLeader) {
@@ -104,9 +104,9 @@ func (ss *sessions) session(ctx context.Context, req *nodepb.SessionRequest) (*n
 	}
 	id := cluster.NodeID(h.Node)
 	if req.Goodbye {
-		return elsewhere, ss.nodesDown(ctx, []*metapb.NodeRef{{Node: h.Node, Incarnation: h.Incarnation}})
+		return elsewhere, ss.recordNodesDown(ctx, []*metapb.NodeRef{{Node: h.Node, Incarnation: h.Incarnation}})
 	}
-	if newest := abilityOf(h).newest; uint32(newest) < st.StoreFormat {
+	if newest := formatSupportOf(h).newest; uint32(newest) < st.StoreFormat {
 		return nil, errs.Newf(errs.Conflict, "session", h.Node, "the store has format %d, and the version on node %s only supports formats up to %d: upgrade that node", st.StoreFormat, h.Node, newest)
 	}
 	if why := formerMachineRejection(ss.view.Topology(), req, row); why != "" {
@@ -116,7 +116,7 @@ func (ss *sessions) session(ctx context.Context, req *nodepb.SessionRequest) (*n
 		return nil, err
 	}
 	if row.State != uint32(cluster.NodeActive) || !bytes.Equal(row.Incarnation, h.Incarnation) || !slices.Equal(row.Addresses, h.Addresses) || row.Version != h.Version {
-		_, err := ss.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{
+		_, err := ss.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{
 			Node: h.Node, Zone: row.Zone, Incarnation: h.Incarnation, Addresses: h.Addresses, Version: h.Version, IfIncarnation: row.Incarnation,
 		}}})
 		if err != nil {
@@ -134,14 +134,14 @@ func (ss *sessions) session(ctx context.Context, req *nodepb.SessionRequest) (*n
 	}
 	ss.table.grantLocked(id, h.Incarnation, asked)
 	ss.table.acked[id] = max(ss.table.acked[id], req.Config)
-	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: ss.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: ss.clocksHere(), JoinedMs: row.JoinedMs}
-	ss.view.answerSpaces(term, req, resp)
+	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: ss.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: ss.knownClocks(), JoinedMs: row.JoinedMs}
+	ss.view.exchangeUsage(term, req, resp)
 	return ss.table.grantFormat(req, resp), nil
 }
 
 // nodeRow reads a node's row and the store's, linearizably.
 func (ss *sessions) nodeRow(ctx context.Context, node string) (row *metapb.SysNode, st *metapb.SysStore, err error) {
-	err = ss.view.atSystemLeader(ctx, func(r pebble.Reader) (err error) {
+	err = ss.view.readAsLeader(ctx, func(r pebble.Reader) (err error) {
 		if st, err = sysstate.Store(r); err == nil {
 			row, err = sysstate.Node(r, cluster.NodeID(node))
 		}
@@ -160,7 +160,7 @@ func (ss *sessions) checkSession(ctx context.Context, row *metapb.SysNode, h *no
 	}
 	ss.table.mu.Lock()
 	s := ss.table.nodes[cluster.NodeID(h.Node)]
-	lives := s != nil && bytes.Equal(s.incarnation, row.Incarnation) && time.Since(s.seen) < ss.cfg.Cluster.SessionTimeout
+	lives := s != nil && bytes.Equal(s.incarnation, row.Incarnation) && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout
 	awaited := s == nil && time.Since(ss.table.since) < ss.cfg.Cluster.LeaderGrace
 	ss.table.mu.Unlock()
 	if awaited && !slices.Equal(row.Addresses, h.Addresses) { // otherwise, a clone could win the race to a new leader
@@ -187,7 +187,7 @@ func (ss *sessions) checkSession(ctx context.Context, row *metapb.SysNode, h *no
 // group is not led here.
 func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 	var version uint64
-	err := ss.view.atSystemLeader(ctx, func(r pebble.Reader) error {
+	err := ss.view.readAsLeader(ctx, func(r pebble.Reader) error {
 		st, err := sysstate.Store(r)
 		version = st.GetVersion()
 		return err
@@ -199,8 +199,8 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 	if !leads {
 		return errs.New(errs.NotLeader, "configuration", "", "")
 	}
-	ss.table.lead(term)
-	nodes, err := ss.nodesHere()
+	ss.table.beginTerm(term)
+	nodes, err := ss.readNodes()
 	if err != nil {
 		return err
 	}
@@ -214,8 +214,8 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 		ss.table.mu.Lock()
 		// Leases granted from now on name config or a later one.
 		end := ss.table.since
-		if s := ss.table.nodes[id]; s != nil && s.asked.After(end) {
-			end = s.asked
+		if s := ss.table.nodes[id]; s != nil && s.leaseRequestedAt.After(end) {
+			end = s.leaseRequestedAt
 		}
 		acked := ss.table.acked[id] >= config
 		ss.table.mu.Unlock()
@@ -236,7 +236,7 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 func (ss *sessions) notifyNode(ctx context.Context, id cluster.NodeID, config, version uint64, until time.Time) error {
 	req := &nodepb.NotifyRequest{Config: config, Topology: version}
 	if id == ss.cfg.Node {
-		ss.lease.notified(req)
+		ss.lease.handleNotify(req)
 		return nil
 	}
 	for time.Now().Before(until) {
@@ -269,7 +269,7 @@ func (ss *sessions) notifyNode(ctx context.Context, id cluster.NodeID, config, v
 	return nil
 }
 
-func (ss *sessions) nodesHere() (nodes []*metapb.SysNode, err error) {
+func (ss *sessions) readNodes() (nodes []*metapb.SysNode, err error) {
 	err = ss.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) (err error) {
 		nodes, err = sysstate.Nodes(r)
 		return err
@@ -277,9 +277,9 @@ func (ss *sessions) nodesHere() (nodes []*metapb.SysNode, err error) {
 	return nodes, err
 }
 
-// leadLoop decides which nodes are up, while this node leads the system group. It does nothing else, because any wait
-// here delays the detection of unreachable nodes.
-func (ss *sessions) leadLoop(ctx context.Context) {
+// livenessLoop decides which nodes are up, while this node leads the system group. It does nothing else, because any
+// wait here delays the detection of unreachable nodes.
+func (ss *sessions) livenessLoop(ctx context.Context) {
 	every := ss.cfg.Cluster.SessionTimeout / 12
 	ticker := pulse.NewTicker(every)
 	defer ticker.Stop()
@@ -295,8 +295,8 @@ func (ss *sessions) leadLoop(ctx context.Context) {
 			ss.table.shift(gap)
 		}
 		if term, leads := ss.view.leadsSystem(); leads {
-			ss.table.lead(term)
-			ss.findSilent(ctx)
+			ss.table.beginTerm(term)
+			ss.expireSessions(ctx)
 		} else {
 			ss.table.resign()
 		}
@@ -304,9 +304,9 @@ func (ss *sessions) leadLoop(ctx context.Context) {
 	}
 }
 
-// findSilent records nodes that have not renewed their sessions as down.
-func (ss *sessions) findSilent(ctx context.Context) {
-	nodes, err := ss.nodesHere()
+// expireSessions records nodes that have not renewed their sessions as down.
+func (ss *sessions) expireSessions(ctx context.Context) {
+	nodes, err := ss.readNodes()
 	if err != nil {
 		return
 	}
@@ -319,7 +319,7 @@ func (ss *sessions) findSilent(ctx context.Context) {
 			}
 			s := ss.table.nodes[cluster.NodeID(n.Id)]
 			switch {
-			case s != nil && time.Since(s.seen) < ss.cfg.Cluster.SessionTimeout:
+			case s != nil && time.Since(s.renewedAt) < ss.cfg.Cluster.SessionTimeout:
 			case s == nil && time.Since(ss.table.since) < ss.cfg.Cluster.LeaderGrace:
 			default:
 				silent = append(silent, &metapb.NodeRef{Node: n.Id, Incarnation: n.Incarnation})
@@ -330,16 +330,16 @@ func (ss *sessions) findSilent(ctx context.Context) {
 	if len(silent) == 0 {
 		return
 	}
-	if err := ss.nodesDown(ctx, silent); err != nil && ctx.Err() == nil {
-		ss.note("silent", slog.LevelWarn, fmt.Sprintf("cannot record silent nodes as down: %v", err))
+	if err := ss.recordNodesDown(ctx, silent); err != nil && ctx.Err() == nil {
+		ss.logOnce("silent", slog.LevelWarn, fmt.Sprintf("cannot record silent nodes as down: %v", err))
 	}
 }
 
-// nodesDown records nodes as down and notifies the others immediately.
-func (ss *sessions) nodesDown(ctx context.Context, refs []*metapb.NodeRef) error {
+// recordNodesDown records nodes as down and notifies the others immediately.
+func (ss *sessions) recordNodesDown(ctx context.Context, refs []*metapb.NodeRef) error {
 	ctx, cancel := context.WithTimeout(ctx, ss.cfg.Cluster.SessionTimeout)
 	defer cancel()
-	res, err := ss.view.sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodesDown{NodesDown: &metapb.NodesDownOp{Nodes: refs}}})
+	res, err := ss.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodesDown{NodesDown: &metapb.NodesDownOp{Nodes: refs}}})
 	if err != nil {
 		return err
 	}
@@ -348,12 +348,12 @@ func (ss *sessions) nodesDown(ctx context.Context, refs []*metapb.NodeRef) error
 		names[i] = r.Node
 	}
 	ss.log.Warn("nodes are down", "nodes", names)
-	ss.tellAll(ctx, res.Version, names)
+	ss.notifyAll(ctx, res.Version, names)
 	return nil
 }
 
-// tellAll sends a topology to the nodes that are up. A node that misses it gets it a moment later.
-func (ss *sessions) tellAll(ctx context.Context, version uint64, but []string) {
+// notifyAll sends a topology to the nodes that are up. A node that misses it gets it a moment later.
+func (ss *sessions) notifyAll(ctx context.Context, version uint64, but []string) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout/2)
 	defer cancel()
 	var wg sync.WaitGroup

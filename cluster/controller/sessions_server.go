@@ -27,8 +27,8 @@ func Register(s grpc.ServiceRegistrar, c *Controller) {
 	nodepb.RegisterMemberServer(s, memberServer{env: c.env, view: c.clusterView, lease: c.lease, drives: c.localDrives, sessions: c.sessions})
 }
 
-// from checks that a hello is the caller's, and of this store.
-func (s memberServer) from(ctx context.Context, h *nodepb.Hello) error {
+// authenticate checks that a hello is the caller's, and of this store.
+func (s memberServer) authenticate(ctx context.Context, h *nodepb.Hello) error {
 	who, err := s.cfg.Cluster.Caller(ctx)
 	switch {
 	case err != nil:
@@ -44,7 +44,7 @@ func (s memberServer) from(ctx context.Context, h *nodepb.Hello) error {
 }
 
 func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest) (*nodepb.AnnounceResponse, error) {
-	if err := s.from(ctx, req.Hello); err != nil {
+	if err := s.authenticate(ctx, req.Hello); err != nil {
 		return nil, err
 	}
 	if req.Hello.Node == string(s.cfg.Node) {
@@ -54,9 +54,9 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	if why := s.sessions.cloneRejection(ctx, req.Hello); why != "" {
 		return &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Rejected: why}, nil
 	}
-	s.view.peers.heard(req.Hello, req.Replicas)
-	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.replicasHere(), SystemLeader: string(s.view.systemLeader())}
-	resp.Out = s.sessions.outOf(req.Replicas)
+	s.view.peers.addDirect(req.Hello, req.Replicas)
+	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
+	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})
 	}
@@ -64,10 +64,10 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 }
 
 func (s memberServer) Session(ctx context.Context, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
-	if err := s.from(ctx, req.Hello); err != nil {
+	if err := s.authenticate(ctx, req.Hello); err != nil {
 		return nil, err
 	}
-	return s.sessions.session(ctx, req)
+	return s.sessions.grantSession(ctx, req)
 }
 
 func (s memberServer) Topology(ctx context.Context, req *nodepb.TopologyRequest) (resp *nodepb.TopologyResponse, err error) {
@@ -79,7 +79,7 @@ func (s memberServer) Topology(ctx context.Context, req *nodepb.TopologyRequest)
 	if req.Local {
 		err = s.cfg.Groups.ReadLocal(cluster.SystemGroup, encode)
 	} else {
-		err = s.view.atSystemLeader(ctx, encode)
+		err = s.view.readAsLeader(ctx, encode)
 	}
 	return resp, err
 }
@@ -89,16 +89,16 @@ func (s memberServer) AwaitConfig(ctx context.Context, req *nodepb.AwaitConfigRe
 }
 
 func (s memberServer) Notify(_ context.Context, req *nodepb.NotifyRequest) (*nodepb.NotifyResponse, error) {
-	s.lease.notified(req)
+	s.lease.handleNotify(req)
 	return &nodepb.NotifyResponse{}, nil
 }
 
 func (s memberServer) ReplaceDrive(ctx context.Context, req *nodepb.ReplaceDriveRequest) (*nodepb.ReplaceDriveResponse, error) {
-	if err := s.from(ctx, req.Hello); err != nil {
+	if err := s.authenticate(ctx, req.Hello); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, replaceWait)
 	defer cancel()
-	told, err := s.drives.replaceAt(ctx, req.Path, replaceRequest{force: req.Force, plan: req.Plan})
-	return &nodepb.ReplaceDriveResponse{Told: told}, err
+	message, err := s.drives.replaceAt(ctx, req.Path, replaceRequest{force: req.Force, dryRun: req.Plan})
+	return &nodepb.ReplaceDriveResponse{Told: message}, err
 }

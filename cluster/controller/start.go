@@ -45,14 +45,14 @@ func (c *Controller) start(ctx context.Context) error {
 
 // startStore makes or opens a store all of which is in this process.
 func (c *Controller) startStore(ctx context.Context) error {
-	sit, err := c.openEnough(ctx)
+	state, err := c.openQuorum(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.StartTimeout)
 	defer cancel()
-	if sit.intent != nil {
-		if err := c.birth(sit.intent); err != nil {
+	if state.intent != nil {
+		if err := c.createFirstGroups(state.intent); err != nil {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (c *Controller) startStore(ctx context.Context) error {
 	if err := c.waitLeaders(ctx); err != nil {
 		return err
 	}
-	if err := c.soundCopies(ctx); err != nil {
+	if err := c.verifySystemReplicas(ctx); err != nil {
 		return err
 	}
 	t, err := c.clusterView.readTopology(ctx)
@@ -71,28 +71,28 @@ func (c *Controller) startStore(ctx context.Context) error {
 		return err
 	}
 	if c.cfg.Cluster == nil {
-		if err := checkStillSole(t); err != nil {
+		if err := checkNotAdopted(t); err != nil {
 			return err
 		}
 	}
-	if sit.Kind == ExistingStore {
+	if state.Kind == ExistingStore {
 		// The registry may have been lost or be older than the last changes.
-		sit.checkRecords(&c.cfg, c.localDrives.recordsOf(t))
-		if err := sit.Err(); err != nil {
+		state.checkRecords(&c.cfg, c.localDrives.recordsOf(t))
+		if err := state.Err(); err != nil {
 			return err
 		}
 		for i, s := range c.localDrives.slots {
-			if why := sit.Slots[i].Hold; why != "" && s.drv != nil {
+			if why := state.Slots[i].HoldReason; why != "" && s.drv != nil {
 				c.localDrives.failSlot(s, s.drv, errs.New(errs.Foreign, "start", s.Path, why))
 			}
 		}
 	}
 	c.mu.Lock()
-	c.localDrives.making = false
+	c.localDrives.bootstrapping = false
 	c.mu.Unlock()
 	for _, s := range c.localDrives.slots {
 		if err := c.reconciler.recordStart(ctx, s); err != nil && !refused(err) { // a rejected drive is dropped, and the others continue
-			c.reconciler.noteRecord(ctx, s, err) // the main loop retries it
+			c.reconciler.logRecordError(ctx, s, err) // recordLoop retries it
 		}
 	}
 	c.localDrives.refresh(ctx)
@@ -105,15 +105,15 @@ func (c *Controller) startStore(ctx context.Context) error {
 		if err := c.putCA(ctx); err != nil {
 			return err
 		}
-		if err := c.clusterView.nodeMade(t.StoreID); err != nil {
+		if err := c.clusterView.saveFirstNode(t.StoreID); err != nil {
 			return err
 		}
 	}
-	if sit.intent != nil {
-		c.log.Info("new store", "store", sit.intent.StoreID, "drives", len(sit.intent.Drives))
+	if state.intent != nil {
+		c.log.Info("new store", "store", state.intent.StoreID, "drives", len(state.intent.Drives))
 		return errs.Wrap(errs.DriveFailed, "start", c.cfg.DataDir, removeFile(c.cfg.FS, c.intentPath()))
 	}
-	c.dropIntent(sit)
+	c.dropIntent(state)
 	return nil
 }
 
@@ -133,25 +133,25 @@ func (c *Controller) startNode(ctx context.Context) error {
 	if err := checkNotRejected(&c.cfg); err != nil {
 		return err
 	}
-	sit, err := inspect(&c.cfg)
+	state, err := inspect(&c.cfg)
 	if err != nil {
 		return err
 	}
-	if err := sit.canStart(); err != nil {
+	if err := state.canStart(); err != nil {
 		return err
 	}
-	if sit.intent != nil { // the store was complete
+	if state.intent != nil { // the store was complete
 		if err := removeFile(c.cfg.FS, c.intentPath()); err != nil {
 			return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), err)
 		}
-		sit.intent = nil
+		state.intent = nil
 	}
-	c.dropIntent(sit)
-	c.clusterView.peers.known(id.Peers)
+	c.dropIntent(state)
+	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
 	c.clusterView.startZone.Store(&id.Zone)
 	c.clusterView.joinedMS.Store(id.JoinedMS)
-	for _, f := range sit.Slots {
+	for _, f := range state.Slots {
 		if f.Err == nil && f.State == drive.Formatted {
 			c.sessions.foundDrives = append(c.sessions.foundDrives, f.Identity.DriveID[:])
 		}
@@ -160,7 +160,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 		c.log.Warn("configured zone ignored, because the node is recorded in another one: update or remove --zone, or run 'cairn cluster set-zone NODE ZONE'",
 			"configured", c.cfg.Cluster.Zone, "zone", id.Zone)
 	}
-	if err := c.localDrives.openFound(sit); err != nil {
+	if err := c.localDrives.openFound(state); err != nil {
 		return err
 	}
 	c.localDrives.refresh(ctx)
@@ -168,63 +168,63 @@ func (c *Controller) startNode(ctx context.Context) error {
 	return nil
 }
 
-// openEnough opens the drives of a store. An existing store waits until a majority of its metadata is available,
+// openQuorum opens the drives of a store. An existing store waits until a majority of its metadata is available,
 // because disks may be mounted late or respond late.
-func (c *Controller) openEnough(ctx context.Context) (*Situation, error) {
+func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 	for waits := ""; ; {
-		sit, err := c.inspectPatiently(ctx)
+		state, err := c.inspectAfterLateMounts(ctx)
 		if err != nil && ctx.Err() != nil && waits != "" {
 			return nil, errs.New(errs.Unavailable, "start", "", waits)
 		}
 		if err != nil {
 			return nil, err
 		}
-		if err := sit.Err(); err != nil {
+		if err := state.Err(); err != nil {
 			return nil, err
 		}
-		if sit.Kind != ExistingStore {
-			if err := c.makeDrives(sit); err != nil {
+		if state.Kind != ExistingStore {
+			if err := c.formatFirstDrives(state); err != nil {
 				return nil, err
 			}
-			return sit, c.localDrives.openFound(sit)
+			return state, c.localDrives.openFound(state)
 		}
-		if sit.Waits == "" {
-			if err := c.localDrives.openFound(sit); err != nil {
+		if state.Waits == "" {
+			if err := c.localDrives.openFound(state); err != nil {
 				return nil, err
 			}
-			if c.localDrives.findsNoLeader(sit); sit.Waits == "" {
-				return sit, nil
+			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
+				return state, nil
 			}
 		}
-		waits = sit.Waits
-		c.note("start", slog.LevelWarn, sit.Waits)
+		waits = state.Waits
+		c.logOnce("start", slog.LevelWarn, state.Waits)
 		if c.cfg.Waiting != nil {
-			c.cfg.Waiting(sit.Waits)
+			c.cfg.Waiting(state.Waits)
 		}
 		if !retry.Sleep(ctx, c.cfg.Tick) {
-			return nil, errs.New(errs.Unavailable, "start", "", sit.Waits)
+			return nil, errs.New(errs.Unavailable, "start", "", state.Waits)
 		}
 	}
 }
 
 // dropIntent removes an intent that outlived the creation of its store. Otherwise, if drives.json were lost, a later
 // start would recreate replicas that a drive has lost (design rule 1).
-func (c *Controller) dropIntent(sit *Situation) {
-	if !sit.stale {
+func (c *Controller) dropIntent(state *StartupState) {
+	if !state.stale {
 		return
 	}
 	if err := removeFile(c.cfg.FS, c.intentPath()); err != nil {
-		c.noteErr("intent", fmt.Sprintf("%s in the data directory is left over and cannot be removed: remove it (%v)", intentName, err))
+		c.logErrorOnce("intent", fmt.Sprintf("%s in the data directory is left over and cannot be removed: remove it (%v)", intentName, err))
 	}
 }
 
-// inspectPatiently is inspect, but gives a disk that is mounted late some time. It may be newer than one that was put
-// back from a snapshot, and a group does not change its history once it serves.
-func (c *Controller) inspectPatiently(ctx context.Context) (*Situation, error) {
+// inspectAfterLateMounts is inspect, but gives a disk that is mounted late some time. It may be newer than one that was
+// put back from a snapshot, and a group does not change its history once it serves.
+func (c *Controller) inspectAfterLateMounts(ctx context.Context) (*StartupState, error) {
 	for end := time.Now().Add(c.cfg.PairWait); ; {
-		sit, err := inspect(&c.cfg)
-		if err != nil || !sit.mayLackNewerDrive() || !time.Now().Before(end) {
-			return sit, err
+		state, err := inspect(&c.cfg)
+		if err != nil || !state.mayLackNewerDrive() || !time.Now().Before(end) {
+			return state, err
 		}
 		if !retry.Sleep(ctx, c.cfg.Tick) {
 			return nil, errs.Wrap(errs.Unavailable, "start", "", ctx.Err())
@@ -243,13 +243,13 @@ func (c *Controller) waitLeaders(ctx context.Context) error {
 			}
 			waits = c.cfg.Groups.Waiting(g)
 		}
-		return c.leaderless(g, waits.Why, err)
+		return c.noLeaderError(g, waits.Why, err)
 	}
 	return nil
 }
 
-// leaderless says why a group has no leader at the start, and what to do.
-func (c *Controller) leaderless(g cluster.GroupID, why string, err error) error {
+// noLeaderError says why a group has no leader at the start, and what to do.
+func (c *Controller) noLeaderError(g cluster.GroupID, why string, err error) error {
 	var bad []string
 	for _, s := range c.localDrives.slots {
 		if s.drv == nil {

@@ -16,8 +16,9 @@ import (
 // first compares its replicas, and continues without the ones that are certainly damaged. The group replaces them like
 // any stopped replica.
 
-// soundCopies stops damaged copies of the system group in this process, and returns once it has a leader again.
-func (c *Controller) soundCopies(ctx context.Context) error {
+// verifySystemReplicas stops damaged copies of the system group in this process, and returns once it has a leader
+// again.
+func (c *Controller) verifySystemReplicas(ctx context.Context) error {
 	type copied struct {
 		id  cluster.ReplicaID
 		t   *cluster.Topology
@@ -51,7 +52,7 @@ func (c *Controller) soundCopies(ctx context.Context) error {
 			why = errs.New(errs.Corrupt, "start", string(a.id), "its rows differ from those of the other copies")
 		}
 		if why != nil && readable+others > 0 {
-			c.distrust(a.id, why)
+			c.stopDamagedReplica(a.id, why)
 			stopped = true
 		}
 	}
@@ -61,8 +62,8 @@ func (c *Controller) soundCopies(ctx context.Context) error {
 	return c.waitLeaders(ctx)
 }
 
-// distrust stops a copy of the system group in this process. Its group replaces it.
-func (c *Controller) distrust(id cluster.ReplicaID, why error) {
+// stopDamagedReplica stops a copy of the system group in this process. Its group replaces it.
+func (c *Controller) stopDamagedReplica(id cluster.ReplicaID, why error) {
 	c.log.Error("a copy of the metadata is damaged, and is replaced from the others", "replica", id, "err", why)
 	c.cfg.Groups.Distrust(id, why)
 }

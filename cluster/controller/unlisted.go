@@ -12,13 +12,13 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Unlisted returns slots for the drives that the store in a data directory has and slots do not name: a drive has data
-// until it is retired, so it stays in use when it is removed from the configuration, or when the first drives are
+// UnlistedSlots returns slots for the drives that the store in a data directory has and slots do not name: a drive has
+// data until it is retired, so it stays in use when it is removed from the configuration, or when the first drives are
 // configured for a store that began with directories in the data directory.
-func Unlisted(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err error) {
+func UnlistedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err error) {
 	reg, err := readRegistry(fsys, dataDir)
 	if errs.Is(err, errs.Corrupt) || err == nil && reg == nil { // the store starts without the record, and writes it again
-		return unrecorded(fsys, dataDir, slots), nil
+		return unrecordedSlots(fsys, dataDir, slots), nil
 	}
 	if err != nil {
 		return nil, err
@@ -28,7 +28,7 @@ func Unlisted(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err erro
 		r := &reg.Drives[i]
 		path := cfg.slotPath(r.Path)
 		if !r.isUsed() || slices.ContainsFunc(slots, func(s Slot) bool {
-			if s.Path == path || within(s.Path, path) || within(path, s.Path) {
+			if s.Path == path || isBelow(s.Path, path) || isBelow(path, s.Path) {
 				return true
 			}
 			id, err := drive.ReadIdentity(fsys, s.Path)
@@ -41,9 +41,9 @@ func Unlisted(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot, err erro
 	return more, nil
 }
 
-// unrecorded returns slots for the drives in the data directory that slots do not name, and that belong to the same
-// store. It is for a store without a record of its drives: a restore removes it.
-func unrecorded(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot) {
+// unrecordedSlots returns slots for the drives in the data directory that slots do not name, and that belong to the
+// same store. It is for a store without a record of its drives: a restore removes it.
+func unrecordedSlots(fsys vfsx.FS, dataDir string, slots []Slot) (more []Slot) {
 	store, seen := "", map[storage.DriveID]bool{}
 	for _, s := range slots {
 		if id, err := drive.ReadIdentity(fsys, s.Path); err == nil {

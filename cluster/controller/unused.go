@@ -11,9 +11,9 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// IsSetAside reports whether MakeWay has moved the drives of this store, the first of its names, so that only the rest
-// is left to do. Until then the store may still be started and used, and needs a new proof.
-func IsSetAside(fsys vfsx.FS, dataDir, storeID, drives string) (bool, error) {
+// IsArchived reports whether ArchiveUnusedStore has moved the drives of this store, the first of its names, so that
+// only the rest is left to do. Until then the store may still be started and used, and needs a new proof.
+func IsArchived(fsys vfsx.FS, dataDir, storeID, drives string) (bool, error) {
 	for _, look := range []struct {
 		name  string
 		there bool
@@ -37,14 +37,14 @@ func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 		return false, err
 	}
 	cfg := &Config{DataDir: dataDir}
-	return slices.ContainsFunc(dirs, func(dir string) bool { return reg.names(cfg.slotName(dir)) }), nil
+	return slices.ContainsFunc(dirs, func(dir string) bool { return reg.hasSlot(cfg.slotName(dir)) }), nil
 }
 
-// MakeWay moves a single-node store into a subdirectory of the data directory, and returns its path. The caller has
-// proven that nothing is stored there, that no process uses it, and that names lists all its files and directories
-// except the controller's own. The drives move first, so that the store cannot be used from then on. drives.json moves
-// last: until then, a repeated call continues.
-func MakeWay(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
+// ArchiveUnusedStore moves a single-node store into a subdirectory of the data directory, and returns its path. The
+// caller has proven that nothing is stored there, that no process uses it, and that names lists all its files and
+// directories except the controller's own. The drives move first, so that the store cannot be used from then on.
+// drives.json moves last: until then, a repeated call continues.
+func ArchiveUnusedStore(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
 	entry := aside.UnusedName(storeID)
 	_, err := aside.Move(fsys, dataDir, entry, slices.Concat(names, []string{copiesName, registryName})...)
 	return filepath.Join(dataDir, entry), err

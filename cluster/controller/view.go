@@ -23,34 +23,34 @@ type clusterView struct {
 	meta     *metaclient.Client
 	topology atomic.Pointer[cluster.Topology]
 	peers    peerTable
-	spaces   knownSpaces
-	clearing chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
+	spaces   usageCache
+	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
 
-	identity  NodeIdentity                 // changed by the start and mainLoop only
+	identity  NodeIdentity                 // changed by the start and topologyLoop only
 	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
 	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
 
 	// Guarded by mu.
-	want     uint64    // newest topology version heard of
-	wantAt   time.Time // since when
-	subs     map[int]chan struct{}
-	nextSub  int
-	downs    map[cluster.NodeID]time.Time  // nodes that are down, and when that was first seen here
-	backs    map[cluster.NodeID]time.Time  // nodes that were down, and when they were seen to be back
-	lost     map[storage.DriveID]time.Time // drives that are not active, and when that was first seen here
-	nextRead *sharedRead                   // that has not begun; nil: no caller waits for one
+	knownVersion   uint64    // newest topology version heard of
+	knownVersionAt time.Time // since when
+	subs           map[int]chan struct{}
+	nextSub        int
+	nodeDownSince  map[cluster.NodeID]time.Time  // nodes that are down, and when that was first seen here
+	nodeUpSince    map[cluster.NodeID]time.Time  // nodes that were down, and when they were seen to be back
+	driveDownSince map[storage.DriveID]time.Time // drives that are not active, and when that was first seen here
+	nextRead       *sharedRead                   // that has not begun; nil: no caller waits for one
 }
 
 func newClusterView(e *env) *clusterView {
 	cv := &clusterView{
-		env: e, clearing: make(chan struct{}, 1), subs: map[int]chan struct{}{},
-		downs: map[cluster.NodeID]time.Time{}, backs: map[cluster.NodeID]time.Time{}, lost: map[storage.DriveID]time.Time{},
+		env: e, reading: make(chan struct{}, 1), subs: map[int]chan struct{}{},
+		nodeDownSince: map[cluster.NodeID]time.Time{}, nodeUpSince: map[cluster.NodeID]time.Time{}, driveDownSince: map[storage.DriveID]time.Time{},
 	}
 	cv.peers.nodes, cv.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
 	cv.topology.Store(&cluster.Topology{})
 	var groups metaclient.Groups = e.cfg.Groups
 	if e.cfg.Cluster != nil {
-		groups = proposals{e.cfg.Groups, e.cfg.Cluster.Proposer}
+		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
 	}
 	cv.meta = metaclient.New(metaclient.Config{
 		Groups: groups, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
@@ -61,13 +61,13 @@ func newClusterView(e *env) *clusterView {
 // proposeTimeout bounds one command of the loops, so that one without a leader holds up the others only so long.
 const proposeTimeout = 5 * time.Second
 
-// proposals goes to the group's leader wherever it is; reads are those of this process.
-type proposals struct {
+// leaderProposer goes to the group's leader wherever it is; reads are those of this process.
+type leaderProposer struct {
 	Groups
 	to Proposer
 }
 
-func (p proposals) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
+func (p leaderProposer) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error) {
 	return p.to.Propose(ctx, g, data)
 }
 
@@ -95,12 +95,13 @@ func (cv *clusterView) Subscribe() (<-chan struct{}, func()) {
 	}
 }
 
-// sys proposes a command of the system group. cmd keeps its id, so that it may be handed in again after OutcomeUnknown.
-func (cv *clusterView) sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+// propose proposes a command of the system group. cmd keeps its id, so that it may be handed in again after
+// OutcomeUnknown.
+func (cv *clusterView) propose(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
 	res, err := cv.meta.Sys(ctx, cmd)
 	worker.Fail(ctx, err)
 	if err == nil {
-		cv.heardOf(res.Version)
+		cv.observeVersion(res.Version)
 	}
 	return res, err
 }
@@ -114,26 +115,26 @@ func refused(err error) bool {
 	return false
 }
 
-// heardOf notes that there is a topology of this version.
-func (cv *clusterView) heardOf(version uint64) {
+// observeVersion notes that there is a topology of this version.
+func (cv *clusterView) observeVersion(version uint64) {
 	if cv.cfg.Cluster == nil {
 		return
 	}
 	cv.mu.Lock()
-	if version <= cv.want {
+	if version <= cv.knownVersion {
 		cv.mu.Unlock()
 		return
 	}
-	cv.want, cv.wantAt = version, time.Now()
+	cv.knownVersion, cv.knownVersionAt = version, time.Now()
 	cv.mu.Unlock()
 	poke(cv.poked)
 }
 
-// current reports whether the topology here is as new as any that was heard of.
-func (cv *clusterView) current() bool {
+// isCurrent reports whether the topology here is as new as any that was heard of.
+func (cv *clusterView) isCurrent() bool {
 	cv.mu.Lock()
 	defer cv.mu.Unlock()
-	return cv.Topology().Version >= cv.want
+	return cv.Topology().Version >= cv.knownVersion
 }
 
 // setTopology makes t the current topology, if it is newer. Only localDrives.publish may call it.
@@ -142,9 +143,9 @@ func (cv *clusterView) setTopology(t *cluster.Topology) {
 		return
 	}
 	cv.topology.Store(t)
-	cv.putOut(t)
+	cv.applyBans(t)
 	cv.mu.Lock()
-	cv.noteDowns(t)
+	cv.trackOutages(t)
 	subs := slices.Collect(maps.Values(cv.subs))
 	cv.mu.Unlock()
 	for _, ch := range subs {
@@ -152,62 +153,63 @@ func (cv *clusterView) setTopology(t *cluster.Topology) {
 	}
 }
 
-// putOut passes the replicas that are recorded as banned to the metadata plane.
-func (cv *clusterView) putOut(t *cluster.Topology) {
+// applyBans passes the replicas that are recorded as banned to the metadata plane.
+func (cv *clusterView) applyBans(t *cluster.Topology) {
 	for id, g := range t.Groups {
 		cv.cfg.Groups.PutOut(id, g.Out)
 	}
 }
 
-// noteDowns keeps since when this process has seen nodes and drives that are not there. The caller holds mu.
-func (cv *clusterView) noteDowns(t *cluster.Topology) {
+// trackOutages keeps since when this process has seen nodes and drives that are not there. The caller holds mu.
+func (cv *clusterView) trackOutages(t *cluster.Topology) {
 	for id, d := range t.Drives {
 		if d.State == cluster.DriveActive {
-			delete(cv.lost, id)
-		} else if _, ok := cv.lost[id]; !ok {
-			cv.lost[id] = time.Now()
+			delete(cv.driveDownSince, id)
+		} else if _, ok := cv.driveDownSince[id]; !ok {
+			cv.driveDownSince[id] = time.Now()
 		}
 	}
 	for id, n := range t.Nodes {
 		if n.State == cluster.NodeActive {
-			if _, was := cv.downs[id]; was {
-				cv.backs[id] = time.Now()
+			if _, was := cv.nodeDownSince[id]; was {
+				cv.nodeUpSince[id] = time.Now()
 			}
-			delete(cv.downs, id)
-		} else if _, ok := cv.downs[id]; !ok {
-			cv.downs[id] = time.Now()
+			delete(cv.nodeDownSince, id)
+		} else if _, ok := cv.nodeDownSince[id]; !ok {
+			cv.nodeDownSince[id] = time.Now()
 		}
 	}
 }
 
-// isGone reports whether this process has seen for goneFor that a drive is not there. No wall clock decides it.
-func (cv *clusterView) isGone(id storage.DriveID) bool {
+// isLongDown reports whether this process has seen for longDownAfter that a drive is not there. No wall clock decides
+// it.
+func (cv *clusterView) isLongDown(id storage.DriveID) bool {
 	cv.mu.Lock()
 	defer cv.mu.Unlock()
-	since, ok := cv.lost[id]
-	return ok && time.Since(since) >= goneFor
+	since, ok := cv.driveDownSince[id]
+	return ok && time.Since(since) >= longDownAfter
 }
 
-// steadyFor is how often LeadersRest a node has to be there without a break before groups are handed to it.
-const steadyFor = 6
+// stableCooldowns is for how many times LeaderCooldown a node must be up before groups are handed to it.
+const stableCooldowns = 6
 
-func (cv *clusterView) steady(id cluster.NodeID) bool {
+func (cv *clusterView) isStable(id cluster.NodeID) bool {
 	if cv.cfg.Cluster == nil || id == cv.cfg.Node {
 		return true
 	}
 	cv.mu.Lock()
 	defer cv.mu.Unlock()
-	back, ok := cv.backs[id]
-	return !ok || time.Since(back) >= steadyFor*cv.cfg.Cluster.LeadersRest
+	back, ok := cv.nodeUpSince[id]
+	return !ok || time.Since(back) >= stableCooldowns*cv.cfg.Cluster.LeaderCooldown
 }
 
-// up reports whether a node is recorded as being there.
-func (cv *clusterView) up(node cluster.NodeID) bool {
+// isNodeUp reports whether a node is recorded as being there.
+func (cv *clusterView) isNodeUp(node cluster.NodeID) bool {
 	return cv.Topology().Nodes[node].State == cluster.NodeActive
 }
 
-// votesHere reports whether a drive of this node contains a recorded replica of the group.
-func (cv *clusterView) votesHere(g cluster.GroupID) bool {
+// hasLocalReplica reports whether a drive of this node contains a recorded replica of the group.
+func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 	t := cv.Topology()
 	for _, r := range t.Groups[g].Replicas {
 		if t.Drives[r.Drive].Node == cv.cfg.Node {
@@ -220,7 +222,7 @@ func (cv *clusterView) votesHere(g cluster.GroupID) bool {
 // replicaView returns the part of a view that all groups have in common.
 func (cv *clusterView) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
 	v := &plan.View{
-		Aside: map[storage.DriveID]bool{}, Drives: plan.Staying(t), Want: cv.cfg.Voters, Pairs: cv.cfg.pairs(t.Format),
+		Avoid: map[storage.DriveID]bool{}, Drives: plan.RemainingDrives(t), Want: cv.cfg.Voters, Pairs: cv.cfg.allowsPairs(t.Format),
 		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable,
 	}
 	v.ByNode, v.Primary = cv.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
@@ -241,8 +243,8 @@ func (cv *clusterView) Zone() cluster.Zone {
 	return cv.cfg.Cluster.Zone
 }
 
-// nodeMade records in the data directory that it belongs to a store's first node.
-func (cv *clusterView) nodeMade(store string) error {
+// saveFirstNode records in the data directory that it belongs to a store's first node.
+func (cv *clusterView) saveFirstNode(store string) error {
 	cv.identity = NodeIdentity{Format: 1, StoreID: store, Node: cv.cfg.Node, Zone: cv.cfg.Cluster.Zone}
 	return WriteNode(cv.cfg.FS, cv.cfg.DataDir, cv.identity)
 }
@@ -269,7 +271,7 @@ func (cv *clusterView) saveNode() {
 	next := cv.identity
 	next.Zone, next.Peers, next.JoinedMS = zone, peers, joined
 	if err := WriteNode(cv.cfg.FS, cv.cfg.DataDir, next); err != nil {
-		cv.noteErr("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
+		cv.logErrorOnce("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
 		return
 	}
 	cv.identity = next

@@ -27,7 +27,7 @@ type peerTable struct {
 
 type peer struct {
 	addresses []string // as reported by the node itself
-	hearsay   []string // as reported by other nodes
+	indirect  []string // as reported by other nodes
 }
 
 func (p *peerTable) node(id cluster.NodeID) *peer {
@@ -41,17 +41,17 @@ func (p *peerTable) node(id cluster.NodeID) *peer {
 	return n
 }
 
-// known stores addresses from a file.
-func (p *peerTable) known(addrs map[cluster.NodeID][]string) {
+// addSaved stores addresses from a file.
+func (p *peerTable) addSaved(addrs map[cluster.NodeID][]string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, a := range addrs {
-		p.node(id).hearsay = a
+		p.node(id).indirect = a
 	}
 }
 
-// heard stores a node's report about itself.
-func (p *peerTable) heard(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
+// addDirect stores a node's report about itself.
+func (p *peerTable) addDirect(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	id := cluster.NodeID(h.Node)
@@ -65,13 +65,13 @@ func (p *peerTable) heard(h *nodepb.Hello, replicas []*nodepb.HelloReplica) {
 	}
 }
 
-// hearsay stores a node's report about other nodes. A node's report about itself takes precedence.
-func (p *peerTable) hearsay(known []*nodepb.Hello, leader string) {
+// addIndirect stores a node's report about other nodes. A node's report about itself takes precedence.
+func (p *peerTable) addIndirect(known []*nodepb.Hello, leader string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, h := range known {
 		if len(h.Addresses) > 0 {
-			p.node(cluster.NodeID(h.Node)).hearsay = slices.Clone(h.Addresses)
+			p.node(cluster.NodeID(h.Node)).indirect = slices.Clone(h.Addresses)
 		}
 	}
 	if leader != "" {
@@ -79,7 +79,7 @@ func (p *peerTable) hearsay(known []*nodepb.Hello, leader string) {
 	}
 }
 
-func (p *peerTable) hint(leader cluster.NodeID) {
+func (p *peerTable) setLeader(leader cluster.NodeID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.leader = leader
@@ -105,7 +105,7 @@ func (cv *clusterView) Addresses(id cluster.NodeID) []string {
 	defer cv.peers.mu.Unlock()
 	if n := cv.peers.nodes[id]; n != nil {
 		add(n.addresses)
-		add(n.hearsay)
+		add(n.indirect)
 	}
 	if cv.cfg.Cluster != nil {
 		add(cv.cfg.Cluster.Peers) // if another node responds there, its certificate shows it

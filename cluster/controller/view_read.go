@@ -36,10 +36,10 @@ func (cv *clusterView) readTopology(ctx context.Context) (t *cluster.Topology, e
 
 // sharedRead is one read of the topology for all who asked before it began.
 type sharedRead struct {
-	done chan struct{} // closed when t and err are set
-	t    *cluster.Topology
-	err  error
-	left bool // who read for all was no longer waiting: that says nothing to the others
+	done     chan struct{} // closed when t and err are set
+	t        *cluster.Topology
+	err      error
+	canceled bool // the caller that read for all was canceled, so the others must read again
 }
 
 // sharedTopology is readTopology for many concurrent callers. A topology is large compared with the data that a rebuilt
@@ -55,24 +55,24 @@ func (cv *clusterView) sharedTopology(ctx context.Context) (*cluster.Topology, e
 	cv.mu.Unlock()
 	if first {
 		select {
-		case cv.clearing <- struct{}{}: // the read before is over
+		case cv.reading <- struct{}{}: // the read before is over
 			cv.mu.Lock()
 			cv.nextRead = nil // who comes from now on needs a later one
 			cv.mu.Unlock()
 			r.t, r.err = cv.readTopology(ctx)
-			<-cv.clearing
+			<-cv.reading
 		case <-ctx.Done():
 			cv.mu.Lock()
 			cv.nextRead = nil
 			cv.mu.Unlock()
 			r.err = errs.Wrap(errs.Unavailable, "topology", "", ctx.Err())
 		}
-		r.left = r.err != nil && ctx.Err() != nil
+		r.canceled = r.err != nil && ctx.Err() != nil
 		close(r.done)
 	}
 	select {
 	case <-r.done:
-		if r.left && ctx.Err() == nil {
+		if r.canceled && ctx.Err() == nil {
 			return cv.sharedTopology(ctx)
 		}
 		return r.t, r.err
@@ -85,7 +85,7 @@ func (cv *clusterView) sharedTopology(ctx context.Context) (*cluster.Topology, e
 // or may be outdated. If it remains outdated for more than a moment, or the node is not ready, the leader is asked.
 func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err error, ready bool) (*cluster.Topology, error) {
 	cv.mu.Lock()
-	want, wantAt := cv.want, cv.wantAt
+	want, wantAt := cv.knownVersion, cv.knownVersionAt
 	cv.mu.Unlock()
 	if err != nil {
 		t = cv.Topology()
@@ -98,7 +98,7 @@ func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err err
 		time.AfterFunc(300*time.Millisecond, func() { poke(cv.poked) })
 		return t, nil
 	}
-	next, err := cv.askTopology(ctx, cv.systemLeader())
+	next, err := cv.requestTopology(ctx, cv.systemLeader())
 	if err != nil {
 		return t, nil // the next call asks again
 	}
@@ -108,8 +108,8 @@ func (cv *clusterView) catchUp(ctx context.Context, t *cluster.Topology, err err
 	return t, nil
 }
 
-// atSystemLeader reads the system group linearizably if its leader is on this node. Otherwise, it returns NotLeader.
-func (cv *clusterView) atSystemLeader(ctx context.Context, fn func(r pebble.Reader) error) error {
+// readAsLeader reads the system group linearizably if its leader is on this node. Otherwise, it returns NotLeader.
+func (cv *clusterView) readAsLeader(ctx context.Context, fn func(r pebble.Reader) error) error {
 	return cv.cfg.Groups.Read(ctx, cluster.SystemGroup, func(r pebble.Reader) error {
 		view := multiraft.Snapshot(r)
 		defer view.Close()
@@ -124,12 +124,12 @@ func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, 
 	for {
 		to := cv.systemLeader()
 		if to == cv.cfg.Node {
-			err = cv.atSystemLeader(ctx, func(r pebble.Reader) (err error) {
+			err = cv.readAsLeader(ctx, func(r pebble.Reader) (err error) {
 				t, err = sysstate.Topology(r)
 				return err
 			})
 		} else {
-			t, err = cv.askTopology(ctx, to)
+			t, err = cv.requestTopology(ctx, to)
 		}
 		if err == nil {
 			return t, nil
@@ -140,7 +140,7 @@ func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, 
 	}
 }
 
-func (cv *clusterView) askTopology(ctx context.Context, to cluster.NodeID) (*cluster.Topology, error) {
+func (cv *clusterView) requestTopology(ctx context.Context, to cluster.NodeID) (*cluster.Topology, error) {
 	if to == "" {
 		return nil, errs.New(errs.Unavailable, "topology", "", "the system group has no leader now")
 	}

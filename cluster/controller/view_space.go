@@ -11,11 +11,11 @@ import (
 	"cairn/storage/placement"
 )
 
-// knownSpaces contains the usage of the drives, as far as this node knows it. The node checks its own drives, and
+// usageCache contains the usage of the drives, as far as this node knows it. The node checks its own drives, and
 // receives the usage of the others from the node that leads the system group. All nodes report to that node in their
 // sessions.
-type knownSpaces struct {
-	shown atomic.Pointer[placement.Spaces] // replaced, never changed
+type usageCache struct {
+	current atomic.Pointer[placement.Spaces] // replaced, never changed
 
 	mu   sync.Mutex
 	seen uint64 // SessionResponse.spaces of the last response with drives
@@ -24,14 +24,14 @@ type knownSpaces struct {
 
 // Spaces returns the usage of the drives, as far as this node knows it, or nil before any is known. The returned map is
 // never changed. Small changes are ignored.
-func (cv *clusterView) Spaces() *placement.Spaces { return cv.spaces.shown.Load() }
+func (cv *clusterView) Spaces() *placement.Spaces { return cv.spaces.current.Load() }
 
-// note stores the changed values.
-func (k *knownSpaces) note(news placement.Spaces) {
+// update stores the changed values.
+func (k *usageCache) update(news placement.Spaces) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	old := placement.Spaces{}
-	if shown := k.shown.Load(); shown != nil {
+	if shown := k.current.Load(); shown != nil {
 		old = *shown
 	}
 	maps.DeleteFunc(news, func(id storage.DriveID, s placement.Space) bool { return s.Like(old[id]) })
@@ -40,18 +40,18 @@ func (k *knownSpaces) note(news placement.Spaces) {
 	}
 	next := maps.Clone(old)
 	maps.Copy(next, news)
-	k.shown.Store(&next)
+	k.current.Store(&next)
 }
 
 func spaceRow(id storage.DriveID, s placement.Space) *nodepb.DriveSpace {
-	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), Disk: s.Disk, TakesUs: takesRow(s.Takes), Slow: s.Slow}
+	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), Disk: s.Disk, TakesUs: latenciesToWire(s.Takes), Slow: s.Slow}
 }
 
 func spacesOf(rows []*nodepb.DriveSpace) placement.Spaces {
 	out := make(placement.Spaces, len(rows))
 	for _, r := range rows {
 		if len(r.GetId()) == len(storage.DriveID{}) {
-			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Disk: r.Disk, Speed: speedFrom(r)}
+			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Disk: r.Disk, Speed: speedFromWire(r)}
 		}
 	}
 	return out
@@ -65,11 +65,11 @@ const spacesMax = 500
 type spaceLog struct {
 	term  uint64
 	count uint64 // of changes
-	rows  map[storage.DriveID]heardOfSpace
+	rows  map[storage.DriveID]spaceEntry
 	order []spaceChange // the latest change of each drive, and some outdated ones
 }
 
-type heardOfSpace struct {
+type spaceEntry struct {
 	placement.Space
 	at uint64
 }
@@ -79,25 +79,25 @@ type spaceChange struct {
 	at uint64
 }
 
-// answerSpaces runs on the leader. It stores the usage of a node's drives, and adds to the response the changes that
+// exchangeUsage runs on the leader. It stores the usage of a node's drives, and adds to the response the changes that
 // the node has not received yet.
-func (cv *clusterView) answerSpaces(term uint64, req *nodepb.SessionRequest, resp *nodepb.SessionResponse) {
+func (cv *clusterView) exchangeUsage(term uint64, req *nodepb.SessionRequest, resp *nodepb.SessionResponse) {
 	cv.spaces.mu.Lock()
 	defer cv.spaces.mu.Unlock()
-	cv.spaces.log.hear(term, spacesOf(req.Drives))
-	resp.Drives, resp.Spaces = cv.spaces.log.after(req.Spaces)
+	cv.spaces.log.record(term, spacesOf(req.Drives))
+	resp.Drives, resp.Spaces = cv.spaces.log.changesSince(req.Spaces)
 }
 
-func (l *spaceLog) hear(term uint64, spaces placement.Spaces) {
+func (l *spaceLog) record(term uint64, spaces placement.Spaces) {
 	if l.term != term || l.rows == nil {
-		*l = spaceLog{term: term, rows: map[storage.DriveID]heardOfSpace{}}
+		*l = spaceLog{term: term, rows: map[storage.DriveID]spaceEntry{}}
 	}
 	for id, s := range spaces {
 		if old, ok := l.rows[id]; ok && s.Like(old.Space) {
 			continue
 		}
 		l.count++
-		l.rows[id] = heardOfSpace{s, l.count}
+		l.rows[id] = spaceEntry{s, l.count}
 		l.order = append(l.order, spaceChange{id, l.count})
 	}
 	if len(l.order) > 2*len(l.rows)+spacesMax {
@@ -105,9 +105,9 @@ func (l *spaceLog) hear(term uint64, spaces placement.Spaces) {
 	}
 }
 
-// after returns the changes since the last response to a node, and the number that the node will send with its next
-// request. A number is valid for one term, which is its upper half.
-func (l *spaceLog) after(seen uint64) (rows []*nodepb.DriveSpace, upTo uint64) {
+// changesSince returns the changes since the last response to a node, and the number that the node will send with its
+// next request. A number is valid for one term, which is its upper half.
+func (l *spaceLog) changesSince(seen uint64) (rows []*nodepb.DriveSpace, upTo uint64) {
 	from := seen & (1<<32 - 1)
 	if seen>>32 != l.term&(1<<32-1) {
 		from = 0
@@ -124,8 +124,8 @@ func (l *spaceLog) after(seen uint64) (rows []*nodepb.DriveSpace, upTo uint64) {
 	return rows, l.term<<32 | from
 }
 
-// slowDrive reports whether a drive, here or elsewhere, is known to be slow.
-func (cv *clusterView) slowDrive(id storage.DriveID) bool {
+// isSlowDrive reports whether a drive, here or elsewhere, is known to be slow.
+func (cv *clusterView) isSlowDrive(id storage.DriveID) bool {
 	spaces := cv.Spaces()
 	return spaces != nil && (*spaces)[id].Slow
 }

@@ -149,7 +149,7 @@ func (ws *witnesses) callWitness(ctx context.Context, id cluster.NodeID, latest,
 }
 
 func (s memberServer) Witness(ctx context.Context, req *nodepb.WitnessRequest) (*nodepb.WitnessResponse, error) {
-	if err := s.from(ctx, req.Hello); err != nil {
+	if err := s.authenticate(ctx, req.Hello); err != nil {
 		return nil, err
 	}
 	if !s.drives.opened.Load() {

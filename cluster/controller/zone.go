@@ -41,7 +41,7 @@ func (ld *localDrives) zoneOfDriveLocked(s *slot, id storage.DriveID) cluster.Zo
 
 // impliedZone returns the zone of an additional drive for which none is configured, or "" if several are possible. A
 // guess could create a zone, which changes the schemes of all data.
-func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []record) cluster.Zone {
+func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []driveRecord) cluster.Zone {
 	var all, unconfigured []cluster.Zone
 	for _, r := range recs {
 		if r.isUsed() {
@@ -68,25 +68,25 @@ func impliedZone(cfg *Config, defaultZone cluster.Zone, recs []record) cluster.Z
 	return ""
 }
 
-// needsZone is the reason why no drive is created in a slot for which zoneOfDrive returns "".
-const needsZone = "the store has several zones, so a new drive needs one: add zone=NAME to its --drive setting and restart cairn"
+// needsZoneText is the reason why no drive is created in a slot for which zoneOfDrive returns "".
+const needsZoneText = "the store has several zones, so a new drive needs one: add zone=NAME to its --drive setting and restart cairn"
 
 // recordedZone returns the zone of the drive that is recorded in a slot, or "" if there is none.
-func recordedZone(cfg *Config, s Slot, recs []record) cluster.Zone {
-	if i := slices.IndexFunc(recs, func(r record) bool { return r.isUsed() && r.Path == cfg.slotName(s.Path) }); i >= 0 {
+func recordedZone(cfg *Config, s Slot, recs []driveRecord) cluster.Zone {
+	if i := slices.IndexFunc(recs, func(r driveRecord) bool { return r.isUsed() && r.Path == cfg.slotName(s.Path) }); i >= 0 {
 		return recs[i].Zone
 	}
 	return ""
 }
 
 // slotZone returns the recorded zone of a slot of a single-node store, or else the configured one.
-func slotZone(cfg *Config, s Slot, recs []record) cluster.Zone {
+func slotZone(cfg *Config, s Slot, recs []driveRecord) cluster.Zone {
 	return cmp.Or(recordedZone(cfg, s, recs), s.Zone)
 }
 
 // movedToOtherZone reports whether a drive that belongs to a path and a zone was put into a slot of another zone. It
 // would then fail with other drives than its shards were placed for.
-func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs []record) bool {
+func movedToOtherZone(cfg *Config, s Slot, path string, zone cluster.Zone, recs []driveRecord) bool {
 	if cfg.Cluster != nil || path == cfg.slotName(s.Path) || zone == s.Zone {
 		return false
 	}

@@ -211,7 +211,7 @@ func (c *Client) Do(ctx context.Context, b storage.BucketID, key storage.Key, cm
 // DoGroup is Do for commands that concern a range rather than a key. It returns Gone if the range was merged into
 // another one.
 func (c *Client) DoGroup(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	return c.do(ctx, func() (cluster.GroupID, error) { return g, c.exists(g) }, cmd)
+	return c.do(ctx, func() (cluster.GroupID, error) { return g, c.checkNotMerged(g) }, cmd)
 }
 
 func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {

@@ -7,9 +7,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// exists returns Gone if a range was merged into another one. Until the topology shows that, the range does not
+// checkNotMerged returns Gone if a range was merged into another one. Until the topology shows that, the range does not
 // respond, so an attempt that is repeated ends here.
-func (c *Client) exists(g cluster.GroupID) error {
+func (c *Client) checkNotMerged(g cluster.GroupID) error {
 	if c.cfg.Topology().Merged(g) {
 		return errMerged(g)
 	}

@@ -32,7 +32,7 @@ func (c *Client) Read(ctx context.Context, b storage.BucketID, key storage.Key, 
 func (c *Client) ReadGroup(ctx context.Context, g cluster.GroupID, fn func(rangestate.Reader) error) error {
 	long := ctx
 	return c.retry(ctx, func(ctx context.Context) error {
-		if err := c.exists(g); err != nil {
+		if err := c.checkNotMerged(g); err != nil {
 			return err
 		}
 		return c.readRange(ctx, long, g, cluster.Pos{}, true, fn)

@@ -86,7 +86,7 @@ func (c *Client) learn(ranges []*metapb.SysGroup) {
 		if old, ok := c.learned.ranges[g.ID]; ok && old.Generation >= g.Generation || i >= 0 && now[i].Generation >= g.Generation {
 			continue
 		}
-		if c.exists(g.ID) != nil { // a parent does not learn that its child was merged into a third range
+		if c.checkNotMerged(g.ID) != nil { // a parent does not learn that its child was merged into a third range
 			continue
 		}
 		if i >= 0 {

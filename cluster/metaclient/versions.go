@@ -76,7 +76,7 @@ func (c *Client) readAll(ctx context.Context, b storage.BucketID, read func(clus
 	}
 	for _, r := range known { // a later split may have put another range in the very place of a merged one
 		if start := r.Bounds.Start; !seen[r.ID] && (b == 0 || start.Bucket == b) {
-			return c.retry(ctx, func(context.Context) error { return cmp.Or(c.exists(r.ID), errUnpublished()) })
+			return c.retry(ctx, func(context.Context) error { return cmp.Or(c.checkNotMerged(r.ID), errUnpublished()) })
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func StandingHere(host Host) Standing {
 			if _, runs := s.Ends[rep.ID]; !runs || g.Group == cluster.SystemGroup {
 				continue
 			}
-			_ = host.Foresee(rep.ID, rangestate.ChangesDescriptor, func(r pebble.Reader) error { // a replica that cannot be read has no outlook
+			_ = host.PreviewState(rep.ID, rangestate.ChangesDescriptor, func(r pebble.Reader) error { // a replica that cannot be read has no outlook
 				if _, known := frozen[rep.Drive]; !known {
 					frozen[rep.Drive], _ = rangestate.FrozenRanges(r) // rows that cannot be read are of no use to a merge
 				}

@@ -31,7 +31,7 @@ type Host interface {
 	TransferLeader(ctx context.Context, g cluster.GroupID, to cluster.ReplicaID) error
 	Ends() map[cluster.ReplicaID]multiraft.End
 	Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
-	Foresee(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
+	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 }
 

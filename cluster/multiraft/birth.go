@@ -473,7 +473,7 @@ func (r *replica) checkInstall(h streamHeader) error {
 		if !overlap(theirs, h.Spans) {
 			return nil
 		}
-		if into, err := ds.keptFor(snap, g); err != nil || into == r.g.id {
+		if into, err := ds.pendingAbsorber(snap, g); err != nil || into == r.g.id {
 			return err // the snapshot is from after their merge; see absorbOverlapped
 		}
 		return errs.Newf(errs.Busy, "multiraft.install", string(r.id), "group %d has its rows there still", g)

@@ -44,9 +44,9 @@ type Checkpoint struct {
 const (
 	checkpointName = "checkpoint" // row of the log
 	witnessedMax   = 4096         // drives whose checkpoints a drive keeps; a store has no more
-	// spareWitnesses is how many drives without replicas witness the others in their process, in case all drives with
+	// extraWitnesses is how many drives without replicas witness the others in their process, in case all drives with
 	// replicas are put back together. The other drives are spared the writes.
-	spareWitnesses = 2
+	extraWitnesses = 2
 	numberStepMax  = 1 << 20 // of the random step between two checkpoints
 	numbersMax     = 256     // latest numbers of the current start that a drive keeps
 )
@@ -164,7 +164,7 @@ func (h *Host) Checkpoint(ctx context.Context) {
 		}
 	}
 	slices.SortFunc(drives, func(a, b *driveStore) int { return bytes.Compare(a.d.ID[:], b.d.ID[:]) })
-	latest, spare := h.Checkpoints(), spareWitnesses
+	latest, spare := h.Checkpoints(), extraWitnesses
 	for _, ds := range drives {
 		witnesses := ds.hasReplicas()
 		if !witnesses && spare > 0 {
@@ -235,7 +235,7 @@ func (h *Host) Rejected(id storage.DriveID) error {
 func (h *Host) Checkpoints() (all []Checkpoint) {
 	for _, ds := range h.openDrives() {
 		if ds.trusted() {
-			all = append(all, Checkpoint{ds.d.ID, ds.starts.self, ds.checkpoints.latest(), ds.isSole()})
+			all = append(all, Checkpoint{ds.d.ID, ds.starts.self, ds.checkpoints.latest(), ds.hasOnlySingleMemberGroups()})
 		}
 	}
 	return all
@@ -253,8 +253,8 @@ func (ds *driveStore) hasReplicas() bool {
 	return len(ds.mu.replicas) > 0
 }
 
-// isSole reports whether the drive has replicas, and each is the only member of its group.
-func (ds *driveStore) isSole() bool {
+// hasOnlySingleMemberGroups reports whether the drive has replicas, and each is the only member of its group.
+func (ds *driveStore) hasOnlySingleMemberGroups() bool {
 	ds.mu.Lock()
 	replicas := slices.Collect(maps.Values(ds.mu.replicas))
 	ds.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // entries. The group's history then forks. When a replica of the other branch returns, raft would replace entries that
 // it has applied, or take different entries for equal because both branches used the same term. Its rows would differ
 // from the leader's for ever. So a follower compares what it gets with what it has, and bans itself if they contradict
-// each other. Its metadata is then set aside (keep.go). Pairs compare their logs earlier (history.go).
+// each other. Its metadata is then set aside (archive.go). Pairs compare their logs earlier (history.go).
 
 // entrySum returns a checksum of a command that is never 0, or 0 for other entries.
 func entrySum(l *raft.Log) uint64 {
@@ -65,8 +65,8 @@ func (r *replica) forked(e *Envelope, req *raft.AppendEntriesRequest) bool {
 	return false
 }
 
-// leaveFork bans a replica whose history is not that of its group.
-func (r *replica) leaveFork() {
+// banForked bans a replica whose history is not that of its group.
+func (r *replica) banForked() {
 	r.h.cfg.Logger.Error("replica has changes that its group lacks, because a rolled-back drive has voted: stopping it and keeping its metadata", "group", r.g.id, "replica", r.id)
 	r.toldOut()
 }

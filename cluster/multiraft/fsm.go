@@ -128,7 +128,7 @@ func (r *replica) commit(entries []cluster.Entry, positions []int, conf *configu
 		return err
 	}
 	r.deliverChildren(children)
-	r.buryAbsorbed()
+	r.destroyAbsorbed()
 	return nil
 }
 

@@ -21,7 +21,7 @@ import (
 //   - Until the store serves (ContinueAlone), the newest log wins. A replica that would prevent that is excluded.
 //   - From then on, the group keeps its history, because clients have seen it.
 //   - A replica that loses, and has committed entries that the winner lacks, is banned as after a recovery. So its
-//     metadata is set aside (keep.go), and the data that only it names stays on the drives.
+//     metadata is set aside (archive.go), and the data that only it names stays on the drives.
 
 // logSummary is what a comparison needs to know about the log of a replica.
 type logSummary struct {
@@ -74,23 +74,25 @@ func (h logSummary) has(other raft.Log) bool {
 	return other.Index <= m.Index && other.Term <= m.Term
 }
 
-// votes reports whether another replica is a voter by this configuration.
-func (h logSummary) votes(o logSummary) bool { return slices.Contains(h.config.voters(), o.r.id) }
+// hasVoter reports whether another replica is a voter by this configuration.
+func (h logSummary) hasVoter(o logSummary) bool { return slices.Contains(h.config.voters(), o.r.id) }
 
-// sole reports whether the replica is the only voter by its own configuration.
-func (h logSummary) sole() bool { return slices.Equal(h.config.voters(), []cluster.ReplicaID{h.r.id}) }
+// isOnlyVoter reports whether the replica is the only voter by its own configuration.
+func (h logSummary) isOnlyVoter() bool {
+	return slices.Equal(h.config.voters(), []cluster.ReplicaID{h.r.id})
+}
 
 // outdatedBy reports whether o is newer, and Raft would not let it win.
 func (h logSummary) outdatedBy(o logSummary) bool {
 	member := slices.ContainsFunc(o.config.Servers, func(s server) bool { return s.ID == o.r.id })
-	if h.votes(o) || !member || h.has(o.end) {
+	if h.hasVoter(o) || !member || h.has(o.end) {
 		return false
 	}
 	byLog := cmp.Or(cmp.Compare(h.end.Term, o.end.Term), cmp.Compare(h.end.Index, o.end.Index))
-	if !o.votes(h) { // each has continued without the other, so their terms say little
-		return h.sole() && cmp.Or(cmp.Compare(h.timeMS, o.timeMS), byLog) < 0
+	if !o.hasVoter(h) { // each has continued without the other, so their terms say little
+		return h.isOnlyVoter() && cmp.Or(cmp.Compare(h.timeMS, o.timeMS), byLog) < 0
 	}
-	return byLog < 0 && (h.sole() || o.votes(o) && len(o.config.voters()) == 2)
+	return byLog < 0 && (h.isOnlyVoter() || o.hasVoter(o) && len(o.config.voters()) == 2)
 }
 
 // exceeds reports whether the replica has committed entries that o lacks. The last entries of a leader whose drive
@@ -101,7 +103,7 @@ func (h logSummary) exceeds(o logSummary) bool {
 		return true
 	}
 	// After a crash, the state lags. But the log still shows whether the replica became a voter that o does not know of.
-	return h.config.Index > o.config.Index || h.setBy.Index != 0 && !o.has(h.setBy) || h.sole() && !o.has(h.end)
+	return h.config.Index > o.config.Index || h.setBy.Index != 0 && !o.has(h.setBy) || h.isOnlyVoter() && !o.has(h.end)
 }
 
 // compareHistories compares a replica that is about to run with the others of its group, and excludes those that must
@@ -114,8 +116,8 @@ func (r *replica) compareHistories() (excluded bool) {
 		if r.isCut.Load() || o.markerPoint().Index == 0 || len(o.voters()) > 2 || !o.ds.users.Enter() {
 			continue
 		}
-		v, err := unlessFailed(o.ds, func(*pebble.DB) (verdict, error) {
-			return unlessFailed(r.ds, func(*pebble.DB) (verdict, error) { return r.compareWith(o) })
+		v, err := unlessFailed(o.ds, func(*pebble.DB) (comparisonResult, error) {
+			return unlessFailed(r.ds, func(*pebble.DB) (comparisonResult, error) { return r.compareWith(o) })
 		})
 		o.ds.users.Leave()
 		if err != nil { // a drive has failed, or a log was truncated just now
@@ -128,35 +130,35 @@ func (r *replica) compareHistories() (excluded bool) {
 	return excluded
 }
 
-// verdict is the result of a comparison. The zero value lets both replicas run.
-type verdict struct {
+// comparisonResult is the result of a comparison. The zero value lets both replicas run.
+type comparisonResult struct {
 	loser *replica
 	ban   bool
 }
 
 // compareWith compares a replica that is about to run with one that runs.
-func (r *replica) compareWith(o *replica) (verdict, error) {
+func (r *replica) compareWith(o *replica) (comparisonResult, error) {
 	var mine, theirs logSummary
 	for _, withConfig := range []bool{false, true} { // a normal start reads only the ends
 		var err1, err2 error
 		mine, err1 = r.summarizeLog(withConfig)
 		theirs, err2 = o.summarizeLog(withConfig)
 		if err := cmp.Or(err1, err2); err != nil || mine.end.Index == theirs.end.Index && mine.has(theirs.end) {
-			return verdict{}, err
+			return comparisonResult{}, err
 		}
 	}
 	serves := r.h.pairs.allowed.Load() && o.isCurrent()
 	switch {
 	case !serves && theirs.outdatedBy(mine):
-		return verdict{o, theirs.exceeds(mine)}, nil
-	case !serves && mine.outdatedBy(theirs), mine.sole() && (serves || theirs.sole()):
-		return verdict{r, mine.exceeds(theirs)}, nil
-	case (serves || theirs.sole()) && mine.exceeds(theirs):
-		return verdict{r, true}, nil
-	case mine.sole() && theirs.exceeds(mine):
-		return verdict{o, true}, nil
+		return comparisonResult{o, theirs.exceeds(mine)}, nil
+	case !serves && mine.outdatedBy(theirs), mine.isOnlyVoter() && (serves || theirs.isOnlyVoter()):
+		return comparisonResult{r, mine.exceeds(theirs)}, nil
+	case (serves || theirs.isOnlyVoter()) && mine.exceeds(theirs):
+		return comparisonResult{r, true}, nil
+	case mine.isOnlyVoter() && theirs.exceeds(mine):
+		return comparisonResult{o, true}, nil
 	}
-	return verdict{}, nil
+	return comparisonResult{}, nil
 }
 
 // exclude stops a replica whose log contradicts that of another one, and reports it as lost. Nothing on its drive

@@ -164,7 +164,7 @@ func (r *replica) applyInstall(p *pendingInstall) error {
 	if err != nil {
 		return err
 	}
-	r.buryAbsorbed()
+	r.destroyAbsorbed()
 	if err := r.runInstall(in); err != nil {
 		return err
 	}

@@ -244,7 +244,7 @@ func leaderWithout(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaI
 }
 
 // DestroyReplica stops a replica on a local drive and removes its rows, after setting them aside if they may be
-// needed (keep.go). It does nothing if the replica is not in this
+// needed (archive.go). It does nothing if the replica is not in this
 // process. It may be repeated after any error. Errors: InvalidArgument (the proof is empty), DriveFailed, Unavailable
 // (the replica has been told to stop, but has not stopped yet), Busy (it has stopped, but a merge may need its rows).
 func (h *Host) DestroyReplica(out Removal) error {
@@ -255,7 +255,7 @@ func (h *Host) DestroyReplica(out Removal) error {
 	h.admin.Lock()
 	defer h.admin.Unlock()
 	for _, ds := range h.openDrives() {
-		if err := ds.remove(id, rid, func() error { return ds.keep(id, rid, out.others) }); err != nil {
+		if err := ds.remove(id, rid, func() error { return ds.archiveIfNeeded(id, rid, out.others) }); err != nil {
 			return err
 		}
 	}
@@ -289,7 +289,7 @@ func (ds *driveStore) remove(id cluster.GroupID, rid cluster.ReplicaID, keep fun
 	if !ds.users.Enter() {
 		return errs.New(errs.Unavailable, "multiraft.destroy", string(rid), "the drive is closing")
 	}
-	err := ds.release(id)
+	err := ds.checkNotNeededByMerge(id)
 	if err == nil && keep != nil {
 		err = keep()
 	}

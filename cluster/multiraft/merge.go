@@ -19,7 +19,7 @@ import (
 //
 //   - Before the merge is proposed, the drive of every replica of the left range confirms that it durably has the
 //     frozen right range (ConfirmMerge). No crash rolls that back.
-//   - The frozen rows are not destroyed while the left range's replica on the drive may still merge them (keptFor).
+//   - The frozen rows are not destroyed while the left range's replica on the drive may still merge them (pendingAbsorber).
 //   - The right range's replica is stopped before its rows are read, so that it applies and installs nothing more. The
 //     batch that takes them over marks it as gone. It is destroyed only after that batch is durable. After an earlier
 //     crash, it runs again, still frozen, until the merge is replayed.
@@ -32,14 +32,14 @@ type Absorber interface {
 	// OnAbsorb sets the function that Apply must call before it reads the rows of the other group. It must fail if that
 	// does, and otherwise leave no row that Spans returns for the other group.
 	OnAbsorb(stop func(cluster.GroupID) error)
-	// Standing returns what r says about the group. It may be called concurrently with all other methods.
-	Standing(r pebble.Reader) (cluster.Standing, error)
+	// MergeState returns what r says about the group. It may be called concurrently with all other methods.
+	MergeState(r pebble.Reader) (cluster.MergeState, error)
 }
 
-// A drive that is asked to confirm a merge waits for up to confirmPatience until its replicas have caught up.
+// A drive that is asked to confirm a merge waits for up to confirmTimeout until its replicas have caught up.
 const (
-	confirmPatience = 2 * time.Second
-	confirmPause    = 2 * time.Millisecond
+	confirmTimeout = 2 * time.Second
+	confirmPause   = 2 * time.Millisecond
 )
 
 // ConfirmMerge returns once the drives of all replicas of a group durably have both ranges at the generations in m. It
@@ -84,7 +84,7 @@ func (t receiver) ConfirmMerge(ctx context.Context, e Envelope, m cluster.Merge)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	for {
 		if ready, err := r.readyToMerge(m); err != nil {
@@ -107,8 +107,8 @@ func (r *replica) readyToMerge(m cluster.Merge) (ready bool, err error) {
 	}
 	// If the other replica is being removed, it is cut first: either withState fails, or release sees the freeze.
 	err = other.withState("multiraft.merge", func(db pebble.Reader) error {
-		left, err1 := r.h.standing(db, r.g.id)
-		right, err2 := r.h.standing(db, m.Right)
+		left, err1 := r.h.mergeState(db, r.g.id)
+		right, err2 := r.h.mergeState(db, m.Right)
 		if left.Generation > m.Generation || right.Generation > m.RightGeneration {
 			return errs.New(errs.Conflict, "multiraft.merge", string(r.id), "the ranges have changed")
 		}
@@ -134,28 +134,30 @@ func (r *replica) awaitFlush(ctx context.Context) error {
 
 func (ds *driveStore) flush() error { return ds.update(func(*pebble.Batch) error { return nil }) }
 
-func (h *Host) standing(state pebble.Reader, g cluster.GroupID) (cluster.Standing, error) {
+func (h *Host) mergeState(state pebble.Reader, g cluster.GroupID) (cluster.MergeState, error) {
 	if a, ok := h.cfg.NewStateMachine(g).(Absorber); ok {
-		return a.Standing(state)
+		return a.MergeState(state)
 	}
-	return cluster.Standing{}, nil
+	return cluster.MergeState{}, nil
 }
 
-// keptFor returns the group whose replica on this drive may still take over the rows of g, or 0 if there is none.
-func (ds *driveStore) keptFor(state pebble.Reader, g cluster.GroupID) (cluster.GroupID, error) {
-	right, err := ds.h.standing(state, g)
+// pendingAbsorber returns the group whose replica on this drive may still take over the rows of g, or 0 if there is
+// none.
+func (ds *driveStore) pendingAbsorber(state pebble.Reader, g cluster.GroupID) (cluster.GroupID, error) {
+	right, err := ds.h.mergeState(state, g)
 	if err != nil || right.Into == 0 {
 		return 0, err
 	}
-	left, err := ds.h.standing(state, right.Into)
+	left, err := ds.h.mergeState(state, right.Into)
 	if err != nil || !left.Exists || left.Generation != right.IntoGeneration {
 		return 0, err
 	}
 	return right.Into, nil
 }
 
-// release returns nil if no merge needs the rows of a stopped replica, not even after a crash. Error: Busy.
-func (ds *driveStore) release(g cluster.GroupID) error {
+// checkNotNeededByMerge returns nil if no merge needs the rows of a stopped replica, not even after a crash. Error:
+// Busy.
+func (ds *driveStore) checkNotNeededByMerge(g cluster.GroupID) error {
 	a, ok := ds.h.cfg.NewStateMachine(g).(Absorber)
 	if !ok {
 		return nil
@@ -164,8 +166,8 @@ func (ds *driveStore) release(g cluster.GroupID) error {
 		snap := ds.db().NewSnapshot()
 		defer func() { _ = snap.Close() }() // fails only if closed twice
 		// Rows that cannot be read are of no use to a merge either.
-		if own, _ := a.Standing(snap); own.Into != 0 {
-			into, _ := ds.keptFor(snap, g)
+		if own, _ := a.MergeState(snap); own.Into != 0 {
+			into, _ := ds.pendingAbsorber(snap, g)
 			installing, _ := get(snap, rowKey(own.Into, rowInstall)) // then the other group's rows say nothing
 			if into != 0 || installing != nil {
 				return errs.Newf(errs.Busy, "multiraft.destroy", "", "group %d may still take over the rows of group %d", own.Into, g)
@@ -179,9 +181,9 @@ func (ds *driveStore) release(g cluster.GroupID) error {
 	return ds.flush()
 }
 
-// halt stops the drive's replica of a group that was merged into r's. When it returns, that replica changes no row any
-// more. Replicas wait only for those of later keys, so never for each other.
-func (r *replica) halt(g cluster.GroupID) {
+// stopAbsorbed stops the drive's replica of a group that was merged into r's. When it returns, that replica changes no
+// row any more. Replicas wait only for those of later keys, so never for each other.
+func (r *replica) stopAbsorbed(g cluster.GroupID) {
 	r.absorbs = append(r.absorbs, g)
 	if other, _, _ := r.ds.replicaOf(g); other != nil {
 		other.cut(errs.Newf(errs.Gone, "multiraft.merge", string(other.id), "the range was merged into group %d", r.g.id))
@@ -193,7 +195,7 @@ func (r *replica) halt(g cluster.GroupID) {
 
 // absorb is called by the state machine before it takes over the rows of a group.
 func (r *replica) absorb(g cluster.GroupID) error {
-	r.halt(g)
+	r.stopAbsorbed(g)
 	in, err := get(r.ds.db(), rowKey(g, rowInstall))
 	if in != nil {
 		return errs.Newf(errs.Corrupt, "multiraft.merge", string(r.id), "the rows of group %d are replaced only in part", g)
@@ -219,9 +221,9 @@ func (r *replica) absorbOverlapped(h streamHeader) (spans []cluster.KeySpan, err
 		if !overlap(theirs, h.Spans) {
 			return nil
 		}
-		into, err := r.ds.keptFor(r.ds.db(), g)
+		into, err := r.ds.pendingAbsorber(r.ds.db(), g)
 		if into == r.g.id {
-			r.halt(g)
+			r.stopAbsorbed(g)
 			spans = append(spans, theirs...)
 		}
 		return err
@@ -244,9 +246,9 @@ func (r *replica) clearAbsorbed(b *pebble.Batch, spans []cluster.KeySpan) error 
 	return r.markAbsorbed(b)
 }
 
-// buryAbsorbed destroys the replicas that r has halted, after the batch that marks them is committed. It does not wait.
-// If it fails, DropMerged or the next start destroys them.
-func (r *replica) buryAbsorbed() {
+// destroyAbsorbed destroys the replicas that r has halted, after the batch that marks them is committed. It does not
+// wait. If it fails, DropMerged or the next start destroys them.
+func (r *replica) destroyAbsorbed() {
 	for _, g := range r.absorbs {
 		r.h.spawn(func() {
 			if err := r.h.dropGroup(r.ds, g); err != nil {
@@ -271,7 +273,7 @@ func (h *Host) DropMerged(t *cluster.Topology) error {
 				failed = append(failed, err)
 			}
 		}
-		h.forget(g)
+		h.releaseGroup(g)
 		return true
 	})
 	return errors.Join(failed...)
@@ -295,11 +297,11 @@ func (h *Host) dropGroup(ds *driveStore, g cluster.GroupID) error {
 		return nil
 	}
 	// The merge has taken over the rows, but not the changes that only a banned replica has.
-	return ds.remove(g, id, func() error { return ds.keep(g, id, enoughCopies) })
+	return ds.remove(g, id, func() error { return ds.archiveIfNeeded(g, id, enoughCopies) })
 }
 
-// forget frees the local part of a group, unless it has a replica here.
-func (h *Host) forget(g cluster.GroupID) {
+// releaseGroup frees the local part of a group, unless it has a replica here.
+func (h *Host) releaseGroup(g cluster.GroupID) {
 	select {
 	case h.admin <- struct{}{}: // no replica starts meanwhile
 		defer h.admin.Unlock()

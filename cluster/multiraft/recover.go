@@ -379,10 +379,10 @@ func (ds *driveStore) clearOut(g cluster.GroupID) error {
 	if lost.why == nil || !ds.h.outs.has(lost.id) {
 		return nil
 	}
-	if err := ds.release(g); err != nil {
+	if err := ds.checkNotNeededByMerge(g); err != nil {
 		return err
 	}
-	if err := ds.keep(g, lost.id, 0); err != nil {
+	if err := ds.archiveIfNeeded(g, lost.id, 0); err != nil {
 		return err
 	}
 	if err := ds.destroy(g, lost.id); err != nil {

@@ -132,7 +132,7 @@ type replica struct {
 	places     places
 
 	reading  sync.RWMutex // held by readers; locked for writing while an install replaces the state
-	writing  lock         // held while entries or a snapshot change the state; see halt
+	writing  lock         // held while entries or a snapshot change the state; see stopAbsorbed
 	absorbed atomic.Bool  // another group has taken over its rows
 
 	snapPoke   chan struct{}

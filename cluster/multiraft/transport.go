@@ -127,7 +127,7 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 		return nil, err
 	}
 	if r.forked(&e, req) {
-		r.leaveFork()
+		r.banForked()
 		return nil, errGone("multiraft.append", r.id)
 	}
 	if t.h.cfg.Remote != nil && req.Term >= r.raft.CurrentTerm() {

@@ -6,17 +6,18 @@ import (
 	"cairn/storage/placement"
 )
 
-// easyFillMax is the share of the usable space that the stored data may take after a change that no operator has asked
+// autoFillMax is the share of the usable space that the stored data may take after a change that no operator has asked
 // for.
-const easyFillMax = 0.8
+const autoFillMax = 0.8
 
-// FollowDrives returns the levels that a store should record without being asked, now that its drives have these sizes.
-// load is called only if a change is possible. ok is false if it lacks a drive, so that nothing can be decided yet.
+// AdaptToDrives returns the levels that a store should record without being asked, now that its drives have these
+// sizes. load is called only if a change is possible. ok is false if it lacks a drive, so that nothing can be decided
+// yet.
 //
 // An automatic level rises if the data fits, and never falls. But while no shard is stored, it is that of a new store
 // on these drives, so that it does not depend on the order in which machines join.
-func FollowDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load func() placement.Load) (next cluster.Protection, ok bool) {
-	now, drives := t.Protection.Store, Homes(t)
+func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load func() placement.Load) (next cluster.Protection, ok bool) {
+	now, drives := t.Protection.Store, ShardDrives(t)
 	if now.Mode != cluster.LevelAuto && now.Mode != cluster.LevelRedundant {
 		return t.Protection, true
 	}
@@ -38,7 +39,7 @@ func FollowDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load fun
 	next = t.Protection.With("", cluster.Level{
 		Mode: now.Mode, Drives: max(now.Drives, fresh.Drives), ExtraDrive: now.ExtraDrive || fresh.ExtraDrive, Nodes: now.Nodes || fresh.Nodes,
 	})
-	if fillWith(t, next, drives, l).Max() > easyFillMax {
+	if fillWith(t, next, drives, l).Max() > autoFillMax {
 		return t.Protection, true
 	}
 	return next, true

@@ -39,7 +39,7 @@ func TestAutomaticLevelsFollowNewMachinesIfTheDataFits(t *testing.T) {
 		}
 		load.Sizes[first] = map[storage.PGID]int64{1: c.storedGB * 1e9}
 		sizes, _ := spaces.Sizes(top.SortedDrives())
-		if got, ok := FollowDrives(top, sizes, func() placement.Load { return load }); !ok || got.Store != c.want {
+		if got, ok := AdaptToDrives(top, sizes, func() placement.Load { return load }); !ok || got.Store != c.want {
 			t.Errorf("%s: got %#v and %t, want %#v", name, got.Store, ok, c.want)
 		}
 	}

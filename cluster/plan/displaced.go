@@ -9,12 +9,12 @@ import (
 	"cairn/storage/placement"
 )
 
-// FollowMedia returns the protection with the classes that are displaced now. A class leaves its medium when that has
+// AdaptToMedia returns the protection with the classes that are displaced now. A class leaves its medium when that has
 // too few drives for its level, or no space for the data that must move there. It may then outgrow the medium, so it
-// returns only if its data fits. load and ok are as for FollowDrives.
-func FollowMedia(t *cluster.Topology, load func() placement.Load) (next cluster.Protection, ok bool) {
+// returns only if its data fits. load and ok are as for AdaptToDrives.
+func AdaptToMedia(t *cluster.Topology, load func() placement.Load) (next cluster.Protection, ok bool) {
 	next, ok = t.Protection, true
-	drives := Homes(t)
+	drives := ShardDrives(t)
 	for _, class := range slices.Sorted(maps.Keys(next.Media)) {
 		switch {
 		case !suitsMedium(next, class, drives):
@@ -26,7 +26,7 @@ func FollowMedia(t *cluster.Topology, load func() placement.Load) (next cluster.
 			ok = false
 		default:
 			back := next.WithDisplaced(class, false)
-			if fill := fillWith(t, back, drives, load()); max(fill[""], fill[back.Media[class]]) <= easyFillMax {
+			if fill := fillWith(t, back, drives, load()); max(fill[""], fill[back.Media[class]]) <= autoFillMax {
 				next = back
 			}
 		}
@@ -44,7 +44,7 @@ func suitsMedium(p cluster.Protection, class storage.StorageClass, drives []clus
 // that uploads have filled keeps its classes.
 func overfillsMedium(t *cluster.Topology, p cluster.Protection, class storage.StorageClass, load func() placement.Load) (over, known bool) {
 	medium, stays := p.Media[class], map[storage.DriveID]bool{}
-	drives := placement.Plan{Medium: medium}.OnMedium(Homes(t))
+	drives := placement.Plan{Medium: medium}.OnMedium(ShardDrives(t))
 	for _, d := range drives {
 		stays[d.ID] = true
 	}

@@ -18,7 +18,7 @@ const layerRounds = 3
 
 // LayerPGs returns the placement groups that the classes lack to use unequal drives fully.
 func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces) (all []cluster.PG) {
-	homes := Homes(t)
+	homes := ShardDrives(t)
 	for _, class := range classes {
 		p, err := placement.PlanFor(t.Protection, class, homes, false)
 		if err != nil {
@@ -29,7 +29,7 @@ func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placem
 			continue
 		}
 		sizes, _ := spaces.Sizes(drives)
-		have := lastingGroups(t, p)
+		have := permanentGroups(t, p)
 		if !slices.ContainsFunc(have, func(pg *cluster.PG) bool { return pg.Scheme == p.Scheme }) {
 			continue // groups that are older than those of the plan would count as outgrown
 		}
@@ -41,7 +41,7 @@ func LayerPGs(t *cluster.Topology, classes []storage.StorageClass, spaces placem
 // layerPGs adds groups for the layers of the drives, and then for the space that the groups would leave unused.
 func layerPGs(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, sizes map[storage.DriveID]int64, have []*cluster.PG) (best []cluster.PG) {
 	var more []cluster.PG
-	most, left := layerGainMin*usable(have, sizes), sizes
+	most, left := layerGainMin*usableBytes(have, sizes), sizes
 	for range layerRounds {
 		for _, layer := range placement.Capacity(protection, class, drives, left) {
 			for _, pg := range layer.PGs() {
@@ -65,8 +65,8 @@ func layerPGs(protection cluster.Protection, class storage.StorageClass, drives 
 	return best
 }
 
-// lastingGroups returns the open groups that are as safe as those of a plan and not temporary, in order.
-func lastingGroups(t *cluster.Topology, p placement.Plan) (pgs []*cluster.PG) {
+// permanentGroups returns the open groups that are as safe as those of a plan and not temporary, in order.
+func permanentGroups(t *cluster.Topology, p placement.Plan) (pgs []*cluster.PG) {
 	for _, pg := range t.PGs {
 		if !pg.Closed && !pg.Temporary && p.Fits(t, &pg) {
 			pgs = append(pgs, &pg)
@@ -76,8 +76,8 @@ func lastingGroups(t *cluster.Topology, p placement.Plan) (pgs []*cluster.PG) {
 	return pgs
 }
 
-// usable returns how many bytes of objects some groups can store on drives of these sizes.
-func usable(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float64) {
+// usableBytes returns how many bytes of objects some groups can store on drives of these sizes.
+func usableBytes(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float64) {
 	for _, bytes := range placement.Weights(pgs, sizes) {
 		sum += float64(bytes)
 	}
@@ -86,7 +86,7 @@ func usable(pgs []*cluster.PG, sizes map[storage.DriveID]int64) (sum float64) {
 
 // OutagePGs returns the temporary placement groups that the classes need now: see placement.OutagePGs.
 func OutagePGs(t *cluster.Topology, classes []storage.StorageClass) (all []cluster.PG) {
-	drives := Homes(t)
+	drives := ShardDrives(t)
 	if !slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.State == cluster.DriveDown }) {
 		return nil
 	}

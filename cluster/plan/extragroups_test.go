@@ -53,12 +53,12 @@ func TestGroupsHoldWhatCapacityPredictsOnUnequalDrives(t *testing.T) {
 		}
 		top, spaces := newStoreOn(t, machines...)
 		recordPGs(top, LayerPGs(top, classes, spaces))
-		if more, old := LayerPGs(top, classes, spaces), Outgrown(top); len(more)+len(old) > 0 {
+		if more, old := LayerPGs(top, classes, spaces), NeedReencoding(top); len(more)+len(old) > 0 {
 			t.Fatalf("%v: %d more groups are created and %d closed, want a stable table", machines, len(more), len(old))
 		}
 		sizes, _ := spaces.Sizes(top.SortedDrives())
 		p, _ := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), false)
-		got, want := usable(lastingGroups(top, p), sizes), float64(placement.UsableBytes(placement.Capacity(top.Protection, storage.Standard, top.SortedDrives(), sizes)))
+		got, want := usableBytes(permanentGroups(top, p), sizes), float64(placement.UsableBytes(placement.Capacity(top.Protection, storage.Standard, top.SortedDrives(), sizes)))
 		if got < 0.9*want {
 			t.Errorf("%v: the groups hold %.0f%% of the predicted space, want at least 90%%", machines, 100*got/want)
 		}
@@ -80,11 +80,11 @@ func TestTemporaryGroupsLastAsLongAsTheOutage(t *testing.T) {
 			t.Fatalf("three %s: temporary groups %v, want 1+1 on the active drives", name, pgs)
 		}
 		recordPGs(top, pgs)
-		if more, old := OutagePGs(top, classes), Outgrown(top); len(more)+len(old) > 0 {
+		if more, old := OutagePGs(top, classes), NeedReencoding(top); len(more)+len(old) > 0 {
 			t.Errorf("three %s: during the outage, %d more groups are created and %d closed, want none", name, len(more), len(old))
 		}
 		top.Drives[away.ID] = away
-		if old := Outgrown(top); len(old) != len(pgs) || !top.PGs[old[0]].Temporary {
+		if old := NeedReencoding(top); len(old) != len(pgs) || !top.PGs[old[0]].Temporary {
 			t.Errorf("three %s: after the outage, groups %v are closed, want the %d temporary ones", name, old, len(pgs))
 		}
 	}
@@ -94,7 +94,7 @@ func TestPositionsNeverGatherOnOneNode(t *testing.T) {
 	top, _ := newStoreOn(t, []int64{4, 4}, []int64{8}, []int64{8})
 	for _, pg := range top.PGs {
 		for i, id := range pg.Drives {
-			to := HomeOf(top, &pg, i)
+			to := ReplacementDrive(top, &pg, i)
 			taken := slices.ContainsFunc(pg.Drives, func(o storage.DriveID) bool { return o != id && top.Drives[o].Node == to.Node })
 			if taken {
 				t.Fatalf("position %d of a %s group may move to %s, which has another one; want it to survive any node", i, pg.Scheme, to.Node)

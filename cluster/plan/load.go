@@ -37,13 +37,13 @@ type RangeLoad struct {
 	cluster.Group
 	Leader        cluster.NodeID
 	Writes, Reads float64 // per second
-	Divisible     bool    // see Divide
+	Divisible     bool    // see SplitKey
 	Fill          float64 // size as a share of the limit at which it splits
 
-	Resting bool // its leader or a voter was moved recently, or a step has failed
-	Lasting bool // its load has lasted long enough to justify a copy of the range
-	Unused  bool // it has been idle long enough to be merged
-	Held    bool // its start remains a bound: an operator may have chosen it, or a merge was refused
+	InCooldown bool // its leader or a voter was moved recently, or a step has failed
+	Sustained  bool // its load has lasted long enough to justify a copy of the range
+	Unused     bool // it has been idle long enough to be merged
+	Held       bool // its start remains a bound: an operator may have chosen it, or a merge was refused
 }
 
 func (r *RangeLoad) load() float64 { return Load(r.Writes, r.Reads) }
@@ -84,7 +84,7 @@ type Step struct {
 
 // Steps returns what to do next: at most one step per range, and one Swap in total. Cheap remedies come first.
 func (l *Loads) Steps() []Step {
-	b := newBalance(l)
+	b := newLoadPlanner(l)
 	if len(b.nodes) > 1 {
 		b.splitDominant()
 		if len(b.steps) > 0 {
@@ -102,34 +102,34 @@ func (l *Loads) Steps() []Step {
 	return b.steps
 }
 
-// Crowded reports whether there are so many small ranges that none splits by load.
-func (l *Loads) Crowded() bool { return newBalance(l).room <= 0 }
+// TooManySmallRanges reports whether there are so many small ranges that none splits by load.
+func (l *Loads) TooManySmallRanges() bool { return newLoadPlanner(l).splitsLeft <= 0 }
 
-// balance is the load of the nodes after the steps that are planned so far.
-type balance struct {
+// loadPlanner is the load of the nodes after the steps that are planned so far.
+type loadPlanner struct {
 	*Loads
-	nodes   []cluster.NodeID                   // that may lead, sorted
-	homes   map[cluster.NodeID][]cluster.Drive // their drives that may
-	led     map[cluster.NodeID]float64         // load of the ranges that a node leads
-	applied map[cluster.NodeID]float64         // writes per second that its replicas apply
-	written map[storage.DriveID]float64        // the same by drive
-	mean    float64                            // of led
-	room    int                                // for more small ranges
-	steps   []Step
+	nodes        []cluster.NodeID                   // that may lead, sorted
+	leaderDrives map[cluster.NodeID][]cluster.Drive // their drives that may
+	led          map[cluster.NodeID]float64         // load of the ranges that a node leads
+	applied      map[cluster.NodeID]float64         // writes per second that its replicas apply
+	written      map[storage.DriveID]float64        // the same by drive
+	mean         float64                            // of led
+	splitsLeft   int                                // for more small ranges
+	steps        []Step
 }
 
-func newBalance(l *Loads) *balance {
-	b := &balance{
-		Loads: l, homes: map[cluster.NodeID][]cluster.Drive{},
+func newLoadPlanner(l *Loads) *loadPlanner {
+	b := &loadPlanner{
+		Loads: l, leaderDrives: map[cluster.NodeID][]cluster.Drive{},
 		led: map[cluster.NodeID]float64{}, applied: map[cluster.NodeID]float64{}, written: map[storage.DriveID]float64{},
 	}
 	for _, d := range l.Drives {
 		if l.MayLead(d.ID) {
-			b.homes[d.Node] = append(b.homes[d.Node], d)
+			b.leaderDrives[d.Node] = append(b.leaderDrives[d.Node], d)
 		}
 	}
-	b.nodes = slices.Sorted(maps.Keys(b.homes))
-	b.room = smallPerNode * len(b.nodes)
+	b.nodes = slices.Sorted(maps.Keys(b.leaderDrives))
+	b.splitsLeft = smallPerNode * len(b.nodes)
 	for _, r := range l.Ranges {
 		b.led[r.Leader] += r.load()
 		b.mean += r.load() / float64(max(1, len(b.nodes)))
@@ -138,24 +138,24 @@ func newBalance(l *Loads) *balance {
 			b.written[m.Drive] += r.Writes
 		}
 		if r.Fill < smallFill {
-			b.room--
+			b.splitsLeft--
 		}
 	}
 	return b
 }
 
 // overloaded reports whether a node leads at least floor, and clearly more than its share.
-func (b *balance) overloaded(n cluster.NodeID, floor float64) bool {
+func (b *loadPlanner) overloaded(n cluster.NodeID, floor float64) bool {
 	return b.led[n] >= floor && b.led[n] > uneven*b.mean
 }
 
 // movable reports whether the leader or a voter of a range may be moved because of its load.
-func (b *balance) movable(r *RangeLoad) bool {
-	return !r.Resting && !Idle(r.load(), b.Threshold) && !slices.ContainsFunc(b.steps, func(s Step) bool { return s.Group == r.ID })
+func (b *loadPlanner) movable(r *RangeLoad) bool {
+	return !r.InCooldown && !Idle(r.load(), b.Threshold) && !slices.ContainsFunc(b.steps, func(s Step) bool { return s.Group == r.ID })
 }
 
 // successors returns the voters on other nodes that can take over the leadership of a range.
-func (b *balance) successors(r *RangeLoad) (out []cluster.Replica) {
+func (b *loadPlanner) successors(r *RangeLoad) (out []cluster.Replica) {
 	for _, m := range r.Replicas {
 		if m.Voter && !m.Lost && b.MayLead(m.Drive) {
 			out = append(out, m)
@@ -165,18 +165,18 @@ func (b *balance) successors(r *RangeLoad) (out []cluster.Replica) {
 }
 
 // split plans a split if it is possible, and if another node can lead one of the parts.
-func (b *balance) split(r *RangeLoad, share float64) bool {
-	if b.room <= 0 || !r.Divisible || b.changing(r) || len(b.successors(r)) == 0 {
+func (b *loadPlanner) split(r *RangeLoad, share float64) bool {
+	if b.splitsLeft <= 0 || !r.Divisible || b.changing(r) || len(b.successors(r)) == 0 {
 		return false
 	}
-	b.room--
+	b.splitsLeft--
 	b.steps = append(b.steps, Step{Group: r.ID, Split: share})
 	return true
 }
 
 // splitDominant splits the ranges that are too much for any one node. Each part gets a whole number of nodes' shares,
 // so that n nodes need only n ranges.
-func (b *balance) splitDominant() {
+func (b *loadPlanner) splitDominant() {
 	for i := range b.Ranges {
 		r := &b.Ranges[i]
 		if shares := math.Round(r.load() / b.mean); r.load() >= b.Threshold && shares >= 2 {
@@ -185,14 +185,14 @@ func (b *balance) splitDominant() {
 	}
 }
 
-// relief returns by how much the greater of two loads falls if the amount moves from the first to the second.
-func relief(from, to, amount float64) float64 { return from - max(from-amount, to+amount) }
+// peakReduction returns by how much the greater of two loads falls if the amount moves from the first to the second.
+func peakReduction(from, to, amount float64) float64 { return from - max(from-amount, to+amount) }
 
 // zoneLoad returns the mean load of the nodes in a zone.
-func (b *balance) zoneLoad(z cluster.Zone) float64 {
+func (b *loadPlanner) zoneLoad(z cluster.Zone) float64 {
 	var sum, nodes float64
 	for _, n := range b.nodes {
-		if b.homes[n][0].Zone == z {
+		if b.leaderDrives[n][0].Zone == z {
 			sum, nodes = sum+b.led[n], nodes+1
 		}
 	}
@@ -201,7 +201,7 @@ func (b *balance) zoneLoad(z cluster.Zone) float64 {
 
 // moveLeader plans the best move of a leader, and reports whether there is one. Moves are cheap, so they begin far
 // below the threshold. Among targets with similar load, the one in the least busy zone wins.
-func (b *balance) moveLeader() bool {
+func (b *loadPlanner) moveLeader() bool {
 	var best *RangeLoad
 	var to cluster.Replica
 	bestScore := math.Inf(-1)
@@ -212,7 +212,7 @@ func (b *balance) moveLeader() bool {
 		}
 		for _, m := range b.successors(r) {
 			d := b.Drives[m.Drive]
-			gain := relief(b.led[r.Leader], b.led[d.Node], r.load())
+			gain := peakReduction(b.led[r.Leader], b.led[d.Node], r.load())
 			if score := gain - b.led[d.Node] - b.zoneLoad(d.Zone)/4; gain >= gainMin*b.mean && score > bestScore {
 				best, to, bestScore = r, m, score
 			}
@@ -228,13 +228,13 @@ func (b *balance) moveLeader() bool {
 }
 
 // copying reports whether any range is getting a replica. Load causes only one copy at a time.
-func (b *balance) copying() bool {
+func (b *loadPlanner) copying() bool {
 	return b.Swapping || slices.ContainsFunc(b.Ranges, func(r RangeLoad) bool { return b.changing(&r) })
 }
 
 // keepsSpread reports whether the voters of a range are distributed over zones and nodes at least as well after a swap,
 // and are on drives that are as fast.
-func (b *balance) keepsSpread(r *RangeLoad, s Swap) bool {
+func (b *loadPlanner) keepsSpread(r *RangeLoad, s Swap) bool {
 	var before, after []cluster.Drive
 	for _, m := range r.Replicas {
 		before = append(before, b.Drives[m.Drive])
@@ -242,16 +242,16 @@ func (b *balance) keepsSpread(r *RangeLoad, s Swap) bool {
 			after = append(after, b.Drives[m.Drive])
 		}
 	}
-	return crowd(append(after, b.Drives[s.To])) <= crowd(before) && b.Drives[s.To].Label.MetadataRank() <= b.Drives[s.From].Label.MetadataRank()
+	return imbalance(append(after, b.Drives[s.To])) <= imbalance(before) && b.Drives[s.To].Label.MetadataRank() <= b.Drives[s.From].Label.MetadataRank()
 }
 
 // swapTo returns how a node without a voter of the range can get one: from the follower whose node applies the most
 // writes, to the fastest drive that applies the fewest.
-func (b *balance) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool) {
+func (b *loadPlanner) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool) {
 	if slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return b.Drives[m.Drive].Node == n }) {
 		return best, false
 	}
-	to := slices.MinFunc(b.homes[n], func(x, y cluster.Drive) int {
+	to := slices.MinFunc(b.leaderDrives[n], func(x, y cluster.Drive) int {
 		return cmp.Or(x.Label.MetadataRank()-y.Label.MetadataRank(), cmp.Compare(b.written[x.ID], b.written[y.ID]), slices.Compare(x.ID[:], y.ID[:]))
 	})
 	for _, m := range r.Replicas {
@@ -264,14 +264,14 @@ func (b *balance) swapTo(r *RangeLoad, n cluster.NodeID) (best Swap, ok bool) {
 }
 
 // bestSwap plans the swap with the greatest gain, if that is at least floor.
-func (b *balance) bestSwap(floor float64, gain func(r *RangeLoad, from, to cluster.NodeID) float64) bool {
+func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to cluster.NodeID) float64) bool {
 	if b.copying() {
 		return false
 	}
 	var best Step
 	for i := range b.Ranges {
 		r := &b.Ranges[i]
-		if !b.movable(r) || !r.Lasting {
+		if !b.movable(r) || !r.Sustained {
 			continue
 		}
 		for _, n := range b.nodes {
@@ -292,24 +292,24 @@ func (b *balance) bestSwap(floor float64, gain func(r *RangeLoad, from, to clust
 }
 
 // tooSlowToLead reports whether a node would not lead a range even if it had a voter: see FastLeaders.
-func (b *balance) tooSlowToLead(r *RangeLoad, n cluster.NodeID) bool {
-	return !slices.ContainsFunc(b.homes[n], func(d cluster.Drive) bool { return !d.Label.Rotating() }) &&
+func (b *loadPlanner) tooSlowToLead(r *RangeLoad, n cluster.NodeID) bool {
+	return !slices.ContainsFunc(b.leaderDrives[n], func(d cluster.Drive) bool { return !d.Label.Rotating() }) &&
 		slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !b.Drives[m.Drive].Label.Rotating() && b.MayLead(m.Drive) })
 }
 
 // moveVoterToLead gives a voter to a node that should lead a range, but cannot without one.
-func (b *balance) moveVoterToLead() bool {
+func (b *loadPlanner) moveVoterToLead() bool {
 	return b.bestSwap(gainMin*b.mean, func(r *RangeLoad, _, to cluster.NodeID) float64 {
 		if !b.overloaded(r.Leader, b.Threshold) || b.tooSlowToLead(r, to) {
 			return 0
 		}
-		return relief(b.led[r.Leader], b.led[to], r.load())
+		return peakReduction(b.led[r.Leader], b.led[to], r.load())
 	})
 }
 
 // moveVoter evens out the work of followers. A new range has the voters of its parent, so without this the same five
 // nodes would apply every write of a cluster of any size.
-func (b *balance) moveVoter() bool {
+func (b *loadPlanner) moveVoter() bool {
 	var mean float64
 	for _, n := range b.nodes {
 		mean += b.applied[n] / float64(len(b.nodes))
@@ -318,13 +318,13 @@ func (b *balance) moveVoter() bool {
 		if b.applied[from] < b.Threshold || b.applied[from] <= unevenVoters*mean {
 			return 0
 		}
-		return relief(b.applied[from], b.applied[to], r.Writes)
+		return peakReduction(b.applied[from], b.applied[to], r.Writes)
 	})
 }
 
 // trim splits a range of an overloaded node whose ranges are all too large to move. The smaller part evens out the
 // difference to the least busy node that can lead it.
-func (b *balance) trim() {
+func (b *loadPlanner) trim() {
 	for _, n := range b.nodes {
 		if !b.overloaded(n, b.Threshold) {
 			continue
@@ -336,12 +336,12 @@ func (b *balance) trim() {
 			if r.Leader != n || Idle(r.load(), b.Threshold) {
 				continue
 			}
-			least := b.leastLed(r)
-			if relief(b.led[n], least, r.load()) >= gainMin*b.mean {
+			least := b.minLeaderLoad(r)
+			if peakReduction(b.led[n], least, r.load()) >= gainMin*b.mean {
 				largest = nil // r only has to wait until it may move
 				break
 			}
-			if r.Divisible && !r.Resting && (largest == nil || r.load() > largest.load()) {
+			if r.Divisible && !r.InCooldown && (largest == nil || r.load() > largest.load()) {
 				largest, part = r, min(b.led[n]-least, r.load())/2
 			}
 		}
@@ -351,8 +351,8 @@ func (b *balance) trim() {
 	}
 }
 
-// leastLed returns the lowest load among the nodes that can lead a range, now or after a swap.
-func (b *balance) leastLed(r *RangeLoad) float64 {
+// minLeaderLoad returns the lowest load among the nodes that can lead a range, now or after a swap.
+func (b *loadPlanner) minLeaderLoad(r *RangeLoad) float64 {
 	least := b.led[r.Leader]
 	for _, m := range b.successors(r) {
 		least = min(least, b.led[b.Drives[m.Drive].Node])
@@ -367,7 +367,7 @@ func (b *balance) leastLed(r *RangeLoad) float64 {
 
 // merge joins adjacent ranges that are unused and small. They need their replicas on the same drives: if they differ,
 // the voters of the smaller range move first.
-func (b *balance) merge() {
+func (b *loadPlanner) merge() {
 	copying := b.copying()
 	for i := 0; i+1 < len(b.Ranges); i++ {
 		left, right := &b.Ranges[i], &b.Ranges[i+1]
@@ -375,7 +375,7 @@ func (b *balance) merge() {
 			continue
 		}
 		i++ // each range is in one pair, even while that pair waits: otherwise, its voters could move back and forth
-		if left.Resting || right.Resting || b.changing(left) || b.changing(right) || len(left.Replicas) != len(right.Replicas) {
+		if left.InCooldown || right.InCooldown || b.changing(left) || b.changing(right) || len(left.Replicas) != len(right.Replicas) {
 			continue
 		}
 		if !slices.ContainsFunc(left.Replicas, func(m cluster.Replica) bool { return !right.on(m.Drive) }) {
@@ -393,7 +393,7 @@ func (b *balance) merge() {
 }
 
 // align returns a step that moves one voter of a range to a drive of another range.
-func (b *balance) align(r, with *RangeLoad) (Step, bool) {
+func (b *loadPlanner) align(r, with *RangeLoad) (Step, bool) {
 	for _, from := range r.Replicas {
 		for _, to := range with.Replicas {
 			s := Step{Group: r.ID, Swap: Swap{from.Drive, to.Drive}}

@@ -28,7 +28,7 @@ func newLoadModel(t *testing.T, nodes int, writes, reads float64) *loadModel {
 		d := cluster.Drive{ID: storage.DriveID{byte(i + 1)}, Node: cluster.NodeID(fmt.Sprint("n", n)), Zone: cluster.Zone(fmt.Sprint(n % 3)), State: cluster.DriveActive}
 		m.Drives[d.ID], m.drives = d, append(m.drives, d)
 	}
-	r := RangeLoad{Group: cluster.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Lasting: true}
+	r := RangeLoad{Group: cluster.Group{ID: m.last}, Writes: writes, Reads: reads, Divisible: true, Sustained: true}
 	for _, id := range ChooseVoters(m.drives, 0, false) {
 		r.Replicas, r.Leader = append(r.Replicas, voterOn(id)), m.Drives[id].Node
 	}
@@ -119,7 +119,7 @@ func TestLoadSpreadsAndRangesMergeAgain(t *testing.T) {
 	for _, nodes := range []int{3, 6, 7, 12} {
 		for _, mix := range [][2]float64{{1, 0}, {0.5, 2}, {0, 4}} {
 			m := newLoadModel(t, nodes, mix[0]*2000*float64(nodes), mix[1]*2000*float64(nodes))
-			steps, b := m.settle(), newBalance(&m.Loads)
+			steps, b := m.settle(), newLoadPlanner(&m.Loads)
 			led, applied := peak(b.led, nodes), peak(b.applied, nodes)
 			t.Logf("%d nodes, mix %v: %d steps, %d ranges, busiest leader %.2f, follower %.2f", nodes, mix, steps, len(m.Ranges), led, applied)
 			if led > 1.3 || applied > 1.3 || len(m.Ranges) > 2*nodes {
@@ -209,7 +209,7 @@ func TestLeaderMovesToTheQuietZone(t *testing.T) {
 	if steps := m.Steps(); len(steps) != 1 || m.Drives[steps[0].Lead.Drive].Zone != "2" {
 		t.Errorf("got the steps %+v, want one that moves the leader to zone 2", steps)
 	}
-	m.Ranges[0].Resting, m.Ranges[1].Resting = true, true
+	m.Ranges[0].InCooldown, m.Ranges[1].InCooldown = true, true
 	if steps := m.Steps(); len(steps) != 0 {
 		t.Errorf("ranges that just moved: %+v", steps)
 	}

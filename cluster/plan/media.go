@@ -80,7 +80,7 @@ func HasUnusedDrives(t *cluster.Topology, classes []storage.StorageClass) bool {
 		class  storage.StorageClass
 		medium cluster.Label
 	}
-	drives, media, homes := map[storage.DriveID]bool{}, map[use]bool{}, Homes(t)
+	drives, media, homes := map[storage.DriveID]bool{}, map[use]bool{}, ShardDrives(t)
 	for _, pg := range t.PGs {
 		for _, id := range pg.Drives {
 			drives[id] = true

@@ -71,7 +71,7 @@ func TestMediaNeverCostVotersTheirSpread(t *testing.T) {
 		w.settle()
 		before := w.voterDrives()
 		w.withMedia(letters).settle()
-		if after := w.voterDrives(); len(after) != len(before) || crowd(after) > crowd(before) {
+		if after := w.voterDrives(); len(after) != len(before) || imbalance(after) > imbalance(before) {
 			t.Fatalf("seed %d: the voters moved from %v to %v", seed, before, after)
 		}
 	}

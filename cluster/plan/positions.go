@@ -37,13 +37,13 @@ func covering(t *cluster.Topology, pg *cluster.PG, at storage.Epoch) (n int) {
 	return n
 }
 
-// Holdout returns a drive that is down and must return before position i counts as filled. It returns the zero ID if
-// there is none. At that time, everything that the active drives list has been compared. But a chunk may be on none of
-// them: it may have been written while the drive of this position lacked shards and the holdout did not.
+// BlockingDrive returns a drive that is down and must return before position i counts as filled. It returns the zero ID
+// if there is none. At that time, everything that the active drives list has been compared. But a chunk may be on none
+// of them: it may have been written while the drive of this position lacked shards and the holdout did not.
 //
-// Holdout does not know what a drive received while it lacked shards itself, before it went down again. Other drives
-// have that data. When the drive returns, everything that it lists is compared again.
-func Holdout(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
+// BlockingDrive does not know what a drive received while it lacked shards itself, before it went down again. Other
+// drives have that data. When the drive returns, everything that it lists is compared again.
+func BlockingDrive(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
 	behind := pg.DirtySince[i]
 	if !pg.Previous[i].IsZero() {
 		behind = 1
@@ -63,11 +63,12 @@ func Holdout(t *cluster.Topology, pg *cluster.PG, i int) storage.DriveID {
 	return storage.DriveID{}
 }
 
-// Awaited reports whether an active drive is being filled and cannot have all shards before this drive returns.
-func Awaited(t *cluster.Topology, id storage.DriveID) bool {
+// IsNeededForRebuild reports whether an active drive is being filled and cannot have all shards before this drive
+// returns.
+func IsNeededForRebuild(t *cluster.Topology, id storage.DriveID) bool {
 	for _, pg := range t.PGs {
 		for i, other := range pg.Drives {
-			if pg.DirtySince[i] != 0 && IsUp(t, other) && Holdout(t, &pg, i) == id {
+			if pg.DirtySince[i] != 0 && IsUp(t, other) && BlockingDrive(t, &pg, i) == id {
 				return true
 			}
 		}
@@ -75,8 +76,8 @@ func Awaited(t *cluster.Topology, id storage.DriveID) bool {
 	return false
 }
 
-// AloneOn returns the number of placement groups without redundancy whose only drive is this one.
-func AloneOn(t *cluster.Topology, id storage.DriveID) (pgs int) {
+// UnreplicatedOn returns the number of placement groups without redundancy whose only drive is this one.
+func UnreplicatedOn(t *cluster.Topology, id storage.DriveID) (pgs int) {
 	for _, pg := range t.PGs {
 		if pg.Scheme.M == 0 && slices.Contains(pg.Drives, id) {
 			pgs++
@@ -124,11 +125,11 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 	return pgs, groups
 }
 
-// HomeOf returns the drive to which position i of a group can move, or the zero value if there is none. The drive is in
-// the same zone, not yet in the group, and on the node with the fewest drives of the group, within placement.NodeLimit.
-// Among equal drives, each group prefers another one, so that the data of one drive is spread over all others. A drive
-// of another pool is used only if the present drive is not active and its pool has no other drive.
-func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
+// ReplacementDrive returns the drive to which position i of a group can move, or the zero value if there is none. The
+// drive is in the same zone, not yet in the group, and on the node with the fewest drives of the group, within
+// placement.NodeLimit. Among equal drives, each group prefers another one, so that the data of one drive is spread over
+// all others. A drive of another pool is used only if the present drive is not active and its pool has no other drive.
+func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 	from := t.Drives[pg.Drives[i]]
 	load := map[cluster.NodeID]int{}
 	for _, id := range pg.Drives {
@@ -144,11 +145,11 @@ func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 		case load[a.Node] != load[b.Node]:
 			return load[a.Node] < load[b.Node]
 		}
-		ra, rb := favour(pg.ID, a.ID), favour(pg.ID, b.ID)
+		ra, rb := rendezvousHash(pg.ID, a.ID), rendezvousHash(pg.ID, b.ID)
 		return ra > rb || ra == rb && bytes.Compare(a.ID[:], b.ID[:]) < 0
 	}
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || Leaves(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
+		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
 			continue
 		}
 		if d.HoldsShards() && (d.Node == from.Node || load[d.Node] < limit) && better(d, best) {
@@ -158,9 +159,9 @@ func HomeOf(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 	return best
 }
 
-// favour returns a number that differs for each pair of group and drive. Each group prefers the drive with the highest
-// number.
-func favour(pg storage.PGID, id storage.DriveID) uint64 {
+// rendezvousHash returns a number that differs for each pair of group and drive. Each group prefers the drive with the
+// highest number.
+func rendezvousHash(pg storage.PGID, id storage.DriveID) uint64 {
 	x := binary.BigEndian.Uint64(id[:8]) ^ binary.BigEndian.Uint64(id[8:]) ^ uint64(pg)<<32
 	for range 2 {
 		x = (x ^ x>>31) * 0x9e3779b97f4a7c15
@@ -172,10 +173,10 @@ func favour(pg storage.PGID, id storage.DriveID) uint64 {
 type Obstacle int
 
 const (
-	NoObstacle Obstacle = iota
-	filling             // it moves when its drive has all shards
-	homeless            // there is no other drive for it, but its data can be read without it
-	lastCopy            // too few of the other drives are active: this one may have the last copy of some data
+	NoObstacle    Obstacle = iota
+	filling                // it moves when its drive has all shards
+	noReplacement          // there is no other drive for it, but its data can be read without it
+	lastCopy               // too few of the other drives are active: this one may have the last copy of some data
 )
 
 // Position is the new state of position i in a placement group: see cluster.PG.
@@ -189,12 +190,12 @@ type Position struct {
 // filled, this is still the drive before it.
 func Relocate(t *cluster.Topology, pg *cluster.PG, i int) (to Position, why Obstacle) {
 	from := t.Drives[pg.Drives[i]]
-	to = Position{HomeOf(t, pg, i).ID, pg.Previous[i], pg.DirtySince[i]}
+	to = Position{ReplacementDrive(t, pg, i).ID, pg.Previous[i], pg.DirtySince[i]}
 	switch {
 	case to.Drive.IsZero() && from.State != cluster.DriveActive && covering(t, pg, pg.Epoch) < int(pg.Scheme.K):
 		return to, lastCopy
 	case to.Drive.IsZero():
-		return to, homeless
+		return to, noReplacement
 	case to.Since == 0:
 		to.Before, to.Since = from.ID, 1
 	case from.State == cluster.DriveActive:
@@ -213,10 +214,10 @@ func Relocate(t *cluster.Topology, pg *cluster.PG, i int) (to Position, why Obst
 
 // Remains counts what is left on drives that are being removed.
 type Remains struct {
-	Moving   int // positions in placement groups that are being moved
-	Homeless int // positions for which there is no other drive in the zone
-	Last     int // positions that may have the last copies of some data, because other drives are down
-	Replicas int // of metadata groups
+	Moving        int // positions in placement groups that are being moved
+	NoReplacement int // positions for which there is no other drive in the zone
+	Last          int // positions that may have the last copies of some data, because other drives are down
+	Replicas      int // of metadata groups
 }
 
 // RemainsOn counts what is left on drives.
@@ -234,8 +235,8 @@ func RemainsOn(t *cluster.Topology, drives []storage.DriveID) (r Remains) {
 
 func (r *Remains) add(why Obstacle) {
 	switch why {
-	case homeless:
-		r.Homeless++
+	case noReplacement:
+		r.NoReplacement++
 	case lastCopy:
 		r.Last++
 	default:
@@ -257,12 +258,12 @@ func EachPosition(t *cluster.Topology, drives []storage.DriveID, goneMS int64, f
 				continue
 			}
 			target := t.Drives[id]
-			gone := target.State == cluster.DriveDown && target.DownSinceMS < goneMS && !HomeOf(t, &pg, i).ID.IsZero()
+			gone := target.State == cluster.DriveDown && target.DownSinceMS < goneMS && !ReplacementDrive(t, &pg, i).ID.IsZero()
 			switch {
 			case mine[id], gone:
 				_, why := Relocate(t, &pg, i)
 				fn(&pg, i, why)
-			case !Holdout(t, &pg, i).IsZero():
+			case !BlockingDrive(t, &pg, i).IsZero():
 				fn(&pg, i, lastCopy)
 			default:
 				fn(&pg, i, filling)
@@ -271,8 +272,8 @@ func EachPosition(t *cluster.Topology, drives []storage.DriveID, goneMS int64, f
 	}
 }
 
-// Dependent returns the placement groups whose last copies of something may be on these drives.
-func Dependent(t *cluster.Topology, drives []storage.DriveID) (pgs []storage.PGID) {
+// DependentPGs returns the placement groups whose last copies of something may be on these drives.
+func DependentPGs(t *cluster.Topology, drives []storage.DriveID) (pgs []storage.PGID) {
 	EachPosition(t, drives, 0, func(pg *cluster.PG, _ int, why Obstacle) {
 		if why == lastCopy && !slices.Contains(pgs, pg.ID) {
 			pgs = append(pgs, pg.ID)

@@ -169,7 +169,7 @@ func (b *board) found(chunk int, ok func(drive int) bool) map[int]bool {
 // move performs one step for leaving nodes and drives, like the system group's leader.
 func (b *board) move() (moved bool) {
 	t, _ := b.top()
-	for _, l := range Leavers(t) {
+	for _, l := range Removals(t) {
 		EachPosition(t, l.Drives, 0, func(pg *cluster.PG, i int, why Obstacle) {
 			if why != NoObstacle || moved {
 				return
@@ -212,7 +212,7 @@ func (b *board) fill() (filled bool) {
 		}
 	}
 	for i, id := range pg.Drives {
-		if pg.DirtySince[i] == 0 || !IsUp(t, id) || !Holdout(t, pg, i).IsZero() {
+		if pg.DirtySince[i] == 0 || !IsUp(t, id) || !BlockingDrive(t, pg, i).IsZero() {
 			continue
 		}
 		b.set(pg, i, Position{Drive: id})
@@ -363,11 +363,11 @@ func TestAwaited(t *testing.T) {
 	b.down(1)
 	b.write()
 	b.up(1) // it is to be filled from the other one
-	if top, _ := b.top(); Awaited(top, testID(1)) || Awaited(top, testID(2)) {
+	if top, _ := b.top(); IsNeededForRebuild(top, testID(1)) || IsNeededForRebuild(top, testID(2)) {
 		t.Error("both are up")
 	}
 	b.down(2)
-	if top, _ := b.top(); Awaited(top, testID(1)) || !Awaited(top, testID(2)) {
+	if top, _ := b.top(); IsNeededForRebuild(top, testID(1)) || !IsNeededForRebuild(top, testID(2)) {
 		t.Error("drive 1 waits for drive 2")
 	}
 }

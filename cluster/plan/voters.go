@@ -20,9 +20,9 @@ type Member struct {
 type View struct {
 	Members []Member                   // the Raft configuration, with the drives of the replicas
 	Strays  []cluster.Replica          // replicas on drives of this node that are not in the configuration
-	Drives  []cluster.Drive            // see Homes
+	Drives  []cluster.Drive            // see ShardDrives
 	Usable  func(storage.DriveID) bool // reports whether a replica on this drive can work now
-	Aside   map[storage.DriveID]bool   // drives that get no replica now
+	Avoid   map[storage.DriveID]bool   // drives that get no replica now
 	Want    int                        // number of voters; 0: as many as the drives allow
 	Pairs   bool                       // two voters can continue with one
 	ByNode  bool                       // nodes are failure domains: see VotersByNode
@@ -87,7 +87,7 @@ func (v *View) rejoin(m Move, out Member) Move {
 	switch ideal := v.ideal(all); {
 	case out.Lost:
 		return Move{Remove: out.ID, Why: "it lost its data"}
-	case !m.Add.IsZero() && stays && zone == zones[m.Add] && v.Usable(out.Drive) && !v.Aside[out.Drive]:
+	case !m.Add.IsZero() && stays && zone == zones[m.Add] && v.Usable(out.Drive) && !v.Avoid[out.Drive]:
 		return Move{Add: out.Drive, As: out.ID, Why: "its drive is back"}
 	case m != Move{}:
 		return m
@@ -206,7 +206,7 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 	var bestCost []int
 	set := v.drivesOf(good)
 	for _, d := range v.Drives {
-		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
+		if host[d.ID] || !v.Usable(d.ID) || v.Avoid[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
 			continue
 		}
 		cost := []int{inZone[d.Zone], onNode[d.Node], oneIf(v.rankOfNew(d) == rankFull), v.onDiskOf(d, set), v.rankOfNew(d), oneIf(!slices.Contains(ideal, d.ID))}
@@ -253,8 +253,8 @@ func (v *View) drivesOf(members []Member) (set []cluster.Drive) {
 	return set
 }
 
-// crowd returns how unevenly drives are distributed over zones and, with less weight, over nodes.
-func crowd(ds []cluster.Drive) (n int) {
+// imbalance returns how unevenly drives are distributed over zones and, with less weight, over nodes.
+func imbalance(ds []cluster.Drive) (n int) {
 	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
 	for _, d := range ds {
 		zones[d.Zone]++
@@ -269,9 +269,10 @@ func crowd(ds []cluster.Drive) (n int) {
 	return n
 }
 
-// crowd also counts the drives that are not on the primary node. That only decides which of two nodes has the majority.
-func (v *View) crowd(ds []cluster.Drive) int {
-	n := crowd(ds)
+// imbalance also counts the drives that are not on the primary node. That only decides which of two nodes has the
+// majority.
+func (v *View) imbalance(ds []cluster.Drive) int {
+	n := imbalance(ds)
 	for _, d := range ds {
 		if v.Primary != "" && d.Node != v.Primary {
 			n++
@@ -293,7 +294,7 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		var best []int
 		for i, d := range set {
 			// Among equal voters, remove one that does not work now.
-			c := []int{v.crowd(slices.Concat(set[:i], set[i+1:])), oneIf(v.Usable(d.ID)), -v.onDiskOf(d, set), -v.rank(d), oneIf(d.ID != v.Swap.From)}
+			c := []int{v.imbalance(slices.Concat(set[:i], set[i+1:])), oneIf(v.Usable(d.ID)), -v.onDiskOf(d, set), -v.rank(d), oneIf(d.ID != v.Swap.From)}
 			if best == nil || slices.Compare(c, best) < 0 {
 				best, at = c, i
 			}
@@ -311,10 +312,10 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 	if len(good) < want {
 		return Move{}
 	}
-	best, add := []int{v.crowd(set), 0, 0}, storage.DriveID{}
+	best, add := []int{v.imbalance(set), 0, 0}, storage.DriveID{}
 	outage := slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
 	for _, d := range v.Drives {
-		if host[d.ID] || !v.Usable(d.ID) || v.Aside[d.ID] {
+		if host[d.ID] || !v.Usable(d.ID) || v.Avoid[d.ID] {
 			continue
 		}
 		with := append(slices.Clone(set), d)
@@ -327,14 +328,14 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 		if v.rankOfNew(d) == rankFull {
 			sharing = max(sharing, 0) // a separate disk is not worth stopping the writes
 		}
-		if c := []int{v.crowd(after), sharing, v.rankOfNew(d) - v.rank(with[at])}; slices.Compare(c, best) < 0 {
+		if c := []int{v.imbalance(after), sharing, v.rankOfNew(d) - v.rank(with[at])}; slices.Compare(c, best) < 0 {
 			best, add = c, d.ID
 		}
 	}
 	switch {
 	case add.IsZero():
 		return v.beginSwap(set, byID, host)
-	case best[0] < v.crowd(set):
+	case best[0] < v.imbalance(set):
 		return Move{Add: add, Why: "the replicas are less spread out than they could be"}
 	case outage:
 		return Move{} // one more voter would raise the majority while one is missing
@@ -347,12 +348,12 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.Drive, host map[storage.DriveID]bool) Move {
 	from := slices.IndexFunc(set, func(d cluster.Drive) bool { return d.ID == v.Swap.From })
 	to, known := byID[v.Swap.To]
-	if from < 0 || !known || host[to.ID] || !v.Usable(to.ID) || v.Aside[to.ID] {
+	if from < 0 || !known || host[to.ID] || !v.Usable(to.ID) || v.Avoid[to.ID] {
 		return Move{}
 	}
 	after := slices.Clone(set)
 	after[from] = to
-	if v.crowd(after) > v.crowd(set) || v.rankOfNew(to) > v.rank(set[from]) || v.onDiskOf(to, after) > v.onDiskOf(set[from], set) ||
+	if v.imbalance(after) > v.imbalance(set) || v.rankOfNew(to) > v.rank(set[from]) || v.onDiskOf(to, after) > v.onDiskOf(set[from], set) ||
 		slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
 		return Move{}
 	}
@@ -365,7 +366,7 @@ func (v *View) promote(m Move, follow []Member) Move {
 	to := v.drive(m.Add)
 	for _, f := range follow {
 		for _, d := range v.Drives {
-			if d.ID == f.Drive && d.Node == to.Node && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Aside[d.ID] {
+			if d.ID == f.Drive && d.Node == to.Node && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Avoid[d.ID] {
 				return Move{Add: d.ID, As: f.ID, Why: m.Why}
 			}
 		}
@@ -396,7 +397,7 @@ func (v *View) planFollowers(voters, follow []Member) Move {
 		served[node] = true
 	}
 	for _, d := range v.fastestFirst() {
-		if !served[d.Node] && v.Usable(d.ID) && !v.Aside[d.ID] {
+		if !served[d.Node] && v.Usable(d.ID) && !v.Avoid[d.ID] {
 			return Move{Add: d.ID, Follow: true, Why: "its node has no copy"}
 		}
 	}

@@ -157,10 +157,10 @@ func TestGroupPlans(t *testing.T) {
 		"one too many":                            {zoned(2, 2, 2), []int{1, 2, 3, 4, 5, 6}, nil, "[-r6]"},
 		"a drive on which no replica could be made": {zoned(2, 2, 2), []int{1, 2, 3, 4, 5}, func(w *world) {
 			w.v.Members[2].Lost = true
-			w.v.Aside = map[storage.DriveID]bool{testID(6): true}
+			w.v.Avoid = map[storage.DriveID]bool{testID(6): true}
 		}, "[-r3 +3]"},
 		"no other drive than one on which no replica could be made": {zoned(1, 1, 1), []int{1, 2}, func(w *world) {
-			w.v.Aside = map[storage.DriveID]bool{testID(3): true}
+			w.v.Avoid = map[storage.DriveID]bool{testID(3): true}
 		}, "[]"},
 		"a stray":                            {zoned(1, 1, 1), []int{1, 2, 3}, func(w *world) { w.stray(3) }, "[-s3]"},
 		"a stray where a voter is missing":   {zoned(1, 1, 1), []int{1, 2}, func(w *world) { w.stray(3) }, "[-s3 +3]"},
@@ -317,7 +317,7 @@ func TestNonVoterOfAPairStays(t *testing.T) {
 	}{
 		"its drive is down for long": {zoned(2), func(w *world) { w.down(2, 0) }, Move{}},
 		"the voter's drive leaves":   {zoned(2), func(w *world) { w.down(2, 0); w.leave(1) }, Move{}},
-		"it does not run yet":        {zoned(2), func(w *world) { w.v.Aside = map[storage.DriveID]bool{testID(2): true} }, Move{}},
+		"it does not run yet":        {zoned(2), func(w *world) { w.v.Avoid = map[storage.DriveID]bool{testID(2): true} }, Move{}},
 		"its drive is back":          {zoned(2), func(*world) {}, Move{Add: testID(2), As: "r2"}},
 		"its zone has another drive": {zoned(1, 2), func(w *world) { w.down(2, 0) }, Move{Add: testID(3)}},
 		"its drive was replaced":     {zoned(2), func(w *world) { w.replace(2, 3) }, Move{Add: testID(3)}},

@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	tablePause = time.Millisecond // after each tableBufferBytes, which take about a quarter of that to produce
-	spareMax   = 3 * time.Second  // enough for five replicas to compact their level 0
+	tablePause     = time.Millisecond // after each tableBufferBytes, which take about a quarter of that to produce
+	pauseBudgetMax = 3 * time.Second  // enough for five replicas to compact their level 0
 )
 
 // pacer spreads the flushes and compactions of a process over time. Go has no priorities, and looks for new requests
@@ -19,7 +19,7 @@ const (
 type pacer struct {
 	mu     sync.Mutex
 	tables map[*Engine]int // being written
-	spare  time.Duration   // time without tables minus time with tables, from 0 to spareMax
+	budget time.Duration   // time without tables minus time with tables, from 0 to pauseBudgetMax
 	at     time.Time       // when spare was updated; zero before the first table, so that a start is not delayed
 
 	waiters int           // callers that wait for a flush; there are no pauses meanwhile
@@ -44,9 +44,9 @@ func (p *pacer) update() {
 	switch {
 	case p.at.IsZero():
 	case len(p.tables) == 0:
-		p.spare = min(p.spare+now.Sub(p.at), spareMax)
+		p.budget = min(p.budget+now.Sub(p.at), pauseBudgetMax)
 	default:
-		p.spare = max(p.spare-now.Sub(p.at), 0)
+		p.budget = max(p.budget-now.Sub(p.at), 0)
 	}
 	p.at = now
 }
@@ -55,7 +55,7 @@ func (p *pacer) update() {
 func (p *pacer) pause() {
 	p.mu.Lock()
 	p.update()
-	if p.spare == 0 || p.waiters > 0 {
+	if p.budget == 0 || p.waiters > 0 {
 		p.mu.Unlock()
 		return
 	}

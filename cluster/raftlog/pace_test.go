@@ -77,11 +77,11 @@ func TestPausesEnd(t *testing.T) {
 		table(engines[0])
 		time.Sleep(time.Hour)
 		var paused time.Duration
-		for i := range 2 * int(spareMax/tablePause) {
+		for i := range 2 * int(pauseBudgetMax/tablePause) {
 			paused += table(engines[i%len(engines)])
 		}
-		if paused != spareMax {
-			t.Errorf("paused for %v, want %v", paused, spareMax)
+		if paused != pauseBudgetMax {
+			t.Errorf("paused for %v, want %v", paused, pauseBudgetMax)
 		}
 	})
 }
@@ -102,7 +102,7 @@ func TestPacerForgetsFailedEngine(t *testing.T) {
 
 func TestNothingPausesWhileACallerWaitsForAFlush(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		e := &Engine{pacer: &pacer{spare: spareMax}, failed: make(chan struct{})}
+		e := &Engine{pacer: &pacer{budget: pauseBudgetMax}, failed: make(chan struct{})}
 		began, paused := time.Now(), make(chan struct{})
 		go func() {
 			defer close(paused)

@@ -91,7 +91,7 @@ func Restored(key, value []byte, era cluster.Era, has func(storage.BucketID) boo
 func leap(clock *metapb.GroupClock, era cluster.Era) {
 	clock.Seq, clock.Config = era.Seq(clock.Seq), era.Count(clock.Config)
 	if clock.Version != 0 {
-		clock.Version = uint64(storage.NumberAfter(storage.Seq(clock.Version), leapMS))
+		clock.Version = uint64(storage.NumberAfter(storage.Seq(clock.Version), restoreSkipMS))
 	}
 }
 

@@ -19,19 +19,19 @@ import (
 // renumberMax is how many rows of a key one command moves.
 const renumberMax = 1000
 
-// counted reports whether the number of a version or tombstone is still a counter.
-func counted(row *metapb.ObjectRow) bool {
-	return row.Seq < uint64(storage.CounterLimit) && row.Origin == nil && dated(row) >= uint64(storage.CounterLimit)
+// hasCounterNumber reports whether the number of a version or tombstone is still a counter.
+func hasCounterNumber(row *metapb.ObjectRow) bool {
+	return row.Seq < uint64(storage.CounterLimit) && row.Origin == nil && datedNumber(row) >= uint64(storage.CounterLimit)
 }
 
-func dated(row *metapb.ObjectRow) uint64 {
+func datedNumber(row *metapb.ObjectRow) uint64 {
 	return uint64(storage.DatedNumber(storage.Seq(row.Seq), row.ModifiedMs))
 }
 
 // rank returns the number that a row has when its key is ordered by date.
 func rank(row *metapb.ObjectRow) uint64 {
-	if counted(row) {
-		return dated(row)
+	if hasCounterNumber(row) {
+		return datedNumber(row)
 	}
 	return row.Seq
 }
@@ -41,18 +41,18 @@ func Rank(seq uint64, modifiedMS int64) uint64 {
 	return rank(&metapb.ObjectRow{Seq: seq, ModifiedMs: modifiedMS})
 }
 
-// date gives a row that is counted the number of its date.
-func date(row *metapb.ObjectRow) {
+// assignDatedNumber gives a row that is counted the number of its date.
+func assignDatedNumber(row *metapb.ObjectRow) {
 	id := IDOf(row)
-	syncOf(row).Counter, row.Seq = row.Seq, dated(row)
+	syncOf(row).Counter, row.Seq = row.Seq, datedNumber(row)
 	if !row.NullVersion {
 		row.Origin = &metapb.Origin{VersionId: id.String(), Described: true, Proof: metapb.Origin_MD5}
 	}
 }
 
-// align gives a row from another site the number that it has or needs here. It orders the key by date if the row
+// alignNumber gives a row from another site the number that it has or needs here. It orders the key by date if the row
 // requires that, and then returns byDate.
-func (m *Machine) align(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (byDate bool, refused *metapb.RangeResult, err error) {
+func (m *Machine) alignNumber(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) (byDate bool, refused *metapb.RangeResult, err error) {
 	if m.format < cluster.Format4 {
 		return false, nil, nil
 	}
@@ -60,8 +60,8 @@ func (m *Machine) align(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 	if datedThere {
 		row.Sync.Counter = 0
 	}
-	if counted(row) {
-		moved, _, err := m.versionOrTombstone(b.Id, key, dated(row))
+	if hasCounterNumber(row) {
+		moved, _, err := m.versionOrTombstone(b.Id, key, datedNumber(row))
 		if err != nil {
 			return false, nil, err
 		}
@@ -75,7 +75,7 @@ func (m *Machine) align(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 		}
 	}
 	if !byDate && row.RemovedMs == 0 {
-		byDate, err = m.misplaced(b.Id, key, row)
+		byDate, err = m.contradictsDateOrder(b.Id, key, row)
 	}
 	if !byDate || err != nil {
 		return false, nil, err
@@ -86,15 +86,15 @@ func (m *Machine) align(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 		return false, res, err
 	case res.More:
 		return false, refuse(errs.Busy, "the versions of the key are being ordered by date"), nil
-	case counted(row):
-		date(row)
+	case hasCounterNumber(row):
+		assignDatedNumber(row)
 	}
 	return true, nil, nil
 }
 
-// misplaced reports whether the number of a new version would contradict the date of one of its neighbors. Of two null
-// versions only one stays, so they are no neighbors.
-func (m *Machine) misplaced(bucket uint64, key []byte, row *metapb.ObjectRow) (bool, error) {
+// contradictsDateOrder reports whether the number of a new version would contradict the date of one of its neighbors.
+// Of two null versions only one stays, so they are no neighbors.
+func (m *Machine) contradictsDateOrder(bucket uint64, key []byte, row *metapb.ObjectRow) (bool, error) {
 	rival := func(other *metapb.ObjectRow) bool { return row.NullVersion && other.GetNullVersion() }
 	older, err := m.current(bucket, key)
 	if err == nil && (older == nil || older.Seq >= row.Seq) {
@@ -106,7 +106,7 @@ func (m *Machine) misplaced(bucket uint64, key []byte, row *metapb.ObjectRow) (b
 	if err != nil || older != nil && rank(older) > rank(row) {
 		return err == nil, err
 	}
-	if !counted(row) {
+	if !hasCounterNumber(row) {
 		return false, nil
 	}
 	newer, err := m.successor(bucket, key, row.Seq)
@@ -153,10 +153,10 @@ func (m *Machine) renumber(b *metapb.BucketRow, key []byte) (*metapb.RangeResult
 		if err != nil {
 			return nil, err
 		}
-		if taken, _, err := m.versionOrTombstone(b.Id, key, dated(row)); taken != nil || err != nil {
+		if taken, _, err := m.versionOrTombstone(b.Id, key, datedNumber(row)); taken != nil || err != nil {
 			return numberTaken(), err
 		}
-		if err := m.move(b, key, row, isCurrent); err != nil {
+		if err := m.renumberRow(b, key, row, isCurrent); err != nil {
 			return nil, err
 		}
 	}
@@ -167,7 +167,7 @@ func (m *Machine) renumber(b *metapb.BucketRow, key []byte) (*metapb.RangeResult
 // stops when it has more than renumberMax.
 func (m *Machine) countedRows(bucket uint64, key []byte) (seqs []uint64, err error) {
 	cur, err := m.current(bucket, key)
-	if cur != nil && counted(cur) {
+	if cur != nil && hasCounterNumber(cur) {
 		seqs = append(seqs, cur.Seq)
 	}
 	for _, kind := range []byte{kindVersion, kindRemoved} {
@@ -179,7 +179,7 @@ func (m *Machine) countedRows(bucket uint64, key []byte) (seqs []uint64, err err
 		err = m.iterate(start, end, func(raw []byte, value func() ([]byte, error)) (bool, error) {
 			var row metapb.ObjectRow
 			err := decode(raw, value, &row)
-			if err == nil && counted(&row) {
+			if err == nil && hasCounterNumber(&row) {
 				seqs = append(seqs, row.Seq)
 			}
 			return len(seqs) <= renumberMax, err
@@ -188,8 +188,8 @@ func (m *Machine) countedRows(bucket uint64, key []byte) (seqs []uint64, err err
 	return seqs, err
 }
 
-// move gives a counted row the number of its date, together with all that names the row by its number.
-func (m *Machine) move(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
+// renumberRow gives a counted row the number of its date, together with all that names the row by its number.
+func (m *Machine) renumberRow(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
 	// Its entries in the queues no longer find it. A destination that has it must also learn of its new position, but an
 	// old tombstone must not delete anything now.
 	unsent, err := m.unsent(b, key, row)
@@ -201,13 +201,13 @@ func (m *Machine) move(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, i
 	if err := m.detach(b, key, row, isCurrent); err != nil {
 		return err
 	}
-	if date(row); queue {
-		if err := m.announce(b, key, row); err != nil {
+	if assignDatedNumber(row); queue {
+		if err := m.queueDecision(b, key, row); err != nil {
 			return err
 		}
 	}
 	if unsent {
-		if err := m.stayBehind(b, row.Sync.Change); err != nil {
+		if err := m.preserveLag(b, row.Sync.Change); err != nil {
 			return err
 		}
 	}
@@ -224,9 +224,9 @@ func (m *Machine) move(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, i
 	return m.repair(b.Id, key, &metapb.RepairRow{VersionSeq: row.Seq, WriteId: row.WriteId}, row.GetData().GetChunks())
 }
 
-// stayBehind keeps the lag of a bucket's queues until the entry with this sequence is sent, which stands for an older
+// preserveLag keeps the lag of a bucket's queues until the entry with this sequence is sent, which stands for an older
 // one.
-func (m *Machine) stayBehind(b *metapb.BucketRow, seq uint64) error {
+func (m *Machine) preserveLag(b *metapb.BucketRow, seq uint64) error {
 	for _, destination := range m.destinations(b) {
 		id := queueID{b.Id, destination}
 		q, err := m.queue(id)

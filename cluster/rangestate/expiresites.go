@@ -46,7 +46,7 @@ func (m *Machine) expiryNumber(b *metapb.BucketRow, key []byte, cur *metapb.Obje
 // version again, and that marker gets the number of the lost one.
 func (m *Machine) sameVersion(x, y *metapb.ObjectRow) bool {
 	numberedMarker := func(row *metapb.ObjectRow) bool {
-		return row.DeleteMarker && !row.NullVersion && row.Origin == nil && row.GetSync().GetCounter() == 0 && !counted(row)
+		return row.DeleteMarker && !row.NullVersion && row.Origin == nil && row.GetSync().GetCounter() == 0 && !hasCounterNumber(row)
 	}
 	return x.Nonce == y.Nonce || m.format >= cluster.Format4 && numberedMarker(x) && numberedMarker(y)
 }
@@ -54,7 +54,7 @@ func (m *Machine) sameVersion(x, y *metapb.ObjectRow) bool {
 // expiryCondition returns the condition for the tombstone of a version that an entry removes, or nil if it gets none.
 // waits is true while the condition is not yet met at a destination, because an earlier change has not arrived there.
 func (m *Machine) expiryCondition(b *metapb.BucketRow, e *metapb.ExpireEntry, row *metapb.ObjectRow) (c *metapb.ExpiryCondition, waits bool, err error) {
-	if m.format < cluster.Format4 || !shared(b, row) {
+	if m.format < cluster.Format4 || !mayExistOnOtherSite(b, row) {
 		return nil, false, nil
 	}
 	var cause *metapb.ObjectRow
@@ -94,26 +94,26 @@ func (m *Machine) expiryHolds(bucket uint64, key []byte, have, tomb *metapb.Obje
 	return have.NoncurrentMs != 0 && !keeps, err
 }
 
-// keep answers an expiry whose condition is false here: the version stays, and returns to the sites that have removed
-// it.
-func (m *Machine) keep(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool) error {
+// overruleExpiry answers an expiry whose condition is false here: the version stays, and returns to the sites that have
+// removed it.
+func (m *Machine) overruleExpiry(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool) error {
 	if b.Replication == nil { // without a number, the tombstone can be judged again after a resync
 		return nil
 	}
 	syncOf(have).KeptAt = m.nextVersion()
-	if err := m.announce(b, key, have); err != nil {
+	if err := m.queueDecision(b, key, have); err != nil {
 		return err
 	}
 	return m.store(b.Id, key, have, isCurrent)
 }
 
-// announce queues a decision that this site has made about a version, even if that is a replica. The caller must store
-// the row afterwards.
-func (m *Machine) announce(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) error {
+// queueDecision queues a decision that this site has made about a version, even if that is a replica. The caller must
+// store the row afterwards.
+func (m *Machine) queueDecision(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) error {
 	s := syncOf(row)
 	replica := s.Replica
 	s.Replica = false
-	err := m.changed(b, key, row, true)
+	err := m.replicateChange(b, key, row, true)
 	s.Replica = replica
 	return err
 }
@@ -126,10 +126,10 @@ func overrules(version, tomb *metapb.ObjectRow) bool {
 // mergeTombstones keeps the stronger of two tombstones of a version: that of a client, or else the later expiry.
 func (m *Machine) mergeTombstones(bucket uint64, key []byte, have, row *metapb.ObjectRow) (*metapb.RangeResult, error) {
 	if s := row.GetSync(); m.format < cluster.Format4 || have.GetSync().GetExpiry() == nil || s.GetExpiry() != nil && s.RemovedAt <= have.Sync.RemovedAt {
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
+		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
 	}
 	syncOf(row).Replica = true
-	return merged(metapb.ReplicaOutcome_REPLICA_STORED), m.entomb(bucket, key, row)
+	return replicaResult(metapb.ReplicaOutcome_REPLICA_STORED), m.leaveTombstone(bucket, key, row)
 }
 
 // restoreMarker brings back a delete marker that a rule has removed as the last version of its key, if a version
@@ -163,5 +163,5 @@ func (m *Machine) revive(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow)
 	if err := m.del(m.key); err != nil {
 		return err
 	}
-	return m.announce(b, key, row)
+	return m.queueDecision(b, key, row)
 }

@@ -25,9 +25,9 @@ func Closed(b *metapb.BucketRow) error {
 	return nil
 }
 
-// closed returns a rejection if clients cannot write to a bucket on this site. The range decides this, not the gateway:
-// once every range has the closed row, the queues contain all writes that this site will ever acknowledge.
-func closed(b *metapb.BucketRow) *metapb.RangeResult {
+// rejectIfClosed returns a rejection if clients cannot write to a bucket on this site. The range decides this, not the
+// gateway: once every range has the closed row, the queues contain all writes that this site will ever acknowledge.
+func rejectIfClosed(b *metapb.BucketRow) *metapb.RangeResult {
 	if detail := closedDetail(b); detail != "" {
 		return refuse(errs.InvalidState, detail)
 	}
@@ -40,9 +40,10 @@ func deletesAtHome(b *metapb.BucketRow) bool {
 	return b.GetHome().GetClosed() && slices.ContainsFunc(b.GetReplication().GetRules(), (*metapb.ReplicationRule).GetVersionDeletes)
 }
 
-// receptive is like live, for replicas. A call of the other store of a pair may have been admitted before the bucket
-// was replaced or became independent. Such a bucket has no home, so nothing arrives once 'mirror --stop' has returned.
-func (m *Machine) receptive(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
+// liveForReplica is like live, for replicas. A call of the other store of a pair may have been admitted before the
+// bucket was replaced or became independent. Such a bucket has no home, so nothing arrives once 'mirror --stop' has
+// returned.
+func (m *Machine) liveForReplica(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
 	b, refused, err := m.live(bucket)
 	if refused == nil && err == nil && m.format >= cluster.Format4 && m.mirrored != 0 && (m.mirrored != bucket || b.GetHome().GetStore() == "") {
 		refused = refuse(errs.InvalidState, "the bucket no longer replicates with the whole store")
@@ -54,7 +55,7 @@ func (m *Machine) receptive(bucket uint64) (*metapb.BucketRow, *metapb.RangeResu
 func (m *Machine) writable(bucket uint64) (*metapb.BucketRow, *metapb.RangeResult, error) {
 	b, refused, err := m.live(bucket)
 	if refused == nil && err == nil {
-		refused = closed(b)
+		refused = rejectIfClosed(b)
 	}
 	return b, refused, err
 }

@@ -13,9 +13,9 @@ import (
 // ImportEntriesMax is the maximum number of entries in one Import.
 const ImportEntriesMax = 1000
 
-// echoSlackMS is how much earlier than a change in cairn the old store may date its copy of that change. Its clock is
-// known only from responses, which have whole seconds.
-const echoSlackMS = 5000
+// writeBackSkewMS is how much earlier than a change in cairn the old store may date its copy of that change. Its clock
+// is known only from responses, which have whole seconds.
+const writeBackSkewMS = 5000
 
 // Remote reports whether only the old store has the data of a version.
 func Remote(row *metapb.ObjectRow) bool { return row.GetOrigin().GetRemote() }
@@ -26,12 +26,12 @@ func FromOldStore(now *metapb.BucketImport, row *metapb.ObjectRow) bool {
 	return row.GetOrigin() != nil && (row.Origin.Store == now.GetStore() || Remote(row))
 }
 
-// Undescribed reports whether the metadata, tags and locks of an imported version are still unknown.
-func Undescribed(row *metapb.ObjectRow) bool { return Remote(row) && !row.Origin.Described }
+// LacksAttributes reports whether the metadata, tags and locks of an imported version are still unknown.
+func LacksAttributes(row *metapb.ObjectRow) bool { return Remote(row) && !row.Origin.Described }
 
 // mayBeLocked reports whether a version may have a lock in the old store that is not known here yet.
 func mayBeLocked(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
-	return b.ObjectLock && Undescribed(row)
+	return b.ObjectLock && LacksAttributes(row)
 }
 
 // ContentETag returns a version's ETag, or "" if that is known not to follow from its data.
@@ -72,8 +72,8 @@ const (
 	wroteMarker
 )
 
-// noteChange records a client's change of a key for the bucket's import, if there is one.
-func (m *Machine) noteChange(b *metapb.BucketRow, key []byte, what clientChange) error {
+// recordClientChange records a client's change of a key for the bucket's import, if there is one.
+func (m *Machine) recordClientChange(b *metapb.BucketRow, key []byte, what clientChange) error {
 	if b.Import == nil { // the most frequent case
 		return nil
 	}
@@ -91,12 +91,12 @@ func (m *Machine) noteChange(b *metapb.BucketRow, key []byte, what clientChange)
 	return m.putImportRow(b.Id, key, row)
 }
 
-// noteRemoval records that a client has removed a version. The old store then gets a copy of the one below it.
-func (m *Machine) noteRemoval(b *metapb.BucketRow, key []byte) error {
+// recordClientRemoval records that a client has removed a version. The old store then gets a copy of the one below it.
+func (m *Machine) recordClientRemoval(b *metapb.BucketRow, key []byte) error {
 	if m.format < cluster.Format4 {
 		return nil
 	}
-	return m.noteChange(b, key, changedProperty)
+	return m.recordClientChange(b, key, changedProperty)
 }
 
 // importRow returns what the import knows about a key, which may be nothing.
@@ -146,7 +146,7 @@ func (m *Machine) importVersions(op *metapb.ImportOp) ([]byte, error) {
 
 // checkImport returns what is wrong with an Import, or "".
 func (m *Machine) checkImport(op *metapb.ImportOp) string {
-	if !m.numbered() {
+	if !m.usesVersionNumbers() {
 		return "the command needs a later format"
 	}
 	n := 0
@@ -196,7 +196,7 @@ func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, listedMS i
 	highest := make([]uint64, len(k.Entries)) // number that each new entry can have
 	newer := cmp.Or(k.NewerSeq, math.MaxUint64)
 	for i, e := range k.Entries {
-		one, err := in.judge(e)
+		one, err := in.classify(e)
 		if err != nil {
 			return nil, err
 		}
@@ -268,45 +268,45 @@ func (in *keyImport) load() (err error) {
 	return err
 }
 
-func imported(outcome metapb.ImportOutcome, seq uint64) *metapb.RangeResult {
+func importResult(outcome metapb.ImportOutcome, seq uint64) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Imported: outcome, VersionSeq: seq}
 }
 
-// judge decides about an entry. IMPORT_ADDED means that the caller must add it.
-func (in *keyImport) judge(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
+// classify decides about an entry. IMPORT_ADDED means that the caller must add it.
+func (in *keyImport) classify(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
 	row, wasEcho := e.Row, false
 	if row.NullVersion {
-		if res, err := in.judgeNull(e); res != nil || err != nil {
+		if res, err := in.classifyNull(e); res != nil || err != nil {
 			return res, err
 		}
 	} else if alias, err := aliasOf(in.b, in.bucket.Id, in.name, row.Origin.VersionId); err != nil {
 		return nil, err
 	} else if alias != nil {
-		if holds, err := in.holds(alias); holds || err != nil {
-			return imported(metapb.ImportOutcome_IMPORT_KNOWN, alias.Seq), err
+		if holds, err := in.aliasIsValid(alias); holds || err != nil {
+			return importResult(metapb.ImportOutcome_IMPORT_KNOWN, alias.Seq), err
 		}
 		wasEcho = alias.Seq == 0
 	}
 	// cairn sends its own writes to the old store. Such a copy has a later date, and must not return as a new version.
-	since := func(ms int64) bool { return ms != 0 && e.AtMs >= ms-echoSlackMS }
+	since := func(ms int64) bool { return ms != 0 && e.AtMs >= ms-writeBackSkewMS }
 	switch mayEcho := !row.DeleteMarker && since(in.row.TouchedMs); {
 	case row.DeleteMarker && since(in.row.MarkerMs), mayEcho && e.Writer == metapb.ImportEntry_EITHER:
-		return imported(metapb.ImportOutcome_IMPORT_DOUBTFUL, 0), nil
+		return importResult(metapb.ImportOutcome_IMPORT_DOUBTFUL, 0), nil
 	case (mayEcho || wasEcho) && e.Writer == metapb.ImportEntry_UNKNOWN:
-		return imported(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
+		return importResult(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
 	case (mayEcho || wasEcho) && e.Writer == metapb.ImportEntry_CAIRN:
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
+		return importResult(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
 	case in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER && (!row.NullVersion || row.DeleteMarker):
 		return refuse(errs.InvalidState, "the bucket has versioning in the old store, and not in cairn"), nil
 	case e.CheckOnly:
-		return imported(metapb.ImportOutcome_IMPORT_LACKING, 0), nil
+		return importResult(metapb.ImportOutcome_IMPORT_LACKING, 0), nil
 	}
-	return imported(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
+	return importResult(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
 }
 
-// holds reports whether an alias still accounts for its version. What an earlier import has left out, or clients have
-// deleted during that, is judged again.
-func (in *keyImport) holds(alias *metapb.AliasRow) (bool, error) {
+// aliasIsValid reports whether an alias still accounts for its version. What an earlier import has left out, or clients
+// have deleted during that, is judged again.
+func (in *keyImport) aliasIsValid(alias *metapb.AliasRow) (bool, error) {
 	if own := alias.ImportId == in.bucket.Import.Id; own || alias.Seq == 0 {
 		return own, nil
 	}
@@ -314,16 +314,16 @@ func (in *keyImport) holds(alias *metapb.AliasRow) (bool, error) {
 	return have != nil && have.Nonce == alias.Nonce, err
 }
 
-// judgeNull is the part of judge for a null version, which either store can replace. It returns nil for a version that
-// is newer than all that the key had.
-func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
+// classifyNull is the part of classify for a null version, which either store can replace. It returns nil for a version
+// that is newer than all that the key had.
+func (in *keyImport) classifyNull(e *metapb.ImportEntry) (*metapb.RangeResult, error) {
 	row, seen := e.Row, in.row
 	switch {
 	case seen.NullSeenMs == 0:
 	case seen.NullEtag == row.Etag && seen.NullModifiedMs == row.ModifiedMs:
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, seen.NullSeq), nil
+		return importResult(metapb.ImportOutcome_IMPORT_KNOWN, seen.NullSeq), nil
 	case row.ModifiedMs <= seen.NullModifiedMs && in.listedMS <= seen.NullSeenMs:
-		return imported(metapb.ImportOutcome_IMPORT_STALE, 0), nil
+		return importResult(metapb.ImportOutcome_IMPORT_STALE, 0), nil
 	}
 	have, _, err := in.findVersion(in.bucket.Id, in.name, storage.VersionID{})
 	if err != nil {
@@ -334,7 +334,7 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 	case have != nil && have.Origin == nil:
 		replacedMS = have.ModifiedMs
 	case have != nil && have.Etag == row.Etag && have.ModifiedMs == row.ModifiedMs: // from an earlier import
-		return imported(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.sawNull(e, have.Seq)
+		return importResult(metapb.ImportOutcome_IMPORT_KNOWN, have.Seq), in.recordNull(e, have.Seq)
 	case have != nil && !FromOldStore(in.bucket.Import, have):
 		replacedMS = have.ModifiedMs
 	}
@@ -347,9 +347,9 @@ func (in *keyImport) judgeNull(e *metapb.ImportEntry) (*metapb.RangeResult, erro
 	case replacedMS == 0 || replacedMS < e.AtMs:
 		return nil, nil
 	case e.CheckOnly:
-		return imported(metapb.ImportOutcome_IMPORT_REPLACED, 0), nil
+		return importResult(metapb.ImportOutcome_IMPORT_REPLACED, 0), nil
 	}
-	return imported(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
+	return importResult(metapb.ImportOutcome_IMPORT_KNOWN, 0), in.skip(e)
 }
 
 // writtenDuringImport reports whether a client of cairn has certainly written a version during this import. Only such a
@@ -361,13 +361,13 @@ func (in *keyImport) writtenDuringImport(row *metapb.ObjectRow) bool {
 // skip records that a version of the old store is not needed.
 func (in *keyImport) skip(e *metapb.ImportEntry) error {
 	if e.Row.NullVersion || e.CheckOnly {
-		return in.sawNull(e, 0)
+		return in.recordNull(e, 0)
 	}
 	return in.putAlias(in.bucket.Id, in.name, e.Row.Origin.VersionId, nil)
 }
 
-// sawNull records the null version of the old store, unless the entry is only checked.
-func (in *keyImport) sawNull(e *metapb.ImportEntry, seq uint64) error {
+// recordNull records the null version of the old store, unless the entry is only checked.
+func (in *keyImport) recordNull(e *metapb.ImportEntry, seq uint64) error {
 	if e.CheckOnly {
 		return nil
 	}
@@ -412,7 +412,7 @@ func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.Ra
 	in.clock.Version = max(in.clock.Version, seq) // place marks the clock as changed
 	if row.DeleteMarker {                         // an object is replicated when it has its data
 		row.Attributes = nil
-		if err := in.changed(b, in.name, row, false); err != nil {
+		if err := in.replicateChange(b, in.name, row, false); err != nil {
 			return nil, err
 		}
 	}
@@ -420,7 +420,7 @@ func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.Ra
 		b = &metapb.BucketRow{Id: b.Id, Versioning: metapb.Versioning_VERSIONING_ENABLED}
 	}
 	if err := in.place(b, in.name, row); err != nil || !row.NullVersion {
-		return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), err
+		return importResult(metapb.ImportOutcome_IMPORT_ADDED, seq), err
 	}
-	return imported(metapb.ImportOutcome_IMPORT_ADDED, seq), in.sawNull(e, seq)
+	return importResult(metapb.ImportOutcome_IMPORT_ADDED, seq), in.recordNull(e, seq)
 }

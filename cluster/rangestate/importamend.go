@@ -78,21 +78,22 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 	case !b.ObjectLock && (said.LegalHold || said.LockMode != ""):
 		return refuse(errs.InvalidRequest, "the version has a lock, and the bucket in cairn does not have object lock enabled"), nil
 	}
-	if m.describe(have, said) {
+	if m.applyImportedAttributes(have, said) {
 		// This is no update for the old store, which the change comes from.
-		if err := m.changed(withoutWriteBack(b), op.Key, have, true); err != nil {
+		if err := m.replicateChange(withoutWriteBack(b), op.Key, have, true); err != nil {
 			return nil, err
 		}
 	}
 	if op.Fill != nil {
-		if err := m.fill(b, op.Key, have, op.Fill); err != nil {
+		if err := m.attachImportedData(b, op.Key, have, op.Fill); err != nil {
 			return nil, err
 		}
 	}
 	return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)
 }
 
-// withoutWriteBack returns what changed needs of a bucket, without the rule that sends changes to the old store.
+// withoutWriteBack returns what replicateChange needs of a bucket, without the rule that sends changes to the old
+// store.
 func withoutWriteBack(b *metapb.BucketRow) *metapb.BucketRow {
 	out := &metapb.BucketRow{Id: b.Id, Versioning: b.Versioning, Replication: b.Replication.CloneVT()}
 	if r := out.Replication; r != nil {
@@ -101,10 +102,10 @@ func withoutWriteBack(b *metapb.BucketRow) *metapb.BucketRow {
 	return out
 }
 
-// describe gives a version the attributes that it has in the old store. Changes by clients of cairn stay. It reports
-// whether other sites need the change: they may have the version once it has its data, and accept only numbered
-// changes.
-func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) (numbered bool) {
+// applyImportedAttributes gives a version the attributes that it has in the old store. Changes by clients of cairn
+// stay. It reports whether other sites need the change: they may have the version once it has its data, and accept only
+// numbered changes.
+func (m *Machine) applyImportedAttributes(row *metapb.ObjectRow, said *metapb.Attributes) (numbered bool) {
 	row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 	a, o := row.Attributes, row.Origin
 	a.ContentType, a.RawContentType, a.Headers, a.User = said.ContentType, said.RawContentType, said.Headers, said.User
@@ -144,8 +145,8 @@ func (m *Machine) describe(row *metapb.ObjectRow, said *metapb.Attributes) (numb
 	return numbered
 }
 
-// fill gives a remote version its data. The caller must store the row.
-func (m *Machine) fill(b *metapb.BucketRow, key []byte, row, with *metapb.ObjectRow) error {
+// attachImportedData gives a remote version its data. The caller must store the row.
+func (m *Machine) attachImportedData(b *metapb.BucketRow, key []byte, row, with *metapb.ObjectRow) error {
 	c, err := m.count(b.Id, row.Attributes.StorageClass)
 	if err != nil {
 		return err
@@ -154,7 +155,7 @@ func (m *Machine) fill(b *metapb.BucketRow, key []byte, row, with *metapb.Object
 	row.Origin.Remote, row.Origin.Proof = false, with.GetOrigin().GetProof()
 	row.WriteId, row.Data, row.Checksums = with.WriteId, cmp.Or(with.Data, &metapb.Data{}), with.Checksums
 	row.Data.Generation, row.Attributes.Encryption = 1, with.GetAttributes().GetEncryption()
-	return m.changed(b, key, row, false)
+	return m.replicateChange(b, key, row, false)
 }
 
 // unimport removes an imported version, and the record that it was imported.

@@ -57,7 +57,7 @@ type memory struct {
 	dirty       []counterID // counters to write at the end of the batch
 	tails       tails
 	outbox      outbox
-	queues      map[queueID]*keptQueue
+	queues      map[queueID]*cachedQueue
 	dirtyQueues []queueID
 	born        []cluster.Birth // created by the current or the last Apply
 
@@ -102,7 +102,7 @@ func New(group cluster.GroupID) *Machine {
 // Reset discards the cached state. It must be called when the state was changed in any other way than by a committed
 // batch of Apply: when a snapshot was installed, or when the batch of the last Apply was discarded.
 func (m *Machine) Reset() {
-	m.memory = memory{key: m.key[:0], buckets: map[uint64]*keptBucket{}, counters: map[counterID]*counter{}, outbox: newOutbox(), queues: map[queueID]*keptQueue{}}
+	m.memory = memory{key: m.key[:0], buckets: map[uint64]*keptBucket{}, counters: map[counterID]*counter{}, outbox: newOutbox(), queues: map[queueID]*cachedQueue{}}
 }
 
 // Birth writes the first rows of a new group. It sets the descriptor's format. The clock starts at zero.
@@ -342,7 +342,7 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 	case *metapb.RangeCommand_SettleEntries:
 		res, err = m.settleEntries(op.SettleEntries)
 	case *metapb.RangeCommand_Walked:
-		res, err = m.walked(op.Walked)
+		res, err = m.applyWalkPage(op.Walked)
 	default:
 		res, err = m.dispatchEvents(cmd)
 	}

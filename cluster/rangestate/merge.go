@@ -20,11 +20,11 @@ const frozenDetail = "the range is being merged"
 // nil, nothing else may change these rows.
 func (m *Machine) OnAbsorb(stop func(cluster.GroupID) error) { m.stop = stop }
 
-// Standing returns what r says about the range. It may be called concurrently with all other methods.
-func (m *Machine) Standing(r pebble.Reader) (cluster.Standing, error) {
+// MergeState returns what r says about the range. It may be called concurrently with all other methods.
+func (m *Machine) MergeState(r pebble.Reader) (cluster.MergeState, error) {
 	var d metapb.RangeDescriptor
 	ok, err := getRow(r, appendGroup(nil, m.group, subDescriptor), &d)
-	return cluster.Standing{
+	return cluster.MergeState{
 		Exists: ok, Generation: d.Generation, Into: cluster.GroupID(d.Frozen.GetInto()), IntoGeneration: d.Frozen.GetIntoGeneration(),
 	}, err
 }
@@ -85,7 +85,7 @@ func (m *Machine) freeze(op *metapb.FreezeOp) (*metapb.RangeResult, error) {
 	if err := m.flush(); err != nil {
 		return nil, err
 	}
-	if why, err := immovable(m.b, m.group); why != "" || err != nil {
+	if why, err := unmovableReason(m.b, m.group); why != "" || err != nil {
 		return refuse(errs.Busy, why), err
 	}
 	m.desc.Frozen = &metapb.Frozen{Into: op.Into, IntoGeneration: op.IntoGeneration, Clock: m.clock.CloneVT()}
@@ -148,7 +148,7 @@ func (m *Machine) absorb(e *cluster.Entry, op *metapb.MergeOp) (*metapb.RangeRes
 	if err := m.flush(); err != nil {
 		return nil, err
 	}
-	if why, err := mismatch(m.b, m.desc, op); why != "" || err != nil {
+	if why, err := bucketMismatch(m.b, m.desc, op); why != "" || err != nil {
 		return refuse(errs.Busy, why), err
 	}
 	right, err := m.frozenRight(op)
@@ -203,9 +203,9 @@ func PlanMerge(r pebble.Reader, left cluster.GroupID, m cluster.Merge) (*metapb.
 	if op.Bucket, op.Queues, err = sharedBucket(r, &right, right.Start); err != nil {
 		return nil, err
 	}
-	why, err := immovable(r, m.Right)
+	why, err := unmovableReason(r, m.Right)
 	if why == "" && err == nil {
-		why, err = mismatch(r, &l, op)
+		why, err = bucketMismatch(r, &l, op)
 	}
 	if why != "" && err == nil {
 		err = errs.New(errs.Busy, "rangestate.merge", fmt.Sprintf("group %d", m.Right), why)

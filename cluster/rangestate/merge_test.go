@@ -27,7 +27,7 @@ func (f *family) must(g cluster.GroupID, op any) *metapb.RangeResult {
 	return res
 }
 
-func (f *family) generation(g cluster.GroupID) uint64 { return got(New(g).Standing(f.db)).Generation }
+func (f *family) generation(g cluster.GroupID) uint64 { return got(New(g).MergeState(f.db)).Generation }
 
 func (f *family) freezeOp(left, right cluster.GroupID) *metapb.FreezeOp {
 	return &metapb.FreezeOp{Generation: f.generation(right), Into: uint64(left), IntoGeneration: f.generation(left)}

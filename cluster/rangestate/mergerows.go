@@ -38,9 +38,9 @@ func unmarshal(raw, value []byte, row decoder) error {
 	return nil
 }
 
-// immovable returns why the group rows of a range cannot be moved to another one, or "" if they can. Events and entries
-// of queues never can: their sequences are positions that clients, targets and versions refer to.
-func immovable(r pebble.Reader, group cluster.GroupID) (why string, err error) {
+// unmovableReason returns why the group rows of a range cannot be moved to another one, or "" if they can. Events and
+// entries of queues never can: their sequences are positions that clients, targets and versions refer to.
+func unmovableReason(r pebble.Reader, group cluster.GroupID) (why string, err error) {
 	rows, bytes := 0, 0
 	err = eachGroupRow(r, group, func(sub byte, raw, value []byte) (_ bool, err error) {
 		switch sub {
@@ -55,7 +55,7 @@ func immovable(r pebble.Reader, group cluster.GroupID) (why string, err error) {
 			why = replicatingDetail
 		case subQueue:
 			var q metapb.QueueRow
-			if err = unmarshal(raw, value, &q); !idle(&q) {
+			if err = unmarshal(raw, value, &q); !isQueueIdle(&q) {
 				why = replicatingDetail
 			}
 			fallthrough
@@ -75,7 +75,7 @@ func immovable(r pebble.Reader, group cluster.GroupID) (why string, err error) {
 
 const replicatingDetail = "the range has changes to replicate"
 
-func idle(q *metapb.QueueRow) bool {
+func isQueueIdle(q *metapb.QueueRow) bool {
 	return q.GetWaiting()+q.GetFailed() == 0 && q.GetWalk() == nil && q.GetBehindMs() == 0
 }
 
@@ -98,15 +98,16 @@ func sharedBucket(r pebble.Reader, d *metapb.RangeDescriptor, bound *metapb.PosP
 	return row, queues, err
 }
 
-// mismatch returns why the left range's rows of the shared bucket cannot stand for those in op, or "" if they can.
-func mismatch(r pebble.Reader, left *metapb.RangeDescriptor, op *metapb.MergeOp) (string, error) {
+// bucketMismatch returns why the left range's rows of the shared bucket cannot stand for those in op, or "" if they
+// can.
+func bucketMismatch(r pebble.Reader, left *metapb.RangeDescriptor, op *metapb.MergeOp) (string, error) {
 	row, queues, err := sharedBucket(r, left, left.End)
 	switch {
 	case err != nil:
 		return "", err
 	case !row.EqualVT(op.Bucket) && !(row.GetDropped() && op.Bucket.GetDropped()):
 		return "a change of the bucket has reached only one of the ranges", nil
-	case slices.ContainsFunc(queues, func(s *metapb.QueueState) bool { return !idle(s.Row) }):
+	case slices.ContainsFunc(queues, func(s *metapb.QueueState) bool { return !isQueueIdle(s.Row) }):
 		return replicatingDetail, nil
 	case !slices.EqualFunc(queues, op.Queues, sameHistory):
 		return "the ranges began to replicate the bucket at different points", nil
@@ -163,7 +164,7 @@ func (m *Machine) takeRow(sub byte, raw, value []byte) error {
 		}
 		bucket, name := binary.BigEndian.Uint64(raw[groupHeadLen:]), string(raw[groupHeadLen+8:])
 		if sub == subTold {
-			return m.takeTold(toldID{bucket, name}, raw, value)
+			return m.takeEventCounter(toldID{bucket, name}, raw, value)
 		}
 		var row metapb.CounterRow
 		sum, err := m.count(bucket, name)
@@ -199,7 +200,7 @@ func (m *Machine) takeOutboxes(right cluster.GroupID) (bool, error) {
 	return true, m.put(key, &metapb.MergedOutboxes{Ranges: all[max(0, len(all)-mergedOutboxesMax):]})
 }
 
-func (m *Machine) takeTold(id toldID, raw, value []byte) error {
+func (m *Machine) takeEventCounter(id toldID, raw, value []byte) error {
 	var row metapb.EventCounterRow
 	sum, err := m.toldCounter(id)
 	if err = errors.Join(err, unmarshal(raw, value, &row)); err == nil {

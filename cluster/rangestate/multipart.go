@@ -193,7 +193,7 @@ func (m *Machine) tryComplete(op *metapb.CompleteUploadOp) (*metapb.RangeResult,
 	if op.Imported != nil {
 		return m.completeImported(b, op, up)
 	}
-	if refused := closed(b); refused != nil {
+	if refused := rejectIfClosed(b); refused != nil {
 		return refused, nil
 	}
 	h, err := m.heads(b, op.Bucket, op.Key)

@@ -10,18 +10,21 @@ import (
 // further ahead would win every conflict, and would drag this range's numbers along.
 const AheadMaxMS = 10 * 60 * 1000
 
-// leapMS is how far version numbers skip after a restore or recovery. Time alone makes new numbers differ from the lost
-// ones, unless the numbers were ahead of it. This covers 15 million versions for that case.
-const leapMS = 60 * 1000
+// restoreSkipMS is how far version numbers skip after a restore or recovery. Time alone makes new numbers differ from
+// the lost ones, unless the numbers were ahead of it. This covers 15 million versions for that case.
+const restoreSkipMS = 60 * 1000
 
-// numbered reports whether new versions get version numbers instead of the range's sequence. A gateway that does not
-// know of format 3 yet may send a command after the first number was assigned. Its version must be above that, too.
-func (m *Machine) numbered() bool { return m.format >= cluster.Format3 || m.clock.Version != 0 }
+// usesVersionNumbers reports whether new versions get version numbers instead of the range's sequence. A gateway that
+// does not know of format 3 yet may send a command after the first number was assigned. Its version must be above that,
+// too.
+func (m *Machine) usesVersionNumbers() bool {
+	return m.format >= cluster.Format3 || m.clock.Version != 0
+}
 
 // nextVersion returns the Seq of a new version. It also dates changes of versions.
 func (m *Machine) nextVersion() uint64 {
 	seq := m.nextSeq() // in either case: see View.Seq
-	if !m.numbered() {
+	if !m.usesVersionNumbers() {
 		return seq
 	}
 	m.clock.Version = uint64(storage.VersionNumber(storage.Seq(max(m.clock.Version, seq)), m.now(), m.site))
@@ -59,10 +62,10 @@ func syncOf(row *metapb.ObjectRow) *metapb.VersionSync {
 	return row.Sync
 }
 
-// stamp records the number of an update in the row, so that all sites can tell which of two updates is the later one.
-// It returns false for updates that are local to a site.
-func (m *Machine) stamp(op *metapb.UpdateVersionOp, row *metapb.ObjectRow) bool {
-	if !m.numbered() || op.GetRestore() != nil {
+// stampUpdate records the number of an update in the row, so that all sites can tell which of two updates is the later
+// one. It returns false for updates that are local to a site.
+func (m *Machine) stampUpdate(op *metapb.UpdateVersionOp, row *metapb.ObjectRow) bool {
+	if !m.usesVersionNumbers() || op.GetRestore() != nil {
 		return false
 	}
 	switch s, n := syncOf(row), m.nextVersion(); op.Change.(type) {

@@ -262,7 +262,7 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 			return err
 		}
 	}
-	if err := m.entomb(bucket, key, row); err != nil {
+	if err := m.leaveTombstone(bucket, key, row); err != nil {
 		return err
 	}
 	if err := m.free(bucket, key, row); err != nil || isCurrent {
@@ -329,10 +329,10 @@ func (m *Machine) prepare(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	row.Restore, row.Tiering = nil, nil
 	row.ClassSinceMs = 0
 	row.Sync, row.RemovedMs, row.Origin, row.Outcome = nil, 0, nil, 0
-	if err := m.noteChange(b, key, wroteObject); err != nil {
+	if err := m.recordClientChange(b, key, wroteObject); err != nil {
 		return err
 	}
-	if err := m.changed(b, key, row, false); err != nil {
+	if err := m.replicateChange(b, key, row, false); err != nil {
 		return err
 	}
 	c, err := m.count(bucket, row.GetAttributes().GetStorageClass())
@@ -512,7 +512,7 @@ func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry)
 		return refuse(errs.ObjectLocked, ""), nil
 	}
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER && h.cur == nil {
-		return &metapb.RangeResult{Ok: true}, m.noteChange(b, e.Key, wroteObject) // the old store may have the object
+		return &metapb.RangeResult{Ok: true}, m.recordClientChange(b, e.Key, wroteObject) // the old store may have the object
 	}
 	return m.deleteNewest(b, op.Bucket, e.Key, h, newMarker{nonce: e.MarkerNonce, owner: op.Owner}, removal{notification.ObjectRemovedDelete, notification.ObjectRemovedDeleteMarkerCreated})
 }
@@ -556,9 +556,9 @@ func (m *Machine) removeNewest(b *metapb.BucketRow, bucket uint64, key []byte, h
 		}
 	}
 	if b.Versioning == metapb.Versioning_VERSIONING_NEVER {
-		return &metapb.RangeResult{Ok: true}, m.noteChange(b, key, wroteObject)
+		return &metapb.RangeResult{Ok: true}, m.recordClientChange(b, key, wroteObject)
 	}
-	if err := m.noteChange(b, key, wroteMarker); err != nil {
+	if err := m.recordClientChange(b, key, wroteMarker); err != nil {
 		return nil, err
 	}
 	return m.putMarker(b, bucket, key, marker)
@@ -575,7 +575,7 @@ func (m *Machine) putMarker(b *metapb.BucketRow, bucket uint64, key []byte, mark
 		Format: 1, Seq: marker.seq, Nonce: marker.nonce, DeleteMarker: true, ModifiedMs: m.now(), Owner: marker.owner,
 		NullVersion: b.Versioning == metapb.Versioning_VERSIONING_SUSPENDED,
 	}
-	if err := m.changed(b, key, row, false); err != nil {
+	if err := m.replicateChange(b, key, row, false); err != nil {
 		return nil, err
 	}
 	c, err := m.count(bucket, "")
@@ -628,7 +628,7 @@ func (m *Machine) deleteVersion(b *metapb.BucketRow, bucket uint64, e *metapb.De
 	if err := m.erase(b, e.Key, row, isCurrent); err != nil {
 		return nil, err
 	}
-	if err := m.noteRemoval(b, e.Key); err != nil {
+	if err := m.recordClientRemoval(b, e.Key); err != nil {
 		return nil, err
 	}
 	nameVersion(res, b, row)

@@ -41,8 +41,8 @@ func cutQueue(raw []byte) (id queueID, rest []byte, ok bool) {
 	return queueID{binary.BigEndian.Uint64(raw[groupHeadLen:]), string(name)}, rest, ok
 }
 
-// keptQueue is the cached row of a queue. Like counters, changed rows are written at the end of the batch.
-type keptQueue struct {
+// cachedQueue is the cached row of a queue. Like counters, changed rows are written at the end of the batch.
+type cachedQueue struct {
 	row   *metapb.QueueRow
 	dirty bool
 }
@@ -57,7 +57,7 @@ func (m *Machine) readQueue(id queueID) (*metapb.QueueRow, error) {
 	if ok, err := m.get(m.key, row); err != nil || !ok {
 		return nil, err
 	}
-	m.queues[id] = &keptQueue{row: row}
+	m.queues[id] = &cachedQueue{row: row}
 	return row, nil
 }
 
@@ -103,12 +103,12 @@ func queueFull(b *metapb.BucketRow, q *metapb.QueueRow) bool {
 	return q.Waiting+q.Failed >= cmp.Or(b.GetReplication().GetQueueMax(), QueueMax)
 }
 
-// changed queues a version, delete marker or tombstone that was created or changed on this site, for every destination
-// whose rules select it. The caller must store the row afterwards. update means that only its properties have
-// changed.
+// replicateChange queues a version, delete marker or tombstone that was created or changed on this site, for every
+// destination whose rules select it. The caller must store the row afterwards. update means that only its properties
+// have changed.
 //
 // It never rejects a write and never loses a change: if a queue is full, a walk finds the row by its sequence.
-func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, update bool) error {
+func (m *Machine) replicateChange(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, update bool) error {
 	if b.GetReplication() == nil { // the most frequent case
 		return nil
 	}
@@ -138,10 +138,10 @@ func (m *Machine) changed(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow
 	return nil
 }
 
-// forward is changed for a replica that has arrived or changed. The other store of a pair gets it unless it has sent
-// it. Third sites get it if the bucket has a home, or they would miss everything that is written while the home is
-// elsewhere. Nothing circulates, because a replica that changes nothing here is not forwarded.
-func (m *Machine) forward(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, update bool) error {
+// forwardReplica is replicateChange for a replica that has arrived or changed. The other store of a pair gets it unless
+// it has sent it. Third sites get it if the bucket has a home, or they would miss everything that is written while the
+// home is elsewhere. Nothing circulates, because a replica that changes nothing here is not forwarded.
+func (m *Machine) forwardReplica(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, update bool) error {
 	if m.format < cluster.Format4 || b.GetReplication() == nil {
 		return nil
 	}
@@ -227,7 +227,7 @@ func (m *Machine) configureQueues(old, row *metapb.BucketRow) error {
 		}
 		if q == nil {
 			q = &metapb.QueueRow{Format: 1, Since: m.clock.Seq}
-			m.queues[id], m.dirtyQueues = &keptQueue{row: q, dirty: true}, append(m.dirtyQueues, id)
+			m.queues[id], m.dirtyQueues = &cachedQueue{row: q, dirty: true}, append(m.dirtyQueues, id)
 		}
 		m.queued = true
 		before := replication.RulesTo(old.GetReplication(), destination)
@@ -269,10 +269,10 @@ func (m *Machine) drained(b *metapb.BucketRow) (bool, error) {
 	return true, nil
 }
 
-// handQueuesOn gives the child of a split a queue for each destination of its buckets. The bounds are already those
+// splitQueues gives the child of a split a queue for each destination of its buckets. The bounds are already those
 // after the split. Entries cannot move, because there may be a million. The parent keeps them, and the child gets a
 // walk that finds their versions again. So the child alone knows which of its versions have arrived.
-func (m *Machine) handQueuesOn(child cluster.GroupID, childBounds bounds) error {
+func (m *Machine) splitQueues(child cluster.GroupID, childBounds bounds) error {
 	if err := m.flushQueues(); err != nil {
 		return err
 	}

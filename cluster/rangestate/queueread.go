@@ -196,7 +196,7 @@ func unqueuedStatus(q *metapb.QueueRow, rule *metapb.ReplicationRule, key []byte
 	queued := s.GetChange() > q.Since && !s.Existing
 	passed := w.GetAfter() != nil && w.Running == w.Id && ComparePos(&metapb.VersionPos{Key: key, Seq: row.Seq}, w.After) <= 0
 	switch {
-	case !passed && (missed(q, row) || !queued && WalkSelects(q, rule, row)):
+	case !passed && (isLeftToWalk(q, row) || !queued && WalkSelects(q, rule, row)):
 		return metapb.ReplicationStatus_PENDING
 	case queued || rule.GetExisting() || s.GetExisting() && s.Change > q.Since:
 		return metapb.ReplicationStatus_COMPLETED

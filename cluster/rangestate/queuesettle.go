@@ -74,7 +74,7 @@ func (m *Machine) settleEntries(op *metapb.SettleEntriesOp) (*metapb.RangeResult
 		}
 		q.Mark = op.Mark
 	}
-	return res, m.catchUp(id, q)
+	return res, m.advanceQueueHead(id, q)
 }
 
 func (m *Machine) entryDone(id queueID, q *metapb.QueueRow, seq uint64, res *metapb.RangeResult) error {
@@ -93,7 +93,7 @@ func (m *Machine) entryDone(id queueID, q *metapb.QueueRow, seq uint64, res *met
 	if err := errors.Join(m.del(m.key), m.dropRequeued(id, e)); err != nil || !e.Late {
 		return err
 	}
-	return m.tellEntry(notification.ReplicationAfterThreshold, id, e, res)
+	return m.emitEntryEvent(notification.ReplicationAfterThreshold, id, e, res)
 }
 
 func (m *Machine) entryFailed(id queueID, q *metapb.QueueRow, f *metapb.FailedEntry, res *metapb.RangeResult) error {
@@ -115,7 +115,7 @@ func (m *Machine) entryFailed(id queueID, q *metapb.QueueRow, f *metapb.FailedEn
 	if err := m.put(m.key, e); err != nil {
 		return err
 	}
-	return m.tellEntry(notification.ReplicationFailed, id, e, res)
+	return m.emitEntryEvent(notification.ReplicationFailed, id, e, res)
 }
 
 // entryLate marks an entry if it has missed the threshold of its own rule. The sender does not know that rule, and
@@ -134,7 +134,7 @@ func (m *Machine) entryLate(id queueID, seq uint64, res *metapb.RangeResult) err
 	if err := m.put(key, e); err != nil {
 		return err
 	}
-	return m.tellEntry(notification.ReplicationMissedThreshold, id, e, res)
+	return m.emitEntryEvent(notification.ReplicationMissedThreshold, id, e, res)
 }
 
 // entryRule returns the bucket, the version and the rule of an entry. The rule is nil if the bucket has no events, if
@@ -149,9 +149,9 @@ func (m *Machine) entryRule(id queueID, entry *metapb.QueueEntry) (b *metapb.Buc
 	return b, row, replication.RuleFor(b.Replication, id.destination, entry.Key, row), nil
 }
 
-// tellEntry writes an event about an entry if its rule has metrics enabled, as S3 requires. A full queue of events does
-// not hold up replication.
-func (m *Machine) tellEntry(kind notification.Type, id queueID, entry *metapb.QueueEntry, res *metapb.RangeResult) error {
+// emitEntryEvent writes an event about an entry if its rule has metrics enabled, as S3 requires. A full queue of events
+// does not hold up replication.
+func (m *Machine) emitEntryEvent(kind notification.Type, id queueID, entry *metapb.QueueEntry, res *metapb.RangeResult) error {
 	b, row, rule, err := m.entryRule(id, entry)
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.O
 		return false
 	}
 	existing := w.Existing && rule.GetExisting() && row.GetRemovedMs() == 0
-	return w.All || existing || missed(q, row) ||
+	return w.All || existing || isLeftToWalk(q, row) ||
 		w.Site != 0 && row.GetSync().GetReplica() && storage.NumberSite(storage.Seq(row.Seq)) == storage.Site(w.Site-1)
 }
 
@@ -48,11 +48,11 @@ func WalkSelects(q *metapb.QueueRow, rule *metapb.ReplicationRule, row *metapb.O
 // queue if that had not been full or split, and a disabled rule keeps its queued changes.
 func WalkKeeps(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
 	s := row.GetSync()
-	return missed(q, row) && s.Change > q.Since && !s.Existing
+	return isLeftToWalk(q, row) && s.Change > q.Since && !s.Existing
 }
 
-// missed reports whether a change of a row is left to the queue's walk.
-func missed(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
+// isLeftToWalk reports whether a change of a row is left to the queue's walk.
+func isLeftToWalk(q *metapb.QueueRow, row *metapb.ObjectRow) bool {
 	from, s := q.GetWalk().GetFrom(), row.GetSync()
 	return from != 0 && s.GetChange() >= from && (q.Backfill || s.Change > q.Since && !s.Existing)
 }
@@ -62,8 +62,8 @@ func ComparePos(a, b *metapb.VersionPos) int {
 	return cmp.Or(bytes.Compare(a.GetKey(), b.GetKey()), cmp.Compare(b.GetSeq(), a.GetSeq()))
 }
 
-// walked queues the versions that a walk has found in one page, and moves the walk behind that page.
-func (m *Machine) walked(op *metapb.WalkedOp) (*metapb.RangeResult, error) {
+// applyWalkPage queues the versions that a walk has found in one page, and moves the walk behind that page.
+func (m *Machine) applyWalkPage(op *metapb.WalkedOp) (*metapb.RangeResult, error) {
 	if len(op.GetVersions()) > EntriesMax {
 		return refuse(errs.InvalidArgument, "a walk queues at most 1000 versions at a time"), nil
 	}
@@ -94,7 +94,7 @@ func (m *Machine) walked(op *metapb.WalkedOp) (*metapb.RangeResult, error) {
 	default:
 		q.Walk = nil
 	}
-	return &metapb.RangeResult{Ok: true}, m.catchUp(id, q)
+	return &metapb.RangeResult{Ok: true}, m.advanceQueueHead(id, q)
 }
 
 // requeue queues a version, unless it has an entry for its last change.
@@ -127,8 +127,9 @@ func (m *Machine) requeue(id queueID, q *metapb.QueueRow, at *metapb.VersionPos)
 	return m.addEntry(id, q, row.Sync.Change, &metapb.QueueEntry{Key: at.Key, VersionSeq: at.Seq, TimeMs: q.BehindMs, Size: row.Size})
 }
 
-// catchUp moves the head of a queue to its first waiting entry, and notes when all that a walk has found is sent.
-func (m *Machine) catchUp(id queueID, q *metapb.QueueRow) error {
+// advanceQueueHead moves the head of a queue to its first waiting entry, and notes when all that a walk has found is
+// sent.
+func (m *Machine) advanceQueueHead(id queueID, q *metapb.QueueRow) error {
 	if q.Waiting > 0 {
 		seq, _, err := firstEntry(m.b, m.group, id, subWaiting, q.Head)
 		if err != nil {

@@ -47,7 +47,7 @@ func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) 
 		row.Data = cmp.Or(row.Data, &metapb.Data{})
 		row.Data.Generation = 1
 	}
-	res, inserted, err := m.merge(op.Bucket, op.Key, row, op.Rights, notification.ObjectCreatedPut)
+	res, inserted, err := m.mergeReplica(op.Bucket, op.Key, row, op.Rights, notification.ObjectCreatedPut)
 	switch {
 	case err != nil:
 	case inserted:
@@ -64,7 +64,7 @@ func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) 
 // checkReplica returns what is wrong with a row from another site, or "".
 func (m *Machine) checkReplica(row *metapb.ObjectRow) string {
 	switch {
-	case !m.numbered():
+	case !m.usesVersionNumbers():
 		return "the command needs a later format"
 	case row.GetSeq() == 0:
 		return "a replica has a version number"
@@ -91,7 +91,7 @@ func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.Upload
 	row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
 	row.Attributes.StorageClass, row.Attributes.Encryption = up.GetAttributes().GetStorageClass(), up.GetAttributes().GetEncryption()
 	row.WriteId, row.Data = up.WriteId, &metapb.Data{Generation: 1, UploadSeq: up.Seq, Parts: uint32(len(op.Parts))}
-	res, inserted, err := m.merge(op.Bucket, op.Key, row, op.ReplicaRights, notification.ObjectCreatedCompleteMultipartUpload)
+	res, inserted, err := m.mergeReplica(op.Bucket, op.Key, row, op.ReplicaRights, notification.ObjectCreatedCompleteMultipartUpload)
 	if err != nil || !res.Ok {
 		return res, err
 	}
@@ -108,7 +108,7 @@ func (m *Machine) completeReplica(op *metapb.CompleteUploadOp, up *metapb.Upload
 	return res, m.finishComplete(op, up, row, unlisted)
 }
 
-func merged(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
+func replicaResult(outcome metapb.ReplicaOutcome) *metapb.RangeResult {
 	return &metapb.RangeResult{Ok: true, Replica: outcome}
 }
 
@@ -116,9 +116,9 @@ func numberTaken() *metapb.RangeResult {
 	return refuse(errs.Conflict, "the destination has another version of the key with the same number: write the object again")
 }
 
-// merge merges a row from another site. inserted is true if the row, with its data, is a version of the key now.
-func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
-	b, refused, err := m.receptive(bucket)
+// mergeReplica merges a row from another site. inserted is true if the row, with its data, is a version of the key now.
+func (m *Machine) mergeReplica(bucket uint64, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
+	b, refused, err := m.liveForReplica(bucket)
 	if refused != nil || err != nil {
 		return refused, false, err
 	}
@@ -139,7 +139,7 @@ func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, rights
 		res.Replica = metapb.ReplicaOutcome_REPLICA_AHEAD
 		return res, false, nil
 	}
-	byDate, refused, err := m.align(b, key, row)
+	byDate, refused, err := m.alignNumber(b, key, row)
 	if refused != nil || err != nil {
 		return refused, false, err
 	}
@@ -150,7 +150,7 @@ func (m *Machine) merge(bucket uint64, key []byte, row *metapb.ObjectRow, rights
 	return res, inserted, nil
 }
 
-// mergeAligned is merge for a row that has the number of its position here.
+// mergeAligned is mergeReplica for a row that has the number of its position here.
 func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow, rights *metapb.ReplicaRights, created notification.Type) (res *metapb.RangeResult, inserted bool, err error) {
 	have, isCurrent, err := m.versionOrTombstone(b.Id, key, row.Seq)
 	removes := row.RemovedMs != 0
@@ -158,19 +158,19 @@ func (m *Machine) mergeAligned(b *metapb.BucketRow, key []byte, row *metapb.Obje
 	case err != nil:
 	case have == nil && removes: // the version may still be on its way from a third site
 		syncOf(row).Replica = true
-		res, err = merged(metapb.ReplicaOutcome_REPLICA_STORED), errors.Join(m.entomb(b.Id, key, row), m.abortReplica(b.Id, key, row))
+		res, err = replicaResult(metapb.ReplicaOutcome_REPLICA_STORED), errors.Join(m.leaveTombstone(b.Id, key, row), m.abortReplica(b.Id, key, row))
 	case have == nil:
 		return m.insertReplica(b, key, row, rights, created, false)
 	case !m.sameVersion(have, row) && !removes:
 		res = numberTaken()
 	case !m.sameVersion(have, row):
-		res = merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	case have.RemovedMs != 0 && removes:
 		res, err = m.mergeTombstones(b.Id, key, have, row)
 	case have.RemovedMs != 0 && overrules(row, have):
 		return m.insertReplica(b, key, row, rights, created, true)
 	case have.RemovedMs != 0:
-		res = merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+		res = replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	case removes:
 		res, err = m.removeReplica(b, key, have, isCurrent, row, rights)
 	default:
@@ -205,17 +205,17 @@ func (m *Machine) abortReplica(bucket uint64, key []byte, tomb *metapb.ObjectRow
 // its expiry is false here.
 func (m *Machine) removeReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, tomb *metapb.ObjectRow, rights *metapb.ReplicaRights) (*metapb.RangeResult, error) {
 	if overrules(have, tomb) {
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
+		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), nil
 	}
 	if tomb.GetSync().GetExpiry() != nil {
 		if holds, err := m.expiryHolds(b.Id, key, have, tomb); err != nil {
 			return nil, err
 		} else if !holds {
-			return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), m.keep(b, key, have, isCurrent)
+			return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), m.overruleExpiry(b, key, have, isCurrent)
 		}
 	}
 	mergeProperties(have, tomb, rights)
-	if refused := m.protection(have, tomb, rights); refused != nil {
+	if refused := m.checkTombstoneLocks(have, tomb, rights); refused != nil {
 		return refused, nil
 	}
 	e, refused, err := m.ask(b, notification.ObjectRemovedDelete, b.Id, key)
@@ -230,7 +230,7 @@ func (m *Machine) removeReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 	if err := m.erase(b, key, have, isCurrent); err != nil {
 		return nil, err
 	}
-	res := merged(metapb.ReplicaOutcome_REPLICA_STORED)
+	res := replicaResult(metapb.ReplicaOutcome_REPLICA_STORED)
 	nameVersion(res, b, have)
 	return res, m.tell(&e, b.Id, key, nil, res)
 }
@@ -241,7 +241,7 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 	tagsAt := have.GetSync().GetTagsAt()
 	changed := mergeProperties(have, row, rights)
 	locks := m.mergeLocks(have, row, rights)
-	res := merged(metapb.ReplicaOutcome_REPLICA_KNOWN)
+	res := replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	if changed = changed || locks.changed || locks.overruled; changed {
 		res.Replica = metapb.ReplicaOutcome_REPLICA_STORED
 		nameVersion(res, b, have)
@@ -263,10 +263,10 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 	}
 	if locks.overruled { // so the longer retention becomes the later one on all sites
 		m.stampRetention(have.Sync, m.nextVersion(), false)
-		if err := m.announce(b, key, have); err != nil {
+		if err := m.queueDecision(b, key, have); err != nil {
 			return nil, err
 		}
-	} else if err := m.forward(b, key, have, rights, true); err != nil {
+	} else if err := m.forwardReplica(b, key, have, rights, true); err != nil {
 		return nil, err
 	}
 	return res, m.store(b.Id, key, have, isCurrent)
@@ -313,13 +313,13 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 		syncOf(row).Replica = true
 		// Its source may have the only copy. Only the plan of a whole store lists the losses of both sites.
 		send := m.format < cluster.Format4 || rights.GetExact()
-		return merged(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.putTombstone(b.Id, key, row, send)
+		return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), false, m.putTombstone(b.Id, key, row, send)
 	case null != nil && (m.locked(null, false) || m.format >= cluster.Format4 && mayBeLocked(b, null)):
 		return refuse(errs.ObjectLocked, "a lock protects the null version that this one would replace at the destination"), false, nil
 	case row.DeleteMarker:
 		created = notification.ObjectRemovedDeleteMarkerCreated
 	case len(row.WriteId) == 0:
-		return merged(metapb.ReplicaOutcome_REPLICA_NEEDS_DATA), false, nil
+		return replicaResult(metapb.ReplicaOutcome_REPLICA_NEEDS_DATA), false, nil
 	}
 	e, refused, err := m.ask(b, created, b.Id, key)
 	if refused != nil || err != nil {
@@ -330,7 +330,7 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 			return nil, false, err
 		}
 	}
-	if m.adopt(b, row, rights); revived {
+	if m.localizeReplica(b, row, rights); revived {
 		if err := m.revive(b, key, row); err != nil {
 			return nil, false, err
 		}
@@ -338,13 +338,13 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if err := m.restoreMarker(b, key, row); err != nil {
 		return nil, false, err
 	}
-	if err := m.forward(b, key, row, rights, false); err != nil {
+	if err := m.forwardReplica(b, key, row, rights, false); err != nil {
 		return nil, false, err
 	}
 	if err := m.place(b, key, row); err != nil {
 		return nil, false, err
 	}
-	res = merged(metapb.ReplicaOutcome_REPLICA_STORED)
+	res = replicaResult(metapb.ReplicaOutcome_REPLICA_STORED)
 	nameVersion(res, b, row)
 	if row.DeleteMarker {
 		return res, true, m.tell(&e, b.Id, key, nil, res)
@@ -352,8 +352,8 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	return res, true, m.tell(&e, b.Id, key, row, res)
 }
 
-// adopt resets the parts of a row that are local to a site, and applies the bucket's default retention.
-func (m *Machine) adopt(b *metapb.BucketRow, row *metapb.ObjectRow, rights *metapb.ReplicaRights) {
+// localizeReplica resets the parts of a row that are local to a site, and applies the bucket's default retention.
+func (m *Machine) localizeReplica(b *metapb.BucketRow, row *metapb.ObjectRow, rights *metapb.ReplicaRights) {
 	row.Format, row.NoncurrentMs, row.ClassSinceMs, row.Restore, row.Tiering = 1, 0, 0, nil, nil
 	s := row.GetSync()
 	row.Sync = &metapb.VersionSync{Replica: true, TagsAt: s.GetTagsAt(), AclAt: s.GetAclAt(), HoldAt: s.GetHoldAt(), RetentionAt: s.GetRetentionAt()}

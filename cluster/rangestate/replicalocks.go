@@ -94,9 +94,9 @@ func (m *Machine) stampRetention(s *metapb.VersionSync, n uint64, bypass bool) {
 	s.BypassAt = &n
 }
 
-// protection merges the locks of a tombstone from another site into its version, and returns a rejection if they still
-// protect it. A bypass counts if its client has asked for it after the retention here was set.
-func (m *Machine) protection(have, tomb *metapb.ObjectRow, rights *metapb.ReplicaRights) *metapb.RangeResult {
+// checkTombstoneLocks merges the locks of a tombstone from another site into its version, and returns a rejection if
+// they still protect it. A bypass counts if its client has asked for it after the retention here was set.
+func (m *Machine) checkTombstoneLocks(have, tomb *metapb.ObjectRow, rights *metapb.ReplicaRights) *metapb.RangeResult {
 	locks := m.mergeLocks(have, tomb, rights)
 	bypassed := tomb.GetSync().GetBypassAt() > have.GetSync().GetRetentionAt()
 	switch {

@@ -91,7 +91,7 @@ func (m *Machine) split(e *cluster.Entry, op *metapb.SplitOp) (*metapb.RangeResu
 	m.adoptBounds()
 	clear(m.buckets) // some belong to the child now
 	m.configChanged()
-	if err := m.handQueuesOn(cluster.GroupID(op.Child), boundsOf(child)); err != nil {
+	if err := m.splitQueues(cluster.GroupID(op.Child), boundsOf(child)); err != nil {
 		return nil, err
 	}
 	clock := &metapb.GroupClock{Seq: m.clock.Seq, TimeMs: m.clock.TimeMs, Config: 1, Version: m.clock.Version}

@@ -22,21 +22,22 @@ func (m *Machine) tombstone(bucket uint64, key []byte, seq uint64) (*metapb.Obje
 	return row, nil
 }
 
-// shared reports whether another site may have a version.
-func shared(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
+// mayExistOnOtherSite reports whether another site may have a version.
+func mayExistOnOtherSite(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
 	return b.GetReplication() != nil || row.GetSync().GetChange() != 0 || row.GetSync().GetReplica()
 }
 
-// entomb leaves a tombstone for a removed version if another site may have the version, and queues it. The tombstone
-// keeps the lock: if a client ends a legal hold and then deletes the version, the other site learns of both from it.
-func (m *Machine) entomb(bucket uint64, key []byte, row *metapb.ObjectRow) error {
+// leaveTombstone leaves a tombstone for a removed version if another site may have the version, and queues it. The
+// tombstone keeps the lock: if a client ends a legal hold and then deletes the version, the other site learns of both
+// from it.
+func (m *Machine) leaveTombstone(bucket uint64, key []byte, row *metapb.ObjectRow) error {
 	return m.putTombstone(bucket, key, row, true)
 }
 
-// putTombstone is entomb with the choice whether other sites get the tombstone.
+// putTombstone is leaveTombstone with the choice whether other sites get the tombstone.
 func (m *Machine) putTombstone(bucket uint64, key []byte, row *metapb.ObjectRow, send bool) error {
 	b, err := m.bucketRow(bucket)
-	if err != nil || !shared(b, row) {
+	if err != nil || !mayExistOnOtherSite(b, row) {
 		return err
 	}
 	// Only an import sends from a bucket without versioning, and never a delete. No site has a version without data.
@@ -60,7 +61,7 @@ func (m *Machine) putTombstone(bucket uint64, key []byte, row *metapb.ObjectRow,
 		tomb.Origin = row.Origin // for its ID
 	}
 	if send {
-		if err := m.changed(b, key, tomb, false); err != nil {
+		if err := m.replicateChange(b, key, tomb, false); err != nil {
 			return err
 		}
 	}
@@ -70,7 +71,7 @@ func (m *Machine) putTombstone(bucket uint64, key []byte, row *metapb.ObjectRow,
 
 // stampBypass records in a version that its client deletes it with a bypass, which its tombstone passes on.
 func (m *Machine) stampBypass(b *metapb.BucketRow, row *metapb.ObjectRow, bypass bool) {
-	if bypass && m.format >= cluster.Format4 && shared(b, row) {
+	if bypass && m.format >= cluster.Format4 && mayExistOnOtherSite(b, row) {
 		n := m.nextVersion()
 		syncOf(row).BypassAt = &n
 	}
@@ -92,7 +93,7 @@ func (m *Machine) deleteAgain(b *metapb.BucketRow, key []byte, id storage.Versio
 	s := syncOf(tomb)
 	s.Expiry, s.RemovedAt, s.Replica = nil, 0, true
 	m.stampBypass(b, tomb, bypass)
-	return m.entomb(b.Id, key, tomb)
+	return m.leaveTombstone(b.Id, key, tomb)
 }
 
 // searchedMax limits a search among the tombstones of a key, which may have millions.

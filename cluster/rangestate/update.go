@@ -70,7 +70,7 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 	if refused != nil || err != nil {
 		return refused, err
 	}
-	if refused := closed(b); refused != nil && op.GetRestore() == nil {
+	if refused := rejectIfClosed(b); refused != nil && op.GetRestore() == nil {
 		return refused, nil
 	}
 	switch op.Change.(type) {
@@ -94,7 +94,7 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 		res.Ok, res.Kind = false, uint32(errs.IsDeleteMarker)
 		return res, nil
 	}
-	if Undescribed(row) {
+	if LacksAttributes(row) {
 		return refuse(errs.InvalidState, "the version's tags and locks have not been imported yet: see 'cairn import status'"), nil
 	}
 	restore := row.Restore
@@ -121,11 +121,11 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 	if err := m.tell(&e, op.Bucket, op.Key, row, res); err != nil {
 		return nil, err
 	}
-	if m.stamp(op, row) {
-		if err := m.noteChange(b, op.Key, changedProperty); err != nil {
+	if m.stampUpdate(op, row) {
+		if err := m.recordClientChange(b, op.Key, changedProperty); err != nil {
 			return nil, err
 		}
-		if err := m.changed(b, op.Key, row, true); err != nil {
+		if err := m.replicateChange(b, op.Key, row, true); err != nil {
 			return nil, err
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// startsLeap is added to the start counter of a readmitted image. Every other copy of the drive then counts as an old
-// image, even if it was started more often.
-const startsLeap = 1000
+// startCounterSkip is added to the start counter of a readmitted image. Every other copy of the drive then counts as an
+// old image, even if it was started more often.
+const startCounterSkip = 1000
 
 // readmitImage accepts an old image as the drive. Nothing is known about what it lacks, so all its shards are compared
 // with the other drives.
@@ -27,7 +27,7 @@ func (t *tx) readmitImage(op *metapb.ReadmitImageOp) error {
 		if err := t.loseReplicasOn(d.Id); err != nil {
 			return err
 		}
-		d.Starts = max(d.Starts, op.Starts) + startsLeap
+		d.Starts = max(d.Starts, op.Starts) + startCounterSkip
 	}
 	if op.MetadataLost {
 		t.keepUnnamed()

@@ -23,7 +23,7 @@ func TestRollbackDuringAMoveLeavesThePositionDegraded(t *testing.T) {
 		if top.Drives[pg.Previous[0]].RolledBackMS == 0 {
 			t.Fatalf("want the image readmitted, got %v", res)
 		}
-		if plan.ByChoice(top, &pg, 0) {
+		if plan.IsVoluntaryMove(top, &pg, 0) {
 			t.Errorf("DirtySince %d became %d, want a value with which the position counts as degraded", since, pg.DirtySince[0])
 		}
 	}

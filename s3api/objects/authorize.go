@@ -263,7 +263,7 @@ func (s *Store) tagsOf(ctx context.Context, b Bucket, key storage.Key, version s
 	}
 	err = s.viewOf(ctx, b, key, func(v rangestate.Reader) error {
 		row, _, err := s.findRow(v, b, key, version)
-		if tags = row.GetAttributes().GetTags(); rangestate.Undescribed(row) { // a policy may deny by a tag that it has
+		if tags = row.GetAttributes().GetTags(); rangestate.LacksAttributes(row) { // a policy may deny by a tag that it has
 			return notImported(key)
 		}
 		return err

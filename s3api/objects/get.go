@@ -140,7 +140,7 @@ func (s *Store) HeadObject(ctx context.Context, acct Account, in *GetInput) (o *
 			if row, of, err = s.findRow(v, b, in.Key, in.VersionID); err != nil {
 				return err
 			}
-			if rangestate.Undescribed(row) {
+			if rangestate.LacksAttributes(row) {
 				return notImported(in.Key)
 			}
 			o, err = s.resolve(v, b, in, row, of)

@@ -149,7 +149,7 @@ func (s *Store) fromOldStore(ctx context.Context, b Bucket, in *GetInput, data b
 	refreshed := !b.oldStoreWritable()
 	for try := 1; ; try++ {
 		o, row, err := s.remoteObject(ctx, b, in)
-		fetches := o != nil && !o.NotModified && (data || in.PartNumber > 0 || rangestate.Undescribed(row))
+		fetches := o != nil && !o.NotModified && (data || in.PartNumber > 0 || rangestate.LacksAttributes(row))
 		if fetches { // the response also shows whether the version is still the current one, which saves the look
 			if err = s.fetch(ctx, b, in, row, o, FetchRequest{Data: data, Current: !refreshed && in.VersionID == ""}); err == nil {
 				return o, nil
@@ -202,7 +202,7 @@ func (s *Store) fetch(ctx context.Context, b Bucket, in *GetInput, row *metapb.O
 		return err
 	}
 	a := got.Attributes
-	if !rangestate.Undescribed(row) { // clients may have changed them here
+	if !rangestate.LacksAttributes(row) { // clients may have changed them here
 		a = cmp.Or(row.Attributes, &metapb.Attributes{})
 	}
 	a.StorageClass, a.Encryption = row.GetAttributes().GetStorageClass(), got.Attributes.Encryption

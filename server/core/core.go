@@ -115,7 +115,7 @@ type Tuning struct {
 	OpenKeyService func(*kms.ExternalService) (kms.Wrapper, error)
 	// Keys are the keys that objects are encrypted with; nil: the store's own.
 	Keys objects.Keys
-	// LeadersRest is that of controller.Cluster.
+	// LeadersRest is controller.Cluster.LeaderCooldown.
 	LeadersRest time.Duration
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
 	RelinkHeld int
@@ -325,7 +325,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if c.node != nil {
 		c.node.setGroups(c.metered())
 	}
-	tune.Controller.Forsaken, tune.Controller.Unreferred = c.forsaken, c.unreferenced
+	tune.Controller.HoldsOnlyUncommitted, tune.Controller.Unreferenced = c.forsaken, c.unreferenced
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
 		return err
 	}
@@ -459,7 +459,7 @@ func (c *Core) slots(drives []config.DriveSpec) (slots []controller.Slot) {
 
 // unlisted returns the slots of drives that the store has although they are not configured.
 func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot, error) {
-	more, err := controller.Unlisted(c.env.FS, dir, slots)
+	more, err := controller.UnlistedSlots(c.env.FS, dir, slots)
 	if err != nil || len(more) == 0 {
 		return nil, err
 	}
@@ -467,7 +467,7 @@ func (c *Core) unlisted(dir string, slots []controller.Slot) ([]controller.Slot,
 	for i := range more {
 		s := &more[i]
 		dirs = append(dirs, s.Path)
-		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+cluster.Argument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
+		c.env.Logger.Warn("using a drive that is not configured, because the store has data there: add it to the configuration, or remove it with 'cairn drive retire "+cluster.ShellArgument(s.Path)+"'", "path", s.Path, "zone", s.Zone)
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
 	return more, nil

@@ -77,9 +77,9 @@ func (c *Core) GiveUp(ctx context.Context, who status.RemovalTarget) error {
 
 // leaving returns the progress of all removals.
 func (c *Core) leaving(ctx context.Context, t *cluster.Topology, moves []status.Move) (out []status.RemovalProgress) {
-	for _, l := range plan.Leavers(t) {
+	for _, l := range plan.Removals(t) {
 		r := plan.RemainsOn(t, l.Drives)
-		row := status.RemovalProgress{Who: l.Name, Places: r.Moving + r.Homeless + r.Last, Copies: r.Replicas, Why: l.Text(r), Stuck: r.Last > 0}
+		row := status.RemovalProgress{Who: l.Name, Places: r.Moving + r.NoReplacement + r.Last, Copies: r.Replicas, Why: l.Text(r), Stuck: r.Last > 0}
 		if row.Stuck && c.Controller.Undecided(&l) {
 			row.Stuck, row.Why = false, fmt.Sprintf("checking whether %d positions in placement groups have data that exists only there", r.Last)
 		}
@@ -117,6 +117,6 @@ func (c *Core) bytesIn(ctx context.Context, t *cluster.Topology, drives []storag
 }
 
 // leavers returns the drives and nodes that an operator means.
-func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Leaver, error) {
+func (c *Core) leavers(t *cluster.Topology, drives []status.Drive, who status.RemovalTarget) ([]plan.Removal, error) {
 	return overview.ResolveRemovals(t, c.nodeID(), c.node != nil, drives, who)
 }

@@ -90,8 +90,8 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
-		LeadersRest:  tune.LeadersRest,
-		PlacedByLoad: func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
+		LeaderCooldown: tune.LeadersRest,
+		PlacedByLoad:   func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
 	}
 	known, err := controller.InspectNode(*cfg)
 	if err != nil {
@@ -212,7 +212,7 @@ func (n *node) writeIdentity(id *pki.Identity) error {
 
 // begin creates a cluster, from the single-node store in the data directory or with a new store.
 func (n *node) begin(ctx context.Context, tune *Tuning) error {
-	sole, err := controller.SoleStore(n.c.env.FS, n.c.cfg.DataDir)
+	sole, err := controller.SingleNodeStoreID(n.c.env.FS, n.c.cfg.DataDir)
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ func (u *degradedOnly) Topology() *cluster.Topology {
 	if s := u.seen.Load(); s != nil && s[0] == t {
 		return s[1]
 	}
-	s := [2]*cluster.Topology{t, plan.Urgent(t)}
+	s := [2]*cluster.Topology{t, plan.RepairTopology(t)}
 	u.seen.Store(&s)
 	return s[1]
 }

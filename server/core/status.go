@@ -160,7 +160,7 @@ func (c *Core) store(id storage.DriveID) storage.ShardStore {
 func (c *Core) makeMovesWatch() *overview.MoveTracker {
 	return overview.NewMoveTracker(overview.MovesConfig{
 		Here: func() bool { return c.node == nil || c.leadsSystem() }, Topology: c.Controller.Topology, Reports: c.looks, Stores: c.store,
-		BytesToBalance: c.Controller.BytesToEven,
+		BytesToBalance: c.Controller.BytesToBalance,
 	})
 }
 

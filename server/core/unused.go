@@ -33,7 +33,7 @@ func MakeWayForDrives(ctx context.Context, cfg *config.Config, env Env) error {
 // setUnusedAside moves an unused single-node store aside if the configured drives belong to another one, or if the node
 // joins a cluster.
 func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
-	id, err := controller.SoleStore(c.env.FS, c.cfg.DataDir)
+	id, err := controller.SingleNodeStoreID(c.env.FS, c.cfg.DataDir)
 	if err != nil && !joins {
 		return nil // the start reports what to do
 	}
@@ -44,7 +44,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	if owner == "" && !joins {
 		return nil
 	}
-	// The store's drives come first, see controller.IsSetAside.
+	// The store's drives come first, see controller.IsArchived.
 	names := []string{"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName, roomName, vfsx.FileKeysName}
 	if credentials { // otherwise they stay: they may have been copied from another node
 		names = append(names, config.CredentialsFile)
@@ -52,7 +52,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 	if owner != "" {
 		names = escrow.WithoutRestoredKeys(c.env.FS, &c.cfg, id, names)
 	}
-	begun, err := controller.IsSetAside(c.env.FS, c.cfg.DataDir, id, names[0])
+	begun, err := controller.IsArchived(c.env.FS, c.cfg.DataDir, id, names[0])
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 			return nil
 		}
 	}
-	dir, err := controller.MakeWay(c.env.FS, c.cfg.DataDir, id, names)
+	dir, err := controller.ArchiveUnusedStore(c.env.FS, c.cfg.DataDir, id, names)
 	if err == nil {
 		c.env.Logger.Warn("moved the unused single-node store in the data directory aside", "directory", dir)
 	}

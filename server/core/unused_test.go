@@ -59,7 +59,7 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 				t.Errorf("%s: opened a node to look at it", test.name)
 				_ = c.Close()
 			}
-			if id, err := controller.SoleStore(fs, "/data"); err != nil || id == "" {
+			if id, err := controller.SingleNodeStoreID(fs, "/data"); err != nil || id == "" {
 				t.Fatalf("%s: whoever only looks has moved the store aside: %v", test.name, err)
 			} else if test.used { // after an interrupted start that was about to move it
 				if err := fs.MkdirAll("/data/unused-"+id, 0o700); err != nil {
@@ -82,7 +82,7 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 				if err := joining.setUnusedAside(t.Context(), true); err != nil {
 					t.Errorf("%s: %v", what, err)
 				}
-				left, err := controller.SoleStore(fs, "/data")
+				left, err := controller.SingleNodeStoreID(fs, "/data")
 				_, drive := fs.Stat("/data/zone-a")
 				if err != nil || (left != "") != test.used || (drive == nil) != test.used {
 					t.Errorf("%s: store %q, %v; its drive: %v", what, left, err, drive)

@@ -162,7 +162,7 @@ type Worker struct {
 	cfg     Config
 	buckets map[storage.BucketID]*bucket
 	led     []cluster.GroupID // ranges whose rows have been scanned, or will be
-	reach   cluster.Reach
+	reach   cluster.BoundsTracker
 	config  uint64             // of the configuration in buckets
 	known   bool               // buckets have been read
 	tiered  []storage.BucketID // buckets with versions in INTELLIGENT_TIERING at the time of the last full scan

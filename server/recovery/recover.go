@@ -52,7 +52,7 @@ type survivors struct {
 
 func (c *Coordinator) survivors() *survivors {
 	if c.Peers == nil {
-		s := singleNodeSurvivors(c.Groups, c.Controller.Topology, c.Controller.Folder)
+		s := singleNodeSurvivors(c.Groups, c.Controller.Topology, c.Controller.DriveDir)
 		s.renew = c.Controller.Renew
 		return s
 	}
@@ -103,7 +103,7 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	for _, d := range c.Drives(ctx, r.t) {
-		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.SaysOldImage(d.Fault) {
+		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.IsOldImageFault(d.Fault) {
 			plan.Rejected = append(plan.Rejected, r.driveName(id))
 		}
 	}

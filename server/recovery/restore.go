@@ -51,7 +51,7 @@ func (rs *Restorer) Restore(
 		ctl.Node = cluster.NodeID(rs.Settings.Node)
 		ctl.Cluster = &controller.Cluster{Zone: rs.Zone()}
 		o.Raft.Node = ctl.Node
-		o.Others = func(ctx context.Context, t *cluster.Topology) (controller.Others, error) {
+		o.Others = func(ctx context.Context, t *cluster.Topology) (controller.PeerState, error) {
 			return rs.queryPeers(ctx, t, opts)
 		}
 	case len(opts.Lost) > 0:
@@ -66,7 +66,7 @@ func (rs *Restorer) Restore(
 
 // queryPeers implements controller.RestoreOptions.Others. Errors: Conflict (with the solution), InvalidArgument (this
 // node has no certificate).
-func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts backup.RestoreOptions) (others controller.Others, err error) {
+func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts backup.RestoreOptions) (others controller.PeerState, err error) {
 	host, err := multiraft.New(multiraft.Config{Node: cluster.NodeID(rs.Settings.Node), Now: rs.Now, NewStateMachine: controller.NewStateMachine}) // has nothing: what is here is judged by controller.Restore
 	if err != nil {
 		return others, err

@@ -17,7 +17,7 @@ import (
 )
 
 // RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start without a
-// majority. Errors, in addition to theirs: those of controller.OpenStopped.
+// majority. Errors, in addition to theirs: those of controller.OpenOffline.
 func RecoverStopped(
 	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planOnly bool,
 ) (first status.RecoverPlan, err error) {
@@ -25,14 +25,14 @@ func RecoverStopped(
 	if err != nil {
 		return first, err
 	}
-	s, err := controller.OpenStopped(ctl, host)
+	s, err := controller.OpenOffline(ctl, host)
 	if err != nil {
 		return first, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
-	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.Folder)
+	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
 	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 		return host.Overrule(ctx, g, id, out, commands...)
 	}
@@ -88,13 +88,13 @@ func RecoverStopped(
 
 // withAwaited adds the drives for which a start waits although all groups have a majority. drives.json is outdated
 // then, and only a recovery corrects it.
-func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+func withAwaited(plan status.RecoverPlan, s *controller.OfflineStore) status.RecoverPlan {
 	if len(plan.Groups) > 0 {
 		return plan
 	}
 	for _, drives := range s.Awaited() {
 		for _, d := range drives {
-			plan.Lost, plan.Outdated = append(plan.Lost, s.Folder(d)), true
+			plan.Lost, plan.Outdated = append(plan.Lost, s.DriveDir(d)), true
 		}
 	}
 	slices.Sort(plan.Lost)
@@ -104,7 +104,7 @@ func withAwaited(plan status.RecoverPlan, s *controller.Stopped) status.RecoverP
 
 // withImages adds the old images. The operator must name those that the store continues with, too: their latest state
 // is lost.
-func withImages(plan status.RecoverPlan, s *controller.Stopped) status.RecoverPlan {
+func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.RecoverPlan {
 	if plan.Images = s.Images(); len(plan.Images) > 0 {
 		plan.Lost, plan.Outdated = slices.Compact(slices.Sorted(slices.Values(append(plan.Lost, plan.Images...)))), false
 	}
@@ -120,7 +120,7 @@ const electionTimeout = 30 * time.Second
 // blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in two
 // cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree about
 // their group, and elect no leader.
-func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) map[cluster.GroupID][]string {
+func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors) map[cluster.GroupID][]string {
 	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	r, awaited, blocked := from.assess(ctx, &s.Memory), s.Awaited(), map[cluster.GroupID][]string{}
@@ -129,7 +129,7 @@ func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) 
 		switch {
 		case len(voters) == 1 || available <= len(voters)/2:
 			for _, d := range awaited[id] {
-				blocked[id] = append(blocked[id], s.Folder(d))
+				blocked[id] = append(blocked[id], s.DriveDir(d))
 			}
 		case len(left) == available && s.Host.WaitLeader(electing, id) != nil:
 			for _, older := range left[1:] {
@@ -142,7 +142,7 @@ func blockedGroups(ctx context.Context, s *controller.Stopped, from *survivors) 
 
 // recordVoters records which groups have a single voter now. Otherwise, the next start would look for a majority of the
 // previous voters.
-func (r *assessment) recordVoters(s *controller.Stopped) error {
+func (r *assessment) recordVoters(s *controller.OfflineStore) error {
 	for _, id := range r.groups() {
 		left, voters, _, _ := r.examineGroup(id)
 		for _, l := range left {

@@ -57,7 +57,7 @@ type RecoverCopy struct {
 
 // Command returns the command that carries out the plan.
 func (p *RecoverPlan) Command() string {
-	return fmt.Sprintf("cairn recover --lost %s", cluster.Argument(strings.Join(p.Lost, ",")))
+	return fmt.Sprintf("cairn recover --lost %s", cluster.ShellArgument(strings.Join(p.Lost, ",")))
 }
 
 // Print writes the plan for operators.

@@ -46,9 +46,9 @@ without 'S6 a drive returns after I/O errors' $c TestDrivesReturnWhenTheCauseEnd
   '{ return true }, 10, 600,' '{ return true }, 1e6, 1e6,'
 
 without 'S7 an upgrade does not wait for a lost node' test/integration/cores TestNodeIsLostDuringAnUpgrade $c/sessions_format.go \
-  'if ss.awayForGood(&n) {' 'if false {'
+  'if ss.isPresumedLost(&n) {' 'if false {'
 without 'S7 a rejected finalize has no later effect' $c TestRejectedFinalizeHasNoEffect $c/sessions_format.go \
-  'r.asked = time.Time{}' 'r.asked = time.Now().Add(24 * time.Hour)'
+  'r.requestedAt = time.Time{}' 'r.requestedAt = time.Now().Add(24 * time.Hour)'
 without 'S7 rows have the format of the store' s3api/rows TestFormats s3api/rows/codec.go \
   'if hasLater(reflect.TypeOf(v), store) {' 'if false {'
 

@@ -79,7 +79,7 @@ type Worker struct {
 	config   uint64
 	known    bool
 	led      []cluster.GroupID
-	reach    cluster.Reach
+	reach    cluster.BoundsTracker
 	buckets  []Bucket
 	walks    []*walk
 	again    time.Time // zero: not needed

@@ -90,7 +90,7 @@ func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage
 		return nil
 	}
 	row, err := s.row(ctx, b, key, version)
-	if err != nil || !rangestate.Undescribed(row) {
+	if err != nil || !rangestate.LacksAttributes(row) {
 		return err
 	}
 	return s.ask(ctx, b, true, func(ctx context.Context, src *source) error {

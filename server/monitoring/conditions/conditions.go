@@ -93,7 +93,7 @@ func (r *Row) condition(f *found) status.Condition {
 	}
 	c.Title = strings.NewReplacer("Node node-1", "This node", "node node-1", "this node").Replace(fill(c.Title, place)) // the name of the only node has no meaning
 	if c.Text == "" {
-		c.Text = fill(strings.ReplaceAll(r.Do, "%s'", cluster.Argument(place)+"'"), place) // the last word of a command
+		c.Text = fill(strings.ReplaceAll(r.Do, "%s'", cluster.ShellArgument(place)+"'"), place) // the last word of a command
 	}
 	return c
 }

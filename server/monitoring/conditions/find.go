@@ -196,7 +196,7 @@ func drivesCorrupt(v *View) []found {
 	}
 	return ofDrives(func(d *status.Drive) bool { return d.CorruptShards >= ManyCorruptShards && !d.Fails() }, func(_ *status.Drive, f *found) {
 		if used == 1 {
-			f.text = fmt.Sprintf("It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there", cluster.Argument(f.subject))
+			f.text = fmt.Sprintf("It is the only drive of the store, so cairn cannot rebuild the damaged objects: restore them from a backup, or delete them. Add another drive. Then 'cairn drive retire %s' moves the data there", cluster.ShellArgument(f.subject))
 		}
 	})(v)
 }

@@ -101,7 +101,7 @@ func (w *CapacityForecaster) load() {
 }
 
 func sampleUsage(t *cluster.Topology, spaces placement.Spaces, now time.Time) usageSample {
-	s := usageSample{At: now.Unix(), Used: map[string]int64{}, Moving: len(plan.Outgrown(t)) > 0}
+	s := usageSample{At: now.Unix(), Used: map[string]int64{}, Moving: len(plan.NeedReencoding(t)) > 0}
 	drives := fnv.New64a()
 	for _, d := range t.SortedDrives() {
 		if space := spaces[d.ID]; space.Total > 0 && d.State == cluster.DriveActive && d.HoldsShards() {

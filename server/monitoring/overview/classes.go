@@ -55,7 +55,7 @@ func Plans(e Evidence) (out []status.Plan) {
 	if e.KeysOnOneDisk {
 		others = placement.NoTolerance()
 	}
-	for _, id := range plan.SoonOutgrown(e.Topology) { // until there are better groups, all data of the class is in these
+	for _, id := range plan.WillNeedReencoding(e.Topology) { // until there are better groups, all data of the class is in these
 		if !slices.Contains(e.Outdated, id) && e.Occupied[placement.SameTarget(e.Topology.PGs[id].Class)] {
 			e.Unrewritten = append(slices.Clip(e.Unrewritten), id)
 		}

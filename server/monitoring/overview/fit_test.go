@@ -73,7 +73,7 @@ func mergeZone(t *testing.T, s *judgedStore, l placement.Load) status.ZonePlan {
 		top.Nodes[d.Node] = cluster.Node{ID: d.Node, Zone: d.Zone, State: cluster.NodeActive}
 	}
 	s.Protection = Protection(s.Evidence, &s.Status)
-	p, err := PlanZone(s.Evidence, &s.Status, l, plan.NodeLeaver(top, "c1"), "b", 0)
+	p, err := PlanZone(s.Evidence, &s.Status, l, plan.NodeRemoval(top, "c1"), "b", 0)
 	if err != nil {
 		t.Fatal(err)
 	}

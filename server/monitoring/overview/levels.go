@@ -21,7 +21,7 @@ import (
 type hardware struct {
 	topology      cluster.Topology          // every drive that is not removed is active
 	status        status.Status             // nodes, drives and voters, which all work
-	homes         []cluster.Drive           // see plan.Homes
+	homes         []cluster.Drive           // see plan.ShardDrives
 	sizes         map[storage.DriveID]int64 // from which the automatic level follows
 	available     map[storage.DriveID]int64 // bytes for shards, including those that are stored
 	usage         status.Usage
@@ -38,7 +38,7 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, 
 			h.topology.Drives[id] = d
 		}
 	}
-	h.homes = plan.Homes(&h.topology)
+	h.homes = plan.ShardDrives(&h.topology)
 	var known bool
 	if h.sizes, known = spaces.Sizes(h.homes); !known {
 		return nil, errors.New("not all drives have reported their size: try again when 'cairn status' shows that all drives are up")
@@ -111,7 +111,7 @@ func (h *hardware) obstacle(p cluster.Protection, class storage.StorageClass) er
 // votersWith returns the metadata groups that the store will have with some levels. The first level of an upgraded
 // store moves its voters.
 func (h *hardware) votersWith(p cluster.Protection) []status.Group {
-	next, drives := h.topology, plan.Staying(&h.topology)
+	next, drives := h.topology, plan.RemainingDrives(&h.topology)
 	if next.Protection = p; placement.HasLevel(&next, storage.Standard) {
 		next.Format = max(next.Format, cluster.Format4) // a plan is also shown before the upgrade is finalized
 	}
@@ -272,7 +272,7 @@ func (e Evidence) WithComingGroups() Evidence {
 		class  storage.StorageClass
 		scheme storage.Scheme
 	}
-	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.Homes(t)
+	open, last, homes := map[kind]bool{}, storage.PGID(math.MaxUint32), plan.ShardDrives(t)
 	for _, pg := range t.PGs {
 		medium := t.Protection.MediumOf(placement.SameTarget(pg.Class))
 		elsewhere := func(id storage.DriveID) bool { return medium != "" && t.Drives[id].Label.Medium() != medium }
@@ -385,7 +385,7 @@ func (h *hardware) withPlannedGroups(p cluster.Protection) cluster.Topology {
 // rewriteBytes returns how much of the stored data is in groups that are outgrown with other levels.
 func (h *hardware) rewriteBytes(p cluster.Protection, load placement.Load) int64 {
 	t := h.withPlannedGroups(p)
-	old := plan.Outgrown(&t)
+	old := plan.NeedReencoding(&t)
 	maps.DeleteFunc(t.PGs, func(id storage.PGID, _ cluster.PG) bool { _, found := slices.BinarySearch(old, id); return !found })
 	return load.ObjectBytes(&t)
 }

@@ -41,8 +41,8 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 	if t.Protection.Store, err = cluster.ParseLevel(level); err != nil {
 		panic(err)
 	}
-	if sizes, _ := w.l.Spaces.Sizes(plan.Homes(t)); level == "auto" {
-		t.Protection.Store = placement.AutoLevel(plan.Homes(t), sizes)
+	if sizes, _ := w.l.Spaces.Sizes(plan.ShardDrives(t)); level == "auto" {
+		t.Protection.Store = placement.AutoLevel(plan.ShardDrives(t), sizes)
 	}
 	a, _ := ParseAssignment(media)
 	t.Protection = a.applyTo(t.Protection)
@@ -53,7 +53,7 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 
 func (w mediaStore) grow() {
 	for _, small := range []bool{false, true} {
-		for _, pg := range placement.BuildPGs(w.plan(small), plan.Homes(w.t), 16) {
+		for _, pg := range placement.BuildPGs(w.plan(small), plan.ShardDrives(w.t), 16) {
 			pg.ID, pg.DirtySince, pg.Previous = storage.PGID(len(w.t.PGs)+1), make([]storage.Epoch, len(pg.Drives)), make([]storage.DriveID, len(pg.Drives))
 			w.t.PGs[pg.ID] = pg
 		}
@@ -61,7 +61,7 @@ func (w mediaStore) grow() {
 }
 
 func (w mediaStore) plan(small bool) placement.Plan {
-	p, _ := placement.PlanFor(w.t.Protection, storage.Standard, plan.Homes(w.t), small)
+	p, _ := placement.PlanFor(w.t.Protection, storage.Standard, plan.ShardDrives(w.t), small)
 	return p
 }
 
@@ -72,15 +72,15 @@ func (w mediaStore) edit(n int, f func(*cluster.Drive)) {
 }
 
 func (w mediaStore) capacity() int64 {
-	sizes, _ := w.l.Spaces.Sizes(plan.Homes(w.t))
-	return placement.UsableBytes(placement.Capacity(w.t.Protection, storage.Standard, plan.Homes(w.t), sizes))
+	sizes, _ := w.l.Spaces.Sizes(plan.ShardDrives(w.t))
+	return placement.UsableBytes(placement.Capacity(w.t.Protection, storage.Standard, plan.ShardDrives(w.t), sizes))
 }
 
 func TestRetirementCannotOverfillAMedium(t *testing.T) {
 	for _, c := range [][2]string{{"asssshhhhhh", "drives=2"}, {"asshh bsshh csshh", "zone"}, {"assshh bssshh cssshh", "auto"}} {
 		w := newMediaStore(c[0], c[1], "hdd,STANDARD=ssd", 0.7)
 		was, data := w.plan(false).Scheme, w.capacity()/10*7
-		p := PlanRemoval(w.t, w.s.Drives, func() placement.Load { return w.l }, []plan.Leaver{plan.DriveLeaver(w.t.Drives[storage.DriveID{1}])})
+		p := PlanRemoval(w.t, w.s.Drives, func() placement.Load { return w.l }, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])})
 		w.edit(1, func(d *cluster.Drive) { d.Leaving = true })
 		if len(p.Refused) == 0 && data > w.capacity() {
 			t.Errorf("%v: accepted; %v -> %v, %d GiB into %d GiB; %+v", c, was, w.plan(false).Scheme, data>>30, w.capacity()>>30, p)
@@ -91,10 +91,10 @@ func TestRetirementCannotOverfillAMedium(t *testing.T) {
 func TestWrongLabelCannotOverfillAMedium(t *testing.T) {
 	w := newMediaStore("asssshhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.7)
 	w.edit(1, func(d *cluster.Drive) { d.Label = "" })
-	w.t.Protection, _ = plan.FollowMedia(w.t, func() placement.Load { return w.l })
+	w.t.Protection, _ = plan.AdaptToMedia(w.t, func() placement.Load { return w.l })
 	w.grow()
 	if data := w.l.ObjectBytes(w.t); data > w.capacity() {
-		t.Errorf("%d GiB into %d GiB as %v; outgrown %v, displaced %v", data>>30, w.capacity()>>30, w.plan(false).Scheme, plan.Outgrown(w.t), w.t.Protection.Displaced)
+		t.Errorf("%d GiB into %d GiB as %v; outgrown %v, displaced %v", data>>30, w.capacity()>>30, w.plan(false).Scheme, plan.NeedReencoding(w.t), w.t.Protection.Displaced)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestLeavingAMediumNeedsConfirmationWithUnknownSizes(t *testing.T) {
 
 func TestAutoLevelRespectsTheMedium(t *testing.T) {
 	w := newMediaStore("asshhhhhhhhh", "auto", "hdd,STANDARD=ssd", 0)
-	w.t.Protection.Store.Drives = 1 // as FollowDrives keeps it
+	w.t.Protection.Store.Drives = 1 // as AdaptToDrives keeps it
 	if p, _ := PlanProtect(w.t, w.s, w.l, false, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}}); p.Refused != "" {
 		t.Errorf("got the refusal %q, want the automatic level to be accepted", p.Refused)
 	}
@@ -122,8 +122,8 @@ func TestAutoLevelRespectsTheMedium(t *testing.T) {
 
 func TestClassWithoutMediumFitsInWhatIsLeft(t *testing.T) {
 	w := newMediaStore("assshhhhhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.7)
-	ia, _ := placement.PlanFor(w.t.Protection, "STANDARD_IA", plan.Homes(w.t), false)
-	pg := placement.BuildPGs(ia, plan.Homes(w.t), 1)[0]
+	ia, _ := placement.PlanFor(w.t.Protection, "STANDARD_IA", plan.ShardDrives(w.t), false)
+	pg := placement.BuildPGs(ia, plan.ShardDrives(w.t), 1)[0]
 	pg.ID, pg.DirtySince, pg.Previous = 99, make([]storage.Epoch, len(pg.Drives)), make([]storage.DriveID, len(pg.Drives))
 	w.t.PGs[99] = pg
 	for _, id := range pg.Drives {
@@ -139,11 +139,11 @@ func TestClassWithoutMediumFitsInWhatIsLeft(t *testing.T) {
 func TestMediumWithEnoughSpaceCanLoseADrive(t *testing.T) {
 	w := newMediaStore("asssshhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.4)
 	load := func() placement.Load { return w.l }
-	if p := PlanRemoval(w.t, w.s.Drives, load, []plan.Leaver{plan.DriveLeaver(w.t.Drives[storage.DriveID{1}])}); len(p.Refused) > 0 {
+	if p := PlanRemoval(w.t, w.s.Drives, load, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])}); len(p.Refused) > 0 {
 		t.Errorf("got the refusals %v, want the drive to be removable", p.Refused)
 	}
 	w.edit(1, func(d *cluster.Drive) { d.Label = "" })
-	if next, ok := plan.FollowMedia(w.t, load); !ok || len(next.Displaced) > 0 {
+	if next, ok := plan.AdaptToMedia(w.t, load); !ok || len(next.Displaced) > 0 {
 		t.Errorf("want no displaced class, got %v, %v", next.Displaced, ok)
 	}
 }

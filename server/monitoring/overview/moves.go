@@ -129,7 +129,7 @@ func (m *moveTotal) add(bytes int64, g chunkSample) {
 
 // scan examines all placement groups whose data is to be moved, repaired or rewritten. It returns their number.
 func (w *MoveTracker) scan(ctx context.Context, t *cluster.Topology, l *MovesReport) int64 {
-	old := plan.Outgrown(t)
+	old := plan.NeedReencoding(t)
 	done := w.reencodedGroups(ctx, t, old)
 	var busy []cluster.PG
 	drives := map[storage.DriveID]bool{}
@@ -153,7 +153,7 @@ func (w *MoveTracker) scan(ctx context.Context, t *cluster.Topology, l *MovesRep
 		m.add(bytes, g)
 	}
 	slices.SortFunc(busy, func(a, b cluster.PG) int { return cmp.Compare(a.ID, b.ID) })
-	removals, fresh := plan.Leavers(t), 0
+	removals, fresh := plan.Removals(t), 0
 	for i := range busy {
 		pg := &busy[i]
 		whole := int64(0)
@@ -206,7 +206,7 @@ func (w *MoveTracker) reencodedGroups(ctx context.Context, t *cluster.Topology, 
 // needsMovement reports whether a position of a group is on a drive that is not up, lacks data or is being removed.
 func needsMovement(t *cluster.Topology, pg *cluster.PG) bool {
 	for i, id := range pg.Drives {
-		if pg.DirtySince[i] != 0 || t.Drives[id].State != cluster.DriveActive || plan.Leaves(t, id) {
+		if pg.DirtySince[i] != 0 || t.Drives[id].State != cluster.DriveActive || plan.IsLeaving(t, id) {
 			return true
 		}
 	}
@@ -300,10 +300,10 @@ func (g chunkSample) chunksIn(bytes int64) int64 {
 
 // addPositions adds the data that the positions of a group lack, or have to give to other drives. It reports whether a
 // position is on a drive that is being removed.
-func (w *MoveTracker) addPositions(t *cluster.Topology, pg *cluster.PG, removals []plan.Leaver, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
+func (w *MoveTracker) addPositions(t *cluster.Topology, pg *cluster.PG, removals []plan.Removal, sizes map[storage.DriveID]map[storage.PGID]int64, whole int64,
 	add func(kind, who string, bytes int64)) (onRemovedDrive bool) {
 	who := func(id storage.DriveID) string {
-		i := slices.IndexFunc(removals, func(l plan.Leaver) bool { return slices.Contains(l.Drives, id) })
+		i := slices.IndexFunc(removals, func(l plan.Removal) bool { return slices.Contains(l.Drives, id) })
 		if i < 0 {
 			return ""
 		}
@@ -311,15 +311,15 @@ func (w *MoveTracker) addPositions(t *cluster.Topology, pg *cluster.PG, removals
 	}
 	for i, id := range pg.Drives {
 		lacks := max(0, whole-sizes[id][pg.ID])
-		switch plan.FillingOf(t, pg, i) {
+		switch plan.FillReasonOf(t, pg, i) {
 		case plan.FillMissing:
 			add(status.MoveRepair, "", lacks)
 		case plan.FillLeaving:
 			add(status.MoveRemove, who(pg.Previous[i]), lacks)
-		case plan.FillEven:
+		case plan.FillBalance:
 			add(status.MoveEven, "", lacks)
 		}
-		if plan.Leaves(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
+		if plan.IsLeaving(t, id) && t.Drives[id].State != cluster.DriveRemoved { // else it has left, and its place is vacant
 			add(status.MoveRemove, who(id), whole)
 			onRemovedDrive = true
 		}

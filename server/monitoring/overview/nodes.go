@@ -31,7 +31,7 @@ func Nodes(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, unsure b
 			}
 		}
 		if row.Leaving = n.Leaving; n.Leaving {
-			l := plan.NodeLeaver(t, id)
+			l := plan.NodeRemoval(t, id)
 			row.Trouble = strings.TrimPrefix(row.Trouble+"; leaving: "+l.Text(plan.RemainsOn(t, l.Drives)), "; ")
 		}
 		if n.DownSinceMS != 0 && row.State != status.Unknown {

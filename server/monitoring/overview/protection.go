@@ -187,7 +187,7 @@ func (v *protectionView) shardsOf(pg *cluster.PG) (complete [][]placement.Locati
 		case v.failures && !v.works(id):
 		case !v.missingShards || pg.DirtySince[i] == 0:
 			complete = append(complete, []placement.Location{v.locate(id)})
-		case plan.ByChoice(v.Topology, pg, i) && v.works(pg.Previous[i]):
+		case plan.IsVoluntaryMove(v.Topology, pg, i) && v.works(pg.Previous[i]):
 			complete = append(complete, []placement.Location{v.locate(id), v.locate(pg.Previous[i])})
 		}
 	}
@@ -251,7 +251,7 @@ func (v *protectionView) oneCopyByChoice() string {
 	case cluster.LevelNone:
 		return "There is one copy of each object: if a drive fails, you need your backup."
 	case cluster.LevelRedundant:
-		if p, err := placement.PlanFor(t.Protection, storage.Standard, plan.Homes(t), false); err == nil && p.Scheme.M == 0 {
+		if p, err := placement.PlanFor(t.Protection, storage.Standard, plan.ShardDrives(t), false); err == nil && p.Scheme.M == 0 {
 			return "cairn keeps one copy and relies on your RAID."
 		}
 	}

@@ -22,7 +22,7 @@ type ReencodeReport struct {
 // WithoutOutdatedGroups returns the topology without the placement groups that the store has outgrown, and the IDs of
 // these groups. Their data is stored in another way than new data, but that is not an error.
 func WithoutOutdatedGroups(t *cluster.Topology) (fit *cluster.Topology, old []storage.PGID) {
-	old = plan.Outgrown(t)
+	old = plan.NeedReencoding(t)
 	if len(old) == 0 {
 		return t, nil
 	}

@@ -16,8 +16,8 @@ import (
 )
 
 // ResolveRemovals returns the drives and nodes that an operator means. self is the node that received the request.
-func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []status.Drive, who status.RemovalTarget) (all []plan.Leaver, err error) {
-	bad := func(kind errs.Kind, format string, args ...any) ([]plan.Leaver, error) {
+func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, drives []status.Drive, who status.RemovalTarget) (all []plan.Removal, err error) {
+	bad := func(kind errs.Kind, format string, args ...any) ([]plan.Removal, error) {
 		return nil, errs.Newf(kind, "leave", "", format, args...)
 	}
 	if !inCluster && who.Drive == "" {
@@ -28,7 +28,7 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 		for _, n := range t.SortedNodes() {
 			zones = append(zones, string(n.Zone))
 			if string(n.Zone) == who.Zone {
-				all = append(all, plan.NodeLeaver(t, n.ID))
+				all = append(all, plan.NodeRemoval(t, n.ID))
 			}
 		}
 		if len(all) == 0 {
@@ -51,7 +51,7 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 		return bad(errs.NotFound, "this server is not a node of a cluster and knows no node %q: specify only the drive's directory", node)
 	}
 	if who.Drive == "" {
-		return []plan.Leaver{plan.NodeLeaver(t, node)}, nil
+		return []plan.Removal{plan.NodeRemoval(t, node)}, nil
 	}
 	var paths []string
 	for _, row := range drives {
@@ -62,7 +62,7 @@ func ResolveRemovals(t *cluster.Topology, self cluster.NodeID, inCluster bool, d
 		case row.ID == "" || d.Node != node:
 		case row.Path == who.Drive, strings.HasSuffix(who.Drive, "/"+row.Path), strings.HasSuffix(row.Path, "/"+who.Drive) && isUniqueSuffix(drives, &row, who.Drive), len(who.Drive) >= 8 && strings.HasPrefix(row.ID, who.Drive):
 			d.Path = row.Path
-			return []plan.Leaver{plan.DriveLeaver(d)}, nil
+			return []plan.Removal{plan.DriveRemoval(d)}, nil
 		default:
 			paths = append(paths, row.Path)
 		}
@@ -98,7 +98,7 @@ func suggestNames(name string, known []string) string {
 
 // PlanRemoval determines the consequences of a removal. drives is what is known about all drives now. load is called
 // only if a class has a medium.
-func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placement.Load, all []plan.Leaver) (p status.RemovalPlan) {
+func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placement.Load, all []plan.Removal) (p status.RemovalPlan) {
 	after, gone := *t, map[storage.DriveID]bool{}
 	after.Drives = maps.Clone(t.Drives)
 	for _, l := range all {
@@ -117,13 +117,13 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
 		return p
 	}
-	if len(plan.Homes(&after)) == 0 {
+	if len(plan.ShardDrives(&after)) == 0 {
 		p.Refused, p.Final = []string{"only drives with the label meta would be left, and they hold no object data: add another drive first"}, true
 		return p
 	}
-	estimateDataMovement(&after, gone, plan.Homes(&after), drives, &p)
+	estimateDataMovement(&after, gone, plan.ShardDrives(&after), drives, &p)
 	if len(p.Refused) == 0 {
-		p.Refused = mediumOverflows(&after, gone, plan.Homes(&after), drives)
+		p.Refused = mediumOverflows(&after, gone, plan.ShardDrives(&after), drives)
 	}
 	if len(p.Refused) == 0 && len(t.Protection.Media) > 0 {
 		p.Refused = classesOverflow(&after, gone, load())
@@ -157,7 +157,7 @@ func weakerText(class storage.StorageClass, now, afterwards placement.Survival) 
 
 // remainingDrives returns the drives that are not being removed.
 func remainingDrives(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.Leaves(t, d.ID) })
+	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.IsLeaving(t, d.ID) })
 }
 
 // metadataToleranceOn returns which failures the metadata survives with its voters on these drives.
@@ -218,7 +218,7 @@ func estimateDataMovement(t *cluster.Topology, gone map[storage.DriveID]bool, st
 		}
 		switch {
 		case n == 0:
-		case plan.Cramped(t, &pg):
+		case plan.LacksReplacementDrive(t, &pg):
 			p.Rewritten++
 			whole := int64(float64(shard) * float64(pg.Scheme.K) * overhead(overheads, t.Protection, &pg, stay))
 			p.Bytes += whole

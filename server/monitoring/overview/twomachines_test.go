@@ -74,7 +74,7 @@ func TestWitnessIsNoSpaceForObjects(t *testing.T) {
 	if used := sampleUsage(top, spaces, time.Now()).Used["a"]; used != 600 {
 		t.Errorf("the forecast counts %d used bytes, want 600", used)
 	}
-	if p := PlanRemoval(top, s.Drives, nil, []plan.Leaver{plan.NodeLeaver(top, "a1")}); !p.Final {
+	if p := PlanRemoval(top, s.Drives, nil, []plan.Removal{plan.NodeRemoval(top, "a1")}); !p.Final {
 		t.Errorf("the last node with shards may leave: %+v", p)
 	}
 }

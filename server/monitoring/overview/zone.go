@@ -19,7 +19,7 @@ func ZoneChangeObstacle(t *cluster.Topology, s *status.Status) string {
 	if t.Format < cluster.Format4 {
 		return "a zone cannot be changed until the upgrade is finalized: 'cairn status' shows what it waits for"
 	}
-	if removals := plan.Leavers(t); len(removals) > 0 {
+	if removals := plan.Removals(t); len(removals) > 0 {
 		return fmt.Sprintf("a zone cannot be changed while %s is being removed: wait until 'cairn status' no longer lists it", removals[0].Name)
 	}
 	for _, n := range s.Nodes {
@@ -40,7 +40,7 @@ func ZoneChangeObstacle(t *cluster.Topology, s *status.Status) string {
 
 // PlanZone determines the effect of putting a node with its drives, or one drive, into a zone. s, e and load describe
 // the store now. voters is the configured number of voters, or 0. It fails if the size of a drive is unknown.
-func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver, zone cluster.Zone, voters int) (status.ZonePlan, error) {
+func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Removal, zone cluster.Zone, voters int) (status.ZonePlan, error) {
 	p := status.ZonePlan{Who: who.Name, From: string(who.Zone), To: string(zone), Now: *s.Protection, Immediately: *s.Protection, Finally: *s.Protection}
 	if who.Zone == zone {
 		return p, nil
@@ -70,7 +70,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Leaver
 
 	t.PGs = after.withPlannedGroups(t.Protection).PGs
 	e.Topology, e.Unrewritten, e.Outdated = t, nil, nil
-	for _, id := range plan.Outgrown(t) {
+	for _, id := range plan.NeedReencoding(t) {
 		if bytes := load.ObjectBytes(&cluster.Topology{PGs: map[storage.PGID]cluster.PG{id: t.PGs[id]}}); bytes > 0 {
 			e.Unrewritten, p.RewriteBytes = append(e.Unrewritten, id), p.RewriteBytes+bytes
 		} else {
@@ -117,7 +117,7 @@ func lostTolerance(before, after status.Tolerance) bool {
 }
 
 // withZone returns a copy of a topology in which a node or a drive has another zone.
-func withZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.Topology {
+func withZone(t *cluster.Topology, who plan.Removal, zone cluster.Zone) *cluster.Topology {
 	next := *t
 	next.Nodes, next.Drives = maps.Clone(t.Nodes), maps.Clone(t.Drives)
 	for _, id := range who.Drives {
@@ -134,7 +134,7 @@ func withZone(t *cluster.Topology, who plan.Leaver, zone cluster.Zone) *cluster.
 
 // settledVoters returns a metadata group whose voters have moved to where they belong in a topology.
 func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
-	group, drives := status.Group{Leader: "any"}, plan.Staying(t) // including witnesses
+	group, drives := status.Group{Leader: "any"}, plan.RemainingDrives(t) // including witnesses
 	ids := plan.ChooseVoters(drives, voters, len(s.Nodes) == 0)
 	if len(s.Nodes) > 1 && plan.VotersByNode(t, drives) {
 		ids = placement.NodeVoters(drives, voters, plan.Primary(t, drives))

@@ -24,7 +24,7 @@ func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 		}
 		s.Groups = []status.Group{settledVoters(top, s, 0)}
 		s.Protection = Protection(Evidence{Topology: top}, s)
-		p, err := PlanZone(Evidence{Topology: top}, s, load, plan.NodeLeaver(top, "c2"), "a", 0)
+		p, err := PlanZone(Evidence{Topology: top}, s, load, plan.NodeRemoval(top, "c2"), "a", 0)
 		if err != nil || !p.Now.Zone || !p.Finally.Zone || p.RewriteBytes != 180<<20 || (p.Refused != "") != refused {
 			t.Errorf("%d bytes free: %+v, %v", free, p, err)
 		}

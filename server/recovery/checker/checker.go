@@ -70,7 +70,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	cfg := verify.Config{
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
 		Now: c.Now, Progress: progress, BucketName: c.Meta.BucketNames(ctx), Lead: meta.transferLeader,
-		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.Outgrown, Keeps: c.Meta.Keeps,
+		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
 	}
 	for _, d := range c.Controller.Drives() {
 		cfg.Drives = append(cfg.Drives, verify.Drive{ID: d.ID(), Path: d.Dir(), Store: d, Scan: scanner(d)})

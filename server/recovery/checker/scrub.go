@@ -124,7 +124,7 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	t := n.Controller.Topology()
 	for _, d := range n.Groups.Damaged() {
 		problems = append(problems, status.Problem{
-			Kind: verify.KindReplica, Drive: n.Controller.Folder(t.Drives[d.Drive]),
+			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
 			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --to DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
 		})
 	}

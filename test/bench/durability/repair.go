@@ -55,7 +55,7 @@ func (s *store) lose(gone func(cluster.Drive) bool, rebuild bool) repairs {
 			}
 			home, size := id, float64(s.bytes[pgID])
 			if !rebuild {
-				if home = plan.HomeOf(s.t, &pg, i).ID; home.IsZero() {
+				if home = plan.ReplacementDrive(s.t, &pg, i).ID; home.IsZero() {
 					r.homes = false
 					continue
 				}

@@ -14,7 +14,7 @@ func TestAFreedCopyIsSetAsideAgain(t *testing.T) {
 		var dir string
 		for _, g := range s.Groups.Status() {
 			if g.Group == cluster.FirstRange {
-				id, dir = g.Replicas[0].ID, s.Controller.Folder(s.Controller.Topology().Drives[g.Replicas[0].Drive])
+				id, dir = g.Replicas[0].ID, s.Controller.DriveDir(s.Controller.Topology().Drives[g.Replicas[0].Drive])
 			}
 		}
 		for round := range 3 {

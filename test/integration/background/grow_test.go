@@ -43,7 +43,7 @@ func (s *store) reopen(zones, drives int, workers bool) {
 func (s *store) lifted() {
 	s.Helper()
 	wait.Until(s.T, 20*time.Minute, "all is written anew", func() bool {
-		return s.Controller.Topology().NextPG > 1 && len(plan.Outgrown(s.Controller.Topology())) == 0
+		return s.Controller.Topology().NextPG > 1 && len(plan.NeedReencoding(s.Controller.Topology())) == 0
 	})
 	st := s.Core.Status(s.Context())
 	if r := st.Redundancy; r.ReencodeObjects != 0 || r.ReencodeBytes != 0 || !st.Proof.OK || !planOf(&st, storage.Standard).Met {

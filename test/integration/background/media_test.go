@@ -108,7 +108,7 @@ func (s *mixedStore) awaitRewrite() {
 	s.Helper()
 	wait.Until(s.T, 30*time.Minute, "all data is rewritten", func() bool {
 		time.Sleep(5 * time.Second)
-		return len(plan.SoonOutgrown(s.Controller.Topology())) == 0
+		return len(plan.WillNeedReencoding(s.Controller.Topology())) == 0
 	})
 }
 

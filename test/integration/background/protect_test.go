@@ -63,7 +63,7 @@ func TestProtectionIsLoweredAndRaised(t *testing.T) {
 				if len(st.Warnings) > 0 && step.level != "auto" {
 					t.Fatalf("want no warning, got %q", st.Warnings)
 				}
-				if len(plan.Outgrown(top)) > 0 || st.Protection.Text != step.text {
+				if len(plan.NeedReencoding(top)) > 0 || st.Protection.Text != step.text {
 					return fmt.Errorf("status says %q", st.Protection.Text)
 				}
 				return nil

@@ -42,7 +42,7 @@ func (s *store) awaitRewrites() {
 	time.Sleep(20 * time.Second)
 	wait.Until(s.T, time.Hour, "all data is rewritten", func() bool {
 		time.Sleep(5 * time.Second)
-		return len(plan.Outgrown(s.Controller.Topology())) == 0
+		return len(plan.NeedReencoding(s.Controller.Topology())) == 0
 	})
 }
 

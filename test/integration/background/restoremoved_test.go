@@ -75,7 +75,7 @@ func TestBackupBeforeDisksWereExchangedIsRestored(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		var dirs []string
 		for _, d := range old {
-			dirs = append(dirs, s.Controller.Folder(d))
+			dirs = append(dirs, s.Controller.DriveDir(d))
 			if err := s.Controller.RetireDrive(s.Context(), d.ID, true); err != nil {
 				t.Fatal(err)
 			}

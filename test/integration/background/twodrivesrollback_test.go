@@ -235,7 +235,7 @@ func (s *few) fillTables() {
 func (s *few) follower() int {
 	for _, g := range s.Groups.Status() {
 		for _, r := range g.Replicas {
-			if g.Group == cluster.FirstRange && r.ID == g.Leader && s.Controller.Folder(s.Controller.Topology().Drives[r.Drive]) == driveDir(1) {
+			if g.Group == cluster.FirstRange && r.ID == g.Leader && s.Controller.DriveDir(s.Controller.Topology().Drives[r.Drive]) == driveDir(1) {
 				return 2
 			}
 		}

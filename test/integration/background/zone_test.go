@@ -50,7 +50,7 @@ func (s *store) awaitZones(want string) {
 				zones += string(d.Drive.Zone)
 			}
 		}
-		if old := plan.Outgrown(s.Controller.Topology()); zones != want || !st.Protection.Planned.Zone || len(old) > 0 {
+		if old := plan.NeedReencoding(s.Controller.Topology()); zones != want || !st.Protection.Planned.Zone || len(old) > 0 {
 			return fmt.Errorf("zones %s, %d outgrown groups: %s %v", zones, len(old), st.Protection.Text, st.Warnings)
 		}
 		return nil

@@ -494,7 +494,7 @@ func advisedStates() []advised {
 			s.nodes["c2"].halt()
 			s.condition("node-away:c2", true)
 		}, text: func(s *advisedStore) string {
-			_, failed := s.run("cairn drive replace " + cluster.Argument("c2:"+s.nodes["c2"].drive("c", 1)))
+			_, failed := s.run("cairn drive replace " + cluster.ShellArgument("c2:"+s.nodes["c2"].drive("c", 1)))
 			return failed
 		}, last: func(s *advisedStore) { s.condition("node-away:c2", false) }},
 		{name: "node away while the authority is replaced", nodes: []string{"a1", "b1", "c1", "c2"}, from: "was down when the cluster got its new certificate authority", cause: func(s *advisedStore) {

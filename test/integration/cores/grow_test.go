@@ -69,7 +69,7 @@ func TestGrowAndShrink(t *testing.T) {
 					t.Logf("%+v", pg)
 				}
 			}
-			t.Fatalf("never: %s: %+v %v outgrown %v", what, st.Redundancy, st.Warnings, plan.Outgrown(asked.Controller.Topology()))
+			t.Fatalf("never: %s: %+v %v outgrown %v", what, st.Redundancy, st.Warnings, plan.NeedReencoding(asked.Controller.Topology()))
 		}
 		lies := func(scheme storage.Scheme) func(*cluster.Topology) bool {
 			return func(tp *cluster.Topology) bool {
@@ -77,7 +77,7 @@ func TestGrowAndShrink(t *testing.T) {
 				for _, pg := range tp.PGs {
 					there = there || pg.Class == storage.Standard && pg.Scheme == scheme
 				}
-				return there && len(plan.Outgrown(tp)) == 0
+				return there && len(plan.NeedReencoding(tp)) == 0
 			}
 		}
 		within("written anew over six nodes", lies(storage.Scheme{K: 3, M: 3}))

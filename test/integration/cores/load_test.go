@@ -33,7 +33,7 @@ const loadPeriod = time.Second
 func beginBalanced(t *testing.T, nodesPerZone int, threshold float64) *netcluster.Cluster {
 	return begin(t, cores.Options{Zones: 3, NodesPerZone: nodesPerZone, Seed: seed.Of(t), Workers: true, Plaintext: true, Tune: func(tune *core.Tuning) {
 		tune.SplitEvery, tune.LeadersRest = loadPeriod, 3*loadPeriod
-		tune.Load = balancer.Config{Threshold: threshold, Every: loadPeriod, Rest: 3 * loadPeriod, CopyAfter: 3 * loadPeriod, MergeAfter: 5 * loadPeriod}
+		tune.Load = balancer.Config{Threshold: threshold, Every: loadPeriod, Cooldown: 3 * loadPeriod, CopyAfter: 3 * loadPeriod, MergeAfter: 5 * loadPeriod}
 	}})
 }
 
@@ -240,6 +240,6 @@ func TestHistoriesAreLinearizableWhileRangesFollowLoad(t *testing.T) {
 	tier.Integration(t)
 	histories(t, []string{"a", "a/", "b", "b/c", "c", "d", "d/", "e"}, func(tune *core.Tuning) {
 		tune.SplitEvery, tune.LeadersRest = loadPeriod, loadPeriod
-		tune.Load = balancer.Config{Threshold: 1, Every: loadPeriod, Rest: loadPeriod, CopyAfter: loadPeriod, MergeAfter: loadPeriod}
+		tune.Load = balancer.Config{Threshold: 1, Every: loadPeriod, Cooldown: loadPeriod, CopyAfter: loadPeriod, MergeAfter: loadPeriod}
 	})
 }

@@ -201,7 +201,7 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	defer end(t, c)
 	time.Sleep(time.Hour) // the data is written again for three zones
 	wait.Until(t, time.Hour, "no placement group is outgrown", func() bool {
-		return len(plan.Outgrown(coreAt(first).Controller.Topology())) == 0
+		return len(plan.NeedReencoding(coreAt(first).Controller.Topology())) == 0
 	})
 	if rotated {
 		old := identityOf(t, first).Pin()

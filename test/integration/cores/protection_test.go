@@ -376,7 +376,7 @@ func (h *protectionHistory) checkSentence() {
 func (h *protectionHistory) hasOrphans() (found bool) {
 	for _, c := range h.cores() {
 		for _, d := range c.Controller.Drives() {
-			for _, pg := range plan.Outgrown(c.Controller.Topology()) {
+			for _, pg := range plan.NeedReencoding(c.Controller.Topology()) {
 				if err := d.List(h.Context(), pg, storage.ChunkID{}, func(storage.ShardInfo) bool { found = true; return false }); err != nil {
 					h.Fatal(err)
 				}
@@ -401,7 +401,7 @@ func (h *protectionHistory) settle() {
 	}
 	wait.NoError(h.T, 2*patience, func() error {
 		time.Sleep(10 * time.Second)
-		if top := c.Controller.Topology(); len(plan.Leavers(top)) > 0 || slices.ContainsFunc(plan.Outgrown(top), func(id storage.PGID) bool { return !top.PGs[id].Closed }) {
+		if top := c.Controller.Topology(); len(plan.Removals(top)) > 0 || slices.ContainsFunc(plan.NeedReencoding(top), func(id storage.PGID) bool { return !top.PGs[id].Closed }) {
 			return errors.New("drives still leave, or groups are still to be closed")
 		}
 		p := c.Status(h.Context()).Protection

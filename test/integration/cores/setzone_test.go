@@ -46,8 +46,8 @@ func TestNodesChangeZones(t *testing.T) {
 						return fmt.Errorf("%s is recorded in zone %s, uses %s and has saved %s", n.Name, recorded, used, saved)
 					}
 				}
-				if p := st.Protection; len(top.SortedDrives()) != 6 || len(plan.Outgrown(top)) > 0 || !p.Node || p.Zone != (zones[0] != zones[1]) {
-					return fmt.Errorf("%d drives, outgrown %v: %s", len(top.SortedDrives()), plan.Outgrown(top), p.Text)
+				if p := st.Protection; len(top.SortedDrives()) != 6 || len(plan.NeedReencoding(top)) > 0 || !p.Node || p.Zone != (zones[0] != zones[1]) {
+					return fmt.Errorf("%d drives, outgrown %v: %s", len(top.SortedDrives()), plan.NeedReencoding(top), p.Text)
 				}
 				return nil
 			})

@@ -35,9 +35,9 @@ func fillings() *cluster.Topology {
 
 func TestFillingIsComputedForEachGroup(t *testing.T) {
 	top := fillings()
-	for id, want := range map[storage.PGID]Filling{1: NotFilling, 2: NotFilling, 3: FillMissing, 4: FillMissing, 5: FillMissing, 6: FillLeaving, 7: FillEven} {
+	for id, want := range map[storage.PGID]FillReason{1: NotFilling, 2: NotFilling, 3: FillMissing, 4: FillMissing, 5: FillMissing, 6: FillLeaving, 7: FillBalance} {
 		pg := top.PGs[id]
-		if got := FillingOf(top, &pg, 0); got != want {
+		if got := FillReasonOf(top, &pg, 0); got != want {
 			t.Errorf("group %d: %d, want %d", id, got, want)
 		}
 	}
@@ -49,7 +49,7 @@ func TestPausedMovementStillRestoresRedundancy(t *testing.T) {
 	both := top.PGs[7] // one position only moves, the other one lacks redundancy
 	both.ID, both.Drives, both.DirtySince = 8, []storage.DriveID{testID(1), testID(4)}, []storage.Epoch{1, 5}
 	top.PGs[8] = both
-	urgent := Urgent(top)
+	urgent := RepairTopology(top)
 	for id, want := range map[storage.PGID]storage.Epoch{1: 0, 2: 5, 3: 5, 4: 1, 5: 5, 6: 0, 7: 0, 8: 1} {
 		if got := urgent.PGs[id].DirtySince[0]; got != want {
 			t.Errorf("group %d is to be filled since epoch %d, want %d", id, got, want)
@@ -58,7 +58,7 @@ func TestPausedMovementStillRestoresRedundancy(t *testing.T) {
 	if top.PGs[6].DirtySince[0] != 1 {
 		t.Error("the topology was changed")
 	}
-	if top.Paused = false; Urgent(top) != top {
+	if top.Paused = false; RepairTopology(top) != top {
 		t.Error("without a pause, everything is to be filled")
 	}
 }

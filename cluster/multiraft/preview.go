@@ -8,10 +8,11 @@ import (
 	"cairn/storage/errs"
 )
 
-// Foresee calls fn with the state that a local replica will have when it has applied its log up to the last command for
-// which matters returns true. It changes nothing. A replica without a quorum cannot replay its log, so after a power
-// cut its state may lack commands that were committed long before. Errors: NotFound, Unavailable, and those of Apply.
-func (h *Host) Foresee(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error {
+// PreviewState calls fn with the state that a local replica will have when it has applied its log up to the last
+// command for which matters returns true. It changes nothing. A replica without a quorum cannot replay its log, so
+// after a power cut its state may lack commands that were committed long before. Errors: NotFound, Unavailable, and
+// those of Apply.
+func (h *Host) PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error {
 	r := h.replica(id)
 	if r == nil || r.markerPoint().Index == 0 {
 		return errs.New(errs.NotFound, "multiraft.foresee", string(id), "the replica does not run here, or is empty")

@@ -43,8 +43,9 @@ func (ds *driveStore) mayBeNeeded(g cluster.GroupID, id cluster.ReplicaID, other
 	return filled != nil, err
 }
 
-// keep sets a copy of the drive's stores aside, if a stopped replica may be needed. The caller holds the host's lock.
-func (ds *driveStore) keep(g cluster.GroupID, id cluster.ReplicaID, others int) error {
+// archiveIfNeeded sets a copy of the drive's stores aside, if a stopped replica may be needed. The caller holds the
+// host's lock.
+func (ds *driveStore) archiveIfNeeded(g cluster.GroupID, id cluster.ReplicaID, others int) error {
 	needed, err := ds.mayBeNeeded(g, id, others)
 	if err != nil || !needed {
 		return err

@@ -221,7 +221,7 @@ func TestOldReleaseGetsNoSession(t *testing.T) {
 		for _, format := range []cluster.Format{0, cluster.FormatNewest - 1, cluster.FormatNewest} { // the first release does not say which it knows
 			h := m.n("b1").p.ctl.hello()
 			h.Format = uint32(format)
-			resp, err := leader.session(t.Context(), &nodepb.SessionRequest{Hello: h})
+			resp, err := leader.grantSession(t.Context(), &nodepb.SessionRequest{Hello: h})
 			if old := format < cluster.FormatNewest; old != errs.Is(err, errs.Conflict) || old == resp.GetGranted() {
 				t.Errorf("a release that knows format %d: %+v, %v", format, resp, err)
 			}

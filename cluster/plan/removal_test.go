@@ -19,13 +19,13 @@ func TestRemovedDriveIsListedWithItsNode(t *testing.T) {
 		top.Drives[d.ID] = d
 	}
 	got := ""
-	for _, l := range Leavers(top) {
+	for _, l := range Removals(top) {
 		got += fmt.Sprintf("%s (%s): %d drives; ", l.Name, l.Command, len(l.Drives))
 	}
 	if want := "node a (cairn cluster leave a): 2 drives; drive b:/d3 (cairn drive retire b:/d3): 1 drives; "; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	if homes := Homes(top); len(homes) != 1 || homes[0].ID != testID(4) {
+	if homes := ShardDrives(top); len(homes) != 1 || homes[0].ID != testID(4) {
 		t.Errorf("new data goes to %v", homes)
 	}
 }
@@ -55,7 +55,7 @@ func TestLastCopiesAreFoundOnceRedundancyIsUsedUp(t *testing.T) {
 	if pgs, groups := LastCopies(top, ids[0]); pgs != 1 || groups != 1 {
 		t.Errorf("last copies of %d placement groups and %d metadata groups, want 1 and 1", pgs, groups)
 	}
-	if one, none := AloneOn(top, ids[0]), AloneOn(top, ids[1]); one != 1 || none != 0 {
+	if one, none := UnreplicatedOn(top, ids[0]), UnreplicatedOn(top, ids[1]); one != 1 || none != 0 {
 		t.Errorf("%d and %d groups without redundancy, want 1 and 0", one, none)
 	}
 }

@@ -16,13 +16,13 @@ type Sample struct {
 // shareMin is the smallest share of a range's load that is worth a range of its own.
 const shareMin = 0.1
 
-// Divide returns the key at which a range splits so that it keeps about the given share of its load. ok is false if no
-// key leaves at least shareMin on both sides. earlier and later are samples of two consecutive periods.
+// SplitKey returns the key at which a range splits so that it keeps about the given share of its load. ok is false if
+// no key leaves at least shareMin on both sides. earlier and later are samples of two consecutive periods.
 //
 // The candidates come from the earlier period and are judged by the later one, so a key counts only if it divides
 // requests that arrived after it was seen. This rejects a single hot key, and every key in one stream of increasing or
 // decreasing keys, where all later requests are on one side. Several such streams are divided between two of them.
-func Divide(earlier, later []Sample, share float64) (at cluster.Pos, ok bool) {
+func SplitKey(earlier, later []Sample, share float64) (at cluster.Pos, ok bool) {
 	byKey := func(a, b Sample) int { return a.At.Compare(b.At) }
 	earlier, later = slices.SortedFunc(slices.Values(earlier), byKey), slices.SortedFunc(slices.Values(later), byKey)
 	var total, left float64

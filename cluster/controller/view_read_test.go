@@ -14,7 +14,7 @@ import (
 // After a node was killed and restarted, its start cannot be recorded for some time, as if the system group had no
 // leader. The node must know the topology before it serves requests anyway, and must learn of later changes: other
 // nodes store objects in placement groups that are new to it.
-func TestKnowsWhileNothingIsRecorded(t *testing.T) {
+func TestTopologyIsFollowedWhileRecordingFails(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1", "b1", "c1")
 		settled := func() string { return m.settled(3, 1) }
@@ -39,7 +39,7 @@ func TestKnowsWhileNothingIsRecorded(t *testing.T) {
 			return ""
 		}
 		for range 20 {
-			if _, err := m.n("a1").p.ctl.sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{}}}); err != nil {
+			if _, err := m.n("a1").p.ctl.propose(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutPgs{PutPgs: &metapb.PutPGsOp{}}}); err != nil {
 				t.Fatal(err)
 			}
 			m.within(500*time.Millisecond, "c1 learns of a change", upToDate)
@@ -49,12 +49,12 @@ func TestKnowsWhileNothingIsRecorded(t *testing.T) {
 
 // Two clients want to read from a placement group that is new to this node, and the one whose request queries the
 // topology disconnects. The other one must get its response.
-func TestRenewOutlivesWhoAskedFirst(t *testing.T) {
+func TestSharedReadSurvivesCanceledCaller(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.up("a1")
 		ctl := m.n("a1").p.ctl
 		<-ctl.Ready()
-		ctl.clearing <- struct{}{} // a read is in progress, and the next one waits for it
+		ctl.reading <- struct{}{} // a read is in progress, and the next one waits for it
 		first, hangUp := context.WithCancel(t.Context())
 		answers := [2]chan error{make(chan error, 1), make(chan error, 1)}
 		for i, ctx := range []context.Context{first, t.Context()} {
@@ -63,7 +63,7 @@ func TestRenewOutlivesWhoAskedFirst(t *testing.T) {
 		}
 		hangUp()
 		synctest.Wait()
-		<-ctl.clearing
+		<-ctl.reading
 		if err := <-answers[0]; err == nil {
 			t.Error("who hung up got an answer")
 		}

@@ -53,7 +53,7 @@ func TestLastCopyIsNoStray(t *testing.T) {
 			for _, r := range others {
 				stale.Replicas = append(stale.Replicas, &metapb.SysReplica{Id: string(r.ID), Drive: r.Drive[:], Voter: true})
 			}
-			if _, err = ctl.sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: stale}}); err == nil {
+			if _, err = ctl.propose(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: stale}}); err == nil {
 				break
 			}
 			members = uint64(i)

@@ -36,7 +36,7 @@ func TestDivideBalancesLaterRequests(t *testing.T) {
 		for i := range 20 * n {
 			all = append(all, Sample{cluster.Pos{Bucket: 1, Key: storage.Key(c.key(i))}, 1})
 		}
-		at, ok := Divide(all[:n], all[n:2*n], c.share)
+		at, ok := SplitKey(all[:n], all[n:2*n], c.share)
 		kept, future := 0.0, all[2*n:]
 		for _, s := range future {
 			if ok && s.At.Compare(at) < 0 {
@@ -47,7 +47,7 @@ func TestDivideBalancesLaterRequests(t *testing.T) {
 			t.Errorf("%s: split %v at %q keeps %.2f of later requests, want %.2f", c.name, ok, at.Key, kept, c.want)
 		}
 	}
-	if _, ok := Divide(nil, nil, 0.5); ok {
+	if _, ok := SplitKey(nil, nil, 0.5); ok {
 		t.Error("a range without requests is divided")
 	}
 }

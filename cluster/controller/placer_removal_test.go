@@ -126,7 +126,7 @@ func TestDriveRetires(t *testing.T) {
 }
 
 // Retired and emptied, a folder that is configured at a start becomes a new drive.
-func TestRetiredFolderIsUsedAgain(t *testing.T) {
+func TestRetiredDirectoryIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 2, 1, 1).mustStart()
 	id := n.drive(1).ID
@@ -150,7 +150,7 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 	n := newNode(t, 3, 2, 2).mustStart()
 	defer n.stop()
 	id := n.drive(1).ID
-	who := plan.DriveLeaver(n.drive(1))
+	who := plan.DriveRemoval(n.drive(1))
 	refused := func(when string) {
 		t.Helper()
 		if err := n.ctl.GiveUp(t.Context(), who); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "is not down") {
@@ -181,7 +181,7 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 		top := n.ctl.Topology()
 		for _, pg := range top.PGs {
 			for i := range pg.Drives {
-				if pg.Previous[i] == id || pg.Drives[i] == id && !plan.HomeOf(top, &pg, i).ID.IsZero() {
+				if pg.Previous[i] == id || pg.Drives[i] == id && !plan.ReplacementDrive(top, &pg, i).ID.IsZero() {
 					return fmt.Sprintf("place %d of %+v", i, pg)
 				}
 			}
@@ -208,8 +208,8 @@ func TestLostDriveIsBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := plan.DriveLeaver(seen.Drives[id])
-	if _, err := n.ctl.giveUpPlaces(t.Context(), seen, &l, slices.Collect(maps.Keys(seen.PGs))); err != nil {
+	l := plan.DriveRemoval(seen.Drives[id])
+	if _, err := n.ctl.giveUpPositions(t.Context(), seen, &l, slices.Collect(maps.Keys(seen.PGs))); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.ctl.giveUpRest(t.Context(), seen, &l); err != nil && !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.Unavailable) {

@@ -58,12 +58,12 @@ func TestCostlyGroupsAreOutgrown(t *testing.T) {
 	} {
 		d := draw(t)
 		d.grow(c.zones1, c.each1)
-		if old := Outgrown(d.Topology); len(old) > 0 {
+		if old := NeedReencoding(d.Topology); len(old) > 0 {
 			t.Errorf("%s: groups that were just made are outgrown: %v", name, old)
 		}
 		before := d.NextPG
 		d.grow(c.zones2, c.each2)
-		old := Outgrown(d.Topology)
+		old := NeedReencoding(d.Topology)
 		if c.outgrow != (len(old) > 0) || slices.ContainsFunc(old, func(id storage.PGID) bool { return id >= before }) {
 			t.Errorf("%s: outgrown are %v of %d, of which %d are old", name, old, d.NextPG-1, before-1)
 		}
@@ -81,7 +81,7 @@ func TestGroupsForTheSpaceThatFullDrivesLeaveAreKept(t *testing.T) {
 	pg := placement.BuildPGs(narrow, withSpace, 1)[0]
 	pg.ID = d.NextPG
 	d.PGs[pg.ID] = pg
-	if old := Outgrown(d.Topology); len(old) > 0 {
+	if old := NeedReencoding(d.Topology); len(old) > 0 {
 		t.Errorf("the groups %v are outgrown, want the %v group %d to stay", old, pg.Scheme, pg.ID)
 	}
 }

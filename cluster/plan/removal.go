@@ -10,8 +10,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// Leaver is a node that is being removed with all its drives, or a single drive that is being removed from its node.
-type Leaver struct {
+// Removal is a node that is being removed with all its drives, or a single drive that is being removed from its node.
+type Removal struct {
 	Name    string // for texts: "node b1", "drive b1:/mnt/disk1"
 	Command string // the command that removes it
 	Node    cluster.NodeID
@@ -20,40 +20,40 @@ type Leaver struct {
 	Drives  []storage.DriveID // all drives that are removed with it
 }
 
-// NodeLeaver returns the Leaver of a node.
-func NodeLeaver(t *cluster.Topology, n cluster.NodeID) Leaver {
-	return Leaver{Name: "node " + string(n), Command: "cairn cluster leave " + string(n), Node: n, Zone: t.Nodes[n].Zone, Drives: drivesOf(t, n)}
+// NodeRemoval returns the Removal of a node.
+func NodeRemoval(t *cluster.Topology, n cluster.NodeID) Removal {
+	return Removal{Name: "node " + string(n), Command: "cairn cluster leave " + string(n), Node: n, Zone: t.Nodes[n].Zone, Drives: drivesOf(t, n)}
 }
 
-// DriveLeaver returns the Leaver of a single drive.
-func DriveLeaver(d cluster.Drive) Leaver {
+// DriveRemoval returns the Removal of a single drive.
+func DriveRemoval(d cluster.Drive) Removal {
 	where := fmt.Sprintf("%s:%s", d.Node, d.Path)
-	return Leaver{Name: "drive " + where, Command: "cairn drive retire " + cluster.Argument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID, Drives: []storage.DriveID{d.ID}}
+	return Removal{Name: "drive " + where, Command: "cairn drive retire " + cluster.ShellArgument(where), Node: d.Node, Zone: d.Zone, Drive: d.ID, Drives: []storage.DriveID{d.ID}}
 }
 
-// Leavers returns the nodes that are being removed, and the drives that are being removed from other nodes.
-func Leavers(t *cluster.Topology) (all []Leaver) {
+// Removals returns the nodes that are being removed, and the drives that are being removed from other nodes.
+func Removals(t *cluster.Topology) (all []Removal) {
 	for _, n := range t.SortedNodes() {
 		if n.Leaving {
-			all = append(all, NodeLeaver(t, n.ID))
+			all = append(all, NodeRemoval(t, n.ID))
 		}
 	}
 	for _, d := range t.SortedDrives() {
 		if d.Leaving && !t.Nodes[d.Node].Leaving {
-			all = append(all, DriveLeaver(d))
+			all = append(all, DriveRemoval(d))
 		}
 	}
 	return all
 }
 
-// Text describes what is left on a Leaver, and what prevents its removal. It returns "" if nothing is left.
-func (l *Leaver) Text(r Remains) string {
+// Text describes what is left on a Removal, and what prevents its removal. It returns "" if nothing is left.
+func (l *Removal) Text(r Remains) string {
 	switch {
 	case r.Last > 0:
 		return fmt.Sprintf("%d positions in placement groups may hold the last copies of something, on it or on other drives that are down: bring them back; if %s is permanently lost, '%s --lost' gives up the data that existed only there",
 			r.Last, l.Name, l.Command)
-	case r.Homeless > 0:
-		return fmt.Sprintf("%d positions in placement groups have no other drive in zone %s to move to: their data is rewritten on other drives; to avoid that, add drives there", r.Homeless, l.Zone)
+	case r.NoReplacement > 0:
+		return fmt.Sprintf("%d positions in placement groups have no other drive in zone %s to move to: their data is rewritten on other drives; to avoid that, add drives there", r.NoReplacement, l.Zone)
 	case r.Moving > 0:
 		return fmt.Sprintf("shards of %d positions in placement groups are being moved", r.Moving)
 	case r.Replicas > 0:
@@ -62,9 +62,9 @@ func (l *Leaver) Text(r Remains) string {
 	return ""
 }
 
-// Removal returns the command that completes the removal. idle are placement groups without data or, if lost is set,
-// those whose data on l is given up.
-func (l *Leaver) Removal(idle []uint32, lost bool) *metapb.SysCommand {
+// FinalCommand returns the command that completes the removal. idle are placement groups without data or, if lost is
+// set, those whose data on l is given up.
+func (l *Removal) FinalCommand(idle []uint32, lost bool) *metapb.SysCommand {
 	if l.Drive.IsZero() {
 		return &metapb.SysCommand{Op: &metapb.SysCommand_RemoveNode{RemoveNode: &metapb.RemoveNodeOp{Node: string(l.Node), IdlePgs: idle, Lost: lost}}}
 	}
@@ -73,7 +73,7 @@ func (l *Leaver) Removal(idle []uint32, lost bool) *metapb.SysCommand {
 
 // Lost returns the node or drive for commands that give up its data. It returns nil if the store's format does not
 // support that.
-func (l *Leaver) Lost(t *cluster.Topology) *metapb.LostOne {
+func (l *Removal) Lost(t *cluster.Topology) *metapb.LostOne {
 	switch {
 	case t.Format < cluster.Format2:
 		return nil
@@ -92,8 +92,8 @@ func MayRetire(t *cluster.Topology) error {
 	return nil
 }
 
-// Leaves reports whether a drive or its node was asked to leave.
-func Leaves(t *cluster.Topology, id storage.DriveID) bool {
+// IsLeaving reports whether a drive or its node was asked to leave.
+func IsLeaving(t *cluster.Topology, id storage.DriveID) bool {
 	d := t.Drives[id]
 	return d.Leaving || t.Nodes[d.Node].Leaving
 }
@@ -109,14 +109,14 @@ func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
 	return false
 }
 
-// Staying returns all drives except leaving drives and drives of leaving nodes.
-func Staying(t *cluster.Topology) []cluster.Drive {
+// RemainingDrives returns all drives except leaving drives and drives of leaving nodes.
+func RemainingDrives(t *cluster.Topology) []cluster.Drive {
 	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.Leaving || t.Nodes[d.Node].Leaving })
 }
 
-// Homes returns the drives that can receive shards.
-func Homes(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(Staying(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
+// ShardDrives returns the drives that can receive shards.
+func ShardDrives(t *cluster.Topology) []cluster.Drive {
+	return slices.DeleteFunc(RemainingDrives(t), func(d cluster.Drive) bool { return !d.HoldsShards() })
 }
 
 // drivesOf returns the drives of a node that are not removed.

@@ -34,25 +34,25 @@ func TestFlappingDriveDoesNotBlockUrgentRewrites(t *testing.T) {
 				}
 			}
 		}
-		q, began := quiet{}, time.Now()
+		q, began := reencodeState{}, time.Now()
 		var bare, all time.Duration
 		for n := 0; all == 0 && n < 1000; n++ {
 			flapping := top.Drives[storage.DriveID{2}]
 			flapping.State = []cluster.DriveState{cluster.DriveActive, cluster.DriveDown}[n%2]
 			top.Drives[storage.DriveID{2}] = flapping
 			top.Version++
-			q.look(top)
+			q.update(top)
 			switch due := len(q.due()); {
 			case due == 0:
-			case due == len(q.old) && n%2 == 1:
+			case due == len(q.toClose) && n%2 == 1:
 				all = time.Since(began)
 			case bare == 0:
 				bare = time.Since(began)
 			}
 			time.Sleep(2 * time.Second)
 		}
-		if bare != bareFor || all < busyFor || all > busyFor+4*time.Second || len(q.bare) == 0 || len(q.bare) == len(q.old) {
-			t.Errorf("%d groups are closed after %v, all %d after %v", len(q.bare), bare, len(q.old), all)
+		if bare != closeDelayUnprotected || all < closeDelayBusy || all > closeDelayBusy+4*time.Second || len(q.unprotected) == 0 || len(q.unprotected) == len(q.toClose) {
+			t.Errorf("%d groups are closed after %v, all %d after %v", len(q.unprotected), bare, len(q.toClose), all)
 		}
 	})
 }

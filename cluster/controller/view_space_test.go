@@ -10,7 +10,7 @@ import (
 
 // Each node receives every change once, in responses of limited size, whichever responses are lost and whichever node
 // leads.
-func TestSpacesAreToldOnce(t *testing.T) {
+func TestUsageChangesAreSentOnce(t *testing.T) {
 	const drives = 3*spacesMax + 7
 	id := func(i int) storage.DriveID { return storage.DriveID{1, byte(i), byte(i >> 8)} }
 	space := func(percent int64) placement.Space { return placement.Space{Total: 1e12, Free: percent * 1e10} }
@@ -19,10 +19,10 @@ func TestSpacesAreToldOnce(t *testing.T) {
 	for i := range drives {
 		all[id(i)] = space(50)
 	}
-	leader.hear(3, all)
+	leader.record(3, all)
 	heard, seen := placement.Spaces{}, uint64(0)
 	hear := func() int {
-		rows, upTo := leader.after(seen)
+		rows, upTo := leader.changesSince(seen)
 		if len(rows) > 0 {
 			seen = upTo
 		}
@@ -31,7 +31,7 @@ func TestSpacesAreToldOnce(t *testing.T) {
 		}
 		return len(rows)
 	}
-	leader.after(seen) // this response is lost
+	leader.changesSince(seen) // this response is lost
 	for i, want := range []int{spacesMax, spacesMax, spacesMax, 7, 0} {
 		if got := hear(); got != want {
 			t.Fatalf("answer %d tells of %d drives, want %d", i, got, want)
@@ -40,17 +40,17 @@ func TestSpacesAreToldOnce(t *testing.T) {
 	if len(heard) != drives {
 		t.Errorf("heard of %d drives of %d", len(heard), drives)
 	}
-	leader.hear(3, placement.Spaces{id(5): {Total: 1e12, Free: 50e10 - 1e8}, id(6): space(40)})
+	leader.record(3, placement.Spaces{id(5): {Total: 1e12, Free: 50e10 - 1e8}, id(6): space(40)})
 	if n := hear(); n != 1 || heard[id(6)] != space(40) {
 		t.Errorf("%d drives after one has changed", n)
 	}
 	for i := range 10 * drives { // a drive that changes all the time leaves no old entries
-		leader.hear(3, placement.Spaces{id(7): space(int64(20 + 10*(i%2)))})
+		leader.record(3, placement.Spaces{id(7): space(int64(20 + 10*(i%2)))})
 	}
 	if n := hear(); n != 1 || len(leader.order) > 3*drives {
 		t.Errorf("%d drives; %d changes are remembered", n, len(leader.order))
 	}
-	leader.hear(4, placement.Spaces{id(1): space(10)}) // a new term starts without the data of the previous one
+	leader.record(4, placement.Spaces{id(1): space(10)}) // a new term starts without the data of the previous one
 	if n := hear(); n != 1 || heard[id(1)] != space(10) || hear() != 0 {
 		t.Errorf("%d drives from a new leader", n)
 	}

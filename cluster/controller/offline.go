@@ -20,52 +20,52 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Stopped is the metadata of a store of one process that does not run: it cannot, without a majority. Everything that
-// is open is held as a running server holds it.
-type Stopped struct {
+// OfflineStore is the metadata of a store of one process that does not run: it cannot, without a majority. Everything
+// that is open is held as a running server holds it.
+type OfflineStore struct {
 	Host     *multiraft.Host
 	Topology *cluster.Topology // by a copy that may not be the newest
 	Memory   cluster.Memory    // of the drives
 
-	cfg   Config
-	reg   *registry
-	here  map[string]bool // see Situation.here
-	locks []io.Closer
+	cfg          Config
+	reg          *registry
+	usableDrives map[string]bool // see StartupState.usableDrives
+	locks        []io.Closer
 
-	rejected, images []Found // see Rejected and Images
-	witnesses        []Found // drives without replicas, which are closed so that they do not reject the images
+	rejected, images []SlotState // see Rejected and Images
+	witnesses        []SlotState // drives without replicas, which are closed so that they do not reject the images
 }
 
-// OpenStopped opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
+// OpenOffline opens the remains of a store. It changes no more than a start of the metadata plane does. Errors:
 // InvalidArgument (there is no such store here, or a start would be rejected for a reason other than a missing
 // majority), Busy (a server uses it). host is closed with the store, and after an error.
-func OpenStopped(cfg Config, host *multiraft.Host) (*Stopped, error) {
-	s := &Stopped{Host: host, cfg: cfg}
+func OpenOffline(cfg Config, host *multiraft.Host) (*OfflineStore, error) {
+	s := &OfflineStore{Host: host, cfg: cfg}
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
 }
 
-func (s *Stopped) open() error {
+func (s *OfflineStore) open() error {
 	if err := s.cfg.complete(); err != nil {
 		return err
 	}
-	s.cfg.stopped = true
+	s.cfg.offline = true
 	if _, err := inspectNode(&s.cfg); err != nil {
 		return err
 	}
-	sit, err := inspect(&s.cfg)
+	state, err := inspect(&s.cfg)
 	if err != nil {
 		return err
 	}
-	if err := sit.canStart(); err != nil {
+	if err := state.canStart(); err != nil {
 		return err
 	}
-	if sit.Kind != ExistingStore {
+	if state.Kind != ExistingStore {
 		return errs.Newf(errs.InvalidArgument, "recover", s.cfg.DataDir, "there is no store here: specify the server's data directory and drives")
 	}
-	s.reg, s.here = sit.registry, sit.here()
+	s.reg, s.usableDrives = state.registry, state.usableDrives()
 	if err := s.lock(s.cfg.DataDir); err != nil {
 		return err
 	}
@@ -73,11 +73,11 @@ func (s *Stopped) open() error {
 	if err != nil {
 		return err
 	}
-	era = max(era, eraOf(sit.Slots))
-	var open, held []Found
-	for _, f := range sit.Slots {
+	era = max(era, eraOf(state.Slots))
+	var open, held []SlotState
+	for _, f := range state.Slots {
 		image := s.isHeldImage(f)
-		if f.Err != nil || f.State != drive.Formatted || f.Hold != "" && !image {
+		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
 			continue
 		}
 		if err := s.lock(f.Path); err != nil {
@@ -96,14 +96,14 @@ func (s *Stopped) open() error {
 			}
 		}
 	}
-	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f Found) bool { return !s.isRejected(f) }))
+	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f SlotState) bool { return !s.isRejected(f) }))
 	if s.readTopology() != nil {
 		if err := s.openImages(open); err != nil {
 			return err
 		}
 		open = append(open, held...)
 	}
-	if s.Memory, err = recall(&s.cfg, open); err != nil {
+	if s.Memory, err = readEpochHistory(&s.cfg, open); err != nil {
 		return err
 	}
 	if err = s.readTopology(); err == nil {
@@ -116,7 +116,7 @@ func (s *Stopped) open() error {
 	return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): %s", err, advice)
 }
 
-func (s *Stopped) add(f Found, ignoreRefusal bool) error {
+func (s *OfflineStore) add(f SlotState, ignoreRefusal bool) error {
 	fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
@@ -125,18 +125,20 @@ func (s *Stopped) add(f Found, ignoreRefusal bool) error {
 }
 
 // isHeldImage reports whether only the start counter in drives.json speaks against a drive.
-func (s *Stopped) isHeldImage(f Found) bool {
-	if s.reg == nil || f.Hold == "" {
+func (s *OfflineStore) isHeldImage(f SlotState) bool {
+	if s.reg == nil || f.HoldReason == "" {
 		return false
 	}
 	r := s.reg.find(f.Identity.DriveID)
-	return r != nil && r.isUsed() && f.Hold == r.hold(f.Identity)
+	return r != nil && r.isUsed() && f.HoldReason == r.holdReason(f.Identity)
 }
 
-func (s *Stopped) isRejected(f Found) bool { return s.Host.Rejected(f.Identity.DriveID) != nil }
+func (s *OfflineStore) isRejected(f SlotState) bool {
+	return s.Host.Rejected(f.Identity.DriveID) != nil
+}
 
 // openImages opens the old images, because nothing newer is left. They may still reject each other.
-func (s *Stopped) openImages(open []Found) error {
+func (s *OfflineStore) openImages(open []SlotState) error {
 	if len(s.rejected) == 0 {
 		return nil
 	}
@@ -160,18 +162,18 @@ func (s *Stopped) openImages(open []Found) error {
 			s.rejected = append(s.rejected, f)
 			continue
 		}
-		s.images, s.here[f.Identity.DriveID.String()] = append(s.images, f), true
+		s.images, s.usableDrives[f.Identity.DriveID.String()] = append(s.images, f), true
 	}
 	return nil
 }
 
 // Rejected returns the directories of the old images that a recovery does not use.
-func (s *Stopped) Rejected() []string { return pathsOf(s.rejected) }
+func (s *OfflineStore) Rejected() []string { return pathsOf(s.rejected) }
 
 // Images returns the directories of the old images that are open because nothing newer is left.
-func (s *Stopped) Images() []string { return pathsOf(s.images) }
+func (s *OfflineStore) Images() []string { return pathsOf(s.images) }
 
-func pathsOf(all []Found) (paths []string) {
+func pathsOf(all []SlotState) (paths []string) {
 	for _, f := range all {
 		paths = append(paths, f.Path)
 	}
@@ -180,10 +182,10 @@ func pathsOf(all []Found) (paths []string) {
 }
 
 // AcceptImages lets the next start use the drives of Images.
-func (s *Stopped) AcceptImages() error {
+func (s *OfflineStore) AcceptImages() error {
 	held := false
 	for _, f := range s.images {
-		if f.Hold != "" {
+		if f.HoldReason != "" {
 			s.reg.find(f.Identity.DriveID).Starts, held = f.Identity.Starts, true
 		}
 		if len(s.cfg.Slots) > 2 { // a pair stores no refusal, and its next start must still notice which image is older
@@ -199,11 +201,11 @@ func (s *Stopped) AcceptImages() error {
 }
 
 // resetWitnesses makes the drives without replicas forget the later state of the images. They keep their shards.
-func (s *Stopped) resetWitnesses() error {
+func (s *OfflineStore) resetWitnesses() error {
 	for _, f := range s.witnesses {
 		fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 		if err == nil {
-			_, err = aside.Move(fsys, f.Path, aside.Name(aside.Outdated, s.cfg.Now()), stores()...)
+			_, err = aside.Move(fsys, f.Path, aside.Name(aside.Outdated, s.cfg.Now()), metadataDirs()...)
 		}
 		if err != nil {
 			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
@@ -212,13 +214,13 @@ func (s *Stopped) resetWitnesses() error {
 	return nil
 }
 
-func (s *Stopped) writeRegistry() error {
+func (s *OfflineStore) writeRegistry() error {
 	return errs.Wrap(errs.DriveFailed, "recover", s.cfg.DataDir, writeJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, registryName), s.reg))
 }
 
 // readTopology reads the topology as the newest log of the system group has it. After a power cut, the state may not
 // know yet on which drive a missing voter is, and an operator could not name that.
-func (s *Stopped) readTopology() error {
+func (s *OfflineStore) readTopology() error {
 	read := func(r pebble.Reader) (err error) {
 		s.Topology, err = sysstate.Topology(r)
 		return err
@@ -230,13 +232,13 @@ func (s *Stopped) readTopology() error {
 			newest = m.ID
 		}
 	}
-	if s.Host.Foresee(newest, func([]byte) bool { return true }, read) == nil {
+	if s.Host.PreviewState(newest, func([]byte) bool { return true }, read) == nil {
 		return nil
 	}
 	return s.Host.ReadLocal(cluster.SystemGroup, read) // another replica may still be of use
 }
 
-func (s *Stopped) lock(dir string) error {
+func (s *OfflineStore) lock(dir string) error {
 	l, err := lockDir(s.cfg.FS, dir)
 	if err == nil {
 		s.locks = append(s.locks, l)
@@ -244,11 +246,11 @@ func (s *Stopped) lock(dir string) error {
 	return err
 }
 
-// Folder returns the directory of a drive, even if the drive is lost.
-func (s *Stopped) Folder(d cluster.Drive) string { return s.cfg.slotPath(d.Path) }
+// DriveDir returns the directory of a drive, even if the drive is lost.
+func (s *OfflineStore) DriveDir(d cluster.Drive) string { return s.cfg.slotPath(d.Path) }
 
 // Recovered notes, for the next start, on which drive a group has its only voter.
-func (s *Stopped) Recovered(g cluster.GroupID, sole storage.DriveID) error {
+func (s *OfflineStore) Recovered(g cluster.GroupID, sole storage.DriveID) error {
 	if s.reg == nil {
 		return nil // the start asks the system group alone
 	}
@@ -261,18 +263,18 @@ func (s *Stopped) Recovered(g cluster.GroupID, sole storage.DriveID) error {
 }
 
 // Awaited returns the groups for which a start waits, according to drives.json, each with its missing drives.
-func (s *Stopped) Awaited() map[cluster.GroupID][]cluster.Drive {
+func (s *OfflineStore) Awaited() map[cluster.GroupID][]cluster.Drive {
 	awaited := map[cluster.GroupID][]cluster.Drive{}
 	if s.reg == nil {
 		return awaited
 	}
 	for _, g := range s.reg.Groups {
-		if !g.lacksMajority(s.here) {
+		if !g.lacksMajority(s.usableDrives) {
 			continue
 		}
 		awaited[g.ID] = nil
 		for _, d := range s.reg.Drives {
-			if slices.Contains(g.Voters, d.IDText) && !s.here[d.IDText] {
+			if slices.Contains(g.Voters, d.IDText) && !s.usableDrives[d.IDText] {
 				awaited[g.ID] = append(awaited[g.ID], cluster.Drive{ID: d.ID, Path: d.Path})
 			}
 		}
@@ -282,13 +284,13 @@ func (s *Stopped) Awaited() map[cluster.GroupID][]cluster.Drive {
 
 // Forget removes the voters of a group from drives.json, because the drives have shown that they are outdated. The next
 // start records them again.
-func (s *Stopped) Forget(g cluster.GroupID) error {
+func (s *OfflineStore) Forget(g cluster.GroupID) error {
 	s.reg.Groups = slices.DeleteFunc(s.reg.Groups, func(r groupRecord) bool { return r.ID == g })
 	return s.writeRegistry()
 }
 
 // Close closes everything.
-func (s *Stopped) Close() error {
+func (s *OfflineStore) Close() error {
 	err := s.Host.Close()
 	for _, l := range s.locks {
 		err = errors.Join(err, l.Close())

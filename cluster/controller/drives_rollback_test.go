@@ -179,7 +179,7 @@ func TestRemovedMachineStaysOutWhenItsNameIsReused(t *testing.T) {
 			m.clear()
 			time.Sleep(time.Second)
 			if top := ctl.Topology(); top.Nodes["c2"].State != cluster.NodeRemoved {
-				return fmt.Sprintf("%d drives stay", len(plan.Staying(top)))
+				return fmt.Sprintf("%d drives stay", len(plan.RemainingDrives(top)))
 			}
 			return ""
 		})

@@ -1,0 +1,130 @@
+package plan
+
+import (
+	"math"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// NeedReencoding returns the placement groups whose data is to be rewritten in others of their class, in order. These
+// are the closed groups. If there are better groups for both large and small data, they also include groups that
+// tolerate fewer failures than new groups would, that use much more space, that were made for an outage that is over,
+// or that have positions on leaving drives and no other drives for them.
+func NeedReencoding(t *cluster.Topology) []storage.PGID { return needReencoding(t, false) }
+
+// WillNeedReencoding is NeedReencoding as if the better groups existed already. Right after drives have joined, they do
+// not.
+func WillNeedReencoding(t *cluster.Topology) []storage.PGID { return needReencoding(t, true) }
+
+func needReencoding(t *cluster.Topology, soon bool) (ids []storage.PGID) {
+	byClass := map[storage.StorageClass][]cluster.PG{}
+	for _, pg := range t.PGs {
+		class := placement.SameTarget(pg.Class)
+		byClass[class] = append(byClass[class], pg)
+	}
+	drives := ShardDrives(t)
+	for class, pgs := range byClass {
+		old, served := needReencodingInClass(t, class, drives, pgs)
+		for _, pg := range old {
+			if served || soon || pg.Closed {
+				ids = append(ids, pg.ID)
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// needReencodingInClass returns the groups of a class that are closed or should be. served reports whether there are
+// other groups for all data of the class that are as safe as is possible with these drives, and, if the class uses
+// erasure coding for large data, groups with erasure coding.
+func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive, pgs []cluster.PG) (old []cluster.PG, served bool) {
+	var plans []placement.Plan
+	for _, small := range []bool{false, true} {
+		if plan, err := placement.PlanFor(t.Protection, class, drives, small); err == nil {
+			plans = append(plans, plan)
+		}
+	}
+	var as [2]bool
+	outage := slices.ContainsFunc(plans, func(p placement.Plan) bool { return placement.InOutage(t, p) })
+	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
+	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
+	for _, pg := range pgs {
+		// A costly group that is younger than the planned ones was created for the space that full drives leave.
+		fits, costly := false, pg.ID < firstPlanned && wastesSpace(&pg, plans, firstCoded)
+		for i := range plans {
+			switch {
+			case pg.Closed || !plans[i].Fits(t, &pg) || LacksReplacementDrive(t, &pg):
+			case pg.Temporary:
+				fits = outage
+			case !costly:
+				fits = true
+				as[i] = as[i] || (pg.Scheme.K == 1) == (plans[i].Scheme.K == 1)
+			}
+		}
+		if !fits {
+			old = append(old, pg)
+		}
+	}
+	return old, as[0] && as[1]
+}
+
+// wasteFactorMin is the factor of additional space from which on it is worthwhile to rewrite the data of a group. It is
+// not just above 1, because otherwise adding a drive for its space would cause all stored data to be rewritten.
+const wasteFactorMin = 4.0 / 3
+
+// wastesSpace reports whether the data in a group uses much more space than it would in a new group. Either the group
+// has more parity than is needed now, or it may contain copies of large data, because all data was copied while there
+// were few drives. Such groups are older than all groups with erasure coding.
+func wastesSpace(pg *cluster.PG, plans []placement.Plan, firstCoded storage.PGID) bool {
+	takes := func(s storage.Scheme) float64 { return float64(s.Shards()) / float64(s.K) }
+	for _, plan := range plans {
+		switch coded := plan.Scheme.K > 1; {
+		case coded && pg.Scheme.K == 1 && pg.ID < firstCoded:
+			return true
+		case coded == (pg.Scheme.K > 1):
+			return takes(pg.Scheme) >= wasteFactorMin*takes(plan.Scheme)-1e-9
+		}
+	}
+	return len(plans) > 0 && takes(pg.Scheme) >= wasteFactorMin*takes(plans[0].Scheme)-1e-9 // coded, but now there are only copies
+}
+
+// oldestOf returns the ID of the oldest group that matches, or the maximum if there is none.
+func oldestOf(pgs []cluster.PG, matches func(*cluster.PG) bool) storage.PGID {
+	first := storage.PGID(math.MaxUint32)
+	for i := range pgs {
+		if !pgs[i].Temporary && matches(&pgs[i]) {
+			first = min(first, pgs[i].ID)
+		}
+	}
+	return first
+}
+
+// LacksReplacementDrive reports whether a group has a position on a leaving drive and there is no other drive for it.
+func LacksReplacementDrive(t *cluster.Topology, pg *cluster.PG) bool {
+	for i, id := range pg.Drives {
+		if IsLeaving(t, id) && ReplacementDrive(t, pg, i).ID.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// AllServed reports whether every class has groups that fit these drives for all of its data.
+func AllServed(t *cluster.Topology, classes []storage.StorageClass, drives []cluster.Drive) bool {
+	for _, class := range classes {
+		var pgs []cluster.PG
+		for _, pg := range t.PGs {
+			if placement.SameTarget(pg.Class) == placement.SameTarget(class) {
+				pgs = append(pgs, pg)
+			}
+		}
+		if _, served := needReencodingInClass(t, class, drives, pgs); !served {
+			return false
+		}
+	}
+	return true
+}
