@@ -159,18 +159,19 @@ func TestCompatibilityDocument(t *testing.T) {
 	}
 	working := 0
 	for _, op := range operations() {
-		var line string
+		var state string
 		for _, l := range strings.Split(string(b), "\n") {
-			if strings.HasPrefix(l, "| "+op.name+" |") {
-				line = l
+			cells := strings.Split(l, "|")
+			if len(cells) > 2 && strings.Contains(","+strings.TrimRight(cells[1], " ")+",", ", "+op.name+",") {
+				state = strings.TrimSpace(cells[2])
 			}
 		}
 		works := op.handle != nil
 		if works {
 			working++
 		}
-		if line == "" || works == strings.HasPrefix(line, "| "+op.name+" | refused") {
-			t.Errorf("%s: %q", op.name, line)
+		if state == "" || works == (state == "refused") {
+			t.Errorf("%s has the state %q, want a row that says refused only if it has no handler", op.name, state)
 		}
 		if op.name == opPostObject || op.name == opPreflight || op.name == opReplicate {
 			working-- // not in the model

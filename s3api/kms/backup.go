@@ -97,7 +97,7 @@ type Imported struct {
 	Refused []string // differ from the backup and were not changed
 }
 
-// Import restores keys from a result of Export. It does not change existing keys.
+// Import restores keys from a result of Export. It adds missing versions to existing keys.
 func (s *Service) Import(ctx context.Context, text []byte) (out Imported, err error) {
 	var b backup
 	if err := json.Unmarshal(text, &b); err != nil || b.Format != backupFormat {

@@ -29,7 +29,7 @@ func clientPages() map[string]clientPage {
   "Principal": {"Federated": "arn:aws:iam::'$ACCOUNT':oidc-provider/login.example.com"}}}' > trust.json`
 	return map[string]clientPage{
 		"audit":         {before: "aws s3 mb s3://logs; cairn audit on --file"},
-		"configuration": {fills: []string{`"ID"`, `"'$(aws s3api list-buckets --query Owner.ID --output text)'"`}},
+		"configuration": {},
 		"console":       {before: trust},
 		"encryption":    {},
 		"events":        {before: "cairn events target add hooks log"},

@@ -24,7 +24,7 @@ var comment = regexp.MustCompile(`\s+#\s.*`)
 // test/integration/conditions runs those without one.
 func TestDocumentedBlocks(t *testing.T) {
 	var tests strings.Builder
-	for _, dir := range []string{"e2e", "dist"} {
+	for _, dir := range []string{"e2e", "release/dist"} {
 		files, err := filepath.Glob("../../../test/" + dir + "/*_test.go")
 		if err != nil {
 			t.Fatal(err)

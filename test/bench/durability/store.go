@@ -26,10 +26,10 @@ type Assumptions struct {
 	NoticeHours float64 // until somebody has the lost part emptied
 }
 
-// large is the store that the documentation speaks of.
+// large is the store that the documentation describes. After growing, it is still within the limit of 4,096 drives.
 func large() Assumptions {
 	return Assumptions{
-		Zones: 5, Nodes: 200, Drives: 20, DriveBytes: 16e12, Used: 0.6, Objects: 1e12,
+		Zones: 5, Nodes: 36, Drives: 20, DriveBytes: 16e12, Used: 0.6, Objects: 1.8e11,
 		DriveBytesS: 50e6, NodeBytesS: 1.25e9, DriveLosses: 0.02, NodeLosses: 0.005, ZoneLosses: 0.001, NoticeHours: 24,
 	}
 }
