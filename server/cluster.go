@@ -43,7 +43,7 @@ func (s *Server) PauseMoves(ctx context.Context, paused bool) error {
 
 // FreeAside implements admin.Backend.
 func (s *Server) FreeAside(ctx context.Context, node, path string) error {
-	return s.core.Aside.Free(ctx, cluster.NodeID(node), path)
+	return s.core.Aside.FreeDir(ctx, cluster.NodeID(node), path)
 }
 
 // ReplaceDrive implements admin.Backend.

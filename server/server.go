@@ -170,7 +170,7 @@ func (s *Server) shareFiles() {
 const moreFiles = "raise the hard limit (LimitNOFILE= in a systemd unit, --ulimit nofile= of a container, ulimit -n in a shell) and start again"
 
 func (s *Server) listen(ctx context.Context, what, flag, addr string) (net.Listener, error) {
-	listen := s.env.Faces
+	listen := s.env.ListenClients
 	if listen == nil {
 		listen = func(ctx context.Context, addr string) (net.Listener, error) {
 			return (&net.ListenConfig{}).Listen(ctx, "tcp", addr)

@@ -114,7 +114,7 @@ func (c *Core) keysStatus(ctx context.Context) (out *status.Keys, onOneDisk bool
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
 	k, err := c.Escrow.Safety(ctx)
-	if err != nil || !k.Made {
+	if err != nil || !k.Created {
 		return nil, err != nil && c.Escrow.DependsOnDataDisk()
 	}
 	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved, SharesNeeded: k.SharesNeeded}

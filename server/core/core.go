@@ -73,10 +73,10 @@ type Env struct {
 	Dial   Dial
 	// DialSite opens connections to other sites; nil is TCP.
 	DialSite site.Dial
-	// Faces creates the listeners for clients and operators; nil is TCP.
-	Faces      Listen
-	DriveFiles int // number of extents that each drive keeps open; 0 is the drive's default
-	TableFiles int // number of metadata tables that all drives together keep open; 0 is multiraft's default
+	// ListenClients creates the listeners for clients and operators; nil is TCP.
+	ListenClients Listen
+	DriveFiles    int // number of extents that each drive keeps open; 0 is the drive's default
+	TableFiles    int // number of metadata tables that all drives together keep open; 0 is multiraft's default
 	// Kinds are the kinds that event targets can have; nil: those that need no client library, log and webhook.
 	Kinds catalog.Catalog
 	// Traffic returns the recent traffic of this process's clients. If it is nil or returns nil, the traffic is not known.
@@ -208,15 +208,15 @@ type Core struct {
 
 // RepairWorkers are the parts of package repair.
 type RepairWorkers struct {
-	Rows   *repair.Rows
-	Healer *repair.Healer
-	Resync *repair.Resync
-	Scrub  *repair.Scrub
-	Known  *repair.DamageRegistry
-	Census *repair.Census
-	Sweep  *repair.Sweep
-	Lift   *repair.Reencoder
-	Relink *repair.Relink
+	Rows      *repair.Rows
+	Healer    *repair.Healer
+	Resync    *repair.Resync
+	Scrub     *repair.Scrub
+	Damage    *repair.DamageRegistry
+	Census    *repair.Census
+	Sweep     *repair.Sweep
+	Reencoder *repair.Reencoder
+	Relink    *repair.Relink
 }
 
 // Open creates or opens the store. It returns when the store serves reads and writes. After an error, nothing is
@@ -507,10 +507,10 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log})
 	c.makeKnown(m)
 	c.makeRecovery(m)
-	known := c.Repair.Known
+	known := c.Repair.Damage
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
-		Known: known, Census: c.Repair.Census, Lift: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
+		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
@@ -549,16 +549,16 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Repair.Scrub, worker.Options{Interval: time.Hour, Pace: c.scrubPace()}},
 		{c.Repair.Sweep, worker.Options{Interval: 5 * time.Second}},
 		{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},
-		{c.Repair.Lift, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
+		{c.Repair.Reencoder, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
 		{c.moves, worker.Options{Interval: 5 * time.Second}},
 		{c.room, worker.Options{Interval: overview.CapacityInterval}},
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
-		{&checker.MetadataScrub{Node: &c.Checker.Node, First: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
+		{&checker.MetadataScrub{Node: &c.Checker.Node, Delay: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{c.Aside, worker.Options{Interval: recovery.AsideInterval}},
 		{c.makeMetadataCheck(), worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
-		{c.Repair.Known, worker.Options{Interval: 10 * time.Second}},
+		{c.Repair.Damage, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},
 		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
 		{c.Splits, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
@@ -621,7 +621,7 @@ func (c *Core) wakeOnChange(ctx context.Context) {
 		case <-changed:
 		}
 		c.Garbage.Unblock()
-		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Lift} {
+		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Reencoder} {
 			if h := c.Runner.Handle(w.Name()); h != nil {
 				h.Wake()
 			}
@@ -720,7 +720,7 @@ func (c *Core) Close() error {
 	if err := c.clock.save(c.Groups.KeptClock()); err != nil {
 		c.env.Logger.Warn("store's time not saved: objects may expire later", "err", err)
 	}
-	c.Repair.Known.Save(true)
+	c.Repair.Damage.Save(true)
 	if c.Events != nil {
 		c.Events.Stop()
 	}

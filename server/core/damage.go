@@ -17,12 +17,12 @@ import (
 
 // makeKnown creates the worker that remembers damage, and the census, which finds objects with too few shards left.
 func (c *Core) makeKnown(m ranges) {
-	c.Repair.Known = repair.NewDamageRegistry(repair.DamageRegistryConfig{
+	c.Repair.Damage = repair.NewDamageRegistry(repair.DamageRegistryConfig{
 		Topology: c.Controller.Topology, Stores: c.store, Plane: c.Chunks, Refers: m, Logger: c.env.Logger, Now: c.env.Now, Time: c.Groups.Time,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.DamageFileBytesMax},
 	})
 	c.found.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, foundName), overview.FindingsBytes}
-	cfg := repair.CensusConfig{Damage: c.Repair.Known, Named: &named{c: c}, Topology: c.Controller.Topology, Stores: c.store, Refers: m, Now: c.env.Now}
+	cfg := repair.CensusConfig{Damage: c.Repair.Damage, Named: &named{c: c}, Topology: c.Controller.Topology, Stores: c.store, Refers: m, Now: c.env.Now}
 	if c.node != nil {
 		cfg.Here = c.leadsSystem
 	}
@@ -193,7 +193,7 @@ const lostLooksMax = 1000
 
 // damageHere returns what this node knows about damage.
 func (c *Core) damageHere() *overview.DamageReport {
-	s := c.Repair.Known.Summary()
+	s := c.Repair.Damage.Summary()
 	l := &overview.DamageReport{More: s.More, Verified: s.Verified, Counted: s.Counted, Drives: s.Drives, Rot: map[string][]uint32{}}
 	for i := range s.Damage {
 		d := &s.Damage[i]

@@ -97,7 +97,7 @@ func (n *node) removeSoleKey(name string) error {
 	if err != nil {
 		return err
 	}
-	if !n.c.Escrow.Holds(name, k) {
+	if !n.c.Escrow.Holds(name, &k) {
 		return errs.New(errs.Busy, "seal key", name, "the drives have no copy of the key yet")
 	}
 	return errors.Join(n.c.env.FS.Remove(n.path(name)), vfsx.SyncDir(n.c.env.FS, n.c.cfg.DataDir))

@@ -41,9 +41,9 @@ func (c *Core) forsaken(ctx context.Context, t *cluster.Topology, pg *cluster.PG
 }
 
 func (c *Core) liftHere() *overview.ReencodeReport {
-	l := &overview.ReencodeReport{Groups: c.Repair.Lift.Status()}
+	l := &overview.ReencodeReport{Groups: c.Repair.Reencoder.Status()}
 	for _, w := range c.Runner.Status() {
-		if w.Name == c.Repair.Lift.Name() && w.ETAOK {
+		if w.Name == c.Repair.Reencoder.Name() && w.ETAOK {
 			l.Seconds = w.ETA.Seconds()
 		}
 	}

@@ -47,8 +47,8 @@ func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *back
 	return r.Restore(ctx, from, opts, progress)
 }
 
-// offlineClient returns a client for the other nodes, for a process that has the identity of a node of the cluster but does
-// not run as one.
+// offlineClient returns a client for the other nodes, for a process that has the identity of a node of the cluster but
+// does not run as one.
 func (c *Core) offlineClient(t *cluster.Topology) (*rpc.Client, *pki.Identity, error) {
 	n := &node{c: c, self: cluster.NodeID(c.cfg.Node), storeID: t.StoreID}
 	if err := n.loadIdentity(); err != nil {

@@ -8,8 +8,8 @@ import (
 	"cairn/cluster/plan"
 )
 
-// degradedOnly is the controller for resynchronization. While data movement is paused, only positions that lack redundancy
-// must be filled.
+// degradedOnly is the controller for resynchronization. While data movement is paused, only positions that lack
+// redundancy must be filled.
 type degradedOnly struct {
 	*controller.Controller
 	seen atomic.Pointer[[2]*cluster.Topology] // the latest topology, and its urgent part
@@ -31,7 +31,7 @@ func (u *degradedOnly) Topology() *cluster.Topology {
 
 // pauseLift pauses or resumes the worker that rewrites the data of placement groups that the store has outgrown.
 func (c *Core) pauseLift(paused bool) {
-	h := c.Runner.Handle(c.Repair.Lift.Name())
+	h := c.Runner.Handle(c.Repair.Reencoder.Name())
 	switch {
 	case h == nil:
 	case paused:

@@ -35,7 +35,7 @@ func (c *Core) makeRecovery(m ranges) {
 	}
 	region, now, quiet := c.cfg.Region, c.env.Now, slog.New(slog.DiscardHandler)
 	c.Checker = &checker.Checker{
-		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Known, Findings: &c.found, Now: now,
+		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
 		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
 		IsEmpty: c.holdsNothing, VerifyImport: c.Imports.Verify,
 		Secrets: checker.Secrets{

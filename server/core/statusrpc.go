@@ -32,7 +32,7 @@ func (s lookServer) FreeAside(ctx context.Context, req *nodepb.FreeAsideRequest)
 	if !s.c.made.Load() {
 		return nil, errs.New(errs.Unavailable, "free", "", "the node is still starting: try again")
 	}
-	return &nodepb.FreeAsideResponse{}, s.c.Aside.Free(ctx, "", req.Path)
+	return &nodepb.FreeAsideResponse{}, s.c.Aside.FreeDir(ctx, "", req.Path)
 }
 
 // Scan implements nodepb.StatusServer.

@@ -19,10 +19,10 @@ import (
 	"cairn/storage/placement"
 )
 
-// Free deletes a directory that a node has set aside, after that node has scrubbed and compared all replicas of
+// FreeDir deletes a directory that a node has set aside, after that node has scrubbed and compared all replicas of
 // the metadata. node "" is this node. Errors: NotFound (no such node, or status does not list the path), Conflict (the
 // store may still need it), Unavailable.
-func (w *Aside) Free(ctx context.Context, node cluster.NodeID, path string) error {
+func (w *Aside) FreeDir(ctx context.Context, node cluster.NodeID, path string) error {
 	if node == "" || node == w.Self {
 		return w.freeLocal(ctx, filepath.Clean(path))
 	}

@@ -194,8 +194,8 @@ func (r *assessment) groups() []cluster.GroupID {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// examineGroup examines a group. It returns the replicas that are left, the newest first, the voters according to the newest one,
-// how many of these are available, and whether the group has a leader.
+// examineGroup examines a group. It returns the replicas that are left, the newest first, the voters according to the
+// newest one, how many of these are available, and whether the group has a leader.
 func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, voters []cluster.ReplicaID, available int, led bool) {
 	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
 	config := map[cluster.ReplicaID][]cluster.ReplicaID{} // voters, as the node of a replica has them
@@ -335,8 +335,8 @@ func (r *assessment) driveName(id storage.DriveID) string {
 	return string(d.Node) + ":" + d.Path
 }
 
-// checkLostNames returns what is missing in the names that the operator gave, or, as long as nothing was done, which names are
-// superfluous. Later, names may concern a group that has already continued.
+// checkLostNames returns what is missing in the names that the operator gave, or, as long as nothing was done, which
+// names are superfluous. Later, names may concern a group that has already continued.
 func (r *assessment) checkLostNames(gone, named []string, first bool) (why []string) {
 	for _, name := range gone {
 		if !slices.Contains(named, name) {
@@ -359,8 +359,8 @@ func (r *assessment) checkLostNames(gone, named []string, first bool) (why []str
 	return why
 }
 
-// nextGroup returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining replica
-// can continue.
+// nextGroup returns the group to continue with. Conflict: the operator's names differ from the plan, or no remaining
+// replica can continue.
 func (r *assessment) nextGroup(plan status.RecoverPlan, lost []string, first bool) (*status.RecoverGroup, error) {
 	if r.unplaced && !first { // such as the child of an unrecorded split: the first plan named the drive of its parent instead
 		plan.Lost = nil

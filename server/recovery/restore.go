@@ -138,7 +138,8 @@ func (r *assessment) unreachableNodes(lost []string) (names []string) {
 	return names
 }
 
-// checkRemainingReplicas checks what the other nodes have of the metadata that is to be restored, and returns all previous replicas.
+// checkRemainingReplicas checks what the other nodes have of the metadata that is to be restored, and returns all
+// previous replicas.
 func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[cluster.GroupID][]cluster.ReplicaID, error) {
 	var why []string
 	if names := r.unreachableNodes(opts.Lost); len(names) > 0 {

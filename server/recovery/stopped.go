@@ -16,8 +16,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start without a
-// majority. Errors, in addition to theirs: those of controller.OpenOffline.
+// RecoverStopped is Coordinator.Plan, if planOnly is set, or Recover for a single-node store, which does not start
+// without a majority. Errors, in addition to theirs: those of controller.OpenOffline.
 func RecoverStopped(
 	ctx context.Context, ctl controller.Config, raft multiraft.Config, lost []string, planOnly bool,
 ) (first status.RecoverPlan, err error) {
@@ -117,9 +117,9 @@ func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.Reco
 // electionTimeout is how long a group with a majority gets to elect a leader. It covers several election timeouts.
 const electionTimeout = 30 * time.Second
 
-// blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in two
-// cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree about
-// their group, and elect no leader.
+// blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in
+// two cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree
+// about their group, and elect no leader.
 func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors) map[cluster.GroupID][]string {
 	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()

@@ -265,7 +265,7 @@ func (m *machine) environment(p *process) core.Env {
 	w := m.site.world
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
-		Listen: listen, Faces: listen, Dial: p.host.Dial, DialSite: w.dialSites(p.host), Tune: m.tune,
+		Listen: listen, ListenClients: listen, Dial: p.host.Dial, DialSite: w.dialSites(p.host), Tune: m.tune,
 	}
 }
 

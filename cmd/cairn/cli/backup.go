@@ -69,7 +69,7 @@ type listed struct {
 	Next     string `xml:"NextContinuationToken"`
 }
 
-// List implements backup.Place. Deeper objects belong to other prefixes.
+// List implements backup.Location. Deeper objects belong to other prefixes.
 func (p remotePlace) List(ctx context.Context) (names []string, err error) {
 	bucket, prefix, _ := strings.Cut(p.path[1:], "/")
 	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "delimiter": {"/"}}
@@ -96,7 +96,7 @@ func (p remotePlace) List(ctx context.Context) (names []string, err error) {
 	}
 }
 
-// Put implements backup.Place.
+// Put implements backup.Location.
 func (p remotePlace) Put(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
@@ -104,13 +104,13 @@ func (p remotePlace) Put(ctx context.Context, name string, data []byte) error {
 	return err
 }
 
-// Remove implements backup.Place.
+// Remove implements backup.Location.
 func (p remotePlace) Remove(ctx context.Context, name string) error {
 	_, err := p.client.do(ctx, http.MethodDelete, p.path+name, nil)
 	return err
 }
 
-// Get implements backup.Place.
+// Get implements backup.Location.
 func (p remotePlace) Get(ctx context.Context, name string, max int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()

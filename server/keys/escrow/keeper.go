@@ -136,8 +136,8 @@ func (p *sharePlan) sum() (out [sha256.Size]byte, err error) {
 	return sha256.Sum256(b), err
 }
 
-// currentCopy returns the copy that all drives of this process should have, without shares. found are the copies that they
-// have: files that the data directory lacks are taken from there.
+// currentCopy returns the copy that all drives of this process should have, without shares. found are the copies that
+// they have: files that the data directory lacks are taken from there.
 func (p *sharePlan) currentCopy(files []*shareFile, found []openedCopy) (shareCopy, savedFiles, error) {
 	k := copyKey(p.secrets[0])
 	c := shareCopy{Key: kms.Fingerprint(k), Drives: p.localDrives}
@@ -181,10 +181,10 @@ func (p *sharePlan) currentCopy(files []*shareFile, found []openedCopy) (shareCo
 	return c, saved, nil
 }
 
-// nextFile returns the file that a drive should have. have is the number of drives that have a share of the current split,
-// and known are the copy keys whose copies were taken over. Older shares and copies are removed when all drives have
-// the new ones. If drives are replaced while another one is down, an older share is also removed before it could leave
-// the store as the last one that its split needs, provided that the current split can spare a drive.
+// nextFile returns the file that a drive should have. have is the number of drives that have a share of the current
+// split, and known are the copy keys whose copies were taken over. Older shares and copies are removed when all drives
+// have the new ones. If drives are replaced while another one is down, an older share is also removed before it could
+// leave the store as the last one that its split needs, provided that the current split can spare a drive.
 func (p *sharePlan) nextFile(old *shareFile, id storage.DriveID, c shareCopy, have int, known map[string]bool) *shareFile {
 	at, _ := slices.BinarySearchFunc(p.drives, id, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	need, split := majority(len(p.drives)), splitName(c.Key, p.drives)
@@ -405,7 +405,7 @@ func (k *Keeper) FormerKeys(file, label string) (keys []seal.Key) {
 func (k *Keeper) CurrentSplit() string { return k.state.Load().split }
 
 // Holds reports whether all drives of this node have a copy of a key from the named file.
-func (k *Keeper) Holds(file string, key seal.Key) bool {
+func (k *Keeper) Holds(file string, key *seal.Key) bool {
 	s := k.state.Load()
 	return s.split != "" && slices.ContainsFunc(s.keys[file], func(b []byte) bool { return bytes.Equal(b, key[:]) })
 }

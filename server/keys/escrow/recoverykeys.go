@@ -15,8 +15,8 @@ import (
 	"cairn/storage/worker"
 )
 
-// recoveryKeyWorker is the worker that stores, on every drive of this node, the sealed keys with which its objects can be
-// read if all metadata is lost.
+// recoveryKeyWorker is the worker that stores, on every drive of this node, the sealed keys with which its objects can
+// be read if all metadata is lost.
 type recoveryKeyWorker struct {
 	cfg    *Config
 	mark   uint64 // of the configuration that keys follow from
@@ -68,8 +68,8 @@ func (k *recoveryKeyWorker) Step(ctx context.Context) (done int64, more bool, er
 	return done, false, err
 }
 
-// UpdateDriveFile replaces a file on a drive that may contain the only copy of a key. next returns the new content. It gets
-// the old content, or nil if there is none.
+// UpdateDriveFile replaces a file on a drive that may contain the only copy of a key. next returns the new content. It
+// gets the old content, or nil if there is none.
 func UpdateDriveFile(d Drive, name string, bytesMax int64, next func(old []byte) ([]byte, error)) error {
 	path := filepath.Join(d.Dir(), name)
 	fs := vfsx.WithTimeouts(d.FS(), []string{d.Dir()}) // another disk may be mounted there now, and this one may hang

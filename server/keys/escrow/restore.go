@@ -212,8 +212,8 @@ func RestoreAtStart(fs vfsx.FS, cfg *config.Config, log *slog.Logger) error {
 	return err
 }
 
-// checkNeverCreated returns an error unless the drives prove that a store never had a secret file: then it may be generated.
-// The error is Corrupt: with Unavailable, reads of the metadata would be retried for seconds.
+// checkNeverCreated returns an error unless the drives prove that a store never had a secret file: then it may be
+// generated. The error is Corrupt: with Unavailable, reads of the metadata would be retried for seconds.
 func checkNeverCreated(fs vfsx.FS, cfg *config.Config, name string) error {
 	dirs, err := driveDirs(fs, cfg)
 	if err != nil {

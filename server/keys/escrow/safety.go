@@ -10,7 +10,7 @@ import (
 // Safety describes how safe the store's encryption keys are: whether they can be used now, which failures would
 // lose them, and which of them were never exported.
 type Safety struct {
-	Made    bool   // there are encryption keys. Without them, nothing is encrypted and nothing can be lost
+	Created bool   // there are encryption keys. Without them, nothing is encrypted and nothing can be lost
 	Missing string // why this node cannot open the keys now, and what to do; "" if it can. No encrypted object can be read here until then
 	// Risks are the failures that would permanently lose keys, the most likely one first. Empty: no single failure does.
 	Risks []Risk
@@ -40,7 +40,7 @@ func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
 	if err != nil || !root.Made {
 		return out, errs.Wrap(errs.KindOf(err), "keys", "", err)
 	}
-	out.Made = true
+	out.Created = true
 	if !root.Opens {
 		out.Missing = "no seal key of this node opens the store's keys: give it the seal key that they are encrypted with (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy"
 		if _, err := k.cfg.IdentityKeys(); err != nil {
@@ -90,8 +90,8 @@ func (k *Keeper) lastExport(ctx context.Context) (time.Time, []string, error) {
 	return at, unsaved, err
 }
 
-// DependsOnDataDisk reports whether a failure of the disk with the data directory leaves too few drives to restore the keys,
-// although other drives survive. Drives that do not work now cannot help.
+// DependsOnDataDisk reports whether a failure of the disk with the data directory leaves too few drives to restore the
+// keys, although other drives survive. Drives that do not work now cannot help.
 func (k *Keeper) DependsOnDataDisk() (lost bool) {
 	s, beside := k.state.Load(), int(k.cfg.DrivesOnDataDisk())
 	return !k.cfg.Settings.InCluster() && beside > 0 && min(s.drives, len(k.cfg.Controller.Drives()))-beside < s.need

@@ -26,8 +26,8 @@ import (
 //
 // The copy key and the shares are derived from a secret in the data directory (sharePlan.secrets). So no process has to
 // remember them, and the nodes of a cluster create shares that fit together without asking each other. A share that is
-// no longer needed is removed only when every drive has its new one (sharePlan.nextFile). So a crash at any moment, or a
-// drive that was down, leaves enough shares of one kind.
+// no longer needed is removed only when every drive has its new one (sharePlan.nextFile). So a crash at any moment, or
+// a drive that was down, leaves enough shares of one kind.
 
 const (
 	sharesName     = "keys.share" // storage/drive knows it

@@ -150,8 +150,8 @@ func (m *shareModel) check(when string) {
 	}
 }
 
-// TestOnlyAMajorityOfDrivesRestoresKeys lets drives join, leave, fail and return, and secrets change, while the power fails at any moment.
-// A majority of the drives can always restore the data directory, and fewer drives never can.
+// TestOnlyAMajorityOfDrivesRestoresKeys lets drives join, leave, fail and return, and secrets change, while the power
+// fails at any moment. A majority of the drives can always restore the data directory, and fewer drives never can.
 func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 	s := seed.Of(t)
 	for round := range uint64(20) {

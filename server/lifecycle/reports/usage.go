@@ -135,9 +135,9 @@ func (u *usageScan) sum(ctx context.Context, first, last storage.BucketID, sums 
 	return nil
 }
 
-// addDeleted adds up the counters of buckets that are not listed. If such a bucket contains anything, it was not deleted, but
-// is newer than the list. After a split, both sides may have counters of a deleted bucket. These cancel each other out
-// when all ranges have been added.
+// addDeleted adds up the counters of buckets that are not listed. If such a bucket contains anything, it was not
+// deleted, but is newer than the list. After a split, both sides may have counters of a deleted bucket. These cancel
+// each other out when all ranges have been added.
 func (u *usageScan) addDeleted(class storage.StorageClass, row *metapb.CounterRow) {
 	if row.Objects != 0 || row.Versions != 0 || row.Markers != 0 || row.Uploads != 0 || row.SizeVT() == 0 {
 		return

@@ -93,8 +93,8 @@ type Source interface {
 	Rows(ctx context.Context, from *Pos, w io.Writer) (Answer, error)
 }
 
-// Location is a directory, or a part of a bucket, for one backup. The bucket may belong to the store that is being backed
-// up, see own.
+// Location is a directory, or a part of a bucket, for one backup. The bucket may belong to the store that is being
+// backed up, see own.
 type Location interface {
 	// List returns the names of all files there; none if the place does not exist yet.
 	List(ctx context.Context) ([]string, error)

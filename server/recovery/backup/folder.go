@@ -10,7 +10,7 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Folder is a Place in a file system.
+// Folder is a Location in a file system.
 type Folder struct {
 	FS   vfsx.FS
 	Path string
@@ -19,7 +19,7 @@ type Folder struct {
 // String returns its path.
 func (f Folder) String() string { return f.Path }
 
-// List implements Place.
+// List implements Location.
 func (f Folder) List(context.Context) ([]string, error) {
 	names, err := f.FS.List(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -28,12 +28,12 @@ func (f Folder) List(context.Context) ([]string, error) {
 	return names, err
 }
 
-// Remove implements Place.
+// Remove implements Location.
 func (f Folder) Remove(_ context.Context, name string) error {
 	return f.FS.Remove(f.FS.PathJoin(f.Path, name))
 }
 
-// Put implements Place.
+// Put implements Location.
 func (f Folder) Put(ctx context.Context, name string, data []byte) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (f Folder) Put(ctx context.Context, name string, data []byte) error {
 	return err
 }
 
-// Get implements Place.
+// Get implements Location.
 func (f Folder) Get(ctx context.Context, name string, max int64) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func (b *Backup) Hold() (release func(), err error) {
 	return release, nil
 }
 
-// Get implements Place.
+// Get implements Location.
 func (h held) Get(ctx context.Context, name string, max int64) ([]byte, error) {
 	f, ok := h.files[name]
 	if !ok {

@@ -11,7 +11,7 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// bucket is a Place. If it belongs to the store itself, the store's rows name its objects.
+// bucket is a Location. If it belongs to the store itself, the store's rows name its objects.
 type bucket struct {
 	Folder
 	put, removed string

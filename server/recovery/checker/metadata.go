@@ -150,8 +150,8 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 	return out, nil
 }
 
-// hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them again at
-// an index that all of them pass. Commands that change nothing bring a group there that gets no writes.
+// hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them
+// again at an index that all of them pass. Commands that change nothing bring a group there that gets no writes.
 func (v *verifier) hashReplicas(ctx context.Context, g cluster.GroupID) (all []multiraft.Content, err error) {
 	if v.c.Peers != nil {
 		all, err = v.c.Router.Contents(ctx, g)
@@ -226,9 +226,9 @@ const (
 	replacePollInterval = time.Second
 )
 
-// replaceReplica records a replica as lost. The group then gets a new one, which is filled from the others. replace returns
-// when the new replica has the same content as the others. A replica that can be read is set aside first, because it
-// may be the only one with some writes.
+// replaceReplica records a replica as lost. The group then gets a new one, which is filled from the others. replace
+// returns when the new replica has the same content as the others. A replica that can be read is set aside first,
+// because it may be the only one with some writes.
 func (v *verifier) replaceReplica(ctx context.Context, r verify.Replica) error {
 	if r.Err == nil {
 		if err := v.c.setReplicaAside(ctx, r); err != nil {

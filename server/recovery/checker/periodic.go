@@ -103,8 +103,8 @@ func (c *Checker) checkReplicas(ctx context.Context) ([]status.Problem, error) {
 	return verify.Replicas(ctx, cfg)
 }
 
-// needsFullVerify reports whether only a complete verification finds problems of a kind. Then only another one can show that
-// they are fixed.
+// needsFullVerify reports whether only a complete verification finds problems of a kind. Then only another one can show
+// that they are fixed.
 func needsFullVerify(kind string) bool {
 	switch kind {
 	case verify.KindReplica, verify.KindContent, verify.KindOwner, verify.KindLayout, verify.KindTwice:

@@ -23,7 +23,7 @@ import (
 // read only the leaders' replicas, so damage of the others would stay unnoticed until they are needed.
 type MetadataScrub struct {
 	Node    *Node
-	First   time.Duration // see FirstScrubDelay
+	Delay   time.Duration // see FirstScrubDelay
 	next    time.Time     // zero before the first step
 	retryAt time.Time     // earliest time for another attempt to replace known damage
 }
@@ -38,7 +38,7 @@ func (*MetadataScrub) Name() string { return "metadata scrub" }
 func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	n, resumed := w.Node, time.Now()
 	if w.next.IsZero() {
-		w.next = resumed.Add(w.First)
+		w.next = resumed.Add(w.Delay)
 	}
 	// The scrubs of IntactReplicas find damage, too.
 	if resumed.Before(w.next) && (resumed.Before(w.retryAt) || len(n.Groups.Damaged()) == 0) {

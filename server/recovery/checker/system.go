@@ -71,7 +71,8 @@ func (v *verifier) checkSystem(ctx context.Context, found func(status.Problem)) 
 	return v.checkBuckets(ctx, mismatches, found)
 }
 
-// systemSnapshot is the system group as of one moment, for packages that usually ask its leader. It rejects all changes.
+// systemSnapshot is the system group as of one moment, for packages that usually ask its leader. It rejects all
+// changes.
 type systemSnapshot struct{ sysstate.View }
 
 func (s systemSnapshot) Configuration(_ context.Context, fn func(sysstate.Reader) error) error {

@@ -25,7 +25,7 @@ func TestAFreedCopyIsSetAsideAgain(t *testing.T) {
 			if len(entries) != 1 {
 				s.Fatalf("round %d: SetAside has succeeded, but the drive has %d entries, want 1", round, len(entries))
 			}
-			if err := s.Aside.Free(s.Context(), "", entries[0].Path); err != nil {
+			if err := s.Aside.FreeDir(s.Context(), "", entries[0].Path); err != nil {
 				s.Fatal(err)
 			}
 		}

@@ -65,7 +65,7 @@ func TestDamageIsKnownUntilMended(t *testing.T) {
 			}
 		}
 		wantKnown("found")
-		s.step(s.Repair.Known)
+		s.step(s.Repair.Damage)
 		wantKnown("looked at again")
 		s.close()
 		s.open(false)
@@ -117,7 +117,7 @@ func TestLostObjectsAreTold(t *testing.T) {
 			t.Fatalf("%+v", r)
 		}
 		s.del("two copies")
-		s.step(s.Repair.Known)
+		s.step(s.Repair.Damage)
 		if r, _ = s.look(); r.LostObjects != 1 || r.Lost[0].Key != "multi" {
 			t.Fatalf("one was deleted: %+v", r)
 		}

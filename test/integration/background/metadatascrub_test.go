@@ -37,7 +37,7 @@ func TestCachedMetadataHidesNoDamage(t *testing.T) {
 				if name == "scrubbed" {
 					wait.Until(s.T, 5*time.Minute, "status reports both damaged stores", reported)
 				}
-				if err := s.Aside.Free(s.Context(), "", old); !errs.Is(err, errs.Conflict) {
+				if err := s.Aside.FreeDir(s.Context(), "", old); !errs.Is(err, errs.Conflict) {
 					s.Errorf("freeing returns %v while both replicas are damaged, want Conflict", err)
 				}
 				wait.Until(s.T, time.Minute, "status reports both damaged stores", reported)

@@ -45,18 +45,18 @@ func TestSetAsideIsListedAndFreed(t *testing.T) {
 			if a.Path != entries[i] || a.Bytes != 3000 || a.Command != "cairn aside free "+a.Path || !strings.Contains(text.String(), a.Command) {
 				t.Errorf("status has %+v, want %s with 3000 bytes, and its command in:\n%s", a, entries[i], &text)
 			}
-			if err := w.c.Aside.Free(t.Context(), "", a.Path); !errs.Is(err, errs.Conflict) {
+			if err := w.c.Aside.FreeDir(t.Context(), "", a.Path); !errs.Is(err, errs.Conflict) {
 				t.Errorf("freeing %s while a drive is away returns %v, want Conflict", a.Path, err)
 			}
 		}
 		w.rename(other+"-away", other)
 		for _, path := range []string{"/data", drive, drive + "/state", drive + "/state.corrupt/rows", drive + "/state.corrupt/..", "state.corrupt"} {
-			if err := w.c.Aside.Free(t.Context(), "", path); !errs.Is(err, errs.NotFound) {
+			if err := w.c.Aside.FreeDir(t.Context(), "", path); !errs.Is(err, errs.NotFound) {
 				t.Errorf("freeing %s returns %v, want NotFound", path, err)
 			}
 		}
 		for _, path := range entries {
-			wait.Until(t, 10*time.Minute, path+" is freed", func() bool { return w.c.Aside.Free(t.Context(), "", path) == nil })
+			wait.Until(t, 10*time.Minute, path+" is freed", func() bool { return w.c.Aside.FreeDir(t.Context(), "", path) == nil })
 			listed := slices.ContainsFunc(w.c.Status(t.Context()).SetAside, func(a status.SetAside) bool { return a.Path == path })
 			if _, err := w.fs.Stat(path); err == nil || listed {
 				t.Errorf("%s still exists or is listed, want it deleted", path)

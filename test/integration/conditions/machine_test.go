@@ -121,7 +121,7 @@ func (m *machine) now() time.Time { return time.Now().Add(time.Duration(m.ahead.
 // environment returns the environment of a process on this machine.
 func (m *machine) environment() core.Env {
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return m.host.Listen(addr) }
-	env := core.Env{FS: m.fs, Now: m.now, Kinds: kinds.All(), Version: "v1.2.3", Listen: listen, Faces: listen, Dial: m.host.Dial, DialSite: m.host.Dial, Tune: func(t *core.Tuning) {
+	env := core.Env{FS: m.fs, Now: m.now, Kinds: kinds.All(), Version: "v1.2.3", Listen: listen, ListenClients: listen, Dial: m.host.Dial, DialSite: m.host.Dial, Tune: func(t *core.Tuning) {
 		t.Workers = true
 		t.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return receiver{m}, nil } // nothing leaves this process
 		t.OpenKeyService = m.keys.open

@@ -95,7 +95,7 @@ func TestFreeAsideScrubsAllNodes(t *testing.T) {
 			if err := vfsx.MakeDir(at.FS(), old); err != nil {
 				t.Fatal(err)
 			}
-			return coreAt(at).Aside.Free(t.Context(), "", old)
+			return coreAt(at).Aside.FreeDir(t.Context(), "", old)
 		}
 		wait.NoError(t, time.Minute, free)
 		damageLog(t, c.Nodes[1])
@@ -126,6 +126,6 @@ func TestMetadataScrubHealsANode(t *testing.T) {
 		if len(entries) == 0 {
 			return errors.Join(err, errors.New("the damaged store is not set aside"))
 		}
-		return coreAt(n).Aside.Free(t.Context(), "", entries[0].Path)
+		return coreAt(n).Aside.FreeDir(t.Context(), "", entries[0].Path)
 	})
 }

@@ -170,7 +170,7 @@ func (s *store) start() {
 	}
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return s.host.Listen(addr) }
 	srv := servertest.Start(s.T, cfg, core.Env{
-		FS: s.fs, Faces: listen, Listen: listen, Dial: s.host.Dial, DialSite: s.host.Dial, Tune: harness.Small,
+		FS: s.fs, ListenClients: listen, Listen: listen, Dial: s.host.Dial, DialSite: s.host.Dial, Tune: harness.Small,
 		Logger: slog.New(slog.NewTextHandler(s.Output(), &slog.HandlerOptions{Level: slog.LevelError})).With("at", s.name),
 	})
 	s.stop = srv.Stop

@@ -40,7 +40,7 @@ func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) 
 			f(&cfg)
 		}
 		listen := func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }
-		srv := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), Faces: listen})
+		srv := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), ListenClients: listen})
 		defer func() {
 			transport.CloseIdleConnections()
 			srv.Stop()
