@@ -1,31 +1,24 @@
 package s3api
 
 import (
-	"bytes"
 	"context"
-	"crypto/md5"
 	"crypto/rand"
-	"encoding/base64"
-	"io"
-	"net/http"
 	"net/url"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/s3api/sigv4"
 )
 
 // Local makes requests about buckets within the process, so that settings from other sources pass the same checks as
 // those of clients. It is safe for concurrent use.
-type Local struct {
-	h    *handler
-	keys sigv4.Keys // only this handler accepts them
-}
+type Local struct{ client *client.Client }
 
 // NewLocal returns a Local that acts as an account. It ignores cfg.Accounts. If b is nil, it only checks requests that
 // create a bucket or put a setting, as if the bucket existed without settings.
 func NewLocal(cfg Config, b Backend, acct objects.Account) (*Local, error) {
-	keys := sigv4.Keys{AccessKey: "local", SecretKey: rand.Text()}
+	keys := sigv4.Keys{AccessKey: "local", SecretKey: rand.Text()} // only this handler accepts them
 	cfg.Accounts = func(string) (string, objects.Account, bool) { return keys.SecretKey, acct, true }
 	if b == nil {
 		b = dryRunBackend{}
@@ -34,37 +27,15 @@ func NewLocal(cfg Config, b Backend, acct objects.Account) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Local{h.(*handler), keys}, nil
+	cfg = h.(*handler).cfg // with its defaults
+	return &Local{client.New(&url.URL{Host: "localhost"}, cfg.Region, keys, client.HandlerTransport(h), cfg.Now)}, nil
 }
 
-// Do makes a request and returns the response. query is encoded, and header has canonical names.
-func (l *Local) Do(ctx context.Context, method, bucket, query string, header map[string][]string, body []byte) (status int, response []byte) {
-	u := &url.URL{Path: "/" + bucket, RawQuery: query}
-	r := &http.Request{Method: method, URL: u, RequestURI: u.RequestURI(), Host: "localhost", Header: http.Header{}, ProtoMajor: 1, ProtoMinor: 1,
-		Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body))}
-	for name, values := range header {
-		r.Header[name] = values
-	}
-	if sum := md5.Sum(body); len(body) > 0 {
-		r.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
-	}
-	l.h.verifier.Sign(&sigv4.Request{Method: method, Path: u.EscapedPath(), Query: query, Header: r.Header, Host: r.Host, ContentLength: r.ContentLength}, l.keys, l.h.cfg.Region, "s3", l.h.cfg.Now())
-	w := &localResponse{header: http.Header{}}
-	l.h.ServeHTTP(w, r.WithContext(SignedHere(ctx)))
-	return w.status, w.Bytes()
+// Do makes a request and returns the body of the response. An error response is a *client.Error.
+func (l *Local) Do(ctx context.Context, r *client.Request) ([]byte, error) {
+	_, body, err := l.client.Do(SignedHere(ctx), r.WithMD5(), client.RecordedBytesMax)
+	return body, err
 }
-
-type localResponse struct {
-	bytes.Buffer
-	header http.Header
-	status int
-}
-
-// Header implements http.ResponseWriter.
-func (w *localResponse) Header() http.Header { return w.header }
-
-// WriteHeader implements http.ResponseWriter.
-func (w *localResponse) WriteHeader(status int) { w.status = status }
 
 // dryRunBackend accepts the creation and the settings of buckets, and stores nothing. It has no other methods of
 // Backend.

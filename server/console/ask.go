@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 )
 
@@ -25,13 +26,7 @@ func (c *console) ask(w http.ResponseWriter, from *http.Request, p *Person, meth
 		_, _ = io.WriteString(w, "<Error><Code>InvalidBucketName</Code><Message>The specified bucket is not valid.</Message></Error>") // the client is gone
 		return
 	}
-	path := "/"
-	if bucket != "" {
-		path += sigv4.EscapePath(bucket)
-	}
-	if key != "" {
-		path += "/" + sigv4.EscapePath(key)
-	}
+	path := client.Path(bucket, key)
 	if p.agent != "" {
 		header.Set("User-Agent", p.agent)
 	}
@@ -179,49 +174,7 @@ func (f *framed) WriteHeader(status int) {
 	f.ResponseWriter.WriteHeader(status)
 }
 
-// kept is a response of S3 that this package reads itself: a small document, or an object that is written elsewhere.
-// Its headers are valid only until the request ends, so read them in to.
-type kept struct {
-	header http.Header
-	status int
-	to     func(status int, h http.Header) io.Writer // nil: the body is kept
-	out    io.Writer
-	body   bytes.Buffer
-	failed error
-}
-
-// keptBytesMax limits a body that is kept. The largest listing has about 4 MiB.
-const keptBytesMax = 16 << 20
-
-func (k *kept) Header() http.Header { return k.header }
-
-func (k *kept) WriteHeader(status int) {
-	if k.status != 0 {
-		return
-	}
-	k.status = status
-	if k.out = &k.body; k.to != nil {
-		k.out = k.to(status, k.header)
-	}
-}
-
-func (k *kept) Write(p []byte) (int, error) {
-	if k.status == 0 {
-		k.WriteHeader(http.StatusOK)
-	}
-	if b, buffered := k.out.(*bytes.Buffer); buffered && b.Len()+len(p) > keptBytesMax {
-		k.status = http.StatusBadGateway // so that the first part is not taken for the whole
-		return 0, bytes.ErrTooLarge
-	}
-	n, err := k.out.Write(p)
-	if err != nil && k.failed == nil {
-		k.failed = err
-	}
-	return n, err
-}
-
-// get sends a GET request whose response is kept. ctx cancels it.
-func (c *console) get(ctx context.Context, from *http.Request, p *Person, k *kept, bucket, key, query string) {
-	k.header = http.Header{}
+// get sends a GET request whose response is recorded. ctx cancels it.
+func (c *console) get(ctx context.Context, from *http.Request, p *Person, k *client.Recorder, bucket, key, query string) {
 	c.ask(k, from.WithContext(ctx), p, http.MethodGet, bucket, key, query, http.Header{}, nil, 0)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 )
 
@@ -63,17 +64,17 @@ type emptying struct {
 	out    *stream
 	line   emptyLine
 	times  deleteTimes
-	batch  []entry
-	copies []entry         // versions that become current again as copies
-	last   []entry         // delete markers, which are deleted after the versions of their keys: otherwise, an older version would be current for a moment, or permanently if one cannot be deleted
+	batch  []client.Entry
+	copies []client.Entry  // versions that become current again as copies
+	last   []client.Entry  // delete markers, which are deleted after the versions of their keys: otherwise, an older version would be current for a moment, or permanently if one cannot be deleted
 	failed map[string]bool // keys in last that still have a version
-	hidden []entry         // delete markers of the current key, until a version shows that there is something to restore
+	hidden []client.Entry  // delete markers of the current key, until a version shows that there is something to restore
 }
 
 const batchMax = 1000 // S3: keys of one DeleteObjects
 
 // take applies the requested action to one version.
-func (x *emptying) take(e *entry) {
+func (x *emptying) take(e *client.Entry) {
 	switch x.in.What {
 	case "restore", "deletions":
 		if len(x.hidden) > 0 && x.hidden[0].Key != e.Key {
@@ -123,7 +124,7 @@ func (x *emptying) flush(ctx context.Context, key string, rest bool) error {
 	if err := x.copyBack(ctx); err != nil {
 		return err
 	}
-	var due, wait []entry
+	var due, wait []client.Entry
 	for _, e := range x.last {
 		switch {
 		case !rest && e.Key == key:
@@ -166,7 +167,7 @@ func (x *emptying) copyBack(ctx context.Context) error {
 			return err
 		case refused.status != http.StatusPreconditionFailed:
 			why := refusalOf(refused.status, refused.body.Bytes())
-			if !why.ofThis() {
+			if !isObjectError(why) {
 				return why
 			}
 			x.fails(e.Key, why.Error())
@@ -189,7 +190,7 @@ func (x *emptying) fails(key, why string) {
 }
 
 // remove deletes versions, or current files if no version is named.
-func (x *emptying) remove(ctx context.Context, all []entry) error {
+func (x *emptying) remove(ctx context.Context, all []client.Entry) error {
 	for len(all) > 0 {
 		some := all[:min(len(all), batchMax)]
 		all = all[len(some):]
@@ -217,7 +218,7 @@ type deleteResult struct {
 }
 
 // deleteVersions returns, by key and version, why some could not be deleted.
-func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person, bucket string, all []entry) (map[string]string, error) {
+func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person, bucket string, all []client.Entry) (map[string]string, error) {
 	failed := map[string]string{}
 	var doc bytes.Buffer
 	doc.WriteString("<Delete><Quiet>true</Quiet>")
@@ -229,8 +230,8 @@ func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person
 			if e.Version != "" {
 				query = "versionId=" + sigv4.EscapeQuery(e.Version)
 			}
-			k := kept{header: http.Header{}}
-			if c.ask(&k, r.WithContext(ctx), p, http.MethodDelete, bucket, e.Key, query, http.Header{}, nil, 0); k.status >= http.StatusBadRequest {
+			var k client.Recorder
+			if c.ask(&k, r.WithContext(ctx), p, http.MethodDelete, bucket, e.Key, query, http.Header{}, nil, 0); k.Status >= http.StatusBadRequest {
 				failed[e.Key+"\x00"+e.Version] = refusal(&k).Error()
 			}
 			continue
@@ -249,13 +250,13 @@ func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person
 	}
 	doc.WriteString("</Delete>")
 	sum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(doc.Bytes()))
-	k := kept{header: http.Header{}}
+	var k client.Recorder
 	c.ask(&k, r.WithContext(ctx), p, http.MethodPost, bucket, "", "delete", http.Header{"X-Amz-Checksum-Crc32": {base64.StdEncoding.EncodeToString(sum)}}, io.NopCloser(&doc), int64(doc.Len()))
-	if k.status != http.StatusOK {
+	if k.Status != http.StatusOK {
 		return nil, refusal(&k)
 	}
 	var out deleteResult
-	if err := xml.Unmarshal(k.body.Bytes(), &out); err != nil {
+	if err := xml.Unmarshal(k.Body.Bytes(), &out); err != nil {
 		return nil, err
 	}
 	for _, e := range out.Error {
@@ -292,7 +293,7 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 	c.walking(w, func(out *stream) error {
 		x.out = out
 		key := ""
-		err := c.walk(r, p, x.in.Bucket, x.in.Prefix, kind, func(page []entry) error {
+		err := c.walk(r, p, x.in.Bucket, x.in.Prefix, kind, func(page []client.Entry) error {
 			for i := range page {
 				if x.in.OneFile && page[i].Key != x.in.Prefix { // all other keys with the prefix come after it
 					return errFull

@@ -418,14 +418,3 @@ func TestVisitorsGetOnlyWhatTheLinkNames(t *testing.T) {
 	resp, text = s.ask("DELETE", "api/links/x", "")
 	s.wants("revoke what is not there", 404, resp, text)
 }
-
-// FuzzParseListing: with any input, the parser ends, and reports what it cannot read.
-func FuzzParseListing(f *testing.F) {
-	f.Add([]byte(`<R><Contents><Key>a%20b</Key><Size>5</Size></Contents><NextContinuationToken>x</NextContinuationToken></R>`))
-	f.Add([]byte(`<Version><Key>%</Key>`))
-	f.Fuzz(func(t *testing.T, doc []byte) {
-		if l, err := parseListing(doc); err == nil && len(l.entries) > len(doc) {
-			t.Errorf("%d entries of %d bytes", len(l.entries), len(doc))
-		}
-	})
-}

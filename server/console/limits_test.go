@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"cairn/s3api/client"
 	"cairn/s3api/routing"
 	"cairn/test/testkit/bubble"
 )
@@ -30,9 +31,9 @@ func TestInvalidNamesDoNotReachS3(t *testing.T) {
 }
 
 func TestKeptResponseHasALimit(t *testing.T) {
-	var k kept
-	if _, err := k.Write(make([]byte, keptBytesMax+1)); err == nil || k.status == http.StatusOK || k.body.Len() > 0 {
-		t.Errorf("got %d, %d bytes and %v, want an error", k.status, k.body.Len(), err)
+	var k client.Recorder
+	if _, err := k.Write(make([]byte, client.RecordedBytesMax+1)); err == nil || k.Status == http.StatusOK || k.Body.Len() > 0 {
+		t.Errorf("got %d, %d bytes and %v, want an error", k.Status, k.Body.Len(), err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
 	"cairn/storage/errs"
@@ -79,13 +80,13 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	}
 	if err := c.readable(r, &Person{Keys: keys}, &l); err != nil {
 		why := "A link can show only what you can open yourself: " + err.Message
-		if err.status == http.StatusNotFound {
+		if err.Status == http.StatusNotFound {
 			why = "This file or its bucket does not exist. Reload the page."
 		}
-		if err.status == http.StatusForbidden && c.readable(r, p, &l) == nil {
+		if err.Status == http.StatusForbidden && c.readable(r, p, &l) == nil {
 			why = "You can’t share this, because a policy denies cairn:CreateShareLink or presigned URLs. Ask an administrator."
 		}
-		refuse(w, err.status, why)
+		refuse(w, err.Status, why)
 		return
 	}
 	l, token, err := c.cfg.Links.Create(r.Context(), p.Keys, l, in.Until.Sub(c.cfg.Now()))
@@ -100,20 +101,20 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 }
 
 // readable checks that a visitor may read what a link is to show, so that no one sends a link that opens nothing.
-func (c *console) readable(r *http.Request, p *Person, in *links.Link) *refusedByS3 {
-	k := kept{header: http.Header{}}
+func (c *console) readable(r *http.Request, p *Person, in *links.Link) *client.Error {
+	var k client.Recorder
 	switch {
 	case in.Folder:
-		c.ask(&k, r, p, http.MethodGet, in.Bucket, "", currentOnly+"&max-keys=1&prefix="+sigv4.EscapeQuery(in.Key), http.Header{}, nil, 0)
+		c.ask(&k, r, p, http.MethodGet, in.Bucket, "", client.ListQuery{Prefix: in.Key, MaxKeys: 1}.Encode(), http.Header{}, nil, 0)
 	case in.Version != "":
 		c.ask(&k, r, p, http.MethodHead, in.Bucket, in.Key, "versionId="+sigv4.EscapeQuery(in.Version), http.Header{}, nil, 0)
 	default:
 		c.ask(&k, r, p, http.MethodHead, in.Bucket, in.Key, "", http.Header{}, nil, 0)
 	}
-	if k.status < http.StatusBadRequest {
+	if k.Status < http.StatusBadRequest {
 		return nil
 	}
-	return &refusedByS3{status: k.status, Message: http.StatusText(k.status)}
+	return &client.Error{Status: k.Status, Message: http.StatusText(k.Status)}
 }
 
 // linkScope returns whose links a user may manage with an action.

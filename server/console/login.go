@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
 )
@@ -209,7 +210,7 @@ var errNoRole = errors.New("the role is not for them")
 // assume makes STS create a session of a role for a token, as for any other client.
 func (c *console) assume(from *http.Request, role, session, token string) (t Ticket, err error) {
 	form := url.Values{"Action": {"AssumeRoleWithWebIdentity"}, "Version": {"2011-06-15"}, "RoleArn": {role}, "RoleSessionName": {session}, "WebIdentityToken": {token}}.Encode()
-	k := kept{header: http.Header{}}
+	var k client.Recorder
 	c.deliver(&k, from, &sigv4.Request{Method: http.MethodPost, Path: "/", Host: host, ContentLength: int64(len(form)),
 		Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}}, io.NopCloser(strings.NewReader(form)))
 	var out struct {
@@ -220,12 +221,12 @@ func (c *console) assume(from *http.Request, role, session, token string) (t Tic
 			Expiration                time.Time
 		} `xml:"AssumeRoleWithWebIdentityResult>Credentials"`
 	}
-	if err := xml.Unmarshal(k.body.Bytes(), &out); err != nil {
-		return t, fmt.Errorf("STS answers %d: %w", k.status, err)
+	if err := xml.Unmarshal(k.Body.Bytes(), &out); err != nil {
+		return t, fmt.Errorf("STS answers %d: %w", k.Status, err)
 	}
-	if k.status != http.StatusOK {
+	if k.Status != http.StatusOK {
 		err = fmt.Errorf("%s: %s", out.Code, out.Message)
-		if k.status < http.StatusInternalServerError && out.Code != "IDPCommunicationError" {
+		if k.Status < http.StatusInternalServerError && out.Code != "IDPCommunicationError" {
 			err = fmt.Errorf("%w: %w", errNoRole, err)
 		}
 		return t, err

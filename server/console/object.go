@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 )
 
@@ -76,7 +77,7 @@ type session struct {
 type response struct {
 	status int
 	header http.Header // by canonical names
-	body   bytes.Buffer
+	body   *bytes.Buffer
 }
 
 // s3Failure is a response of S3 that is not a success.
@@ -86,20 +87,10 @@ func (r s3Failure) Error() string { return fmt.Sprintf("S3 responds with %d", r.
 
 // ask sends a request and returns the response; an s3Failure is one that is not a success.
 func (s *session) ask(method, bucket, key, query string, header http.Header, body string) (*response, error) {
-	out := &response{status: http.StatusOK, header: http.Header{}}
-	k := &kept{header: http.Header{}, to: func(status int, h http.Header) io.Writer {
-		out.status = status
-		for name, values := range h {
-			for _, v := range values {
-				out.header.Add(name, v)
-			}
-		}
-		return &out.body
-	}}
-	s.console.ask(k, s.from, s.p, method, bucket, key, query, header, io.NopCloser(strings.NewReader(body)), int64(len(body)))
-	if k.status == 0 { // nothing was written: that is a success
-		k.WriteHeader(http.StatusOK)
-	}
+	out := &response{}
+	out.status, out.header, out.body = client.Record(func(w http.ResponseWriter) {
+		s.console.ask(w, s.from, s.p, method, bucket, key, query, header, io.NopCloser(strings.NewReader(body)), int64(len(body)))
+	})
 	if out.status >= http.StatusMultipleChoices {
 		return nil, s3Failure{out}
 	}

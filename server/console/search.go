@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"cairn/s3api/sigv4"
+	"cairn/s3api/client"
 )
 
 // foundMax is the maximum number of results of a search: no one reads more, and the browser keeps them all.
@@ -37,7 +37,7 @@ type searchLine struct {
 // wanted contains the conditions of a search.
 type wanted struct {
 	prefix        string
-	listing       string   // currentOnly, or allVersions to include deleted files
+	versions      bool     // include deleted files
 	words         words    // compared with the path below the prefix
 	kinds         []string // extensions; nil: all
 	after, before time.Time
@@ -61,9 +61,9 @@ func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
 	if utf8.RuneCountInString(get("text")) > searchTextMax {
 		return nil, fmt.Sprintf("Search for at most %d characters.", searchTextMax)
 	}
-	s = &wanted{prefix: get("prefix"), listing: currentOnly, words: parseWords(get("text"))}
+	s = &wanted{prefix: get("prefix"), words: parseWords(get("text"))}
 	if get("deleted") != "" {
-		s.listing = allVersions
+		s.versions = true
 	}
 	if kind := get("type"); kind != "" {
 		if s.kinds = extensions(kind); s.kinds == nil {
@@ -93,7 +93,7 @@ func (s *wanted) onlyText() bool {
 }
 
 // match adds the results of an entry: the folders in which it is the first entry, and the entry itself.
-func (s *wanted) match(e *entry, out []found) []found {
+func (s *wanted) match(e *client.Entry, out []found) []found {
 	if !e.Latest && !e.Folder {
 		return out
 	}
@@ -140,9 +140,9 @@ func (s *wanted) folders(folder string, out []found) []found {
 // searchHere searches the first entries of the folder itself. Its subfolders can have a million names that come before
 // them.
 func (c *console) searchHere(r *http.Request, p *Person, bucket string, s *wanted) (line searchLine, err error) {
-	l, err := c.patientPage(r.Context(), r, p, &kept{}, bucket, s.listing+"&delimiter=%2F&prefix="+sigv4.EscapeQuery(s.prefix), "")
-	for i := range l.entries {
-		if e := &l.entries[i]; !e.Folder || s.onlyText() {
+	l, err := c.patientPage(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Versions: s.versions, Prefix: s.prefix, Delimiter: "/"})
+	for i := range l.Entries {
+		if e := &l.Entries[i]; !e.Folder || s.onlyText() {
 			line.Found = s.match(e, line.Found)
 		}
 	}
@@ -173,7 +173,7 @@ func (c *console) search(w http.ResponseWriter, r *http.Request, p *Person) {
 			}
 			line.Found = line.Found[:0]
 		}
-		err = c.walk(r, p, q.Get("bucket"), s.prefix, s.listing, func(page []entry) error {
+		err = c.walk(r, p, q.Get("bucket"), s.prefix, s.versions, func(page []client.Entry) error {
 			for i := range page {
 				line.Found = s.match(&page[i], line.Found)
 			}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"cairn/s3api/client"
 )
 
 var errFull = errors.New("there are enough results")
@@ -21,7 +23,7 @@ type amount struct {
 	Markers       int64 `json:"markers"` // delete markers that are current: deleted files
 }
 
-func (a *amount) add(e *entry) {
+func (a *amount) add(e *client.Entry) {
 	switch {
 	case e.Marker && e.Latest:
 		a.Markers++
@@ -69,7 +71,7 @@ type counting struct {
 	ages    []amount
 }
 
-func (n *counting) add(e *entry) {
+func (n *counting) add(e *client.Entry) {
 	n.total.add(e)
 	name := ""
 	if i := strings.IndexByte(e.Key[len(n.prefix):], '/'); i >= 0 {
@@ -117,7 +119,7 @@ func (c *console) usage(w http.ResponseWriter, r *http.Request, p *Person) {
 	q := r.URL.Query()
 	n := &counting{prefix: q.Get("prefix"), now: c.cfg.Now(), folders: map[string]*amount{}, ages: make([]amount, len(ages()))}
 	c.walking(w, func(out *stream) error {
-		count := func(page []entry) error {
+		count := func(page []client.Entry) error {
 			for i := range page {
 				n.add(&page[i])
 			}
@@ -127,7 +129,7 @@ func (c *console) usage(w http.ResponseWriter, r *http.Request, p *Person) {
 			return out.send(n.line(page[len(page)-1].Key))
 		}
 		err := c.walk(r, p, q.Get("bucket"), n.prefix, allVersions, count)
-		if e := (*refusedByS3)(nil); errors.As(err, &e) && e.status == http.StatusForbidden && n.total == (amount{}) { // the user may list files, but not versions
+		if e := client.AsError(err); e != nil && e.Status == http.StatusForbidden && n.total == (amount{}) { // the user may list files, but not versions
 			err = c.walk(r, p, q.Get("bucket"), n.prefix, currentOnly, count)
 		}
 		if err == nil {

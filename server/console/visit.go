@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
@@ -104,7 +105,7 @@ func (v *visit) bytes(key, as string) {
 			header.Set(name, h)
 		}
 	}
-	failed := func(status int) { v.refused(&refusedByS3{status: status}) } // S3's errors name the bucket and the credentials
+	failed := func(status int) { v.refused(&client.Error{Status: status}) } // S3's errors name the bucket and the credentials
 	v.c.ask(&fileAnswer{ResponseWriter: v.w, show: as, name: fileName(key), failed: failed}, v.r, v.as, v.r.Method, v.link.Bucket, key, v.version(), header, nil, 0)
 }
 
@@ -136,16 +137,16 @@ func showAs(name string) string {
 // file responds with the page of one file.
 func (v *visit) file(key string) {
 	size := ""
-	k := kept{header: http.Header{}}
-	k.to = func(status int, h http.Header) io.Writer { // the headers are valid only now
+	var k client.Recorder
+	k.Sink = func(status int, h http.Header) io.Writer { // the headers are valid only now
 		if n, err := strconv.ParseInt(h.Get("Content-Length"), 10, 64); err == nil && status == http.StatusOK {
 			size = sizeText(n)
 		}
-		return &k.body
+		return &k.Body
 	}
 	v.c.ask(&k, v.r, v.as, http.MethodHead, v.link.Bucket, key, v.version(), http.Header{}, nil, 0)
-	if k.status != http.StatusOK {
-		v.refused(&refusedByS3{status: k.status})
+	if k.Status != http.StatusOK {
+		v.refused(&client.Error{Status: k.Status})
 		return
 	}
 	self := "?"
@@ -185,24 +186,21 @@ func folderURL(folder string) string {
 const folderBytesMax = 64 << 20
 
 // list returns a page of a listing, and its size in bytes.
-func (v *visit) list(query string) (l listed, size int64, err error) {
+func (v *visit) list(query client.ListQuery) (l client.Page, size int64, err error) {
 	release, err := v.c.listings.acquire(v.r.Context(), v.as.Account)
 	if err != nil {
 		return l, 0, err
 	}
 	defer release()
-	var k kept
-	l, err = v.c.page(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query, "")
-	return l, int64(k.body.Len()), err
+	var k client.Recorder
+	l, err = v.c.page(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query)
+	return l, int64(k.Body.Len()), err
 }
 
 // folder responds with the page of a folder: up to 1000 files at a time.
 func (v *visit) folder(below, after string) {
 	prefix := v.link.Key + below
-	query := currentOnly + "&delimiter=%2F&prefix=" + sigv4.EscapeQuery(prefix)
-	if after != "" {
-		query += "&continuation-token=" + sigv4.EscapeQuery(after)
-	}
+	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: after}}
 	l, size, err := v.list(query)
 	if err != nil {
 		v.refused(err)
@@ -227,8 +225,8 @@ func (v *visit) folder(below, after string) {
 		terminal.HTML(name), html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&as=zip"))
 	fmt.Fprint(b, `<table class="list" aria-label="Files"><thead><tr><th scope="col">Name</th><th scope="col" class="num">Size</th><th scope="col"><span class="off-screen">Download</span></th></tr></thead><tbody>`)
 	rows := 0
-	for i := range l.entries {
-		e := &l.entries[i]
+	for i := range l.Entries {
+		e := &l.Entries[i]
 		rel := e.Key[len(v.link.Key):]
 		label := terminal.HTML(strings.TrimPrefix(rel, below))
 		switch {
@@ -246,7 +244,8 @@ func (v *visit) folder(below, after string) {
 	if rows == 0 {
 		fmt.Fprint(b, `<p class="quiet">This folder is empty.</p>`)
 	}
-	if token, ok := strings.CutPrefix(l.next, "&continuation-token="); ok {
+	if l.Next != nil {
+		token := sigv4.EscapeQuery(l.Next.Token)
 		fmt.Fprintf(b, `<p><a class="button" href="%s">More files</a></p>`, html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&after="+token))
 	}
 	_ = b.Flush() // the client is gone
@@ -256,8 +255,8 @@ func (v *visit) folder(below, after string) {
 // refused responds with the page for files that S3 does not return to the creator of the link.
 func (v *visit) refused(err error) {
 	status := http.StatusServiceUnavailable
-	if e := (*refusedByS3)(nil); errors.As(err, &e) {
-		status = e.status
+	if e := client.AsError(err); e != nil {
+		status = e.Status
 	}
 	switch status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed:

@@ -2,50 +2,31 @@ package console
 
 import (
 	"archive/zip"
+	"cmp"
 	"context"
 	"encoding/json"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
 	"net/http"
-	"net/url"
 	"path"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/client"
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/storage"
 )
 
-// listing is the part of a ListObjectsV2 response that archives need.
-type listing struct {
-	IsTruncated           bool
-	NextContinuationToken string
-	Contents              []struct {
-		Key          string
-		Size         int64
-		LastModified time.Time
-	}
-}
+func refusal(k *client.Recorder) error { return refusalOf(k.Status, k.Body.Bytes()) }
 
-// refusedByS3 is an error response of S3.
-type refusedByS3 struct {
-	status  int
-	Code    string
-	Message string
-}
-
-func (e *refusedByS3) Error() string { return e.Code + ": " + e.Message }
-
-func refusal(k *kept) error { return refusalOf(k.status, k.body.Bytes()) }
-
-func refusalOf(status int, body []byte) *refusedByS3 {
-	e := &refusedByS3{status: status, Code: http.StatusText(status)}
-	_ = xml.Unmarshal(body, e) // missing fields stay empty
+func refusalOf(status int, body []byte) *client.Error {
+	e := client.ParseError(status, nil, body)
+	e.Code = cmp.Or(e.Code, http.StatusText(status))
+	e.Text = e.Code + ": " + e.Message
 	return e
 }
 
@@ -56,8 +37,8 @@ func (c *console) zip(w http.ResponseWriter, r *http.Request, p *Person) {
 	page, err := c.list(r, p, bucket, prefix, "")
 	if err != nil {
 		status := http.StatusBadGateway
-		if e := (*refusedByS3)(nil); errors.As(err, &e) {
-			status = e.status
+		if e := client.AsError(err); e != nil {
+			status = e.Status
 		}
 		refuse(w, status, err.Error())
 		return
@@ -225,24 +206,24 @@ func (a *archive) folderNote(prefix string, why error) error {
 // folder adds all objects of a selected folder, or a note if it is empty or cannot be listed.
 func (a *archive) folder(prefix string) error {
 	page, err := a.list(a.from, a.person, a.bucket, prefix, "")
-	if e := (*refusedByS3)(nil); errors.As(err, &e) && e.ofThis() {
+	if e := client.AsError(err); e != nil && isObjectError(e) {
 		return a.folderNote(prefix, err)
 	}
 	if err != nil {
 		return err
 	}
-	if len(page.Contents) == 0 && !page.IsTruncated {
+	if len(page.Entries) == 0 && page.Next == nil {
 		return a.folderNote(prefix, errors.New("this folder is now empty"))
 	}
 	return a.below(prefix, page)
 }
 
 // below adds all objects below a prefix. page is the first page of their listing.
-func (a *archive) below(prefix string, page *listing) (err error) {
+func (a *archive) below(prefix string, page client.Page) (err error) {
 	for {
-		for _, o := range page.Contents {
+		for _, o := range page.Entries {
 			if strings.HasSuffix(o.Key, "/") && o.Size == 0 && !a.omitDenied {
-				err = a.marker(o.Key, o.LastModified)
+				err = a.marker(o.Key, o.Modified)
 			} else {
 				err = a.object(o.Key, false)
 			}
@@ -250,42 +231,22 @@ func (a *archive) below(prefix string, page *listing) (err error) {
 				return err
 			}
 		}
-		if !page.IsTruncated {
+		if page.Next == nil {
 			return nil
 		}
-		if page, err = a.list(a.from, a.person, a.bucket, prefix, page.NextContinuationToken); err != nil {
+		if page, err = a.list(a.from, a.person, a.bucket, prefix, page.Next.Token); err != nil {
 			return err
 		}
 	}
 }
 
-func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string) (*listing, error) {
-	query := "list-type=2&encoding-type=url&prefix=" + sigv4.EscapeQuery(prefix)
-	if token != "" {
-		query += "&continuation-token=" + sigv4.EscapeQuery(token)
-	}
+func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string) (client.Page, error) {
 	release, err := c.listings.acquire(r.Context(), p.Account)
 	if err != nil {
-		return nil, err
+		return client.Page{}, err
 	}
 	defer release()
-	var k kept
-	c.get(r.Context(), r, p, &k, bucket, "", query)
-	if k.status != http.StatusOK {
-		return nil, refusal(&k)
-	}
-	l := &listing{}
-	if err := xml.Unmarshal(k.body.Bytes(), l); err != nil {
-		return nil, err
-	}
-	for i := range l.Contents {
-		key, err := url.QueryUnescape(l.Contents[i].Key)
-		if err != nil {
-			return nil, err
-		}
-		l.Contents[i].Key = key
-	}
-	return l, nil
+	return c.page(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Prefix: prefix, After: client.Position{Token: token}})
 }
 
 // object adds an object, or a note that says why it cannot be read. A deleted object gets a note only if it was
@@ -304,10 +265,10 @@ func (a *archive) object(key string, chosen bool) error {
 	}
 	var begun error
 	var written counter
-	k := &kept{}
-	k.to = func(status int, h http.Header) io.Writer {
+	k := &client.Recorder{}
+	k.Sink = func(status int, h http.Header) io.Writer {
 		if status != http.StatusOK {
-			return &k.body
+			return &k.Body
 		}
 		written.want = h.Get("Content-Length")
 		if strings.HasSuffix(name, "/") && written.want != "0" { // named like a folder, but not empty
@@ -326,11 +287,11 @@ func (a *archive) object(key string, chosen bool) error {
 	switch {
 	case begun != nil:
 		return begun
-	case k.status == http.StatusNotFound && !chosen:
+	case k.Status == http.StatusNotFound && !chosen:
 		return nil
-	case k.status != http.StatusOK:
+	case k.Status != http.StatusOK:
 		err := refusal(k)
-		if e := (*refusedByS3)(nil); errors.As(err, &e) && e.ofThis() {
+		if e := client.AsError(err); e != nil && isObjectError(e) {
 			if a.omitDenied && e.Code == "AccessDenied" {
 				a.omitted = true
 				return nil
@@ -338,22 +299,22 @@ func (a *archive) object(key string, chosen bool) error {
 			return a.note(name, err)
 		}
 		return err
-	case k.failed != nil:
-		return k.failed
+	case k.Err != nil:
+		return k.Err
 	case written.want != "" && written.want != fmt.Sprint(written.n):
 		return fmt.Errorf("%q ended after %d of %s bytes", key, written.n, written.want)
 	}
 	return nil
 }
 
-// ofThis reports whether an error concerns only one object or folder: it is archived, needs a key of the client, was
-// deleted, or a policy denies access. Others can still be read then.
-func (e *refusedByS3) ofThis() bool {
+// isObjectError reports whether an error concerns only one object or folder: it is archived, needs a key of the client,
+// was deleted, or a policy denies access. Others can still be read then.
+func isObjectError(e *client.Error) bool {
 	switch e.Code {
 	case "ExpiredToken", "InvalidToken", "InvalidAccessKeyId": // the session has ended
 		return false
 	}
-	return e.status == http.StatusBadRequest || e.status == http.StatusForbidden || e.status == http.StatusNotFound
+	return e.Status == http.StatusBadRequest || e.Status == http.StatusForbidden || e.Status == http.StatusNotFound
 }
 
 // note adds a text file in place of an object that cannot be read.

@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"encoding/xml"
 
 	"cairn/cluster/sysstate"
 	"cairn/s3api"
@@ -45,13 +44,6 @@ func (c *Core) localS3(backend s3api.Backend) settings.S3 {
 		if err != nil {
 			return nil, err
 		}
-		status, body := local.Do(ctx, r.Method, r.Bucket, r.Query, r.Header, r.Body)
-		if status/100 == 2 {
-			return body, nil
-		}
-		e := &site.Error{}
-		_ = xml.Unmarshal(body, e) // a response to HEAD has no document
-		e.Status = status
-		return nil, e
+		return local.Do(ctx, r)
 	}
 }

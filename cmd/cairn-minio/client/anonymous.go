@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	s3client "cairn/s3api/client"
 )
 
 // Access is what clients without keys may do.
@@ -66,7 +68,7 @@ func (s statement) public() bool {
 func (c *Client) policy(ctx context.Context, bucket string) (policy, error) {
 	p := policy{Version: "2012-10-17"}
 	data, err := c.Read(ctx, Request{Method: "GET", Path: bucket, Query: Map{"policy": ""}})
-	if HasCode(err, "NoSuchBucketPolicy") {
+	if s3client.HasCode(err, "NoSuchBucketPolicy") {
 		return p, nil
 	} else if err != nil {
 		return p, err

@@ -1,15 +1,11 @@
-// Package client is the small S3 client of the image cairn-minio.
+// Package client adds what the image cairn-minio needs to s3api/client: waiting for the server, finding its region,
+// uploads in parts, and policies for anonymous access.
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/md5"
-	"crypto/sha256"
 	"crypto/tls"
-	"encoding/base64"
-	"encoding/hex"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
@@ -23,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	s3client "cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/storage/retry"
 )
@@ -39,10 +36,8 @@ type Client struct {
 	// start at the same time as their server.
 	Patience time.Duration
 
-	base   *url.URL
-	region string
-	http   *http.Client
-	signer *sigv4.Verifier
+	s3        *s3client.Client // without keys
+	transport *http.Transport
 }
 
 // New returns a client for a URL without a path. secure may be nil.
@@ -55,12 +50,11 @@ func New(endpoint string, keys sigv4.Keys, secure *tls.Config) (*Client, error) 
 		Proxy: http.ProxyFromEnvironment, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext, TLSClientConfig: secure,
 		TLSHandshakeTimeout: 10 * time.Second, ResponseHeaderTimeout: 5 * time.Minute, DisableCompression: true,
 	}
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // a signature is valid for one host
-	return &Client{Keys: keys, base: base, region: "us-east-1", http: &http.Client{Transport: transport, CheckRedirect: stay}, signer: sigv4.NewVerifier()}, nil
+	return &Client{Keys: keys, s3: s3client.New(base, "us-east-1", sigv4.Keys{}, transport.RoundTrip, time.Now), transport: transport}, nil
 }
 
 // Close closes idle connections.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() { c.transport.CloseIdleConnections() }
 
 // Map contains query parameters or headers.
 type Map map[string]string
@@ -71,31 +65,19 @@ type Request struct {
 	Query, Header Map
 	Body          []byte
 	Anonymous     bool
+
+	rawQuery string // encoded; replaces Query
 }
 
-// Error is an error response of the server.
-type Error struct {
-	Status                int `xml:"-" json:"-"`
-	Code, Message, Region string
-}
-
-func (e *Error) Error() string {
-	if e.Code == "" {
-		return fmt.Sprintf("the server returned %d %s", e.Status, http.StatusText(e.Status))
+// withText gives an error response the wording of the image's commands.
+func withText(e *s3client.Error) error {
+	if admin := (struct{ Code, Message, Region string }{}); json.Unmarshal(e.Body, &admin) == nil { // the admin API's form
+		e.Code, e.Message, e.Region = admin.Code, admin.Message, cmp.Or(admin.Region, e.Region)
 	}
-	return fmt.Sprintf("%s (%s)", e.Message, e.Code)
-}
-
-// HasCode reports whether err is a response with one of these codes.
-func HasCode(err error, codes ...string) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && slices.Contains(codes, e.Code)
-}
-
-// NotFound reports whether err is a response with the status 404.
-func NotFound(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Status == http.StatusNotFound
+	if e.Text = fmt.Sprintf("%s (%s)", e.Message, e.Code); e.Code == "" {
+		e.Text = fmt.Sprintf("the server returned %d %s", e.Status, http.StatusText(e.Status))
+	}
+	return e
 }
 
 // Open returns the body and the headers of a successful response. The caller closes the body.
@@ -107,9 +89,9 @@ func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Heade
 		if err == nil {
 			return response.Body, response.Header, nil
 		}
-		refusal, responded := errors.AsType[*Error](err)
-		if responded && refusal.Region != "" && refusal.Region != c.region && !redirected && refusal.Status < http.StatusForbidden {
-			c.region, redirected = refusal.Region, true
+		refusal, responded := errors.AsType[*s3client.Error](err)
+		if responded && refusal.Region != "" && refusal.Region != c.s3.Region && !redirected && refusal.Status < http.StatusForbidden {
+			c.s3.Region, redirected = refusal.Region, true
 			continue
 		}
 		// Only requests that had no effect are repeated.
@@ -128,40 +110,22 @@ func (c *Client) send(ctx context.Context, r Request) (*http.Response, error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Query)) {
 		query = append(query, name+"="+sigv4.EscapeQuery(r.Query[name]))
 	}
-	signed := sigv4.Request{Method: r.Method, Path: "/" + sigv4.EscapePath(r.Path), Query: strings.Join(query, "&"),
-		Host: c.base.Host, Header: http.Header{}, ContentLength: int64(len(r.Body))}
+	request := s3client.Request{Method: r.Method, Query: cmp.Or(r.rawQuery, strings.Join(query, "&")), Header: http.Header{}, Body: r.Body}
+	request.Bucket, request.Key, _ = strings.Cut(r.Path, "/")
 	for name, value := range r.Header {
-		signed.Header.Set(name, value)
+		request.Header.Set(name, value)
 	}
-	if len(r.Body) > 0 {
-		sum := md5.Sum(r.Body) // S3 requires it for settings and in buckets with object lock
-		signed.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
+	s3 := *c.s3
+	if !r.Anonymous {
+		s3.Keys = c.Keys
 	}
-	if c.Keys.AccessKey != "" && !r.Anonymous {
-		sum := sha256.Sum256(r.Body)
-		signed.BodySHA256 = hex.EncodeToString(sum[:])
-		signed.Header.Set("X-Amz-Content-Sha256", signed.BodySHA256)
-		c.signer.Sign(&signed, c.Keys, c.region, "s3", time.Now())
+	response, err := s3.Open(ctx, request.WithMD5())
+	if e := s3client.AsError(err); e != nil {
+		return nil, withText(e)
+	} else if err != nil {
+		return nil, fmt.Errorf("cannot reach %s: %w", c.s3.Endpoint, err)
 	}
-	request, err := http.NewRequestWithContext(ctx, r.Method, c.base.Scheme+"://"+c.base.Host+signed.Path, bytes.NewReader(r.Body))
-	if err != nil {
-		return nil, err
-	}
-	request.URL.RawQuery, request.Header = signed.Query, signed.Header
-	response, err := c.http.Do(request)
-	if failed, ok := errors.AsType[*url.Error](err); ok {
-		return nil, fmt.Errorf("cannot reach %s: %w", c.base, failed.Err)
-	}
-	if err != nil || response.StatusCode < http.StatusMultipleChoices {
-		return response, err
-	}
-	defer response.Body.Close()
-	refusal := &Error{Status: response.StatusCode}
-	if body, err := io.ReadAll(io.LimitReader(response.Body, documentMax)); err == nil && xml.Unmarshal(body, refusal) != nil {
-		_ = json.Unmarshal(body, refusal) // the admin API's form; without either, the status is the error
-	}
-	refusal.Region = cmp.Or(refusal.Region, response.Header.Get("X-Amz-Bucket-Region"))
-	return nil, refusal
+	return response, nil
 }
 
 // Read returns the body of a successful response.
@@ -171,11 +135,7 @@ func (c *Client) Read(ctx context.Context, r Request) ([]byte, error) {
 		return nil, err
 	}
 	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, documentMax+1))
-	if len(data) > documentMax {
-		return nil, fmt.Errorf("the response is larger than %d MiB", documentMax>>20)
-	}
-	return data, err
+	return s3client.ReadBody(body, documentMax)
 }
 
 // Do sends a request and ignores the body of the response.
@@ -191,7 +151,7 @@ func (c *Client) XML(ctx context.Context, r Request, out any) error {
 		return err
 	}
 	if err := xml.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("%s does not respond like S3 (is this the console's port?): %w", c.base, err)
+		return fmt.Errorf("%s does not respond like S3 (is this the console's port?): %w", c.s3.Endpoint, err)
 	}
 	return nil
 }

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/xml"
-	"errors"
 	"io"
-	"net/url"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
+
+	s3client "cairn/s3api/client"
 )
 
 const (
@@ -18,16 +16,8 @@ const (
 	partsMax  = 10_000
 )
 
-// Entry is a bucket, an object, a version or a common prefix.
-type Entry struct {
-	Key          string
-	Size         int64
-	LastModified time.Time
-	ETag         string
-	StorageClass string
-	VersionID    string `xml:"VersionId"`
-	Marker       bool   `xml:"-"` // a delete marker
-}
+// Entry is an entry of a listing, a bucket or a local file.
+type Entry = s3client.Entry
 
 // Buckets returns all buckets. Their keys end with a slash.
 func (c *Client) Buckets(ctx context.Context) ([]Entry, error) {
@@ -41,7 +31,7 @@ func (c *Client) Buckets(ctx context.Context) ([]Entry, error) {
 	err := c.XML(ctx, Request{Method: "GET"}, &list)
 	var all []Entry
 	for _, b := range list.Buckets {
-		all = append(all, Entry{Key: b.Name + "/", LastModified: b.CreationDate})
+		all = append(all, Entry{Key: b.Name + "/", Modified: b.CreationDate})
 	}
 	return all, err
 }
@@ -52,79 +42,24 @@ type Listing struct {
 	Recursive, Versions bool
 }
 
-type page struct {
-	// Elements keeps versions and delete markers in their order, which their dates are too coarse to tell.
-	Elements []struct {
-		XMLName xml.Name
-		Entry
-	} `xml:",any"`
-	Prefixes                                                  []string `xml:"CommonPrefixes>Prefix"`
-	IsTruncated                                               bool
-	EncodingType                                              string
-	NextContinuationToken, NextKeyMarker, NextVersionIdMarker string
-}
-
-// entries returns the entries of the page with decoded keys, ordered by key and then newest first.
-func (p *page) entries() (all []Entry, err error) {
-	for _, e := range p.Elements {
-		if e.Marker = e.XMLName.Local == "DeleteMarker"; e.Marker || e.XMLName.Local == "Version" || e.XMLName.Local == "Contents" {
-			all = append(all, e.Entry)
-		}
-	}
-	for _, prefix := range p.Prefixes {
-		all = append(all, Entry{Key: prefix})
-	}
-	if p.EncodingType == "url" {
-		for i := range all {
-			if all[i].Key, err = url.QueryUnescape(all[i].Key); err != nil {
-				return nil, err
-			}
-		}
-		p.NextKeyMarker, err = url.QueryUnescape(p.NextKeyMarker)
-	}
-	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(a.Key, b.Key) })
-	return all, err
-}
-
 // List calls visit for each entry, until it returns an error.
 func (c *Client) List(ctx context.Context, l Listing, visit func(Entry) error) error {
-	query := Map{"prefix": l.Prefix, "encoding-type": "url"}
-	if l.Versions {
-		query["versions"] = ""
-	} else {
-		query["list-type"] = "2"
-	}
+	q := s3client.ListQuery{Versions: l.Versions, Prefix: l.Prefix}
 	if !l.Recursive {
-		query["delimiter"] = "/"
+		q.Delimiter = "/"
 	}
-	for {
-		var p page
-		if err := c.XML(ctx, Request{Method: "GET", Path: l.Bucket, Query: query}, &p); err != nil {
-			return err
+	get := func(query string, out *s3client.ListResult) error {
+		return c.XML(ctx, Request{Method: "GET", Path: l.Bucket, rawQuery: query}, out)
+	}
+	for e, err := range s3client.List(q, get) {
+		if err == nil {
+			err = visit(e)
 		}
-		entries, err := p.entries()
 		if err != nil {
 			return err
 		}
-		for _, e := range entries {
-			if err := visit(e); err != nil {
-				return err
-			}
-		}
-		switch {
-		case !p.IsTruncated:
-			return nil
-		case p.NextContinuationToken != "":
-			query["continuation-token"] = p.NextContinuationToken
-		case p.NextKeyMarker != "":
-			query["key-marker"], query["version-id-marker"] = p.NextKeyMarker, p.NextVersionIdMarker
-			if p.NextVersionIdMarker == "" {
-				delete(query, "version-id-marker")
-			}
-		default:
-			return errors.New("the server truncated a listing without saying where it continues")
-		}
 	}
+	return nil
 }
 
 // Put stores an object, in parts if it is large. size is an estimate that determines the size of the parts; with 0, the
@@ -181,9 +116,9 @@ func (c *Client) putParts(ctx context.Context, path, id string, part *bytes.Buff
 	if err != nil {
 		return err
 	}
-	late := &Error{Status: 200} // this request can fail after its status was sent
+	late := &s3client.Error{Status: 200} // this request can fail after its status was sent
 	if err := c.XML(ctx, Request{Method: "POST", Path: path, Query: Map{"uploadId": id}, Body: list}, late); err != nil || late.Code == "" {
 		return err
 	}
-	return late
+	return withText(late)
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 	"cairn/s3api/miniocrypt"
 	"cairn/storage/terminal"
 )
@@ -176,7 +177,7 @@ func associate(verb string) func(*call) error {
 		}
 		in := fields{"policies": c.Words[1:], "user": c.Value("user"), "group": c.Value("group")}
 		err := c.admin(adminRequest{method: "POST", name: "idp/builtin/policy/" + verb, in: in, encrypted: true})
-		if err != nil && !client.HasCode(err, "XMinioAdminPolicyChangeAlreadyApplied") {
+		if err != nil && !s3client.HasCode(err, "XMinioAdminPolicyChangeAlreadyApplied") {
 			return err
 		}
 		return c.print(in, "Policies of %s saved.", c.Value("user")+c.Value("group"))

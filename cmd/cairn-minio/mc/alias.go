@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/storage/textfile"
 )
@@ -146,7 +147,7 @@ func setAlias(c *call) error {
 		return err
 	}
 	if api == "" && a.AccessKey != "" {
-		if _, err := cl.Buckets(c.ctx); err != nil && !client.HasCode(err, "AccessDenied") {
+		if _, err := cl.Buckets(c.ctx); err != nil && !s3client.HasCode(err, "AccessDenied") {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 )
 
 func makeBucket(c *call) error {
@@ -19,13 +20,13 @@ func makeBucket(c *call) error {
 		}
 		// cairn, like AWS, accepts the creation of a bucket that exists. Scripts rely on an error.
 		_, err = p.server.Head(c.ctx, p.bucket)
-		if _, responded := errors.AsType[*client.Error](err); err != nil && !responded {
+		if _, responded := errors.AsType[*s3client.Error](err); err != nil && !responded {
 			return err
 		}
 		existed := err == nil
 		if !existed {
 			err = c.create(p)
-			existed = client.HasCode(err, "BucketAlreadyOwnedByYou")
+			existed = s3client.HasCode(err, "BucketAlreadyOwnedByYou")
 		}
 		switch {
 		case existed && !c.Has("ignore-existing") && p.key == "":
@@ -74,9 +75,9 @@ func removeBucket(c *call) error {
 			err = p.server.Do(c.ctx, client.Request{Method: "DELETE", Path: p.bucket})
 		}
 		switch {
-		case c.Has("force") && client.HasCode(err, "NoSuchBucket"):
+		case c.Has("force") && s3client.HasCode(err, "NoSuchBucket"):
 			return nil
-		case client.HasCode(err, "BucketNotEmpty") && !c.Has("force"):
+		case s3client.HasCode(err, "BucketNotEmpty") && !c.Has("force"):
 			return errors.New("the bucket is not empty; --force deletes it with all its objects")
 		case err != nil:
 			return err

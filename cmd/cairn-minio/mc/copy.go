@@ -250,7 +250,7 @@ func mirror(c *call) error {
 		switch {
 		case excluded(e.Key):
 			return nil
-		case !exists, c.Has("overwrite") && (old.Size != e.Size || e.LastModified.After(old.LastModified)):
+		case !exists, c.Has("overwrite") && (old.Size != e.Size || e.Modified.After(old.Modified)):
 			return c.transferChild(from, to, e.Key)
 		case old.Size != e.Size:
 			terminal.Fprintf(c.Stderr, "mc: %s differs and is kept; --overwrite replaces it\n", e.Key)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 	"cairn/storage/terminal"
 )
 
@@ -59,9 +60,9 @@ func (c *call) listLocal(p place) error {
 
 func (c *call) printFile(info os.FileInfo) error {
 	if info.IsDir() {
-		return c.printEntry(client.Entry{Key: info.Name() + "/", LastModified: info.ModTime()})
+		return c.printEntry(client.Entry{Key: info.Name() + "/", Modified: info.ModTime()})
 	}
-	return c.printEntry(client.Entry{Key: info.Name(), Size: info.Size(), LastModified: info.ModTime()})
+	return c.printEntry(client.Entry{Key: info.Name(), Size: info.Size(), Modified: info.ModTime()})
 }
 
 func (c *call) listBuckets(p place) error {
@@ -93,19 +94,19 @@ func (c *call) printEntry(e client.Entry) error {
 	if strings.HasSuffix(e.Key, "/") {
 		result["type"] = "folder"
 	}
-	if e.LastModified.IsZero() { // a common prefix
-		e.LastModified = time.Now()
+	if e.Modified.IsZero() { // a common prefix
+		e.Modified = time.Now()
 	}
-	result["lastModified"] = e.LastModified
+	result["lastModified"] = e.Modified
 	columns := ""
-	if e.StorageClass != "" {
-		result["storageClass"], columns = e.StorageClass, e.StorageClass+" "
+	if e.Class != "" {
+		result["storageClass"], columns = e.Class, e.Class+" "
 	}
-	if e.VersionID != "" {
-		result["versionId"], result["isDeleteMarker"] = e.VersionID, e.Marker
-		columns += e.VersionID + map[bool]string{false: " PUT ", true: " DEL "}[e.Marker]
+	if e.Version != "" {
+		result["versionId"], result["isDeleteMarker"] = e.Version, e.Marker
+		columns += e.Version + map[bool]string{false: " PUT ", true: " DEL "}[e.Marker]
 	}
-	return c.print(result, "[%s] %6s %s%s", e.LastModified.Local().Format(dateLayout), size(e.Size), columns, e.Key)
+	return c.print(result, "[%s] %6s %s%s", e.Modified.Local().Format(dateLayout), size(e.Size), columns, e.Key)
 }
 
 func size(n int64) string {
@@ -146,9 +147,9 @@ func stat(c *call) error {
 		switch {
 		case err == nil && p.key != "":
 			return c.printObject(path.Base(p.key), header)
-		case client.NotFound(err) && p.key == "":
+		case s3client.HasStatus(err, http.StatusNotFound) && p.key == "":
 			return fmt.Errorf("bucket %s does not exist", p.bucket)
-		case client.NotFound(err):
+		case s3client.HasStatus(err, http.StatusNotFound):
 			if dir, err := c.isDir(p); err != nil || !dir {
 				return cmp.Or(err, errNoObject)
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 )
 
 // place is an argument that names a server, a bucket, a key or prefix, or a local path.
@@ -126,7 +127,7 @@ func (c *call) isDir(p place) (bool, error) {
 	if errors.Is(err, fs.SkipAll) {
 		return true, nil
 	}
-	if client.HasCode(err, "AccessDenied") { // a user may be allowed to write, but not to list
+	if s3client.HasCode(err, "AccessDenied") { // a user may be allowed to write, but not to list
 		return false, nil
 	}
 	return false, err
@@ -155,6 +156,6 @@ func (c *call) walk(dir place, visit func(client.Entry) error) error {
 		if err != nil {
 			return err
 		}
-		return visit(client.Entry{Key: filepath.ToSlash(name), Size: info.Size(), LastModified: info.ModTime()})
+		return visit(client.Entry{Key: filepath.ToSlash(name), Size: info.Size(), Modified: info.ModTime()})
 	})
 }

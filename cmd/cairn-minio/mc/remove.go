@@ -2,8 +2,10 @@ package mc
 
 import (
 	"errors"
+	"net/http"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 )
 
 var errNoObject = errors.New("the object does not exist")
@@ -26,7 +28,7 @@ func remove(c *call) error {
 		case l.Versions:
 			return c.removeAll(l, p, func(key string) bool { return key == p.key })
 		}
-		if _, err := p.server.Head(c.ctx, p.path()); client.NotFound(err) {
+		if _, err := p.server.Head(c.ctx, p.path()); s3client.HasStatus(err, http.StatusNotFound) {
 			return errNoObject
 		}
 		return c.removeObject(p, "")
@@ -41,7 +43,7 @@ func (c *call) removeAll(l client.Listing, p place, selected func(key string) bo
 		}
 		object := p
 		object.key = e.Key
-		return c.removeObject(object, e.VersionID)
+		return c.removeObject(object, e.Version)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 	"cairn/storage/terminal"
 	"cairn/storage/textfile"
 )
@@ -89,7 +90,7 @@ func getPolicy(c *call) error {
 		return err
 	}
 	data, err := p.server.Read(c.ctx, client.Request{Method: "GET", Path: p.bucket, Query: client.Map{"policy": ""}})
-	if client.HasCode(err, "NoSuchBucketPolicy") {
+	if s3client.HasCode(err, "NoSuchBucketPolicy") {
 		data, err = []byte("{}"), nil
 	}
 	if err == nil {
@@ -286,7 +287,7 @@ func addRule(c *call) error {
 	}
 	var old rules
 	p, err := c.setting("lifecycle", &old)
-	if err != nil && !client.HasCode(err, "NoSuchLifecycleConfiguration") {
+	if err != nil && !s3client.HasCode(err, "NoSuchLifecycleConfiguration") {
 		return err
 	}
 	id, all := cmp.Or(c.Value("id"), strings.ToLower(rand.Text())), ""

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cairn/cmd/cairn-minio/client"
+	s3client "cairn/s3api/client"
 	"cairn/s3api/sigv4"
 )
 
@@ -125,7 +126,7 @@ func (b bucket) create(ctx context.Context, c *client.Client, logger *slog.Logge
 		return nil
 	}
 	err := c.Do(ctx, client.Request{Method: "PUT", Path: b.name})
-	if b.optional && client.HasCode(err, "InvalidBucketName") {
+	if b.optional && s3client.HasCode(err, "InvalidBucketName") {
 		logger.Warn("directory does not become a bucket", "name", b.name, "err", err)
 		return nil
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/client"
+	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/recovery/backup"
@@ -44,7 +46,9 @@ func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Locati
 	if bucket == "" || err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("%s: want s3://BUCKET/PREFIX and --endpoint URL, as in https://s3.example.com", name)
 	}
-	keys := config.Credentials{AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY")}
+	keys := sigv4.Keys{
+		AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN"),
+	}
 	if keys.AccessKey == "" || keys.SecretKey == "" {
 		return nil, errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to the credentials of the store that contains the backup")
 	}
@@ -52,61 +56,51 @@ func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Locati
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		prefix += "/"
 	}
-	return remotePlace{s3Client{base: u.String(), region: region, keys: keys, now: now}, "/" + bucket + "/" + prefix}, nil
+	return remotePlace{client.New(u, region, keys, http.DefaultTransport.RoundTrip, now), bucket, prefix}, nil
 }
 
 // remotePlace is a part of a bucket.
 type remotePlace struct {
-	client s3Client
-	path   string // of the objects, with a slash at the end
+	s3     *client.Client
+	bucket string
+	prefix string // empty, or with a slash at the end
 }
 
-func (p remotePlace) String() string { return p.client.base + p.path }
-
-// listed is a page of ListObjectsV2.
-type listed struct {
-	Contents []struct{ Key string }
-	Next     string `xml:"NextContinuationToken"`
-}
+func (p remotePlace) String() string { return p.s3.Endpoint.String() + "/" + p.bucket + "/" + p.prefix }
 
 // List implements backup.Location. Deeper objects belong to other prefixes.
 func (p remotePlace) List(ctx context.Context) (names []string, err error) {
-	bucket, prefix, _ := strings.Cut(p.path[1:], "/")
-	query := url.Values{"list-type": {"2"}, "prefix": {prefix}, "delimiter": {"/"}}
-	for {
+	get := func(query string, out *client.ListResult) error {
 		ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
-		b, err := p.client.do(ctx, http.MethodGet, "/"+bucket+"?"+query.Encode(), nil)
-		cancel()
+		defer cancel()
+		body, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodGet, Bucket: p.bucket, Query: query})
 		if err != nil {
-			return nil, err
+			return err
 		}
-		var page listed
-		if err := xml.Unmarshal(b, &page); err != nil {
-			return nil, fmt.Errorf("the list of %s: %w", p, err)
-		}
-		for _, o := range page.Contents {
-			if name := strings.TrimPrefix(o.Key, prefix); name != "" {
-				names = append(names, name)
-			}
-		}
-		if page.Next == "" {
-			return names, nil
-		}
-		query.Set("continuation-token", page.Next)
+		return xml.Unmarshal(body, out)
 	}
+	for e, err := range client.List(client.ListQuery{Prefix: p.prefix, Delimiter: "/"}, get) {
+		if err != nil {
+			return nil, fmt.Errorf("cannot list %s: %w", p, err)
+		}
+		if name := strings.TrimPrefix(e.Key, p.prefix); name != "" && !e.Folder {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // Put implements backup.Location.
 func (p remotePlace) Put(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
-	_, err := p.client.do(ctx, http.MethodPut, p.path+name, data)
+	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodPut, Bucket: p.bucket, Key: p.prefix + name, Body: data})
 	return err
 }
 
 // Remove implements backup.Location.
 func (p remotePlace) Remove(ctx context.Context, name string) error {
-	_, err := p.client.do(ctx, http.MethodDelete, p.path+name, nil)
+	_, err := callS3(ctx, p.s3, &client.Request{Method: http.MethodDelete, Bucket: p.bucket, Key: p.prefix + name})
 	return err
 }
 
@@ -114,44 +108,25 @@ func (p remotePlace) Remove(ctx context.Context, name string) error {
 func (p remotePlace) Get(ctx context.Context, name string, max int64) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, pieceTimeout)
 	defer cancel()
-	return p.client.get(ctx, p.path+name, max)
+	r := &client.Request{Method: http.MethodGet, Bucket: p.bucket, Key: p.prefix + name}
+	resp, err := p.s3.Open(ctx, r)
+	switch {
+	case client.HasCode(err, "NoSuchBucket"):
+		return nil, s3RequestError(r, errors.New("the bucket does not exist: create it first"))
+	case client.HasStatus(err, http.StatusNotFound):
+		return nil, fs.ErrNotExist
+	case err != nil:
+		return nil, s3RequestError(r, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, s3RequestError(r, errors.New(resp.Status))
+	}
+	return io.ReadAll(io.LimitReader(resp.Body, max))
 }
 
 // pieceTimeout is how long one piece may take.
 const pieceTimeout = 5 * time.Minute
-
-// get returns the first max bytes of an object, or fs.ErrNotExist if it does not exist.
-func (c *s3Client) get(ctx context.Context, path string, max int64) ([]byte, error) {
-	signed, err := c.presign(http.MethodGet, path)
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, signed, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		var of *url.Error
-		if errors.As(err, &of) {
-			err = of.Err // without the URL, which is as good as a key for a minute
-		}
-		return nil, fmt.Errorf("GET %s: %w", path, err)
-	}
-	defer resp.Body.Close()
-	switch {
-	case resp.StatusCode == http.StatusNotFound:
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1000))
-		if strings.Contains(string(text), "NoSuchBucket") {
-			return nil, fmt.Errorf("GET %s: the bucket does not exist: create it first", path)
-		}
-		return nil, fs.ErrNotExist
-	case resp.StatusCode != http.StatusOK:
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1000))
-		return nil, fmt.Errorf("GET %s: %s: %s", path, resp.Status, strings.TrimSpace(string(text)))
-	}
-	return io.ReadAll(io.LimitReader(resp.Body, max))
-}
 
 type backupMetadataCmd struct {
 	Flags     adminFlags     `embed:""`

@@ -4,20 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"cairn/s3api/client"
+	"cairn/s3api/sigv4"
 	"cairn/server/config"
 	"cairn/storage/terminal"
 )
@@ -66,18 +62,23 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	if leaf := leafOf(cfg.TLSCert); leaf != nil && t.Endpoint == "" {
 		asking = directClient(here(cfg.Listen), leaf)
 	}
-	client := s3Client{http: asking, base: base, region: cfg.Region, keys: config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, now: d.Now}
+	target, err := url.Parse(base)
+	if err != nil {
+		return err
+	}
+	keys := sigv4.Keys{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}
+	s3 := client.New(target, cfg.Region, keys, cmp.Or(asking.Transport, http.DefaultTransport).RoundTrip, d.Now)
 	var took time.Duration
-	err := retryFor(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
-		if client.keys.AccessKey == "" { // a server that starts for the first time has yet to generate them
+	err = retryFor(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
+		if s3.Keys.AccessKey == "" { // a server that starts for the first time has yet to generate them
 			keys, err := config.ReadCredentials(cfg.DataDir)
 			if err != nil {
 				return fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", err)
 			}
-			client.keys = keys
+			s3.Keys = sigv4.Keys{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
 		}
 		begin := d.Now()
-		if err := client.roundTrip(ctx); err != nil {
+		if err := tryRoundTrip(ctx, s3); err != nil {
 			return explainTry(base, cfg.RootFrom(), err)
 		}
 		took = d.Now().Sub(begin)
@@ -92,7 +93,7 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 
 // explainTry adds advice to the error of a round trip with the credentials from a source.
 func explainTry(server, from string, err error) error {
-	if refused, ok := errors.AsType[*s3Error](err); ok {
+	if refused := client.AsError(err); refused != nil {
 		switch refused.Code {
 		case "InvalidAccessKeyId":
 			return credentialsRejected(server, from)
@@ -103,110 +104,57 @@ func explainTry(server, from string, err error) error {
 	return fmt.Errorf("%s: %w", server, err)
 }
 
-// s3Error is the body of an error response of S3.
-type s3Error struct{ Code, Message string }
-
-func (e *s3Error) Error() string { return e.Code + ": " + e.Message }
-
-// s3Client is as much of a client of S3 as a trial needs.
-type s3Client struct {
-	http         *http.Client // nil is the usual one
-	base, region string
-	keys         config.Credentials
-	now          func() time.Time
-}
-
-// roundTrip removes everything it creates, unless the server fails in between.
-func (c *s3Client) roundTrip(ctx context.Context) (err error) {
-	bucket := "/cairn-try-" + strings.ToLower(rand.Text())[:16]
-	if _, err := c.do(ctx, http.MethodPut, bucket, nil); err != nil {
+// tryRoundTrip removes everything it creates, unless the server fails in between.
+func tryRoundTrip(ctx context.Context, s3 *client.Client) (err error) {
+	bucket := "cairn-try-" + strings.ToLower(rand.Text())[:16]
+	do := func(ctx context.Context, method, key string, body []byte) ([]byte, error) {
+		return callS3(ctx, s3, &client.Request{Method: method, Bucket: bucket, Key: key, Body: body})
+	}
+	if _, err := do(ctx, http.MethodPut, "", nil); err != nil {
 		return err
 	}
-	remove := func(path string) {
+	remove := func(key string) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tryTimeout)
 		defer cancel()
-		_, failed := c.do(ctx, http.MethodDelete, path, nil)
+		_, failed := do(ctx, http.MethodDelete, key, nil)
 		err = errors.Join(err, failed)
 	}
-	defer remove(bucket)
-	for name, size := range map[string]int{"/small": 100, "/large": 1 << 20} { // in the metadata, and on the drives
+	defer remove("")
+	for name, size := range map[string]int{"small": 100, "large": 1 << 20} { // in the metadata, and on the drives
 		body := make([]byte, size)
 		if _, err := rand.Read(body); err != nil {
 			return err
 		}
-		if _, err := c.do(ctx, http.MethodPut, bucket+name, body); err != nil {
+		if _, err := do(ctx, http.MethodPut, name, body); err != nil {
 			return err
 		}
-		defer remove(bucket + name)
-		got, err := c.do(ctx, http.MethodGet, bucket+name, nil)
+		defer remove(name)
+		got, err := do(ctx, http.MethodGet, name, nil)
 		if err != nil {
 			return err
 		}
 		if !bytes.Equal(got, body) {
-			return fmt.Errorf("%s%s does not contain the data that was written", bucket, name)
+			return fmt.Errorf("/%s/%s does not contain the data that was written", bucket, name)
 		}
 	}
 	return nil
 }
 
-// do returns the body of a 2xx response, or otherwise the server's error.
-func (c *s3Client) do(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	signed, err := c.presign(method, path)
+// callS3 returns the body of a successful response of up to 4 MiB, which is enough for the largest listing.
+func callS3(ctx context.Context, s3 *client.Client, r *client.Request) ([]byte, error) {
+	_, body, err := s3.Do(ctx, r, 4<<20)
 	if err != nil {
-		return nil, err
+		return nil, s3RequestError(r, err)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, signed, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := cmp.Or(c.http, http.DefaultClient).Do(req)
-	if err != nil {
-		var of *url.Error
-		if errors.As(err, &of) {
-			err = of.Err // without the URL, which is as good as a key for a minute
-		}
-		return nil, fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	defer resp.Body.Close()
-	got, err := io.ReadAll(io.LimitReader(resp.Body, 2<<20))
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", method, path, err)
-	}
-	if resp.StatusCode/100 != 2 {
-		if refused := new(s3Error); xml.Unmarshal(got, refused) == nil && refused.Code != "" {
-			return nil, fmt.Errorf("%s %s: %d %w", method, path, resp.StatusCode, refused)
-		}
-		return nil, fmt.Errorf("%s %s: %s: %s", method, path, resp.Status, strings.TrimSpace(string(got[:min(len(got), 1000)])))
-	}
-	return got, nil
+	return body, nil
 }
 
-// presign signs a request whose path needs no escapes and may have a query, good for a minute (Signature Version 4, in
-// the query).
-func (c *s3Client) presign(method, path string) (string, error) {
-	path, more, _ := strings.Cut(path, "?")
-	u, err := url.Parse(c.base + path)
-	if err != nil {
-		return "", err
+// s3RequestError names the request that has failed. It quotes a response that does not come from S3.
+func s3RequestError(r *client.Request, err error) error {
+	if e := client.AsError(err); e != nil && e.Code != "" {
+		e.Text = fmt.Sprintf("%d %s: %s", e.Status, e.Code, e.Message)
+	} else if e != nil {
+		e.Text = fmt.Sprintf("%d %s: %s", e.Status, http.StatusText(e.Status), bytes.TrimSpace(e.Body[:min(len(e.Body), 1000)]))
 	}
-	at := c.now().UTC().Format("20060102T150405Z")
-	scope := at[:8] + "/" + c.region + "/s3/aws4_request"
-	values, err := url.ParseQuery(more)
-	if err != nil {
-		return "", err
-	}
-	maps.Copy(values, url.Values{
-		"X-Amz-Algorithm": {"AWS4-HMAC-SHA256"}, "X-Amz-Credential": {c.keys.AccessKey + "/" + scope},
-		"X-Amz-Date": {at}, "X-Amz-Expires": {"60"}, "X-Amz-SignedHeaders": {"host"},
-	})
-	query := strings.ReplaceAll(values.Encode(), "+", "%20") // as the signature wants spaces
-	canonical := strings.Join([]string{method, path, query, "host:" + u.Host + "\n", "host", "UNSIGNED-PAYLOAD"}, "\n")
-	sum := sha256.Sum256([]byte(canonical))
-	key := []byte("AWS4" + c.keys.SecretKey)
-	for _, text := range []string{at[:8], c.region, "s3", "aws4_request", strings.Join([]string{"AWS4-HMAC-SHA256", at, scope, hex.EncodeToString(sum[:])}, "\n")} {
-		mac := hmac.New(sha256.New, key)
-		mac.Write([]byte(text))
-		key = mac.Sum(nil)
-	}
-	return u.String() + "?" + query + "&X-Amz-Signature=" + hex.EncodeToString(key), nil
+	return fmt.Errorf("%s %s: %w", r.Method, client.Path(r.Bucket, r.Key), err)
 }

@@ -13,6 +13,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -387,11 +388,11 @@ func (c *comparison) compareProperties(ctx context.Context, src *source, e *entr
 	var said *metapb.Attributes
 	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, row))
 	switch {
-	case hasStatus(err, http.StatusBadRequest) && row.Attributes.GetEncryption().GetMode() == metapb.Encryption_SSE_C: // only its client can read its metadata
+	case client.HasStatus(err, http.StatusBadRequest) && row.Attributes.GetEncryption().GetMode() == metapb.Encryption_SSE_C: // only its client can read its metadata
 		return "", "", nil
 	case err == nil && !a.is(row) && a.marked(): // a client has just replaced it in cairn
 		return "", "", nil
-	case hasStatus(err, http.StatusNotFound), err == nil && !a.mayBe(row):
+	case client.HasStatus(err, http.StatusNotFound), err == nil && !a.mayBe(row):
 		found.unsettled = true
 		return ProblemDiffers, whyChanging, nil
 	case err == nil:

@@ -17,6 +17,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/checksum"
@@ -257,7 +258,7 @@ func (t *transfer) part(ctx context.Context, number int, offset int64, own bool)
 	if own {
 		a, err = t.open(ctx, objects.FetchRequest{Data: true, Part: number})
 		switch {
-		case temporary(err) || hasStatus(err, http.StatusForbidden):
+		case temporary(err) || client.HasStatus(err, http.StatusForbidden):
 			return nil, false, err
 		case err != nil: // the request for a range finds out whether the version is still there
 			own = false

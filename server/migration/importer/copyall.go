@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -102,7 +103,7 @@ func (w *work) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.KeyedRo
 	var failure error
 	err := w.persist(ctx, func(ctx context.Context) error {
 		switch failure = w.copy(ctx, b, storage.Key(v.Key), v.Row, nil); {
-		case failure == nil, errs.Is(failure, errs.InvalidRequest), errs.Is(failure, errs.InvalidState), hasStatus(failure, http.StatusBadRequest):
+		case failure == nil, errs.Is(failure, errs.InvalidRequest), errs.Is(failure, errs.InvalidState), client.HasStatus(failure, http.StatusBadRequest):
 			return nil
 		case !fromSource(failure):
 			return failure
@@ -149,7 +150,7 @@ func (w *work) copyRest(ctx context.Context) (*round, error) {
 // problemOf returns why a version was not copied.
 func (r *round) problemOf(id copyID) (kind, why string) {
 	err := r.why[id]
-	switch e := response(err); {
+	switch e := client.AsError(err); {
 	case err == nil:
 		return ProblemUnreadable, "it could not be copied"
 	case needsKey(err):

@@ -14,6 +14,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 )
@@ -109,7 +110,9 @@ func (c *comparison) crosscheck(ctx context.Context) error {
 }
 
 // rejected reports whether the old store does not offer a kind of listing.
-func rejected(err error) bool { return unsupported(err) || hasStatus(err, http.StatusBadRequest) }
+func rejected(err error) bool {
+	return unsupported(err) || client.HasStatus(err, http.StatusBadRequest)
+}
 
 // fetch returns a page of a second listing.
 func (c *comparison) fetch(ctx context.Context, q query) (p *page, err error) {
@@ -235,7 +238,7 @@ func (c *comparison) checkObjects(ctx context.Context, p *page) error {
 		switch a, err := src.head(ctx, ref{bucket: c.row.Name, key: e.key}); {
 		case temporary(err):
 			return err
-		case hasStatus(err, http.StatusNotFound): // it was deleted meanwhile
+		case client.HasStatus(err, http.StatusNotFound): // it was deleted meanwhile
 		case err != nil:
 			versions.entries = append(versions.entries, e)
 		default:
@@ -268,7 +271,7 @@ func (src *source) usage(ctx context.Context) (*usage, error) {
 	u := &usage{}
 	if !src.link.Site.VirtualHost {
 		_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/datausageinfo"}, documentBytesMax)
-		if err != nil && response(err) == nil {
+		if err != nil && client.AsError(err) == nil {
 			return nil, blame(err)
 		}
 		if err != nil || json.Unmarshal(body, u) != nil { // the report says that there are no counts

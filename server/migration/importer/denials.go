@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 )
@@ -20,7 +21,7 @@ func (src *source) denies(ctx context.Context, r ref, property string) (bool, er
 	if temporary(err) && !unsupported(err) && !isMalformed(err) {
 		return false, err
 	}
-	return hasStatus(err, http.StatusForbidden), nil
+	return client.HasStatus(err, http.StatusForbidden), nil
 }
 
 // hidesLocks reports whether a bucket is known to have object lock, and to deny only the reads of its locks.
@@ -40,7 +41,7 @@ func (src *source) hidesLocks(ctx context.Context, bucket string) bool {
 			if err == nil {
 				_ = resp.Body.Close() // only the status matters
 			}
-			return !hasStatus(err, http.StatusForbidden) // a version that cannot be read is not copied without its locks
+			return !client.HasStatus(err, http.StatusForbidden) // a version that cannot be read is not copied without its locks
 		}
 	}
 	return false

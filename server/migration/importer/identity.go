@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 )
@@ -43,7 +44,7 @@ func isReplaced(err error) bool { return errors.As(err, new(*replacedError)) }
 // identify returns the ID of a MinIO or a cairn store, or "" if the store shows none.
 func (src *source) identify(ctx context.Context) (string, error) {
 	id, err := src.deploymentID(ctx)
-	if id == "" && (err == nil || response(err) != nil) { // this store itself rejects every other request
+	if id == "" && (err == nil || client.AsError(err) != nil) { // this store itself rejects every other request
 		if id = src.link.StoreID(ctx); id != "" {
 			return id, nil
 		}
@@ -57,7 +58,7 @@ func (src *source) deploymentID(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
-	if err = blame(err); temporary(err) && !unsupported(err) && !hasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
+	if err = blame(err); temporary(err) && !unsupported(err) && !client.HasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
 		return "", err
 	}
 	var info struct{ DeploymentID string }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
@@ -28,9 +29,9 @@ func (src *source) lifecycle(ctx context.Context, bucket string) (string, error)
 	}
 	switch err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "lifecycle="}, &doc); {
 	case err == nil:
-	case response(err) == nil && !isMalformed(err), response(err) != nil && temporary(err), hasStatus(err, http.StatusNotFound) && response(err).Code == "NoSuchBucket":
+	case client.AsError(err) == nil && !isMalformed(err), client.AsError(err) != nil && temporary(err), client.HasStatus(err, http.StatusNotFound) && client.AsError(err).Code == "NoSuchBucket":
 		return "", err
-	case hasStatus(err, http.StatusForbidden) && src.reach(ctx, bucket) != nil: // it denies more than this request
+	case client.HasStatus(err, http.StatusForbidden) && src.reach(ctx, bucket) != nil: // it denies more than this request
 		return "", err
 	}
 	if len(doc.Rules) == 0 {

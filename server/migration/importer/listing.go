@@ -3,19 +3,13 @@ package importer
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
-	"fmt"
-	"net/http"
 	"net/url"
-	"slices"
-	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/storage"
@@ -38,14 +32,7 @@ type entry struct {
 	said       *metapb.Attributes // its tags, locks and encryption; nil: the listing does not have them
 }
 
-// position is a place in a listing. The zero value is its start.
-type position struct {
-	Key     string `json:"key,omitempty"` // as the old store has returned it, which may be more than a key
-	Version string `json:"version,omitempty"`
-
-	token string    // continues a listing of objects, instead of Key
-	last  [2]string // key and ID of the entry before it, which some stores repeat
-}
+type position = client.Position
 
 // query selects a page of a listing.
 type query struct {
@@ -75,37 +62,15 @@ func (p *page) last() (last string) {
 	return last
 }
 
-// listDocument is the response to ListObjectVersions or ListObjectsV2.
-type listDocument struct {
-	XMLName                            xml.Name
-	IsTruncated                        bool
-	EncodingType                       string
-	NextKeyMarker, NextVersionIdMarker string
-	NextContinuationToken              string
-	Prefixes                           []string      `xml:"CommonPrefixes>Prefix"`
-	Elements                           []listElement `xml:",any"` // keeps the order of versions and delete markers
-}
-
-type listElement struct {
-	XMLName                                          xml.Name
-	Key, VersionId, LastModified, ETag, StorageClass string
-	Size                                             int64
-	IsLatest                                         bool
-	UserTags                                         string
-	UserMetadata                                     *struct {
-		Items []struct {
-			XMLName xml.Name
-			Value   string `xml:",chardata"`
-		} `xml:",any"`
-	}
-}
-
 // list returns a page of versions. A store without versions lists its objects instead.
 func (src *source) list(ctx context.Context, q query) (*page, error) {
 	plain := q.objects || src.noVersions.Load()
 	q.metadata = q.metadata && src.product == settings.MinIO
-	p, doc := &page{listedMS: src.nowMS()}, &listDocument{}
-	err := src.decode(ctx, &site.Request{Bucket: q.bucket, Query: q.encode(plain)}, doc)
+	p, doc := &page{listedMS: src.nowMS()}, &client.ListResult{}
+	list := client.ListQuery{
+		Versions: !plain, Prefix: q.prefix, Delimiter: q.delimiter, After: q.after, MaxKeys: q.max, Metadata: q.metadata, NoTokens: !q.objects,
+	}
+	err := src.decode(ctx, &site.Request{Bucket: q.bucket, Query: list.Encode()}, doc)
 	switch malformed := (*malformedError)(nil); {
 	case q.metadata && errors.As(err, &malformed): // not every name of metadata is valid in XML
 		q.metadata = false
@@ -120,20 +85,8 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 	case err != nil:
 		return nil, err
 	}
-	if err := p.fill(doc, plain); err != nil {
+	if err := p.fill(doc, list); err != nil {
 		return nil, sourceError{&malformedError{err}}
-	}
-	if p.next != nil && q.objects {
-		p.next.token = doc.NextContinuationToken
-	}
-	if n := len(p.entries); p.next != nil && n > 0 {
-		p.next.last = [2]string{p.entries[n-1].key, p.entries[n-1].id}
-	}
-	if len(p.entries) > 0 && q.after.last[0] != "" && q.after.last == [2]string{p.entries[0].key, p.entries[0].id} {
-		p.entries = p.entries[1:]
-	}
-	if p.next != nil && (*p.next == q.after || p.next.Key == "" && p.next.token == "") {
-		return nil, sourceError{&malformedError{errors.New("the listing does not advance")}}
 	}
 	// Without a cached listing, MinIO stops after max-keys objects, including some before the marker, and reports the end.
 	if p.next == nil && !plain && src.product == settings.MinIO && q.after.Key != "" && !strings.HasSuffix(q.after.Key, minioNewListing) {
@@ -167,118 +120,31 @@ func (src *source) find(ctx context.Context, a *answer) (entry, error) {
 	return said, nil
 }
 
-func (q *query) encode(plain bool) string {
-	params, keyAfter := []string{"encoding-type=url", "max-keys=" + strconv.Itoa(q.max), "versions="}, "key-marker"
-	add := func(name, value string) {
-		if value != "" {
-			params = append(params, name+"="+sigv4.EscapeQuery(value))
-		}
-	}
-	if plain {
-		params[2], keyAfter = "list-type=2", "start-after"
-	} else {
-		add("version-id-marker", q.after.Version)
-	}
-	if add("continuation-token", q.after.token); q.after.token == "" {
-		add(keyAfter, q.after.Key)
-	}
-	add("prefix", q.prefix)
-	add("delimiter", q.delimiter)
-	if q.metadata {
-		add("metadata", "true")
-	}
-	return strings.Join(params, "&")
-}
-
-// fill converts a response.
-func (p *page) fill(doc *listDocument, plain bool) (err error) {
-	if name := doc.XMLName.Local; !strings.HasPrefix(name, "List") {
-		return fmt.Errorf("it begins with <%s>", name)
-	}
-	decode := func(s string) string {
-		if doc.EncodingType != "url" {
-			return s
-		}
-		decoded, failed := url.QueryUnescape(s)
-		err = cmp.Or(err, failed)
-		return decoded
-	}
-	for i := range doc.Elements {
-		el := &doc.Elements[i]
-		kind := el.XMLName.Local
-		if kind != "Version" && kind != "DeleteMarker" && kind != "Contents" {
+// fill converts the response to q.
+func (p *page) fill(doc *client.ListResult, q client.ListQuery) error {
+	listed, err := doc.Page(q)
+	for _, l := range listed.Entries {
+		if l.Folder {
+			p.prefixes = append(p.prefixes, l.Key)
 			continue
 		}
-		date, failed := time.Parse(time.RFC3339, el.LastModified)
-		if failed != nil {
-			return failed
-		}
-		e := entry{key: decode(el.Key), id: plainID(el.VersionId), marker: kind == "DeleteMarker", modifiedMS: max(date.UnixMilli(), 1)}
-		e.latest = el.IsLatest || kind == "Contents"
+		e := entry{key: l.Key, id: plainID(l.Version), marker: l.Marker, latest: l.Latest, modifiedMS: max(l.Modified.UnixMilli(), 1)}
 		if !e.marker {
-			e.size, e.etag, e.class, e.said = el.Size, strings.Trim(el.ETag, `"`), el.StorageClass, el.attributes()
+			e.size, e.etag, e.class, e.said = l.Size, strings.Trim(l.ETag, `"`), l.Class, listedAttributes(&l)
 		}
 		p.entries = append(p.entries, e)
 	}
-	if len(p.entries) > pageMax {
-		return fmt.Errorf("it has %d entries", len(p.entries))
-	}
-	for _, prefix := range doc.Prefixes {
-		p.prefixes = append(p.prefixes, decode(prefix))
-	}
-	slices.Sort(p.prefixes)
-	p.order()
-	switch {
-	case !doc.IsTruncated:
-	case plain && len(p.prefixes) > 0 && p.last() == p.prefixes[len(p.prefixes)-1]:
-		p.next = &position{Key: p.last() + string(utf8.MaxRune)}
-	case plain:
-		p.next = &position{Key: p.last()}
-	case doc.NextKeyMarker == p.last(): // Ceph encodes the keys, and not the marker
-		p.next = &position{Key: p.last(), Version: doc.NextVersionIdMarker}
-	default:
-		p.next = &position{Key: decode(doc.NextKeyMarker), Version: doc.NextVersionIdMarker}
-	}
+	p.next = listed.Next
 	return err
 }
 
-// order sorts the entries. Some stores list all delete markers apart from the versions. Then only their dates show
-// their order. Otherwise, the order of the listing counts, because dates may be equal.
-func (p *page) order() {
-	byKey := func(a, b entry) int { return strings.Compare(a.key, b.key) }
-	changes, rises := 0, false
-	for i := 1; i < len(p.entries); i++ {
-		if a, b := &p.entries[i-1], &p.entries[i]; a.marker != b.marker {
-			changes, rises = changes+1, a.key == b.key && b.modifiedMS > a.modifiedMS
-		}
-	}
-	apart := changes == 1 && (rises || !slices.IsSortedFunc(p.entries, byKey))
-	slices.SortStableFunc(p.entries, func(a, b entry) int {
-		switch {
-		case a.key != b.key:
-			return byKey(a, b)
-		case a.latest && !b.latest:
-			return -1
-		case b.latest && !a.latest:
-			return 1
-		case apart:
-			return cmp.Compare(b.modifiedMS, a.modifiedMS)
-		}
-		return 0
-	})
-}
-
-// attributes returns what a listing with metadata says about a version, or nil.
-func (el *listElement) attributes() *metapb.Attributes {
-	tags, err := url.ParseQuery(el.UserTags)
-	if el.UserMetadata == nil || err != nil {
+// listedAttributes returns what a listing with metadata says about a version, or nil.
+func listedAttributes(e *client.Entry) *metapb.Attributes {
+	tags, err := url.ParseQuery(e.Tags)
+	if e.Metadata == nil || err != nil {
 		return nil
 	}
-	h := http.Header{}
-	for _, item := range el.UserMetadata.Items {
-		h.Add(item.XMLName.Local, item.Value)
-	}
-	a := attributesOf(h)
+	a := attributesOf(e.Metadata)
 	for name, values := range tags {
 		a.Tags = append(a.Tags, &metapb.KV{Name: name, Value: values[0]})
 	}

@@ -5,14 +5,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/s3api/client"
 )
 
 func parsePage(text string, plain bool) (*page, error) {
-	p, doc := &page{}, &listDocument{}
+	p, doc := &page{}, &client.ListResult{}
 	if err := xml.Unmarshal([]byte(text), doc); err != nil {
 		return nil, err
 	}
-	return p, p.fill(doc, plain)
+	return p, p.fill(doc, client.ListQuery{Versions: !plain, MaxKeys: pageMax})
 }
 
 const (

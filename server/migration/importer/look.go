@@ -14,6 +14,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -95,7 +96,7 @@ func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage
 	}
 	return s.ask(ctx, b, true, func(ctx context.Context, src *source) error {
 		a, err := s.open(ctx, src, b, key, row, objects.FetchRequest{})
-		if errs.Is(err, errs.Conflict) || hasStatus(err, http.StatusBadRequest) {
+		if errs.Is(err, errs.Conflict) || client.HasStatus(err, http.StatusBadRequest) {
 			return nil // the row stays without attributes, which the request reports
 		}
 		if err != nil {
@@ -146,7 +147,7 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	}
 	askedMS := src.nowMS()
 	a, err := src.head(ctx, ref{b.Name, string(key), version})
-	switch e := response(err); {
+	switch e := client.AsError(err); {
 	case err == nil && native:
 		// A doubt is left to the merge, which remembers its result.
 		if echo, ifMD5, err := s.echoByHeaders(ctx, src, b, a); echo != noEcho && ifMD5 == "" || err != nil {
@@ -176,7 +177,7 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 		row, err := s.row(ctx, b, key, version)
 		return row != nil, err
 	})
-	if hasStatus(err, http.StatusBadRequest) { // it cannot have such a key
+	if client.HasStatus(err, http.StatusBadRequest) { // it cannot have such a key
 		return nil
 	}
 	if err != nil || listed || a == nil {
@@ -190,7 +191,7 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 func (s *Service) RefreshListing(ctx context.Context, b *objects.Bucket, l objects.Listing, enough func(string) (bool, error)) error {
 	return s.ask(ctx, b, false, func(ctx context.Context, src *source) error {
 		err := s.walk(ctx, src, b, l, enough)
-		if hasStatus(err, http.StatusBadRequest) { // it cannot have keys with this prefix
+		if client.HasStatus(err, http.StatusBadRequest) { // it cannot have keys with this prefix
 			return nil
 		}
 		return err
@@ -316,7 +317,7 @@ func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key 
 	changed := errs.New(errs.Conflict, "import", "", "the old store no longer has this version: see 'cairn import report'")
 	a, err := src.get(ctx, r, f, int64(row.Size))
 	switch {
-	case hasStatus(err, http.StatusNotFound, http.StatusMethodNotAllowed), f.Part == 0 && hasStatus(err, http.StatusRequestedRangeNotSatisfiable):
+	case client.HasStatus(err, http.StatusNotFound, http.StatusMethodNotAllowed), f.Part == 0 && client.HasStatus(err, http.StatusRequestedRangeNotSatisfiable):
 		return nil, changed
 	case err != nil:
 		return nil, err
@@ -379,7 +380,7 @@ func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key,
 
 // fetchError returns the response to a client whose read has failed in the old store.
 func fetchError(err error, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) error {
-	switch e := response(err); {
+	switch e := client.AsError(err); {
 	case e == nil:
 	case e.Status == http.StatusRequestedRangeNotSatisfiable:
 		return &objects.PartError{Parts: max(1, partsOf(row.Etag)), Err: errs.New(errs.InvalidRange, "get", string(key), "")}

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
@@ -106,7 +107,7 @@ func (m *merge) droppable(row *metapb.ObjectRow) bool {
 // missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
 func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) error {
 	_, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, key, row))
-	e := response(err)
+	e := client.AsError(err)
 	exists := e == nil || e.Status != http.StatusNotFound || row.DeleteMarker && e.Header.Get("X-Amz-Delete-Marker") == "true"
 	drop := !exists && m.droppable(row)
 	if drop {
@@ -158,7 +159,7 @@ func (s *Service) hidesDeleted(ctx context.Context, b *objects.Bucket, key strin
 			switch _, err := src.head(ctx, there); {
 			case temporary(err):
 				return false, err
-			case !hasStatus(err, http.StatusNotFound):
+			case !client.HasStatus(err, http.StatusNotFound):
 				return false, nil
 			case !rangestate.Remote(r.Row):
 				return true, nil
@@ -210,9 +211,9 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 	row := m.rowOf(e)
 	a, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, e.key, row))
 	switch {
-	case hasStatus(err, http.StatusBadRequest): // it has a customer's key, and cairn sends no such version
+	case client.HasStatus(err, http.StatusBadRequest): // it has a customer's key, and cairn sends no such version
 		return metapb.ImportEntry_CLIENT, nil
-	case hasStatus(err, http.StatusNotFound, http.StatusMethodNotAllowed):
+	case client.HasStatus(err, http.StatusNotFound, http.StatusMethodNotAllowed):
 		return metapb.ImportEntry_UNKNOWN, nil
 	case err != nil:
 		return 0, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/s3dest"
 	"cairn/server/replication/site"
@@ -44,7 +45,7 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 			return src, names, nil
 		}
 		link.Close()
-		if e := response(err); e != nil && e.Region != "" && e.Region != at.Region && try == 0 {
+		if e := client.AsError(err); e != nil && e.Region != "" && e.Region != at.Region && try == 0 {
 			at.Region = e.Region
 			continue
 		}
@@ -68,7 +69,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune("/?#%\\", r) }) {
 			return nil, invalid("%q is not the name of a bucket", name)
 		}
-		if err := src.reach(ctx, name); hasStatus(err, http.StatusNotFound) {
+		if err := src.reach(ctx, name); client.HasStatus(err, http.StatusNotFound) {
 			return nil, invalid("the old store has no bucket %q", name)
 		} else if err != nil {
 			return nil, err
@@ -129,7 +130,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 	}
 	encrypts, conditions := true, true
 	if !o.NoWriteBack && len(names) > 0 {
-		if encrypts, conditions, err = src.probe(ctx, names[0]); hasStatus(err, http.StatusForbidden) {
+		if encrypts, conditions, err = src.probe(ctx, names[0]); client.HasStatus(err, http.StatusForbidden) {
 			return invalid("the credentials cannot write to the old store: use its root credentials, or add --no-write-back")
 		} else if err != nil {
 			return invalid("%s", explain(err))
@@ -250,7 +251,7 @@ func (s *Service) beforeSwitch(ctx context.Context) error {
 		s.followDeletes(ctx)
 	}
 	looks.Wait()
-	if e := response(err); e != nil && e.Code == "RequestTimeTooSkewed" { // the clock decides which changes are late
+	if e := client.AsError(err); e != nil && e.Code == "RequestTimeTooSkewed" { // the clock decides which changes are late
 		return errs.New(errs.InvalidState, "import", "", explain(err))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
 	"cairn/storage"
@@ -154,7 +155,7 @@ func (src *source) tryRead(ctx context.Context, bucket string, e *entry) (kind, 
 	switch {
 	case err == nil, temporary(err):
 		return "", ""
-	case hasStatus(err, http.StatusBadRequest):
+	case client.HasStatus(err, http.StatusBadRequest):
 		return ProblemCustomerKey, whyCustomerKey
 	}
 	return ProblemUnreadable, "the plan has tried one object of this bucket, and cannot read it: " + ofOldStore(err)

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
 )
@@ -215,7 +216,7 @@ func (w *work) note(ctx context.Context, change func(*Notes) error) error {
 
 // bucketGone reports whether a request about a bucket has failed because one of the stores no longer has it.
 func bucketGone(err error) bool {
-	return hasStatus(err, http.StatusNotFound) || errs.Is(err, errs.NoSuchBucket)
+	return client.HasStatus(err, http.StatusNotFound) || errs.Is(err, errs.NoSuchBucket)
 }
 
 // imported returns the buckets that are being imported.

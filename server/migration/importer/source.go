@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/s3api/sigv4"
 	"cairn/server/migration/settings"
@@ -60,21 +61,9 @@ func (e sourceError) Unwrap() error { return e.error }
 
 func fromSource(err error) bool { return errors.As(err, &sourceError{}) }
 
-// response returns the old store's error response in err, or nil.
-func response(err error) (e *site.Error) {
-	errors.As(err, &e)
-	return e
-}
-
-// hasStatus reports whether err is a response with one of these statuses.
-func hasStatus(err error, statuses ...int) bool {
-	e := response(err)
-	return e != nil && slices.Contains(statuses, e.Status)
-}
-
 // temporary reports whether an error of the old store usually ends by itself.
 func temporary(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return fromSource(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Temporary())
 }
 
@@ -84,7 +73,7 @@ func blame(err error) error {
 		return nil
 	}
 	if bareNotFound(err) {
-		err = &site.Error{Status: http.StatusBadGateway, Message: "a proxy has responded with 404 in its place", Header: response(err).Header}
+		err = &site.Error{Status: http.StatusBadGateway, Message: "a proxy has responded with 404 in its place", Header: client.AsError(err).Header}
 	}
 	return sourceError{err}
 }
@@ -92,7 +81,7 @@ func blame(err error) error {
 // bareNotFound reports whether nothing shows that a 404 comes from an S3 store. Some proxies respond so while the store
 // behind them is down.
 func bareNotFound(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return e != nil && e.Status == http.StatusNotFound && e.Code == "" && e.Header.Get("X-Amz-Request-Id") == "" && e.Header.Get("X-Amz-Delete-Marker") == ""
 }
 
@@ -207,7 +196,7 @@ func (src *source) versioning(ctx context.Context, bucket string) (metapb.Versio
 
 // unsupported reports whether the old store does not have an operation.
 func unsupported(err error) bool {
-	return hasStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed)
+	return client.HasStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed)
 }
 
 // ref names a version in the old store.
@@ -264,11 +253,11 @@ func (src *source) get(ctx context.Context, r ref, f objects.FetchRequest, size 
 		req.Header.Set(customerHeader+"Key-Md5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
 	resp, err := src.open(ctx, req)
-	if r.id == "null" && hasStatus(err, http.StatusBadRequest, http.StatusNotImplemented) && !needsKey(err) {
+	if r.id == "null" && client.HasStatus(err, http.StatusBadRequest, http.StatusNotImplemented) && !needsKey(err) {
 		r.id = "" // a store without versions. The caller compares the answer with its row
 		return src.get(ctx, r, f, size)
 	}
-	if r.id == "null" && hasStatus(err, http.StatusNotFound) && src.mayMissNull() {
+	if r.id == "null" && client.HasStatus(err, http.StatusNotFound) && src.mayMissNull() {
 		switch a, failed := src.get(ctx, ref{r.bucket, r.key, ""}, f, size); {
 		case failed == nil && a.version() == "":
 			return a, nil
@@ -358,7 +347,7 @@ func (a *answer) markedSeq() uint64 {
 
 // needsKey reports whether the old store says that a version can only be read with its customer's key.
 func needsKey(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	if e == nil || e.Status != http.StatusBadRequest {
 		return false
 	}
@@ -382,12 +371,12 @@ func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err 
 		r.id = id
 	}
 	err = src.decode(ctx, r.request(http.MethodGet, "tagging="), &doc)
-	if r.id == "null" && hasStatus(err, http.StatusNotFound) && src.mayMissNull() {
+	if r.id == "null" && client.HasStatus(err, http.StatusNotFound) && src.mayMissNull() {
 		if found, failed := src.head(ctx, ref{r.bucket, r.key, ""}); failed == nil && found.version() == "" {
 			err = src.decode(ctx, found.request(http.MethodGet, "tagging="), &doc)
 		}
 	}
-	if e := response(err); e != nil && e.Code == "NoSuchTagSet" {
+	if e := client.AsError(err); e != nil && e.Code == "NoSuchTagSet" {
 		return nil, nil
 	}
 	if count == "" && unsupported(err) {
@@ -402,7 +391,7 @@ func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err 
 
 // explainOptions is explain for a command that has just been given the old store's address and credentials.
 func explainOptions(err error) error {
-	if e := response(err); e != nil && e.Status == http.StatusForbidden && e.Code != "RequestTimeTooSkewed" {
+	if e := client.AsError(err); e != nil && e.Status == http.StatusForbidden && e.Code != "RequestTimeTooSkewed" {
 		return invalid("the old store denies access (%s): specify its root credentials with --access-key and --secret-key-file", cmp.Or(e.Code, http.StatusText(e.Status)))
 	}
 	return invalid("%s", explain(err))
@@ -410,7 +399,7 @@ func explainOptions(err error) error {
 
 // explain returns an error of the old store with what to do about it.
 func explain(err error) string {
-	switch e := response(err); {
+	switch e := client.AsError(err); {
 	case !fromSource(err):
 		return err.Error()
 	case isMalformed(err), isReplaced(err):

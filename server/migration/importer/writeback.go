@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/s3api/sigv4"
@@ -142,14 +143,14 @@ func (src *source) mayWrite(ctx context.Context, w *s3dest.Write) error {
 			return cmp.Or(err, s3dest.ErrLeave)
 		}
 	case w.Row.Origin != nil: // it must not return if it was deleted there
-		if _, err := src.head(ctx, src.refOf(w.Bucket, w.Key, w.Row)); hasStatus(err, http.StatusNotFound) {
+		if _, err := src.head(ctx, src.refOf(w.Bucket, w.Key, w.Row)); client.HasStatus(err, http.StatusNotFound) {
 			return s3dest.ErrLeave
 		} else if temporary(err) {
 			return err
 		}
 	case w.Over == nil && src.product == settings.MinIO && !strings.HasSuffix(w.Key, "/"):
 		below, err := src.list(ctx, query{bucket: w.Bucket, prefix: w.Key + "/", max: 1})
-		if err != nil && !hasStatus(err, http.StatusBadRequest) {
+		if err != nil && !client.HasStatus(err, http.StatusBadRequest) {
 			return err
 		}
 		if err == nil && len(below.entries) > 0 {
@@ -227,7 +228,7 @@ func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditio
 			`<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"00000000000000000000000000000000"</ETag></Part></CompleteMultipartUpload>`)
 		conditions = !unsupported(err)
 	}
-	if _, _, err = send(http.MethodDelete, id, nil, ""); hasStatus(err, http.StatusNotFound) {
+	if _, _, err = send(http.MethodDelete, id, nil, ""); client.HasStatus(err, http.StatusNotFound) {
 		err = nil
 	}
 	return encrypts, conditions, err

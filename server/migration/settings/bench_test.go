@@ -2,7 +2,6 @@ package settings_test
 
 import (
 	"context"
-	"encoding/xml"
 	"fmt"
 	"net/http/httptest"
 	"strings"
@@ -47,15 +46,7 @@ func newBench(t *testing.T) *bench {
 	local := func(backend s3api.Backend) settings.S3 {
 		l, err := s3api.NewLocal(s3api.Config{Principal: b.core.Identities.Principal}, backend, objects.Account{ID: root})
 		b.must(err)
-		return func(ctx context.Context, r *site.Request) ([]byte, error) {
-			status, body := l.Do(ctx, r.Method, r.Bucket, r.Query, r.Header, r.Body)
-			if status/100 == 2 {
-				return body, nil
-			}
-			e := &site.Error{Status: status}
-			_ = xml.Unmarshal(body, e)
-			return nil, e
-		}
+		return l.Do
 	}
 	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil),
 		Root:      func() (string, string) { return ownRoot, ownSecret },

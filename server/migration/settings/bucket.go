@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/server/replication/site"
 )
 
@@ -111,7 +112,7 @@ func (c *Carrier) bucket(ctx context.Context, link *site.Link, name string, appl
 
 // refusal returns why cairn will never accept a request, or "" if err is nil or can be temporary.
 func refusal(err error) string {
-	e := response(err)
+	e := client.AsError(err)
 	if e == nil || e.Status >= 500 && e.Status != 501 || e.Code == "OperationAborted" || e.Code == "RequestTimeout" {
 		return ""
 	}
@@ -124,7 +125,7 @@ func refusal(err error) string {
 
 // own returns a failure of cairn so that it is not taken for one of the old store.
 func own(err error) error {
-	if e := response(err); e != nil {
+	if e := client.AsError(err); e != nil {
 		return fmt.Errorf("cairn cannot store a bucket setting now: %s: %s", e.Code, cmp.Or(e.Detail, e.Message))
 	}
 	return err
@@ -176,7 +177,7 @@ func (b *bucket) create(ctx context.Context) (bool, error) {
 
 // isAbsent reports whether a bucket exists, but does not have the requested setting.
 func isAbsent(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return isUnsupported(err) || e != nil && e.Status == 404 && e.Code != "" && e.Code != "NoSuchBucket"
 }
 

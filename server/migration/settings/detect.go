@@ -3,10 +3,10 @@ package settings
 import (
 	"context"
 	"encoding/xml"
-	"errors"
 	"fmt"
 	"strings"
 
+	"cairn/s3api/client"
 	"cairn/server/replication/site"
 )
 
@@ -34,7 +34,7 @@ type bucketList struct {
 // listBuckets returns the buckets of the link's key, or none if it is not allowed to list them.
 func listBuckets(ctx context.Context, link *site.Link) (list bucketList, header func(string) string, err error) {
 	h, body, err := link.Insist(ctx, &site.Request{Method: "GET"}, bytesMax)
-	if e := response(err); e != nil && e.Code == "AccessDenied" {
+	if e := client.AsError(err); e != nil && e.Code == "AccessDenied" {
 		return list, e.Header.Get, nil
 	} else if err != nil {
 		return list, nil, err
@@ -71,21 +71,15 @@ func Detect(ctx context.Context, link *site.Link) (product string, err error) {
 	return Other, nil
 }
 
-// response returns the error response in err, or nil.
-func response(err error) *site.Error {
-	e, _ := errors.AsType[*site.Error](err)
-	return e
-}
-
 // isUnsupported reports whether a store does not have the requested operation. Any other failure may be temporary.
 func isUnsupported(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return e != nil && (e.Status == 501 || e.Status == 405 || e.Code == "NotImplemented" || e.Code == "UnsupportedOperation")
 }
 
 // isDenied reports whether the credentials lack a permission. Admin APIs respond with JSON, which leaves Code empty.
 func isDenied(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return e != nil && e.Status == 403 && (e.Code == "AccessDenied" || e.Code == "")
 }
 
@@ -97,7 +91,7 @@ func adminGet(ctx context.Context, link *site.Link, path, query string) (body []
 	}
 	first, rest, _ := strings.Cut(path, "/")
 	_, body, err = link.Insist(ctx, &site.Request{Method: "GET", Bucket: first, Key: rest, Query: query}, bytesMax)
-	switch e := response(err); {
+	switch e := client.AsError(err); {
 	case err == nil:
 		return body, "", nil
 	case isDenied(err):

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/client"
 	"cairn/s3api/miniopolicy"
 	"cairn/server/replication/site"
 )
@@ -34,7 +35,7 @@ type export struct {
 func readExport(ctx context.Context, link *site.Link, prefix string) (*accounts, error) {
 	a := newAccounts()
 	body, refused, err := adminGet(ctx, link, prefix+"/admin/v3/export-iam", "")
-	if e := response(err); e != nil && strings.Contains(e.Message, "empty actions not allowed") {
+	if e := client.AsError(err); e != nil && strings.Contains(e.Message, "empty actions not allowed") {
 		return nil, errors.New("MinIO cannot export its users while one of its policies has NotAction: replace that policy there ('mc admin policy ls'), or import with --no-users")
 	}
 	if err != nil {

@@ -195,7 +195,7 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 // crowded reports whether a site has rejected a request because it is too busy or full.
 func crowded(err error) bool {
 	var e *site.Error
-	return errors.As(err, &e) && e.Crowded()
+	return errors.As(err, &e) && e.Overloaded()
 }
 
 // passing reports whether an error of this store usually ends by itself.

@@ -15,6 +15,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/client"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/server/replication/site"
@@ -123,7 +124,7 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 			continue
 		}
 		if err := p.sendData(ctx, t); err != nil {
-			if own := (*site.StreamError)(nil); !errors.As(err, &own) {
+			if own := (*client.StreamError)(nil); !errors.As(err, &own) {
 				return nil, err
 			}
 			t.Err = err
@@ -223,7 +224,7 @@ func (p peer) sendData(ctx context.Context, t *transfer) error {
 func (p peer) sendParts(ctx context.Context, t *transfer) error {
 	parts, err := t.v.Parts(ctx)
 	if err != nil {
-		return &site.StreamError{Err: err}
+		return &client.StreamError{Err: err}
 	}
 	there := map[uint32]bool{}
 	for _, n := range t.result.Parts {
@@ -246,7 +247,7 @@ func (p peer) sendParts(ctx context.Context, t *transfer) error {
 				return err
 			}
 			if err := rejection(out, false); err != nil {
-				return &site.StreamError{Err: err}
+				return &client.StreamError{Err: err}
 			}
 			return nil
 		})

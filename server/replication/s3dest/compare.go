@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/xml"
-	"errors"
 	"fmt"
 	"math"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -17,8 +14,8 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/replication"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
@@ -51,7 +48,7 @@ func (b *bucket) Compare(ctx context.Context, src *replicate.Source, page *repli
 	for i, at := range keys {
 		looks.Go(func() (err error) {
 			switch diffs[i], err = b.compareKey(looking, src, at.Key); {
-			case page.Only != nil && response(err) != nil && !temporary(err):
+			case page.Only != nil && client.AsError(err) != nil && !temporary(err):
 				// One key must not stop a walk. Its entry will show the error.
 				diffs[i], err = replicate.Difference{Key: at.Key, Seq: at.Seq, Kind: status.DiffersMissing, Fixable: true}, nil
 			case err != nil:
@@ -104,46 +101,21 @@ func (b *bucket) compareKey(ctx context.Context, src *replicate.Source, name []b
 	}, nil
 }
 
-// listing is a page of ListObjectsV2.
-type listing struct {
-	XMLName               xml.Name `xml:"ListBucketResult"`
-	EncodingType          string
-	IsTruncated           bool
-	NextContinuationToken string
-	Contents              []struct{ Key string }
-}
-
-func decodeKey(key, encoding string) string {
-	if decoded, err := url.QueryUnescape(key); err == nil && encoding == "url" {
-		return decoded
-	}
-	return key
-}
-
-// list calls visit for the keys that a query of ListObjectsV2 selects, until it returns false.
-func (b *bucket) list(ctx context.Context, query string, visit func(key string) bool) error {
-	for token := ""; ; {
-		var out listing
-		r := &site.Request{Method: http.MethodGet, Query: "list-type=2&encoding-type=url" + query}
-		if token != "" {
-			r.Query += "&continuation-token=" + sigv4.EscapeQuery(token)
+// list calls visit for the keys that q selects, until it returns false.
+func (b *bucket) list(ctx context.Context, q client.ListQuery, visit func(key string) bool) error {
+	get := func(query string, out *client.ListResult) error {
+		_, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: query}, out)
+		if name := out.XMLName.Local; err == nil && name != "ListBucketResult" {
+			return fmt.Errorf("the site's response is not an S3 document: check its endpoint (the listing begins with <%s>)", name)
 		}
-		if _, err := b.document(ctx, r, &out); err != nil {
+		return err
+	}
+	for e, err := range client.List(q, get) {
+		if err != nil || !e.Folder && !visit(e.Key) {
 			return err
 		}
-		for _, c := range out.Contents {
-			if !visit(decodeKey(c.Key, out.EncodingType)) {
-				return nil
-			}
-		}
-		if !out.IsTruncated {
-			return nil
-		}
-		if out.NextContinuationToken == "" || out.NextContinuationToken == token {
-			return errors.New("the site's listing does not advance")
-		}
-		token = out.NextContinuationToken
 	}
+	return nil
 }
 
 // extras returns the keys within a page and the rules' prefixes that only the destination has.
@@ -172,10 +144,7 @@ func (b *bucket) extras(ctx context.Context, page *replicate.Page, rules []*meta
 	if page.Through != nil && after == through {
 		return diffs, nil
 	}
-	query := ""
-	if after != "" {
-		query = "&start-after=" + sigv4.EscapeQuery(after)
-	}
+	query := client.ListQuery{After: client.Position{Key: after}}
 	err = b.list(ctx, query, func(key string) bool { return key <= after || visit(key) })
 	return diffs, err
 }

@@ -10,8 +10,8 @@ import (
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/replication"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
 )
@@ -55,11 +55,11 @@ func (b *bucket) look(ctx context.Context, src *replicate.Source, name string) (
 	if unusable(err) {
 		// The response to HEAD has no reason. The object may exist, and need a customer's key.
 		listed := false
-		if lerr := b.list(ctx, "&max-keys=1&prefix="+sigv4.EscapeQuery(name), func(key string) bool {
+		if lerr := b.list(ctx, client.ListQuery{Prefix: name, MaxKeys: 1}, func(key string) bool {
 			listed = key == name
 			return false
 		}); !listed && (lerr == nil || unusable(lerr)) {
-			now, err = dateOf(response(err).Header), nil
+			now, err = dateOf(client.AsError(err).Header), nil
 		}
 	}
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/client"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 )
@@ -87,7 +88,10 @@ func (b *bucket) Test(ctx context.Context, src *replicate.Source, _ []*metapb.Re
 
 // reach checks that the bucket can be listed. It returns the store's time, or zero if the store does not report it.
 func (b *bucket) reach(ctx context.Context) (time.Time, error) {
-	header, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "list-type=2&max-keys=1&encoding-type=url"}, &listing{})
+	var listing struct {
+		XMLName xml.Name `xml:"ListBucketResult"`
+	}
+	header, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "list-type=2&max-keys=1&encoding-type=url"}, &listing)
 	return dateOf(header), err
 }
 
@@ -99,7 +103,7 @@ type lockConfig struct {
 
 func (b *bucket) lockConfig(ctx context.Context) (lock lockConfig, err error) {
 	_, err = b.document(ctx, &site.Request{Method: http.MethodGet, Query: "object-lock="}, &lock)
-	if e := response(err); e != nil && e.Code == "ObjectLockConfigurationNotFoundError" {
+	if e := client.AsError(err); e != nil && e.Code == "ObjectLockConfigurationNotFoundError" {
 		err = nil
 	}
 	return lock, err
@@ -124,7 +128,7 @@ func insist(ctx context.Context, run func() error) error {
 func (b *bucket) do(ctx context.Context, r *site.Request) (http.Header, []byte, error) {
 	r.Bucket = b.name
 	header, body, err := b.link.Do(ctx, r, documentBytesMax)
-	if own := (*site.StreamError)(nil); err != nil && response(err) == nil && !errors.As(err, &own) {
+	if own := (*client.StreamError)(nil); err != nil && client.AsError(err) == nil && !errors.As(err, &own) {
 		err = linkError{err}
 	}
 	return header, body, err
@@ -142,15 +146,9 @@ func (b *bucket) document(ctx context.Context, r *site.Request, out any) (http.H
 	return header, nil
 }
 
-// response returns the store's error response in err, or nil.
-func response(err error) (e *site.Error) {
-	errors.As(err, &e)
-	return e
-}
-
 // statusOf returns the status of the store's error response in err, or 0.
 func statusOf(err error) int {
-	if e := response(err); e != nil {
+	if e := client.AsError(err); e != nil {
 		return e.Status
 	}
 	return 0
@@ -158,14 +156,13 @@ func statusOf(err error) int {
 
 // temporary reports whether the store has responded with an error that usually ends by itself.
 func temporary(err error) bool {
-	e := response(err)
-	return e != nil && (e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
-		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout || e.Code == "RequestTimeout")
+	e := client.AsError(err)
+	return e != nil && (e.Temporary() || e.Code == "RequestTimeout")
 }
 
 // overtaken reports whether a write has failed because another one came first.
 func overtaken(err error) bool {
-	e := response(err)
+	e := client.AsError(err)
 	return e != nil && (e.Status == http.StatusPreconditionFailed ||
 		slices.Contains([]string{"ConditionalRequestConflict", "NoSuchKey", "NoSuchVersion", "NoSuchUpload"}, e.Code))
 }

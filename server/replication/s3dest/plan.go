@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/proto/metapb"
-	"cairn/s3api/sigv4"
+	"cairn/s3api/client"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
@@ -60,10 +60,7 @@ func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key
 
 // keysAfter returns the next plannedAtOnce keys of the destination.
 func (b *bucket) keysAfter(ctx context.Context, after string) (names []string, err error) {
-	query := ""
-	if after != "" {
-		query = "&start-after=" + sigv4.EscapeQuery(after)
-	}
+	query := client.ListQuery{After: client.Position{Key: after}}
 	err = insist(ctx, func() error {
 		names = nil
 		return b.list(ctx, query, func(name string) bool {
@@ -82,7 +79,7 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 		return "", err
 	}
 	k, err := b.look(ctx, src, name)
-	if response(err) != nil && !temporary(err) { // Send replaces the object as soon as it can read it
+	if client.AsError(err) != nil && !temporary(err) { // Send replaces the object as soon as it can read it
 		return status.MergeLost, nil
 	}
 	if err != nil || k.remote == nil {

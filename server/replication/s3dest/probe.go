@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 )
@@ -142,7 +143,7 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 		p.prefix = fmt.Sprint(p.root, p.trials, "-")
 		return run(ctx)
 	})
-	e := response(err)
+	e := client.AsError(err)
 	// A store or proxy that shortens a path computes another signature.
 	denied := e != nil && e.Status == http.StatusForbidden && feature != featurePathKeys
 	switch {
@@ -319,7 +320,7 @@ func (p *prober) pathKeys(ctx context.Context) error {
 			return err
 		}
 		listed := false
-		err := p.list(ctx, "&prefix="+sigv4.EscapeQuery(p.root), func(key string) bool {
+		err := p.list(ctx, client.ListQuery{Prefix: p.root}, func(key string) bool {
 			listed = key == p.prefix+name
 			return !listed
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 )
@@ -76,7 +77,7 @@ func (b *bucket) tags(ctx context.Context, key string, r *remote) (tags []*metap
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
 	_, err = b.document(ctx, &site.Request{Method: http.MethodGet, Key: key, Query: r.query("tagging")}, &out)
-	if e := response(err); e != nil && e.Code == "NoSuchTagSet" {
+	if e := client.AsError(err); e != nil && e.Code == "NoSuchTagSet" {
 		return nil, nil
 	}
 	for _, tag := range out.Tags {

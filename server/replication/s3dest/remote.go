@@ -14,6 +14,7 @@ import (
 	"github.com/minio/sha256-simd"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 	"cairn/storage"
@@ -55,7 +56,7 @@ func (b *bucket) head(ctx context.Context, key string) (*remote, error) {
 func (b *bucket) headAt(ctx context.Context, key string) (r *remote, now time.Time, err error) {
 	header, _, err := b.do(ctx, &site.Request{Method: http.MethodHead, Key: key})
 	if statusOf(err) == http.StatusNotFound {
-		return nil, dateOf(response(err).Header), nil
+		return nil, dateOf(client.AsError(err).Header), nil
 	}
 	if err != nil {
 		return nil, now, err

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/proto/sitepb"
+	"cairn/s3api/client"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/storage"
@@ -38,10 +39,10 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 		sends.Go(func() error {
 			t := &transfer{bucket: b, src: src, key: name}
 			err := insist(sending, func() error { return t.run(sending, byKey[name]) })
-			if e := response(err); errors.As(err, &linkError{}) || e != nil && e.Crowded() {
+			if e := client.AsError(err); errors.As(err, &linkError{}) || e != nil && e.Overloaded() {
 				return err
 			}
-			if t.absent || response(err) != nil {
+			if t.absent || client.AsError(err) != nil {
 				doubt.Store(true)
 			}
 			if temporary(err) {

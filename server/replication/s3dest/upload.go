@@ -7,6 +7,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
@@ -109,7 +111,7 @@ func (b *bucket) upload(ctx context.Context, k *key, v *replicate.Version, heade
 			}
 		}
 		etag, err := b.sendParts(ctx, k, v, u, sizes, label)
-		if e := response(err); e == nil || e.Code != "InvalidPart" || isEven(sizes) {
+		if e := client.AsError(err); e == nil || e.Code != "InvalidPart" || isEven(sizes) {
 			return etag, err
 		}
 		if err := b.abort(ctx, u); err != nil && statusOf(err) != http.StatusNotFound {
@@ -304,4 +306,11 @@ func (b *bucket) listParts(ctx context.Context, u *multipart) error {
 func (b *bucket) abort(ctx context.Context, u *multipart) error {
 	_, _, err := b.do(ctx, &site.Request{Method: http.MethodDelete, Key: u.key, Query: u.query()})
 	return err
+}
+
+func decodeKey(key, encoding string) string {
+	if decoded, err := url.QueryUnescape(key); err == nil && encoding == "url" {
+		return decoded
+	}
+	return key
 }

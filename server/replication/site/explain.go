@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"cairn/s3api/client"
 )
 
 // Explain returns the cause of an error of a link and what to do about it, followed by the error itself. Other errors
@@ -37,7 +39,7 @@ func causeOfResponse(e *Error) string {
 		return "the destination bucket does not exist: create it there, with versioning"
 	case e.Status == http.StatusMovedPermanently && e.Region != "":
 		return "the bucket is in region " + e.Region + ", which has another endpoint: at AWS, use https://s3." + e.Region + ".amazonaws.com"
-	case e.wrongRegion():
+	case wrongRegion(e):
 		return "the site is in region " + e.Region + ": register it again with --replace"
 	case e.Status == http.StatusInsufficientStorage:
 		return "the site is full: add drives there, or delete objects"
@@ -48,7 +50,7 @@ func causeOfResponse(e *Error) string {
 }
 
 // wrongRegion reports whether the site has rejected the region of the signature, and named the right one.
-func (e *Error) wrongRegion() bool {
+func wrongRegion(e *Error) bool {
 	return e.Region != "" && (e.Code == "AuthorizationHeaderMalformed" || e.Code == "InvalidRegion" || e.Code == "PermanentRedirect")
 }
 
@@ -67,7 +69,7 @@ func causeOfConnection(err error) string {
 		record    tls.RecordHeaderError
 		name      *net.DNSError
 		op        *net.OpError
-		own       *StreamError
+		own       *client.StreamError
 	)
 	switch {
 	case errors.As(err, &own):

@@ -15,12 +15,6 @@ const (
 	lostTries   = 3 // of those, without a response
 )
 
-// Temporary reports whether an error response usually ends by itself.
-func (e *Error) Temporary() bool {
-	return e.Status >= http.StatusInternalServerError && e.Status != http.StatusNotImplemented ||
-		e.Status == http.StatusTooManyRequests || e.Status == http.StatusRequestTimeout
-}
-
 // Insist repeats a request for a moment while it gets a temporary error, or no response.
 func Insist(ctx context.Context, request func() error) error {
 	lost := 0

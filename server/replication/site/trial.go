@@ -35,7 +35,7 @@ type Trial struct {
 // changes nothing. A site of kind S3 is asked about a bucket. Explain turns an error into advice.
 func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (Trial, error) {
 	t, err := r.trial(ctx, s, bucket)
-	if e := (*Error)(nil); errors.As(err, &e) && e.wrongRegion() && e.Region != s.Region {
+	if e := (*Error)(nil); errors.As(err, &e) && wrongRegion(e) && e.Region != s.Region {
 		s.Region = e.Region
 		t, err = r.trial(ctx, s, bucket)
 	}
@@ -70,7 +70,7 @@ func (l *Link) timed(ctx context.Context, r *Request, t *Trial) (http.Header, []
 	began := time.Now()
 	header, body, err := l.Do(ctx, r, helloBytesMax)
 	t.RoundTrip = time.Since(began)
-	if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusBadRequest && e.Code == "" && l.endpoint.Scheme == "http" {
+	if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusBadRequest && e.Code == "" && l.client.Endpoint.Scheme == "http" {
 		err = fmt.Errorf("the site may require TLS at this address: use https:// (%w)", err)
 	}
 	return header, body, err
@@ -103,7 +103,7 @@ func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
 	case hello.Format < uint32(cluster.Format3):
 		return errors.New("the site cannot receive replicas until its upgrade is final: run 'cairn cluster finalize' there")
 	}
-	t.Store, t.Ahead = hello.Store, time.UnixMilli(cmp.Or(hello.ClockMs, hello.TimeMs)).Sub(l.now())+t.RoundTrip/2
+	t.Store, t.Ahead = hello.Store, time.UnixMilli(cmp.Or(hello.ClockMs, hello.TimeMs)).Sub(l.client.Now())+t.RoundTrip/2
 	return nil
 }
 
@@ -113,7 +113,7 @@ func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
 		return err
 	}
 	if date, err := http.ParseTime(header.Get("Date")); err == nil {
-		t.Ahead = date.Sub(l.now()).Truncate(time.Second)
+		t.Ahead = date.Sub(l.client.Now()).Truncate(time.Second)
 	}
 	// A cairn store can be registered as a plain one, but this store must not be its own destination.
 	if hello := (Trial{}); strings.HasPrefix(header.Get("Server"), "cairn") && l.tryCairn(ctx, &hello) == nil {
