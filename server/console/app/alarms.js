@@ -5,7 +5,7 @@ import { admin } from './api.js';
 import { button, card, dialog, empty, every, field, menu, oops, say, tick } from './ui.js';
 import { changeForm, Resource } from './changes.js';
 import { ago, count, when } from './format.js';
-import { link } from './main.js';
+import { link } from './route.js';
 import { can, offer } from './rights.js';
 
 const look = () => admin('GET', 'alarms');

@@ -5,7 +5,7 @@ import { lines, s3, s3xml, query } from './api.js';
 import { all, text, x } from './xml.js';
 import { button, dialog, empty, field, form, oops, say, shown, tick } from './ui.js';
 import { bytes, count, incomplete, plural, when } from './format.js';
-import { go, link, me } from './main.js';
+import { go, link, me } from './route.js';
 import { access, can, offer } from './rights.js';
 
 const names = '[a-z0-9][a-z0-9.\\-]{1,61}[a-z0-9]';

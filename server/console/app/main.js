@@ -3,6 +3,7 @@
 import { h, fill, icon, logo } from './dom.js';
 import { call, onExpired } from './api.js';
 import { button, oops, say } from './ui.js';
+import { link, me } from './route.js';
 import { offer, trust } from './rights.js';
 import { again, cameBack, hidden, hint, signedInAside, signInPage, tellHow } from './signin.js';
 
@@ -21,13 +22,8 @@ const pages = {
   settings: ['', '', () => import('./settings.js')],
 };
 
-export const me = {};
 const who = h('div', { class: 'who-name' });
 const content = h('main', { id: 'content', tabindex: '-1' });
-
-// go opens a page: go('b', 'photos', {p: '2026/'}).
-export const link = (page, name, params) => '#/' + page + (name ? '/' + encodeURIComponent(name) : '') + (params && Object.keys(params).length ? '?' + new URLSearchParams(params) : '');
-export const go = (...to) => { location.hash = link(...to); };
 
 function place() {
   const [path, search] = location.hash.replace(/^#\/?/, '').split('?');

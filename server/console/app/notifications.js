@@ -7,7 +7,7 @@ import { ask, button, card, dialog, empty, field, oops, say, shown, tick } from 
 import { changeForm, setting } from './changes.js';
 import { can, offer } from './rights.js';
 import { count, span } from './format.js';
-import { link } from './main.js';
+import { link } from './route.js';
 
 const kinds = [['s3:ObjectCreated:*', 'created or overwritten'], ['s3:ObjectRemoved:*', 'deleted'], ['s3:ObjectTagging:*', 'tagged'], ['s3:ObjectRestore:*', 'restored from the archive'], ['s3:LifecycleExpiration:*', 'deleted by a lifecycle rule'], ['s3:LifecycleTransition', 'moved by a lifecycle rule'], ['s3:Replication:*', 'not replicated, or replicated late']];
 const destinations = ['Queue', 'Topic', 'CloudFunction'];

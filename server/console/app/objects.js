@@ -6,7 +6,7 @@ import { all, text, x } from './xml.js';
 import { Rows, fitted, fittedAround } from './rows.js';
 import { ask, button, dialog, empty, field, form, menu, oops, say, shown } from './ui.js';
 import { ago, bytes, count, plural, when } from './format.js';
-import { go, link } from './main.js';
+import { go, link } from './route.js';
 import { add, dropped, onUploaded } from './uploads.js';
 import { afterDelete, details } from './object.js';
 import { allLinks, share } from './share.js';

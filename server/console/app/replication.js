@@ -5,7 +5,7 @@ import { admin } from './api.js';
 import { badge, button, card, empty, every, oops, say, shown } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
 import { allOf, can, offer } from './rights.js';
-import { link } from './main.js';
+import { link } from './route.js';
 import { addSite, receive, removeSite, replicate, stopReplication } from './replicationsetup.js';
 
 const shownMax = 200; // destinations

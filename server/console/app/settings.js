@@ -5,7 +5,7 @@ import { admin, query } from './api.js';
 import { all, one, parse, pretty, put, text } from './xml.js';
 import { ask, badge, button, card, field, form, oops, panel, say, shown, tabs, tick } from './ui.js';
 import { changeForm, setting } from './changes.js';
-import { go, link } from './main.js';
+import { go, link } from './route.js';
 import { lifecycle } from './lifecycle.js';
 import { notifications } from './notifications.js';
 import { offer } from './rights.js';

@@ -5,7 +5,7 @@ import { lines, query, s3xml, stream } from './api.js';
 import { all, text } from './xml.js';
 import { button, card, oops, shown } from './ui.js';
 import { bytes, count, incomplete, percent, plural } from './format.js';
-import { link } from './main.js';
+import { link } from './route.js';
 import { counted, emptyBucket, emptying } from './empty.js';
 import { showIncomplete } from './incomplete.js';
 import { offer } from './rights.js';

@@ -9,7 +9,7 @@ import { ago, plural } from './format.js';
 import { access, allOf, anyOf, can, offer } from './rights.js';
 import { placeLink, rightsIn } from './buckets.js';
 import { createUserPolicy, editUserPolicy, iamName, managedPolicies } from './policies.js';
-import { go, link, me } from './main.js';
+import { go, link, me } from './route.js';
 
 const path = (name) => 'users/' + encodeURIComponent(name);
 
