@@ -19,7 +19,7 @@ import (
 // rights informs the console of its users' permissions. It uses the same decisions as the requests themselves.
 type rights struct{ *Server }
 
-var _ console.Rights = rights{}
+var _ console.Permissions = rights{}
 
 const (
 	placesMax        = 1000
@@ -27,7 +27,7 @@ const (
 )
 
 // Allowed implements console.Rights.
-func (r rights) Allowed(ctx context.Context, by console.Caller, questions []console.Question) ([]bool, error) {
+func (r rights) Allowed(ctx context.Context, by console.Caller, questions []console.PermissionQuery) ([]bool, error) {
 	acct, err := r.account(ctx, by)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (r rights) account(ctx context.Context, by console.Caller) (objects.Account
 }
 
 // allowedStore decides about actions of the admin API.
-func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.Question) (bool, error) {
+func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.PermissionQuery) (bool, error) {
 	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, UserAgent: by.UserAgent, Secure: by.Secure,
 		Action: q.Action, Bucket: q.Bucket})
 	return decided(err)
@@ -67,7 +67,7 @@ func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.Q
 
 // allowedOnUser decides about actions of IAM on a user. A name that does not exist stands for a new user of the
 // caller's account.
-func (r rights) allowedOnUser(ctx context.Context, acct objects.Account, q console.Question) (bool, error) {
+func (r rights) allowedOnUser(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
 	d, err := r.core.Identities.In(acct.ID)
 	if err != nil {
 		return false, err
@@ -96,7 +96,7 @@ func decided(err error) (bool, error) {
 }
 
 // allowed decides about actions of S3.
-func (r rights) allowed(ctx context.Context, acct objects.Account, q console.Question) (bool, error) {
+func (r rights) allowed(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
 	keys := overlaid{base: acct.Request.Keys}
 	if q.Action == "s3:ListBucket" || q.Action == "s3:ListBucketVersions" { // as the pages do when they list a folder
 		keys.own = conditions{"s3:prefix": {q.Prefix}, "s3:delimiter": {"/"}, "s3:max-keys": {"200"}}
@@ -118,7 +118,7 @@ func (r rights) Access(ctx context.Context, by console.Caller, as string) (out c
 	}
 	if as != "" {
 		keys := acct.Request.Keys
-		if ok, err := r.allowedStore(ctx, by, console.Question{Action: "cairn:ExplainAccess"}); err != nil || !ok {
+		if ok, err := r.allowedStore(ctx, by, console.PermissionQuery{Action: "cairn:ExplainAccess"}); err != nil || !ok {
 			return out, errors.Join(err, errs.New(errs.AccessDenied, "access", as, "You need the permission cairn:ExplainAccess to view what other users can open."))
 		}
 		if acct, _, err = r.somebody(ctx, as); err != nil {
@@ -126,11 +126,11 @@ func (r rights) Access(ctx context.Context, by console.Caller, as string) (out c
 		}
 		acct.Request.Keys = keys
 	}
-	names, err := r.allowed(ctx, acct, console.Question{Action: "s3:ListAllMyBuckets"})
+	names, err := r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListAllMyBuckets"})
 	if err != nil {
 		return out, err
 	}
-	if out.All, err = r.allowed(ctx, acct, console.Question{Action: "s3:ListBucket"}); err != nil || out.All && names {
+	if out.All, err = r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket"}); err != nil || out.All && names {
 		return out, err
 	}
 	// AWS's example policies for one bucket or folder also allow the names of all buckets, which the user cannot open.
@@ -170,18 +170,18 @@ func (r rights) places(ctx context.Context, acct objects.Account) (out console.A
 
 // within returns the folders of a bucket that an account can list. If it can list the entire bucket, the result
 // contains no single folders.
-func (r rights) within(ctx context.Context, acct objects.Account, bucket string, folders []string) (found []console.Place, err error) {
+func (r rights) within(ctx context.Context, acct objects.Account, bucket string, folders []string) (found []console.Location, err error) {
 	for _, folder := range folders {
-		ok, err := r.allowed(ctx, acct, console.Question{Action: "s3:ListBucket", Bucket: bucket, Prefix: folder})
+		ok, err := r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket", Bucket: bucket, Prefix: folder})
 		if err != nil {
 			return nil, err
 		}
 		if !ok {
 			continue
 		}
-		p := console.Place{Bucket: bucket, Prefix: folder}
+		p := console.Location{Bucket: bucket, Prefix: folder}
 		for action, to := range map[string]*bool{"s3:GetObject": &p.Read, "s3:PutObject": &p.Write, "s3:DeleteObject": &p.Delete} {
-			if *to, err = r.allowed(ctx, acct, console.Question{Action: action, Bucket: bucket, Key: folder + "file"}); err != nil {
+			if *to, err = r.allowed(ctx, acct, console.PermissionQuery{Action: action, Bucket: bucket, Key: folder + "file"}); err != nil {
 				return nil, err
 			}
 		}

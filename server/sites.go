@@ -69,7 +69,7 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 	}
 	if old >= 0 && all[old].Store != "" && all[old].Store != at.Store {
 		next := "cairn sends the new store all versions that it lacks"
-		if homes, err := s.core.Failover.Troubles(ctx); err == nil && homes.Mirror != nil && homes.Mirror.Site == name {
+		if homes, err := s.core.Failover.ProblemStatus(ctx); err == nil && homes.Mirror != nil && homes.Mirror.Site == name {
 			next = "To fill the new store, make sure that this one is the primary, and run 'cairn replication mirror " + name + "'"
 		}
 		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
@@ -94,7 +94,7 @@ func (s *Server) moveSite(ctx context.Context, at site.Site) error {
 		return err
 	}
 	for i := range rules {
-		if err := s.core.Replication.Refill(ctx, &rules[i]); err != nil {
+		if err := s.core.Replication.ResetDestination(ctx, &rules[i]); err != nil {
 			return fmt.Errorf("the site has its new endpoint, but you must run 'cairn replication resync BUCKET' for each of its buckets: %w", err)
 		}
 	}
@@ -154,7 +154,7 @@ func (s *Server) testSite(ctx context.Context, at *site.Site, bucket string) (st
 
 // probe returns the features that a site of kind s3 rejects.
 func (s *Server) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
-	link, err := s.core.Sites.Try(at)
+	link, err := s.core.Sites.TemporaryLink(at)
 	if err != nil {
 		return nil, err
 	}

@@ -18,14 +18,14 @@ import (
 	"cairn/cmd/cairn-minio/minio"
 )
 
-// patience is how long mc waits for a server that is still starting.
-const patience = 15 * time.Second
+// retryTimeout is how long mc waits for a server that is still starting.
+const retryTimeout = 15 * time.Second
 
 func main() {
 	name, args := filepath.Base(os.Args[0]), os.Args[1:]
 	if name == "docker-entrypoint.sh" || name == "cairn-minio" {
 		name, args = entrypoint(args)
-		if !own(name) {
+		if !isOwnCommand(name) {
 			os.Exit(execute(name, args))
 		}
 	}
@@ -36,7 +36,7 @@ func main() {
 	case "minio":
 		os.Exit(minio.Run(args, os.Stdout, os.Stderr))
 	case "mc", "mcli":
-		env := mc.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Patience: patience, Local: minio.Local}
+		env := mc.Env{Getenv: os.Getenv, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, RetryTimeout: retryTimeout, Local: minio.Local}
 		os.Exit(mc.Run(context.Background(), args, env))
 	case "curl":
 		os.Exit(curl.Run(context.Background(), args, os.Stdout, os.Stderr))
@@ -45,7 +45,7 @@ func main() {
 	os.Exit(2)
 }
 
-func own(name string) bool {
+func isOwnCommand(name string) bool {
 	return name == "minio" || name == "mc" || name == "mcli" || name == "curl"
 }
 
@@ -53,7 +53,7 @@ func own(name string) bool {
 // image, so a command may begin with an argument of either, or with the name of a program.
 func entrypoint(args []string) (name string, rest []string) {
 	switch {
-	case len(args) > 0 && own(args[0]):
+	case len(args) > 0 && isOwnCommand(args[0]):
 		return args[0], args[1:]
 	case mc.IsCommand(args):
 		return "mc", args

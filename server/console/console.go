@@ -107,7 +107,7 @@ type Config struct {
 	Admin  http.Handler
 	People People
 	Links  Links                       // nil: there are no share links
-	Rights Rights                      // nil: the pages offer everything, and the store denies what is not allowed
+	Rights Permissions                 // nil: the pages offer everything, and the store denies what is not allowed
 	Logins []Login                     // at identity providers
 	Record func(*http.Request, *Event) // nil: there is no audit trail
 	About  func() About
@@ -161,27 +161,27 @@ func New(cfg Config) (http.Handler, error) {
 	mux.HandleFunc("DELETE /api/session", c.signOut)
 	mux.HandleFunc("POST /api/login", c.beginLogin)
 	mux.HandleFunc("GET /api/login", c.endLogin)
-	mux.HandleFunc("/api/s3", c.signed(c.s3))
-	mux.HandleFunc("POST /api/iam", c.signed(c.iam))
-	mux.HandleFunc("/api/admin/", c.signed(c.admin))
-	mux.HandleFunc("GET /api/object", c.signed(c.object))
-	mux.HandleFunc("PUT /api/object", c.signed(c.changeObject))
-	mux.HandleFunc("POST /api/copy", c.signed(c.copyObject))
-	mux.HandleFunc("GET /api/access", c.signed(c.access))
-	mux.HandleFunc("POST /api/allowed", c.signed(c.allowed))
-	mux.HandleFunc("GET /api/policy", c.signed(c.policy))
+	mux.HandleFunc("/api/s3", c.withPerson(c.s3))
+	mux.HandleFunc("POST /api/iam", c.withPerson(c.iam))
+	mux.HandleFunc("/api/admin/", c.withPerson(c.admin))
+	mux.HandleFunc("GET /api/object", c.withPerson(c.object))
+	mux.HandleFunc("PUT /api/object", c.withPerson(c.changeObject))
+	mux.HandleFunc("POST /api/copy", c.withPerson(c.copyObject))
+	mux.HandleFunc("GET /api/access", c.withPerson(c.access))
+	mux.HandleFunc("POST /api/allowed", c.withPerson(c.allowed))
+	mux.HandleFunc("GET /api/policy", c.withPerson(c.policy))
 	mux.HandleFunc("POST /api/policy", policyWarnings)
-	mux.HandleFunc("GET /api/file", c.signed(c.file))
-	mux.HandleFunc("GET /api/zip", c.signed(c.zip))
-	mux.HandleFunc("POST /api/zip", c.signed(c.zipChosen))
-	mux.HandleFunc("POST /api/share", c.signed(c.share))
-	mux.HandleFunc("GET /api/search", c.signed(c.search))
-	mux.HandleFunc("GET /api/usage", c.signed(c.usage))
-	mux.HandleFunc("POST /api/empty", c.signed(c.empty))
+	mux.HandleFunc("GET /api/file", c.withPerson(c.file))
+	mux.HandleFunc("GET /api/zip", c.withPerson(c.zip))
+	mux.HandleFunc("POST /api/zip", c.withPerson(c.zipChosen))
+	mux.HandleFunc("POST /api/share", c.withPerson(c.share))
+	mux.HandleFunc("GET /api/search", c.withPerson(c.search))
+	mux.HandleFunc("GET /api/usage", c.withPerson(c.usage))
+	mux.HandleFunc("POST /api/empty", c.withPerson(c.empty))
 	if cfg.Links != nil {
-		mux.HandleFunc("GET /api/links", c.signed(c.listLinks))
-		mux.HandleFunc("POST /api/links", c.signed(c.createLink))
-		mux.HandleFunc("DELETE /api/links/{id}", c.signed(c.revokeLink))
+		mux.HandleFunc("GET /api/links", c.withPerson(c.listLinks))
+		mux.HandleFunc("POST /api/links", c.withPerson(c.createLink))
+		mux.HandleFunc("DELETE /api/links/{id}", c.withPerson(c.revokeLink))
 		mux.HandleFunc("GET /link/{token}", c.visit)
 	}
 	return c.guard(mux), nil
@@ -218,7 +218,7 @@ func (c *console) guard(next http.Handler) http.Handler {
 			return
 		}
 		if r.Method == http.MethodPost && r.URL.Path == "/api/zip" {
-			w = &framed{w}
+			w = &frameResponseWriter{w}
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -20,8 +20,8 @@ import (
 	"cairn/s3api/sigv4"
 )
 
-// Empty is the body of POST api/empty.
-type Empty struct {
+// EmptyRequest is the body of POST api/empty.
+type EmptyRequest struct {
 	Bucket string `json:"bucket"`
 	Prefix string `json:"prefix"`
 	// What is to be done with everything that begins with the prefix:
@@ -41,8 +41,7 @@ type Empty struct {
 	OneFile bool `json:"one_file"`
 }
 
-// emptyLine is the progress.
-type emptyLine struct {
+type emptyProgress struct {
 	Done   int64     `json:"done"` // versions that were deleted, or files that were restored
 	Bytes  int64     `json:"bytes"`
 	Failed int64     `json:"failed,omitempty"`
@@ -55,14 +54,14 @@ type emptyLine struct {
 // sinceSlack covers the difference between this node's clock and that of the node that sets the time of delete markers.
 const sinceSlack = 5 * time.Second
 
-// emptying deletes or restores versions while their listing arrives.
-type emptying struct {
+// emptyJob deletes or restores versions while their listing arrives.
+type emptyJob struct {
 	c      *console
 	r      *http.Request
 	p      *Person
-	in     Empty
+	in     EmptyRequest
 	out    *stream
-	line   emptyLine
+	line   emptyProgress
 	times  deleteTimes
 	batch  []client.Entry
 	copies []client.Entry  // versions that become current again as copies
@@ -73,8 +72,8 @@ type emptying struct {
 
 const batchMax = 1000 // S3: keys of one DeleteObjects
 
-// take applies the requested action to one version.
-func (x *emptying) take(e *client.Entry) {
+// process applies the requested action to one version.
+func (x *emptyJob) process(e *client.Entry) {
 	switch x.in.What {
 	case "restore", "deletions":
 		if len(x.hidden) > 0 && x.hidden[0].Key != e.Key {
@@ -116,7 +115,7 @@ func (x *emptying) take(e *client.Entry) {
 }
 
 // flush deletes what is due. rest: nothing follows, not even for the last key.
-func (x *emptying) flush(ctx context.Context, key string, rest bool) error {
+func (x *emptyJob) flush(ctx context.Context, key string, rest bool) error {
 	if err := x.remove(ctx, x.batch); err != nil {
 		return err
 	}
@@ -146,8 +145,8 @@ func (x *emptying) flush(ctx context.Context, key string, rest bool) error {
 }
 
 // copyBack makes versions current again. It never replaces a file that was uploaded in the meantime.
-func (x *emptying) copyBack(ctx context.Context) error {
-	s := &session{x.c, x.r, x.p}
+func (x *emptyJob) copyBack(ctx context.Context) error {
+	s := &s3Session{x.c, x.r, x.p}
 	for _, e := range x.copies {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -156,7 +155,7 @@ func (x *emptying) copyBack(ctx context.Context) error {
 		if err == nil {
 			h := attributes(head)
 			h.Set("If-None-Match", "*")
-			err = s.copy(head, Copy{Bucket: x.in.Bucket, Key: e.Key, Version: e.Version, To: e.Key}, h)
+			err = s.copy(head, CopyRequest{Bucket: x.in.Bucket, Key: e.Key, Version: e.Version, To: e.Key}, h)
 		}
 		var refused s3Failure
 		switch {
@@ -170,7 +169,7 @@ func (x *emptying) copyBack(ctx context.Context) error {
 			if !isObjectError(why) {
 				return why
 			}
-			x.fails(e.Key, why.Error())
+			x.recordFailure(e.Key, why.Error())
 		}
 		if x.out.due() { // copies take much longer than deletions
 			if err := x.out.send(x.line); err != nil {
@@ -182,7 +181,7 @@ func (x *emptying) copyBack(ctx context.Context) error {
 	return nil
 }
 
-func (x *emptying) fails(key, why string) {
+func (x *emptyJob) recordFailure(key, why string) {
 	x.line.Failed++
 	if x.line.Why == "" {
 		x.line.Why = key + ": " + why
@@ -190,7 +189,7 @@ func (x *emptying) fails(key, why string) {
 }
 
 // remove deletes versions, or current files if no version is named.
-func (x *emptying) remove(ctx context.Context, all []client.Entry) error {
+func (x *emptyJob) remove(ctx context.Context, all []client.Entry) error {
 	for len(all) > 0 {
 		some := all[:min(len(all), batchMax)]
 		all = all[len(some):]
@@ -203,7 +202,7 @@ func (x *emptying) remove(ctx context.Context, all []client.Entry) error {
 			switch {
 			case bad:
 				x.failed[some[i].Key] = true
-				x.fails(some[i].Key, why)
+				x.recordFailure(some[i].Key, why)
 			case x.in.What != "restore" || some[i].Latest: // a file with several markers counts once
 				x.line.Done++
 				x.line.Bytes += some[i].Size
@@ -225,13 +224,13 @@ func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person
 	inDoc := 0
 	for i := range all {
 		e := &all[i]
-		if !writable(e.Key) { // XML cannot contain it
+		if !isXMLSafe(e.Key) { // XML cannot contain it
 			query := ""
 			if e.Version != "" {
 				query = "versionId=" + sigv4.EscapeQuery(e.Version)
 			}
 			var k client.Recorder
-			if c.ask(&k, r.WithContext(ctx), p, http.MethodDelete, bucket, e.Key, query, http.Header{}, nil, 0); k.Status >= http.StatusBadRequest {
+			if c.callS3(&k, r.WithContext(ctx), p, http.MethodDelete, bucket, e.Key, query, http.Header{}, nil, 0); k.Status >= http.StatusBadRequest {
 				failed[e.Key+"\x00"+e.Version] = refusal(&k).Error()
 			}
 			continue
@@ -251,7 +250,7 @@ func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person
 	doc.WriteString("</Delete>")
 	sum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(doc.Bytes()))
 	var k client.Recorder
-	c.ask(&k, r.WithContext(ctx), p, http.MethodPost, bucket, "", "delete", http.Header{"X-Amz-Checksum-Crc32": {base64.StdEncoding.EncodeToString(sum)}}, io.NopCloser(&doc), int64(doc.Len()))
+	c.callS3(&k, r.WithContext(ctx), p, http.MethodPost, bucket, "", "delete", http.Header{"X-Amz-Checksum-Crc32": {base64.StdEncoding.EncodeToString(sum)}}, io.NopCloser(&doc), int64(doc.Len()))
 	if k.Status != http.StatusOK {
 		return nil, refusal(&k)
 	}
@@ -265,8 +264,8 @@ func (c *console) deleteVersions(ctx context.Context, r *http.Request, p *Person
 	return failed, nil
 }
 
-// writable reports whether XML can contain a key as text.
-func writable(key string) bool {
+// isXMLSafe reports whether XML can contain a key as text.
+func isXMLSafe(key string) bool {
 	return utf8.ValidString(key) && !strings.ContainsFunc(key, func(r rune) bool {
 		return r < ' ' && r != '\t' && r != '\n' && r != '\r' || r == 0xfffe || r == 0xffff
 	})
@@ -275,7 +274,7 @@ func writable(key string) bool {
 // empty streams the progress of deleting or restoring everything below a prefix. When the client disconnects, it stops
 // after the versions that it has already requested.
 func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
-	x := &emptying{c: c, r: r, p: p, failed: map[string]bool{}, line: emptyLine{Since: c.cfg.Now().Add(-sinceSlack).UTC()}}
+	x := &emptyJob{c: c, r: r, p: p, failed: map[string]bool{}, line: emptyProgress{Since: c.cfg.Now().Add(-sinceSlack).UTC()}}
 	if err := json.NewDecoder(r.Body).Decode(&x.in); err != nil || x.in.Bucket == "" {
 		refuse(w, http.StatusBadRequest, "name a bucket")
 		return
@@ -290,7 +289,7 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 	if x.in.What == "delete" { // this must not need a permission for versions
 		kind = currentOnly
 	}
-	c.walking(w, func(out *stream) error {
+	c.serveStream(w, func(out *stream) error {
 		x.out = out
 		key := ""
 		err := c.walk(r, p, x.in.Bucket, x.in.Prefix, kind, func(page []client.Entry) error {
@@ -298,7 +297,7 @@ func (c *console) empty(w http.ResponseWriter, r *http.Request, p *Person) {
 				if x.in.OneFile && page[i].Key != x.in.Prefix { // all other keys with the prefix come after it
 					return errFull
 				}
-				x.take(&page[i])
+				x.process(&page[i])
 				key = page[i].Key
 			}
 			if err := x.flush(r.Context(), key, false); err != nil {

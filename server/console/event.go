@@ -12,27 +12,27 @@ type Event struct {
 	Status      int
 }
 
-// recorded returns a writer that records an event before the response begins. Until then, the handler can add to it.
-func (c *console) recorded(w http.ResponseWriter, r *http.Request, name string, by *Person) (http.ResponseWriter, *Event) {
+// withAudit returns a writer that records an event before the response begins. Until then, the handler can add to it.
+func (c *console) withAudit(w http.ResponseWriter, r *http.Request, name string, by *Person) (http.ResponseWriter, *Event) {
 	e := &Event{Name: name, By: by}
 	if c.cfg.Record == nil {
 		return w, e
 	}
-	return &recording{w, func(status int) {
+	return &auditWriter{w, func(status int) {
 		e.Status = status
 		c.cfg.Record(r, e)
 	}}, e
 }
 
-type recording struct {
+type auditWriter struct {
 	http.ResponseWriter
 	record func(status int)
 }
 
 // Unwrap implements the interface that http.ResponseController needs.
-func (r *recording) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+func (r *auditWriter) Unwrap() http.ResponseWriter { return r.ResponseWriter }
 
-func (r *recording) WriteHeader(status int) {
+func (r *auditWriter) WriteHeader(status int) {
 	r.record(status)
 	r.ResponseWriter.WriteHeader(status)
 }

@@ -40,7 +40,7 @@ func (c *console) file(w http.ResponseWriter, r *http.Request, p *Person) {
 			header.Set(name, v)
 		}
 	}
-	c.ask(&fileAnswer{ResponseWriter: w, show: show, name: fileName(q.Get("key"))}, r, p, http.MethodGet, q.Get("bucket"), q.Get("key"), query, header, nil, 0)
+	c.callS3(&fileAnswer{ResponseWriter: w, show: show, name: fileName(q.Get("key"))}, r, p, http.MethodGet, q.Get("bucket"), q.Get("key"), query, header, nil, 0)
 }
 
 // fileAnswer is an object with headers that are safe for a browser.

@@ -404,8 +404,8 @@ func TestVisitorsGetOnlyWhatTheLinkNames(t *testing.T) {
 		t.Errorf("the audit trail can't tell who read: %q", b.agents)
 	}
 	for _, e := range []string{".png", ".mp4", ".mp3", ".txt", ".pdf"} {
-		if !slices.Contains(shown(), showAs("a"+e)) {
-			t.Errorf("%s is shown as %q", e, showAs("a"+e))
+		if !slices.Contains(shown(), previewType("a"+e)) {
+			t.Errorf("%s is shown as %q", e, previewType("a"+e))
 		}
 	}
 	until := time.Now().Add(7 * 24 * time.Hour).Format(time.RFC3339)

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestOnlyChangesWrite: a form that changes something that exists uses changeForm of changes.js, which writes only what
-// the user changed. These are all places that write in another way, and why.
-func TestOnlyChangesWrite(t *testing.T) {
+// TestFormsWriteOnlyChanges: a form that changes something that exists uses changeForm of changes.js, which writes only
+// what the user changed. These are all places that write in another way, and why.
+func TestFormsWriteOnlyChanges(t *testing.T) {
 	allowed := map[string]int{
 		"/app/changes.js":          2,
 		"/app/alarms.js":           1, // within a Resource

@@ -30,7 +30,7 @@ func TestInvalidNamesDoNotReachS3(t *testing.T) {
 	}
 }
 
-func TestKeptResponseHasALimit(t *testing.T) {
+func TestRecordedResponseHasALimit(t *testing.T) {
 	var k client.Recorder
 	if _, err := k.Write(make([]byte, client.RecordedBytesMax+1)); err == nil || k.Status == http.StatusOK || k.Body.Len() > 0 {
 		t.Errorf("got %d, %d bytes and %v, want an error", k.Status, k.Body.Len(), err)

@@ -22,8 +22,8 @@ type Links interface {
 	Open(ctx context.Context, token string) (links.Link, sigv4.Keys, error)
 }
 
-// newLink is the body of POST api/links.
-type newLink struct {
+// createLinkRequest is the body of POST api/links.
+type createLinkRequest struct {
 	Bucket  string    `json:"bucket"`
 	Key     string    `json:"key"` // of a file, or the prefix of a folder
 	Folder  bool      `json:"folder"`
@@ -31,8 +31,8 @@ type newLink struct {
 	Until   time.Time `json:"until"`
 }
 
-// linkShown is a link as its creator sees it.
-type linkShown struct {
+// linkView is a link as its creator sees it.
+type linkView struct {
 	ID        string    `json:"id"`
 	Bucket    string    `json:"bucket"`
 	Key       string    `json:"key"`
@@ -44,15 +44,15 @@ type linkShown struct {
 	Path      string    `json:"path,omitempty"` // of a new link, relative to the console's address; unknown later
 }
 
-func shownLink(l *links.Link) linkShown {
-	return linkShown{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended}
+func newLinkView(l *links.Link) linkView {
+	return linkView{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended}
 }
 
 // linkParams names a link in an event. It omits the secret, if a client has sent the whole token.
 func linkParams(token string) [][2]string { return [][2]string{{"linkId", links.IDOf(token)}} }
 
-// linkFailed responds with an error of Links.
-func linkFailed(w http.ResponseWriter, err error) {
+// writeLinkError responds with an error of Links.
+func writeLinkError(w http.ResponseWriter, err error) {
 	switch errs.KindOf(err) {
 	case errs.NotFound:
 		refuse(w, http.StatusNotFound, detail(err))
@@ -64,8 +64,8 @@ func linkFailed(w http.ResponseWriter, err error) {
 }
 
 func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) {
-	w, event := c.recorded(w, r, "CreateShareLink", p)
-	var in newLink
+	w, event := c.withAudit(w, r, "CreateShareLink", p)
+	var in createLinkRequest
 	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "specify a file or a folder and an expiration date")
 		return
@@ -75,15 +75,15 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	event.Bucket, event.Key = l.Bucket, l.Key
 	keys, err := c.cfg.Links.Preview(r.Context(), p.Keys)
 	if err != nil {
-		linkFailed(w, err)
+		writeLinkError(w, err)
 		return
 	}
-	if err := c.readable(r, &Person{Keys: keys}, &l); err != nil {
+	if err := c.checkReadable(r, &Person{Keys: keys}, &l); err != nil {
 		why := "A link can show only what you can open yourself: " + err.Message
 		if err.Status == http.StatusNotFound {
 			why = "This file or its bucket does not exist. Reload the page."
 		}
-		if err.Status == http.StatusForbidden && c.readable(r, p, &l) == nil {
+		if err.Status == http.StatusForbidden && c.checkReadable(r, p, &l) == nil {
 			why = "You can’t share this, because a policy denies cairn:CreateShareLink or presigned URLs. Ask an administrator."
 		}
 		refuse(w, err.Status, why)
@@ -91,25 +91,25 @@ func (c *console) createLink(w http.ResponseWriter, r *http.Request, p *Person) 
 	}
 	l, token, err := c.cfg.Links.Create(r.Context(), p.Keys, l, in.Until.Sub(c.cfg.Now()))
 	if err != nil {
-		linkFailed(w, err)
+		writeLinkError(w, err)
 		return
 	}
 	event.Params = [][2]string{{"linkId", l.ID}, {"folder", strconv.FormatBool(l.Folder)}, {"until", l.Until.Format(time.RFC3339)}}
-	out := shownLink(&l)
+	out := newLinkView(&l)
 	out.Path = "link/" + token
 	answer(w, http.StatusOK, out)
 }
 
-// readable checks that a visitor may read what a link is to show, so that no one sends a link that opens nothing.
-func (c *console) readable(r *http.Request, p *Person, in *links.Link) *client.Error {
+// checkReadable checks that a visitor may read what a link is to show, so that no one sends a link that opens nothing.
+func (c *console) checkReadable(r *http.Request, p *Person, in *links.Link) *client.Error {
 	var k client.Recorder
 	switch {
 	case in.Folder:
-		c.ask(&k, r, p, http.MethodGet, in.Bucket, "", client.ListQuery{Prefix: in.Key, MaxKeys: 1}.Encode(), http.Header{}, nil, 0)
+		c.callS3(&k, r, p, http.MethodGet, in.Bucket, "", client.ListQuery{Prefix: in.Key, MaxKeys: 1}.Encode(), http.Header{}, nil, 0)
 	case in.Version != "":
-		c.ask(&k, r, p, http.MethodHead, in.Bucket, in.Key, "versionId="+sigv4.EscapeQuery(in.Version), http.Header{}, nil, 0)
+		c.callS3(&k, r, p, http.MethodHead, in.Bucket, in.Key, "versionId="+sigv4.EscapeQuery(in.Version), http.Header{}, nil, 0)
 	default:
-		c.ask(&k, r, p, http.MethodHead, in.Bucket, in.Key, "", http.Header{}, nil, 0)
+		c.callS3(&k, r, p, http.MethodHead, in.Bucket, in.Key, "", http.Header{}, nil, 0)
 	}
 	if k.Status < http.StatusBadRequest {
 		return nil
@@ -122,7 +122,7 @@ func (c *console) linkScope(r *http.Request, p *Person, action string) (links.Sc
 	if c.cfg.Rights == nil {
 		return links.Own, nil
 	}
-	switch may, err := c.cfg.Rights.Allowed(r.Context(), c.caller(r, p), []Question{{Action: action}, {Action: action, OwnAccount: true}}); {
+	switch may, err := c.cfg.Rights.Allowed(r.Context(), c.caller(r, p), []PermissionQuery{{Action: action}, {Action: action, OwnAccount: true}}); {
 	case err != nil:
 		return links.Own, err
 	case may[0]:
@@ -134,32 +134,32 @@ func (c *console) linkScope(r *http.Request, p *Person, action string) (links.Sc
 }
 
 func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
-	w, _ = c.recorded(w, r, "ListShareLinks", p)
+	w, _ = c.withAudit(w, r, "ListShareLinks", p)
 	scope, err := c.linkScope(r, p, "cairn:GetShareLinks")
 	var all []links.Link
 	if err == nil {
 		all, err = c.cfg.Links.List(r.Context(), p.Keys, scope)
 	}
 	if err != nil {
-		linkFailed(w, err)
+		writeLinkError(w, err)
 		return
 	}
-	out := []linkShown{}
+	out := []linkView{}
 	for i := range all {
-		out = append(out, shownLink(&all[i]))
+		out = append(out, newLinkView(&all[i]))
 	}
 	answer(w, http.StatusOK, out)
 }
 
 func (c *console) revokeLink(w http.ResponseWriter, r *http.Request, p *Person) {
-	w, event := c.recorded(w, r, "RevokeShareLink", p)
+	w, event := c.withAudit(w, r, "RevokeShareLink", p)
 	event.Params = linkParams(r.PathValue("id"))
 	scope, err := c.linkScope(r, p, "cairn:RevokeShareLinks")
 	if err == nil {
 		err = c.cfg.Links.Revoke(r.Context(), p.Keys, scope, r.PathValue("id"))
 	}
 	if err != nil {
-		linkFailed(w, err)
+		writeLinkError(w, err)
 		return
 	}
 	answer(w, http.StatusOK, struct{}{})

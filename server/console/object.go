@@ -39,8 +39,8 @@ type ObjectChange struct {
 	Metadata map[string]*string `json:"metadata"`
 }
 
-// Copy is the body of POST api/copy.
-type Copy struct {
+// CopyRequest is the body of POST api/copy.
+type CopyRequest struct {
 	Bucket  string `json:"bucket"`
 	Key     string `json:"key"`
 	Version string `json:"version"` // "" is the current one
@@ -59,14 +59,14 @@ const (
 // contentHeaders are the headers that a form may change.
 var contentHeaders = [...]string{"Content-Type", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Expires", "X-Amz-Website-Redirect-Location"}
 
-// repeated are the other headers of an object that a copy must repeat.
-var repeated = [...]string{"X-Amz-Storage-Class", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "X-Amz-Server-Side-Encryption-Bucket-Key-Enabled",
+// copiedHeaders are the other headers of an object that a copy must repeat.
+var copiedHeaders = [...]string{"X-Amz-Storage-Class", "X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "X-Amz-Server-Side-Encryption-Bucket-Key-Enabled",
 	"X-Amz-Server-Side-Encryption-Context", "X-Amz-Object-Lock-Mode", retainUntil, legalHold}
 
 const legalHold = "X-Amz-Object-Lock-Legal-Hold"
 
-// session sends the requests of one user that belong to one request of a page.
-type session struct {
+// s3Session sends the requests of one user that belong to one request of a page.
+type s3Session struct {
 	*console
 	from *http.Request
 	p    *Person
@@ -85,11 +85,11 @@ type s3Failure struct{ *response }
 
 func (r s3Failure) Error() string { return fmt.Sprintf("S3 responds with %d", r.status) }
 
-// ask sends a request and returns the response; an s3Failure is one that is not a success.
-func (s *session) ask(method, bucket, key, query string, header http.Header, body string) (*response, error) {
+// callS3 sends a request and returns the response; an s3Failure is one that is not a success.
+func (s *s3Session) callS3(method, bucket, key, query string, header http.Header, body string) (*response, error) {
 	out := &response{}
 	out.status, out.header, out.body = client.Record(func(w http.ResponseWriter) {
-		s.console.ask(w, s.from, s.p, method, bucket, key, query, header, io.NopCloser(strings.NewReader(body)), int64(len(body)))
+		s.console.callS3(w, s.from, s.p, method, bucket, key, query, header, io.NopCloser(strings.NewReader(body)), int64(len(body)))
 	})
 	if out.status >= http.StatusMultipleChoices {
 		return nil, s3Failure{out}
@@ -98,8 +98,8 @@ func (s *session) ask(method, bucket, key, query string, header http.Header, bod
 }
 
 // head returns the headers of an object.
-func (s *session) head(bucket, key, version string) (http.Header, error) {
-	k, err := s.ask(http.MethodHead, bucket, key, versionQuery(version), http.Header{}, "")
+func (s *s3Session) head(bucket, key, version string) (http.Header, error) {
+	k, err := s.callS3(http.MethodHead, bucket, key, versionQuery(version), http.Header{}, "")
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func versionQuery(version string) string {
 // attributes returns the headers that make a copy like its source.
 func attributes(head http.Header) http.Header {
 	h := http.Header{}
-	for _, name := range slices.Concat(contentHeaders[:], repeated[:]) {
+	for _, name := range slices.Concat(contentHeaders[:], copiedHeaders[:]) {
 		if v := head.Get(name); v != "" {
 			h.Set(name, v)
 		}
@@ -138,8 +138,8 @@ func attributes(head http.Header) http.Header {
 	return h
 }
 
-// mark identifies a state of an object, so that a change by another user is noticed.
-func mark(head http.Header) string {
+// stateToken identifies a state of an object, so that a change by another user is noticed.
+func stateToken(head http.Header) string {
 	all := attributes(head)
 	for _, name := range []string{"Etag", "Last-Modified", "X-Amz-Version-Id"} {
 		all[name] = head[name]
@@ -153,12 +153,12 @@ func mark(head http.Header) string {
 
 func (c *console) object(w http.ResponseWriter, r *http.Request, p *Person) {
 	q := r.URL.Query()
-	head, err := (&session{c, r, p}).head(q.Get("bucket"), q.Get("key"), "")
+	head, err := (&s3Session{c, r, p}).head(q.Get("bucket"), q.Get("key"), "")
 	if err != nil {
-		relay(w, err)
+		relayError(w, err)
 		return
 	}
-	out := Object{Headers: map[string]string{}, Metadata: map[string]string{}, Mark: mark(head)}
+	out := Object{Headers: map[string]string{}, Metadata: map[string]string{}, Mark: stateToken(head)}
 	for _, name := range contentHeaders {
 		out.Headers[name] = head.Get(name)
 	}
@@ -176,14 +176,14 @@ func (c *console) changeObject(w http.ResponseWriter, r *http.Request, p *Person
 		refuse(w, http.StatusBadRequest, "The change is not valid JSON.")
 		return
 	}
-	s, q := &session{c, r, p}, r.URL.Query()
+	s, q := &s3Session{c, r, p}, r.URL.Query()
 	bucket, key := q.Get("bucket"), q.Get("key")
 	head, err := s.head(bucket, key, "")
 	if err != nil {
-		relay(w, err)
+		relayError(w, err)
 		return
 	}
-	if mark(head) != in.Mark {
+	if stateToken(head) != in.Mark {
 		refuse(w, http.StatusConflict, changedMeantime)
 		return
 	}
@@ -199,8 +199,8 @@ func (c *console) changeObject(w http.ResponseWriter, r *http.Request, p *Person
 		set(h, metaPrefix+name, v)
 	}
 	h.Set("If-Match", head.Get("Etag"))
-	if err := s.copy(head, Copy{Bucket: bucket, Key: key, To: key}, h); err != nil {
-		relay(w, err)
+	if err := s.copy(head, CopyRequest{Bucket: bucket, Key: key, To: key}, h); err != nil {
+		relayError(w, err)
 		return
 	}
 	answer(w, http.StatusOK, struct{}{})
@@ -213,7 +213,7 @@ func set(h http.Header, name string, value *string) {
 }
 
 func (c *console) copyObject(w http.ResponseWriter, r *http.Request, p *Person) {
-	var in Copy
+	var in CopyRequest
 	if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Bucket == "" || in.Key == "" || in.To == "" {
 		refuse(w, http.StatusBadRequest, "Specify the bucket, the object and its new name.")
 		return
@@ -222,7 +222,7 @@ func (c *console) copyObject(w http.ResponseWriter, r *http.Request, p *Person) 
 		refuse(w, http.StatusBadRequest, "Only the name of a folder ends with a slash. To move a file to a folder, enter the folder and the name of the file.")
 		return
 	}
-	s := &session{c, r, p}
+	s := &s3Session{c, r, p}
 	head, err := s.head(in.Bucket, in.Key, in.Version)
 	if err == nil {
 		h := attributes(head)
@@ -232,17 +232,17 @@ func (c *console) copyObject(w http.ResponseWriter, r *http.Request, p *Person) 
 		err = s.copy(head, in, h)
 	}
 	if err == nil && in.Move && in.To != in.Key {
-		_, err = s.ask(http.MethodDelete, in.Bucket, in.Key, versionQuery(in.Version), http.Header{"If-Match": {head.Get("Etag")}}, "")
+		_, err = s.callS3(http.MethodDelete, in.Bucket, in.Key, versionQuery(in.Version), http.Header{"If-Match": {head.Get("Etag")}}, "")
 	}
 	if err != nil {
-		relay(w, err)
+		relayError(w, err)
 		return
 	}
 	answer(w, http.StatusOK, struct{}{})
 }
 
 // copy copies an object, whose headers are head, and gives the copy the headers h.
-func (s *session) copy(head http.Header, c Copy, h http.Header) error {
+func (s *s3Session) copy(head http.Header, c CopyRequest, h http.Header) error {
 	if err := s.grants(c, h); err != nil {
 		return err
 	}
@@ -261,19 +261,19 @@ func (s *session) copy(head http.Header, c Copy, h http.Header) error {
 
 // create sends a request that creates an object with the headers h. S3 rejects a retention that is over: then the copy
 // has none.
-func (s *session) create(method string, c Copy, query string, h http.Header) (*response, error) {
-	k, err := s.ask(method, c.Bucket, c.To, query, h, "")
+func (s *s3Session) create(method string, c CopyRequest, query string, h http.Header) (*response, error) {
+	k, err := s.callS3(method, c.Bucket, c.To, query, h, "")
 	if refused := (s3Failure{}); errors.As(err, &refused) && strings.Contains(refused.body.String(), "<ArgumentName>"+strings.ToLower(retainUntil)+"<") {
 		h.Del("X-Amz-Object-Lock-Mode")
 		h.Del(retainUntil)
-		return s.ask(method, c.Bucket, c.To, query, h, "")
+		return s.callS3(method, c.Bucket, c.To, query, h, "")
 	}
 	return k, err
 }
 
 // grants adds the headers that repeat the ACL of an object. An object whose only grant is its owner's needs none.
-func (s *session) grants(c Copy, h http.Header) error {
-	k, err := s.ask(http.MethodGet, c.Bucket, c.Key, strings.Trim("acl&"+versionQuery(c.Version), "&"), http.Header{}, "")
+func (s *s3Session) grants(c CopyRequest, h http.Header) error {
+	k, err := s.callS3(http.MethodGet, c.Bucket, c.Key, strings.Trim("acl&"+versionQuery(c.Version), "&"), http.Header{}, "")
 	if refused := (s3Failure{}); errors.As(err, &refused) && refused.status == http.StatusForbidden { // this user can't see the ACL, and can't set one
 		return nil
 	}
@@ -310,7 +310,7 @@ func (s *session) grants(c Copy, h http.Header) error {
 
 // copyParts copies an object that is too large for one request. The new object gets its tags from here, because S3
 // copies them only in one request.
-func (s *session) copyParts(size int64, c Copy, h, source http.Header) (err error) {
+func (s *s3Session) copyParts(size int64, c CopyRequest, h, source http.Header) (err error) {
 	conditions := http.Header{}
 	for _, name := range []string{"If-Match", "If-None-Match"} {
 		if v := h.Get(name); v != "" {
@@ -336,15 +336,15 @@ func (s *session) copyParts(size int64, c Copy, h, source http.Header) (err erro
 	id := "uploadId=" + url.QueryEscape(upload.UploadId)
 	defer func() {
 		if err != nil { // even if the user has left the page
-			end := session{s.console, s.from.WithContext(context.WithoutCancel(s.from.Context())), s.p}
-			_, _ = end.ask(http.MethodDelete, c.Bucket, c.To, id, http.Header{}, "") // lifecycle rules remove what remains
+			end := s3Session{s.console, s.from.WithContext(context.WithoutCancel(s.from.Context())), s.p}
+			_, _ = end.callS3(http.MethodDelete, c.Bucket, c.To, id, http.Header{}, "") // lifecycle rules remove what remains
 		}
 	}()
 	list := "<CompleteMultipartUpload>"
 	for number, from := 1, int64(0); from < size; number, from = number+1, from+copyPartBytes {
 		part := source.Clone()
 		part.Set("X-Amz-Copy-Source-Range", fmt.Sprintf("bytes=%d-%d", from, min(from+copyPartBytes, size)-1))
-		k, err := s.ask(http.MethodPut, c.Bucket, c.To, fmt.Sprintf("partNumber=%d&%s", number, id), part, "")
+		k, err := s.callS3(http.MethodPut, c.Bucket, c.To, fmt.Sprintf("partNumber=%d&%s", number, id), part, "")
 		if err != nil {
 			return err
 		}
@@ -354,13 +354,13 @@ func (s *session) copyParts(size int64, c Copy, h, source http.Header) (err erro
 		}
 		list += fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", number, strings.Trim(done.ETag, `"`))
 	}
-	_, err = s.ask(http.MethodPost, c.Bucket, c.To, id, conditions, list+"</CompleteMultipartUpload>")
+	_, err = s.callS3(http.MethodPost, c.Bucket, c.To, id, conditions, list+"</CompleteMultipartUpload>")
 	return err
 }
 
 // tags returns the tags of an object in the form of the header x-amz-tagging.
-func (s *session) tags(c Copy) (string, error) {
-	k, err := s.ask(http.MethodGet, c.Bucket, c.Key, strings.Trim("tagging&"+versionQuery(c.Version), "&"), http.Header{}, "")
+func (s *s3Session) tags(c CopyRequest) (string, error) {
+	k, err := s.callS3(http.MethodGet, c.Bucket, c.Key, strings.Trim("tagging&"+versionQuery(c.Version), "&"), http.Header{}, "")
 	if err != nil {
 		return "", err
 	}
@@ -377,8 +377,8 @@ func (s *session) tags(c Copy) (string, error) {
 	return out.Encode(), nil
 }
 
-// relay responds with the error of S3 as the page would get it from S3.
-func relay(w http.ResponseWriter, err error) {
+// relayError responds with the error of S3 as the page would get it from S3.
+func relayError(w http.ResponseWriter, err error) {
 	var refused s3Failure
 	if !errors.As(err, &refused) {
 		refuse(w, http.StatusBadGateway, err.Error())

@@ -63,8 +63,8 @@ func (s *stage) object() (o Object) {
 	return o
 }
 
-// TestObjectKeepsTheRest: a copy repeats everything that an object has, except what the user changed.
-func TestObjectKeepsTheRest(t *testing.T) {
+// TestObjectChangeKeepsOtherAttributes: a copy repeats everything that an object has, except what the user changed.
+func TestObjectChangeKeepsOtherAttributes(t *testing.T) {
 	s := newStage(t)
 	copies := s.serves(whole(), 4)
 	want := map[string]string{"If-Match": `"e"`, "X-Amz-Grant-Full-Control": `id="me"`, "X-Amz-Grant-Read-Acp": `uri="http://all"`, "X-Amz-Metadata-Directive": "REPLACE", "X-Amz-Copy-Source": "/b/k", "X-Amz-Copy-Source-If-Match": `"e"`,
@@ -135,8 +135,8 @@ func TestLargeObjectMovesInPartsWithItsTags(t *testing.T) {
 	}
 }
 
-// TestPastRetentionStaysBehind: an object whose retention has ended can be moved.
-func TestPastRetentionStaysBehind(t *testing.T) {
+// TestCopyOmitsExpiredRetention: an object whose retention has ended can be moved.
+func TestCopyOmitsExpiredRetention(t *testing.T) {
 	s := newStage(t)
 	copies := s.serves(map[string]string{"x-amz-object-lock-mode": "COMPLIANCE", "x-amz-object-lock-retain-until-date": "2001-01-01T00:00:00Z", "x-amz-object-lock-legal-hold": "ON"}, 1)
 	resp, text := s.ask("POST", "api/copy", `{"bucket":"b","key":"k","to":"l"}`)

@@ -16,7 +16,7 @@ func Routes() []routing.Route {
 	var (
 		passed    = routing.Body{Format: routing.Stream} // the other API's row has the limits
 		signIn    = routing.Body{Format: routing.JSON, BytesMax: signInBytesMax, ItemsMax: 100}
-		questions = routing.Body{Format: routing.JSON, BytesMax: questionBytesMax, ItemsMax: 10 * questionsMax}
+		questions = routing.Body{Format: routing.JSON, BytesMax: queryBytesMax, ItemsMax: 10 * queriesMax}
 		chosen    = routing.Body{Format: routing.Opaque, BytesMax: chosenBytesMax}
 		walks     = routing.Pool{Of: "searches and other folder operations", Max: 16} // six for one user
 		visits    = routing.Pool{Of: "visits of share links", Max: 1024}              // separate, so that visitors cannot keep users from signing in
@@ -74,14 +74,14 @@ func (c *console) authorize(w http.ResponseWriter, r *http.Request, route *routi
 		fail(w, err)
 		return nil, routing.Caller{}
 	}
-	return r.WithContext(context.WithValue(r.Context(), personKey{}, &p)), p.party()
+	return r.WithContext(context.WithValue(r.Context(), personKey{}, &p)), p.quotaKey()
 }
 
-func (p *Person) party() routing.Caller {
+func (p *Person) quotaKey() routing.Caller {
 	return routing.Caller{Account: p.Account, User: cmp.Or(p.FairShareUser, p.ARN, p.Name)}
 }
 
-// signed passes the user to the handler of a route that is not public.
-func (c *console) signed(next func(http.ResponseWriter, *http.Request, *Person)) http.HandlerFunc {
+// withPerson passes the user to the handler of a route that is not public.
+func (c *console) withPerson(next func(http.ResponseWriter, *http.Request, *Person)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) { next(w, r, r.Context().Value(personKey{}).(*Person)) }
 }

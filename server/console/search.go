@@ -13,11 +13,9 @@ import (
 	"cairn/s3api/client"
 )
 
-// foundMax is the maximum number of results of a search: no one reads more, and the browser keeps them all.
-const foundMax = 10_000
+const searchResultsMax = 10_000
 
-// found is a result of a search.
-type found struct {
+type searchResult struct {
 	Key     string     `json:"key"`
 	Folder  bool       `json:"folder,omitempty"`
 	Size    int64      `json:"size"`
@@ -28,21 +26,20 @@ type found struct {
 
 // searchLine is a line that a search sends while it is running.
 type searchLine struct {
-	Found []found `json:"found,omitempty"`
-	Seen  int64   `json:"seen"`           // names so far
-	At    string  `json:"at,omitempty"`   // the folder that is being searched
-	Full  bool    `json:"full,omitempty"` // there may be more than foundMax
+	Found []searchResult `json:"found,omitempty"`
+	Seen  int64          `json:"seen"`           // names so far
+	At    string         `json:"at,omitempty"`   // the folder that is being searched
+	Full  bool           `json:"full,omitempty"` // there may be more than searchResultsMax
 }
 
-// wanted contains the conditions of a search.
-type wanted struct {
+type searchFilter struct {
 	prefix        string
-	versions      bool     // include deleted files
-	words         words    // compared with the path below the prefix
-	kinds         []string // extensions; nil: all
+	versions      bool        // include deleted files
+	words         searchTerms // compared with the path below the prefix
+	kinds         []string    // extensions; nil: all
 	after, before time.Time
 	folder        string // the folder of the last key
-	told          string // the last folder that matched, which is sent once
+	lastMatch     string // the last folder that matched, which is sent once
 }
 
 // extensions returns the file extensions for a common type.
@@ -56,12 +53,12 @@ func extensions(kind string) []string {
 	}[kind]
 }
 
-// newWanted reads the parameters of a search. why describes what is wrong with them.
-func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
+// parseSearchFilter reads the parameters of a search. why describes what is wrong with them.
+func parseSearchFilter(get func(string) string, now time.Time) (s *searchFilter, why string) {
 	if utf8.RuneCountInString(get("text")) > searchTextMax {
 		return nil, fmt.Sprintf("Search for at most %d characters.", searchTextMax)
 	}
-	s = &wanted{prefix: get("prefix"), words: parseWords(get("text"))}
+	s = &searchFilter{prefix: get("prefix"), words: parseSearchTerms(get("text"))}
 	if get("deleted") != "" {
 		s.versions = true
 	}
@@ -88,19 +85,19 @@ func newWanted(get func(string) string, now time.Time) (s *wanted, why string) {
 }
 
 // onlyText reports whether folders are results, too: they have neither a type nor an age.
-func (s *wanted) onlyText() bool {
+func (s *searchFilter) onlyText() bool {
 	return len(s.words) > 0 && s.kinds == nil && s.after.IsZero() && s.before.IsZero()
 }
 
 // match adds the results of an entry: the folders in which it is the first entry, and the entry itself.
-func (s *wanted) match(e *client.Entry, out []found) []found {
+func (s *searchFilter) match(e *client.Entry, out []searchResult) []searchResult {
 	if !e.Latest && !e.Folder {
 		return out
 	}
 	below := e.Key[len(s.prefix):]
 	cut := strings.LastIndexByte(strings.TrimSuffix(below, "/"), '/') + 1
 	folder, name := below[:cut], below[cut:]
-	whole := slices.ContainsFunc(s.words, func(w word) bool { return w.path })
+	whole := slices.ContainsFunc(s.words, func(w searchTerm) bool { return w.path })
 	if folder != s.folder {
 		if !whole && s.onlyText() {
 			out = s.folders(folder, out)
@@ -113,24 +110,24 @@ func (s *wanted) match(e *client.Entry, out []found) []found {
 	if !s.words.match(below) {
 		return out
 	}
-	f := found{Key: e.Key, Size: e.Size, Changed: &e.Modified, Class: e.Class, Gone: e.Marker}
+	f := searchResult{Key: e.Key, Size: e.Size, Changed: &e.Modified, Class: e.Class, Gone: e.Marker}
 	if strings.HasSuffix(e.Key, "/") && e.Size == 0 { // the marker of a folder
-		if f = (found{Key: e.Key, Folder: true}); e.Key == s.told {
+		if f = (searchResult{Key: e.Key, Folder: true}); e.Key == s.lastMatch {
 			return out
 		}
-		s.told = e.Key
+		s.lastMatch = e.Key
 	}
 	return append(out, f)
 }
 
 // folders adds the folders of a path that match and that did not contain the last key.
-func (s *wanted) folders(folder string, out []found) []found {
+func (s *searchFilter) folders(folder string, out []searchResult) []searchResult {
 	for at := 0; at < len(folder); {
 		n := strings.IndexByte(folder[at:], '/') + 1
 		key := s.prefix + folder[:at+n]
-		if !strings.HasPrefix(s.folder, folder[:at+n]) && key != s.told && s.words.match(folder[:at+n]) {
-			out = append(out, found{Key: key, Folder: true})
-			s.told = key
+		if !strings.HasPrefix(s.folder, folder[:at+n]) && key != s.lastMatch && s.words.match(folder[:at+n]) {
+			out = append(out, searchResult{Key: key, Folder: true})
+			s.lastMatch = key
 		}
 		at += n
 	}
@@ -139,26 +136,26 @@ func (s *wanted) folders(folder string, out []found) []found {
 
 // searchHere searches the first entries of the folder itself. Its subfolders can have a million names that come before
 // them.
-func (c *console) searchHere(r *http.Request, p *Person, bucket string, s *wanted) (line searchLine, err error) {
-	l, err := c.patientPage(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Versions: s.versions, Prefix: s.prefix, Delimiter: "/"})
+func (c *console) searchHere(r *http.Request, p *Person, bucket string, s *searchFilter) (line searchLine, err error) {
+	l, err := c.listPageWithRetry(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Versions: s.versions, Prefix: s.prefix, Delimiter: "/"})
 	for i := range l.Entries {
 		if e := &l.Entries[i]; !e.Folder || s.onlyText() {
 			line.Found = s.match(e, line.Found)
 		}
 	}
-	s.told = ""
+	s.lastMatch = ""
 	return line, err
 }
 
 // search streams the files and folders below a prefix that match.
 func (c *console) search(w http.ResponseWriter, r *http.Request, p *Person) {
 	q := r.URL.Query()
-	s, why := newWanted(q.Get, c.cfg.Now())
+	s, why := parseSearchFilter(q.Get, c.cfg.Now())
 	if why != "" {
 		refuse(w, http.StatusBadRequest, why)
 		return
 	}
-	c.walking(w, func(out *stream) error {
+	c.serveStream(w, func(out *stream) error {
 		line, err := c.searchHere(r, p, q.Get("bucket"), s)
 		if err != nil {
 			return err
@@ -177,10 +174,10 @@ func (c *console) search(w http.ResponseWriter, r *http.Request, p *Person) {
 			for i := range page {
 				line.Found = s.match(&page[i], line.Found)
 			}
-			line.Found = slices.DeleteFunc(line.Found, func(f found) bool { return early[f.Key] })
+			line.Found = slices.DeleteFunc(line.Found, func(f searchResult) bool { return early[f.Key] })
 			line.Seen += int64(len(page))
 			line.At = s.prefix + s.folder
-			if rest := foundMax - all; len(line.Found) >= rest {
+			if rest := searchResultsMax - all; len(line.Found) >= rest {
 				line.Found, line.Full = line.Found[:rest], true
 			}
 			if !line.Full && !out.due() && (len(line.Found) == 0 || all > 0) {

@@ -38,7 +38,7 @@ type Me struct {
 const signInBytesMax = 16 << 10
 
 func (c *console) signIn(w http.ResponseWriter, r *http.Request) {
-	w, event := c.recorded(w, r, "ConsoleLogin", nil) // without the name that was typed, which may be a password
+	w, event := c.withAudit(w, r, "ConsoleLogin", nil) // without the name that was typed, which may be a password
 	var in SignIn
 	if err := json.NewDecoder(r.Body).Decode(&in); err != nil || in.Name == "" || in.Secret == "" {
 		refuse(w, http.StatusBadRequest, "give both: an access key with its secret key, or a user with its password")
@@ -87,7 +87,7 @@ func (c *console) keep(w http.ResponseWriter, r *http.Request, value string, sec
 // signOut ends the session on every node. Otherwise, a copy of the cookie would still open it.
 func (c *console) signOut(w http.ResponseWriter, r *http.Request) {
 	if p, err := c.find(r); err == nil {
-		w, _ = c.recorded(w, r, "ConsoleLogout", &p)
+		w, _ = c.withAudit(w, r, "ConsoleLogout", &p)
 	}
 	c.keep(w, r, "", -1)
 	if t, err := c.ticketOf(r); !errs.Is(err, errs.AccessDenied) {

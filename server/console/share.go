@@ -28,7 +28,7 @@ type Shared struct {
 }
 
 func (c *console) share(w http.ResponseWriter, r *http.Request, p *Person) {
-	w, event := c.recorded(w, r, "PresignURL", p)
+	w, event := c.withAudit(w, r, "PresignURL", p)
 	var in Share
 	if err := json.NewDecoder(r.Body).Decode(&in); err != nil {
 		refuse(w, http.StatusBadRequest, "the request is not JSON")

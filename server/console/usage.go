@@ -14,8 +14,8 @@ import (
 
 var errFull = errors.New("there are enough results")
 
-// amount is the space that versions of objects use.
-type amount struct {
+// usageCount is the space that versions of objects use.
+type usageCount struct {
 	Objects       int64 `json:"objects"` // current versions
 	Bytes         int64 `json:"bytes"`
 	Previous      int64 `json:"previous"` // noncurrent versions
@@ -23,7 +23,7 @@ type amount struct {
 	Markers       int64 `json:"markers"` // delete markers that are current: deleted files
 }
 
-func (a *amount) add(e *client.Entry) {
+func (a *usageCount) add(e *client.Entry) {
 	switch {
 	case e.Marker && e.Latest:
 		a.Markers++
@@ -37,41 +37,41 @@ func (a *amount) add(e *client.Entry) {
 	}
 }
 
-func (a *amount) all() int64 { return a.Bytes + a.PreviousBytes }
+func (a *usageCount) totalBytes() int64 { return a.Bytes + a.PreviousBytes }
 
-// part is the amount of a folder, or of an age.
-type part struct {
+// usageGroup is the amount of a folder, or of an age.
+type usageGroup struct {
 	Name string `json:"name"`
-	amount
+	usageCount
 }
 
-// ages returns the limits of the age groups in which files are counted, in days; the last group has no limit.
-func ages() []int { return []int{30, 180, 365, 0} }
+// ageLimits returns the limits of the age groups in which files are counted, in days; the last group has no limit.
+func ageLimits() []int { return []int{30, 180, 365, 0} }
 
 const (
-	foldersKnown = 10_000 // maximum number of folders that are counted separately
-	foldersSent  = 200
+	foldersCountedMax = 10_000 // maximum number of folders that are counted separately
+	foldersSentMax    = 200
 )
 
 // usageLine contains what is known so far.
 type usageLine struct {
-	Total   amount `json:"total"`
-	Folders []part `json:"folders"` // directly below the prefix, the largest first; "": files that are in no folder there
-	Others  int    `json:"others"`  // folders that are not listed
-	Ages    []part `json:"ages"`    // younger than this number of days; 0: all older ones
-	At      string `json:"at,omitempty"`
+	Total   usageCount   `json:"total"`
+	Folders []usageGroup `json:"folders"` // directly below the prefix, the largest first; "": files that are in no folder there
+	Others  int          `json:"others"`  // folders that are not listed
+	Ages    []usageGroup `json:"ages"`    // younger than this number of days; 0: all older ones
+	At      string       `json:"at,omitempty"`
 }
 
-// counting counts everything below a prefix.
-type counting struct {
+// usageCounter counts everything below a prefix.
+type usageCounter struct {
 	prefix  string
 	now     time.Time
-	total   amount
-	folders map[string]*amount
-	ages    []amount
+	total   usageCount
+	folders map[string]*usageCount
+	ages    []usageCount
 }
 
-func (n *counting) add(e *client.Entry) {
+func (n *usageCounter) add(e *client.Entry) {
 	n.total.add(e)
 	name := ""
 	if i := strings.IndexByte(e.Key[len(n.prefix):], '/'); i >= 0 {
@@ -79,17 +79,17 @@ func (n *counting) add(e *client.Entry) {
 	}
 	f := n.folders[name]
 	if f == nil {
-		if len(n.folders) >= foldersKnown {
+		if len(n.folders) >= foldersCountedMax {
 			name = "…"
 		}
 		if f = n.folders[name]; f == nil {
-			f = &amount{}
+			f = &usageCount{}
 			n.folders[name] = f
 		}
 	}
 	f.add(e)
 	age := int(n.now.Sub(e.Modified) / (24 * time.Hour))
-	for i, days := range ages() {
+	for i, days := range ageLimits() {
 		if age < days || days == 0 {
 			n.ages[i].add(e)
 			break
@@ -97,18 +97,18 @@ func (n *counting) add(e *client.Entry) {
 	}
 }
 
-func (n *counting) line(at string) usageLine {
-	l := usageLine{Total: n.total, At: at, Folders: []part{}}
+func (n *usageCounter) line(at string) usageLine {
+	l := usageLine{Total: n.total, At: at, Folders: []usageGroup{}}
 	for name, a := range n.folders {
-		l.Folders = append(l.Folders, part{name, *a})
+		l.Folders = append(l.Folders, usageGroup{name, *a})
 	}
-	slices.SortFunc(l.Folders, func(a, b part) int {
-		return cmp.Or(cmp.Compare(b.all(), a.all()), cmp.Compare(a.Name, b.Name))
+	slices.SortFunc(l.Folders, func(a, b usageGroup) int {
+		return cmp.Or(cmp.Compare(b.totalBytes(), a.totalBytes()), cmp.Compare(a.Name, b.Name))
 	})
-	l.Others = max(0, len(l.Folders)-foldersSent)
-	l.Folders = l.Folders[:min(len(l.Folders), foldersSent)]
-	for i, days := range ages() {
-		l.Ages = append(l.Ages, part{strconv.Itoa(days), n.ages[i]})
+	l.Others = max(0, len(l.Folders)-foldersSentMax)
+	l.Folders = l.Folders[:min(len(l.Folders), foldersSentMax)]
+	for i, days := range ageLimits() {
+		l.Ages = append(l.Ages, usageGroup{strconv.Itoa(days), n.ages[i]})
 	}
 	return l
 }
@@ -117,8 +117,8 @@ func (n *counting) line(at string) usageLine {
 // buckets are known without a walk: see /v1/usage of the admin API.
 func (c *console) usage(w http.ResponseWriter, r *http.Request, p *Person) {
 	q := r.URL.Query()
-	n := &counting{prefix: q.Get("prefix"), now: c.cfg.Now(), folders: map[string]*amount{}, ages: make([]amount, len(ages()))}
-	c.walking(w, func(out *stream) error {
+	n := &usageCounter{prefix: q.Get("prefix"), now: c.cfg.Now(), folders: map[string]*usageCount{}, ages: make([]usageCount, len(ageLimits()))}
+	c.serveStream(w, func(out *stream) error {
 		count := func(page []client.Entry) error {
 			for i := range page {
 				n.add(&page[i])
@@ -129,7 +129,7 @@ func (c *console) usage(w http.ResponseWriter, r *http.Request, p *Person) {
 			return out.send(n.line(page[len(page)-1].Key))
 		}
 		err := c.walk(r, p, q.Get("bucket"), n.prefix, allVersions, count)
-		if e := client.AsError(err); e != nil && e.Status == http.StatusForbidden && n.total == (amount{}) { // the user may list files, but not versions
+		if e := client.AsError(err); e != nil && e.Status == http.StatusForbidden && n.total == (usageCount{}) { // the user may list files, but not versions
 			err = c.walk(r, p, q.Get("bucket"), n.prefix, currentOnly, count)
 		}
 		if err == nil {

@@ -51,13 +51,13 @@ func (c *console) visit(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errs.Is(err, errs.NotFound):
 		var event *Event // S3 records all other visits
-		v.w, event = c.recorded(w, r, "OpenShareLink", nil)
+		v.w, event = c.withAudit(w, r, "OpenShareLink", nil)
 		event.Params = linkParams(r.PathValue("token"))
-		v.problem(http.StatusNotFound, "This link does not work", "It has expired, or it was revoked. Ask the sender for a new one.")
+		v.serveErrorPage(http.StatusNotFound, "This link does not work", "It has expired, or it was revoked. Ask the sender for a new one.")
 		return
 	case err != nil:
 		c.cfg.Logger.Warn("cannot open share link", "err", err)
-		v.problem(http.StatusServiceUnavailable, "Try again later", "The store is not available at the moment.")
+		v.serveErrorPage(http.StatusServiceUnavailable, "Try again later", "The store is not available at the moment.")
 		return
 	}
 	v.link = l
@@ -66,13 +66,13 @@ func (c *console) visit(w http.ResponseWriter, r *http.Request) {
 	as := q.Get("as")
 	switch {
 	case l.Folder && as == "zip":
-		v.zip(l.Key + q.Get("p"))
+		v.serveZip(l.Key + q.Get("p"))
 	case l.Folder && q.Get("f") == "": // for S3, an empty key would mean the listing of the bucket
-		v.folder(q.Get("p"), q.Get("after"))
+		v.serveFolderPage(q.Get("p"), q.Get("after"))
 	case as != "":
-		v.bytes(v.key(), as)
+		v.serveContent(v.key(), as)
 	default:
-		v.file(v.key())
+		v.serveFilePage(v.key())
 	}
 }
 
@@ -91,12 +91,12 @@ func (v *visit) version() string {
 	return "versionId=" + sigv4.EscapeQuery(v.link.Version)
 }
 
-// bytes responds with the file itself.
-func (v *visit) bytes(key, as string) {
+// serveContent responds with the file itself.
+func (v *visit) serveContent(key, as string) {
 	if as == "save" {
 		as = ""
 	} else if !slices.Contains(shown(), as) {
-		v.problem(http.StatusBadRequest, "This file can’t be shown", "Download it instead.")
+		v.serveErrorPage(http.StatusBadRequest, "This file can’t be shown", "Download it instead.")
 		return
 	}
 	header := http.Header{}
@@ -105,14 +105,14 @@ func (v *visit) bytes(key, as string) {
 			header.Set(name, h)
 		}
 	}
-	failed := func(status int) { v.refused(&client.Error{Status: status}) } // S3's errors name the bucket and the credentials
-	v.c.ask(&fileAnswer{ResponseWriter: v.w, show: as, name: fileName(key), failed: failed}, v.r, v.as, v.r.Method, v.link.Bucket, key, v.version(), header, nil, 0)
+	failed := func(status int) { v.serveS3Error(&client.Error{Status: status}) } // S3's errors name the bucket and the credentials
+	v.c.callS3(&fileAnswer{ResponseWriter: v.w, show: as, name: fileName(key), failed: failed}, v.r, v.as, v.r.Method, v.link.Bucket, key, v.version(), header, nil, 0)
 }
 
-func (v *visit) zip(prefix string) {
+func (v *visit) serveZip(prefix string) {
 	first, err := v.c.list(v.r, v.as, v.link.Bucket, prefix, "")
 	if err != nil {
-		v.refused(err)
+		v.serveS3Error(err)
 		return
 	}
 	v.c.sendZip(v.w, v.r, v.as, v.link.Bucket, prefix, func(a *archive) error {
@@ -125,8 +125,8 @@ func (v *visit) zip(prefix string) {
 	})
 }
 
-// showAs returns the type as which a browser may show a file, or "" if it can only be saved.
-func showAs(name string) string {
+// previewType returns the type as which a browser may show a file, or "" if it can only be saved.
+func previewType(name string) string {
 	return map[string]string{
 		".png": "image/png", ".jpg": "image/jpeg", ".jpeg": "image/jpeg", ".gif": "image/gif", ".webp": "image/webp", ".avif": "image/avif", ".svg": "image/svg+xml", ".bmp": "image/bmp",
 		".mp4": "video/mp4", ".m4v": "video/mp4", ".webm": "video/webm", ".mov": "video/quicktime", ".mp3": "audio/mpeg", ".m4a": "audio/mp4", ".ogg": "audio/ogg", ".wav": "audio/wav", ".flac": "audio/flac",
@@ -134,8 +134,7 @@ func showAs(name string) string {
 	}[strings.ToLower(path.Ext(name))]
 }
 
-// file responds with the page of one file.
-func (v *visit) file(key string) {
+func (v *visit) serveFilePage(key string) {
 	size := ""
 	var k client.Recorder
 	k.Sink = func(status int, h http.Header) io.Writer { // the headers are valid only now
@@ -144,9 +143,9 @@ func (v *visit) file(key string) {
 		}
 		return &k.Body
 	}
-	v.c.ask(&k, v.r, v.as, http.MethodHead, v.link.Bucket, key, v.version(), http.Header{}, nil, 0)
+	v.c.callS3(&k, v.r, v.as, http.MethodHead, v.link.Bucket, key, v.version(), http.Header{}, nil, 0)
 	if k.Status != http.StatusOK {
-		v.refused(&client.Error{Status: k.Status})
+		v.serveS3Error(&client.Error{Status: k.Status})
 		return
 	}
 	self := "?"
@@ -160,7 +159,7 @@ func (v *visit) file(key string) {
 		fmt.Fprintf(&b, `<p><a href="%s">All files</a></p>`, html.EscapeString(folderURL(path.Dir(v.r.URL.Query().Get("f")))))
 	}
 	fmt.Fprintf(&b, `<div class="head"><div><h1><bdi>%s</bdi></h1><p class="quiet">%s</p></div><a class="button main" href="%s" download>Download</a></div>`, terminal.HTML(name), size, url("save"))
-	show := showAs(name)
+	show := previewType(name)
 	switch kind, _, _ := strings.Cut(show, "/"); kind {
 	case "image":
 		fmt.Fprintf(&b, `<figure class="preview"><img src="%s" alt="Preview of %s"></figure>`, url(show), terminal.HTML(name))
@@ -171,7 +170,7 @@ func (v *visit) file(key string) {
 	case "text", "application":
 		fmt.Fprintf(&b, `<p><a class="button" href="%s">View in the browser</a></p>`, url(show))
 	}
-	v.page(http.StatusOK, name, b.String())
+	v.servePage(http.StatusOK, name, b.String())
 }
 
 // folderURL returns the address of a folder, relative to the page.
@@ -193,22 +192,22 @@ func (v *visit) list(query client.ListQuery) (l client.Page, size int64, err err
 	}
 	defer release()
 	var k client.Recorder
-	l, err = v.c.page(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query)
+	l, err = v.c.listPage(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query)
 	return l, int64(k.Body.Len()), err
 }
 
-// folder responds with the page of a folder: up to 1000 files at a time.
-func (v *visit) folder(below, after string) {
+// serveFolderPage responds with the page of a folder: up to 1000 files at a time.
+func (v *visit) serveFolderPage(below, after string) {
 	prefix := v.link.Key + below
 	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: after}}
 	l, size, err := v.list(query)
 	if err != nil {
-		v.refused(err)
+		v.serveS3Error(err)
 		return
 	}
 	var memory routing.Lease
 	defer memory.Release()
-	if !memory.Take(v.c.folders, v.as.party(), size) {
+	if !memory.Take(v.c.folders, v.as.quotaKey(), size) {
 		refuseRequest(v.w, v.r, http.StatusTooManyRequests, routing.NoMemory(folderBytesMax).Error())
 		return
 	}
@@ -252,24 +251,24 @@ func (v *visit) folder(below, after string) {
 	v.endPage()
 }
 
-// refused responds with the page for files that S3 does not return to the creator of the link.
-func (v *visit) refused(err error) {
+// serveS3Error responds with the page for files that S3 does not return to the creator of the link.
+func (v *visit) serveS3Error(err error) {
 	status := http.StatusServiceUnavailable
 	if e := client.AsError(err); e != nil {
 		status = e.Status
 	}
 	switch status {
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		v.problem(status, "This file no longer exists", "It was deleted or moved. Ask the sender for a new link.")
+		v.serveErrorPage(status, "This file no longer exists", "It was deleted or moved. Ask the sender for a new link.")
 	case http.StatusRequestedRangeNotSatisfiable:
-		v.problem(status, "This file has changed", "Download it again.")
+		v.serveErrorPage(status, "This file has changed", "Download it again.")
 	case http.StatusForbidden, http.StatusBadRequest:
-		v.problem(http.StatusForbidden, "This link no longer works", "Its creator no longer has access to this file or may not share it, or the file is archived.")
+		v.serveErrorPage(http.StatusForbidden, "This link no longer works", "Its creator no longer has access to this file or may not share it, or the file is archived.")
 	default:
 		if !errors.Is(err, context.Canceled) {
 			v.c.cfg.Logger.Info("cannot serve share link", "link", v.link.ID, "err", err)
 		}
-		v.problem(http.StatusServiceUnavailable, "Try again later", "The store is not available at the moment.")
+		v.serveErrorPage(http.StatusServiceUnavailable, "Try again later", "The store is not available at the moment.")
 	}
 }
 
@@ -280,15 +279,15 @@ func refuseRequest(w http.ResponseWriter, r *http.Request, status int, message s
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	(&visit{w: w}).problem(status, "Try again later", "The request failed because "+message+".")
+	(&visit{w: w}).serveErrorPage(status, "Try again later", "The request failed because "+message+".")
 }
 
-func (v *visit) problem(status int, title, text string) {
-	v.page(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, terminal.HTML(title), terminal.HTML(text)))
+func (v *visit) serveErrorPage(status int, title, text string) {
+	v.servePage(status, title, fmt.Sprintf(`<div class="empty"><h1>%s</h1><p>%s</p></div>`, terminal.HTML(title), terminal.HTML(text)))
 }
 
-// page responds with a page. body is HTML in which every name is escaped.
-func (v *visit) page(status int, title, body string) {
+// servePage responds with a page. body is HTML in which every name is escaped.
+func (v *visit) servePage(status int, title, body string) {
 	v.beginPage(status, title)
 	fmt.Fprint(v.w, body)
 	v.endPage()

@@ -14,8 +14,8 @@ import (
 // Kinds of listings, as values of client.ListQuery.Versions.
 const currentOnly, allVersions = false, true
 
-// page requests one page of a listing, with the credentials of a user. To save memory, k can be used again.
-func (c *console) page(ctx context.Context, r *http.Request, p *Person, k *client.Recorder, bucket string, q client.ListQuery) (client.Page, error) {
+// listPage requests one page of a listing, with the credentials of a user. To save memory, k can be used again.
+func (c *console) listPage(ctx context.Context, r *http.Request, p *Person, k *client.Recorder, bucket string, q client.ListQuery) (client.Page, error) {
 	k.Reset()
 	c.get(ctx, r, p, k, bucket, "", q.Encode())
 	if k.Status != http.StatusOK {
@@ -30,10 +30,10 @@ const (
 	walkPause = 300 * time.Millisecond
 )
 
-func (c *console) patientPage(ctx context.Context, r *http.Request, p *Person, k *client.Recorder, bucket string, q client.ListQuery) (l client.Page, err error) {
+func (c *console) listPageWithRetry(ctx context.Context, r *http.Request, p *Person, k *client.Recorder, bucket string, q client.ListQuery) (l client.Page, err error) {
 	backoff := retry.Backoff{Min: walkPause, Max: time.Minute}
 	for range walkTries {
-		l, err = c.page(ctx, r, p, k, bucket, q)
+		l, err = c.listPage(ctx, r, p, k, bucket, q)
 		if e := client.AsError(err); e == nil || e.Status < http.StatusInternalServerError {
 			break
 		}
@@ -68,7 +68,7 @@ func (c *console) walk(r *http.Request, p *Person, bucket, prefix string, versio
 		defer func() { panicked = recover() }()
 		var k client.Recorder
 		for q := (client.ListQuery{Versions: versions, Prefix: prefix}); ; {
-			l, err := c.patientPage(ctx, r, p, &k, bucket, q)
+			l, err := c.listPageWithRetry(ctx, r, p, &k, bucket, q)
 			select {
 			case pages <- answer{l, err}:
 			case <-ctx.Done():
@@ -121,8 +121,8 @@ type lastLine struct {
 	Expired bool   `json:"expired,omitempty"` // the session has ended
 }
 
-// walking responds with a stream. work sends its lines. The route needs the pool of walks, see Routes.
-func (c *console) walking(w http.ResponseWriter, work func(*stream) error) {
+// serveStream responds with a stream. work sends its lines. The route needs the pool of walks, see Routes.
+func (c *console) serveStream(w http.ResponseWriter, work func(*stream) error) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	s := &stream{w: w, last: time.Now()}
 	err := work(s)

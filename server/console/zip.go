@@ -139,7 +139,7 @@ const archivesMax = 64
 // is closed, so that no browser saves an incomplete archive as complete.
 func (c *console) sendZip(w http.ResponseWriter, r *http.Request, p *Person, bucket, folder string, fill func(*archive) error) {
 	var place routing.Lease
-	if !place.Take(c.archives, p.party(), 1) {
+	if !place.Take(c.archives, p.quotaKey(), 1) {
 		refuseRequest(w, r, http.StatusTooManyRequests, routing.Pool{Of: "downloads of archives", Max: archivesMax}.Full().Error())
 		return
 	}
@@ -179,7 +179,7 @@ const (
 func (a *archive) name(key string) (string, error) {
 	known := len(a.names.taken)
 	name := a.names.of(key)
-	if !a.memory.Take(a.entries, a.person.party(), int64(entryBytes+len(name)+takenBytes*(len(a.names.taken)-known))) {
+	if !a.memory.Take(a.entries, a.person.quotaKey(), int64(entryBytes+len(name)+takenBytes*(len(a.names.taken)-known))) {
 		return "", fmt.Errorf("the directories of archives are limited to %d bytes of memory: download fewer files at a time, or raise --memory-limit", a.cfg.ArchiveBytesMax)
 	}
 	return name, nil
@@ -246,7 +246,7 @@ func (c *console) list(r *http.Request, p *Person, bucket, prefix, token string)
 		return client.Page{}, err
 	}
 	defer release()
-	return c.page(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Prefix: prefix, After: client.Position{Token: token}})
+	return c.listPage(r.Context(), r, p, &client.Recorder{}, bucket, client.ListQuery{Prefix: prefix, After: client.Position{Token: token}})
 }
 
 // object adds an object, or a note that says why it cannot be read. A deleted object gets a note only if it was

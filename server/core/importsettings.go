@@ -13,7 +13,7 @@ import (
 )
 
 // settingsImporter returns the part of an import that brings users and bucket settings into the root account.
-func (c *Core) settingsImporter() *settings.Carrier {
+func (c *Core) settingsImporter() *settings.Importer {
 	return settings.New(settings.Config{
 		Identities: c.Identities, Account: config.AccountID(config.RootName), Do: c.localS3(c.Objects), Check: c.localS3(nil),
 		Root: func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },

@@ -31,7 +31,7 @@ func (c *Core) makeReplication() {
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{
-		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Carrier: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
+		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Settings: sync.OnceValue(c.settingsImporter), Queues: c.Replication.Status, Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
 	})
 }
 

@@ -21,7 +21,7 @@ func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*
 		if err == nil {
 			c.replicated.Store(&all)
 		}
-		if homes, err := c.Failover.Troubles(ctx); err == nil {
+		if homes, err := c.Failover.ProblemStatus(ctx); err == nil {
 			c.homes.Store(&homes)
 		}
 		read <- err == nil

@@ -13,9 +13,9 @@ import (
 // ownDelays lists the functions that compute a delay without package retry, each with the reason.
 func ownDelays() map[string]string {
 	return map[string]string{
-		"cluster/metaclient.retry":              "its loop proves whether a command may have been applied, and is read as a whole",
-		"server/events/delivery.run":            "a polling interval, which also grows by half while a range is idle",
-		"server/migration/importer.keepCopying": "a polling interval, whose limit depends on the last round",
+		"cluster/metaclient.retry":           "its loop proves whether a command may have been applied, and is read as a whole",
+		"server/events/delivery.run":         "a polling interval, which also grows by half while a range is idle",
+		"server/migration/importer.copyLoop": "a polling interval, whose limit depends on the last round",
 	}
 }
 

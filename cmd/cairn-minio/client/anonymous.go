@@ -42,14 +42,14 @@ type policy struct {
 	Statement []statement
 }
 
-// texts returns a value of a policy that is a string or a list of strings.
-func texts(value any) (all []string) {
+// stringList returns a value of a policy that is a string or a list of strings.
+func stringList(value any) (all []string) {
 	switch v := value.(type) {
 	case string:
 		return []string{v}
 	case []any:
 		for _, e := range v {
-			all = append(all, texts(e)...)
+			all = append(all, stringList(e)...)
 		}
 	}
 	return all
@@ -60,9 +60,9 @@ func field(value any, name string) any {
 	return object[name]
 }
 
-// public reports whether the statement allows something for everyone.
-func (s statement) public() bool {
-	return s["Effect"] == "Allow" && (s["Principal"] == "*" || slices.Contains(texts(field(s["Principal"], "AWS")), "*"))
+// isPublic reports whether the statement allows something for everyone.
+func (s statement) isPublic() bool {
+	return s["Effect"] == "Allow" && (s["Principal"] == "*" || slices.Contains(stringList(field(s["Principal"], "AWS")), "*"))
 }
 
 func (c *Client) policy(ctx context.Context, bucket string) (policy, error) {
@@ -91,17 +91,17 @@ func (c *Client) Anonymous(ctx context.Context, bucket, prefix string) (string, 
 	var a Access
 	custom := false
 	for _, s := range p.Statement {
-		if !s.public() {
+		if !s.isPublic() {
 			continue
 		}
 		custom = custom || prefix == ""
-		for _, resource := range texts(s["Resource"]) {
+		for _, resource := range stringList(s["Resource"]) {
 			if start, wild := strings.CutSuffix(resource, "*"); !wild || !strings.HasPrefix(arnPrefix+bucket+"/"+prefix, start) {
 				continue
 			}
 			custom = true
 			if s["Condition"] == nil {
-				actions := texts(s["Action"])
+				actions := stringList(s["Action"])
 				all := slices.Contains(actions, "s3:*") || slices.Contains(actions, "*")
 				a.Read = a.Read || all || slices.Contains(actions, "s3:GetObject")
 				a.Write = a.Write || all || slices.Contains(actions, "s3:PutObject")
@@ -123,14 +123,14 @@ func (c *Client) SetAnonymous(ctx context.Context, bucket, prefix string, a Acce
 	var kept []statement
 	located := false
 	for _, s := range p.Statement {
-		if s.onlyLocates() {
+		if s.onlyGetsLocation() {
 			located = true
 		} else if s = s.without(bucket, prefix); s != nil {
 			kept = append(kept, s)
 		}
 	}
-	if a != (Access{}) || located && slices.ContainsFunc(kept, statement.public) {
-		kept = append(kept, allow(bucket, locate))
+	if a != (Access{}) || located && slices.ContainsFunc(kept, statement.isPublic) {
+		kept = append(kept, allow(bucket, getLocationAction))
 	}
 	if p.Statement = append(kept, grants(bucket, prefix, a)...); len(p.Statement) == 0 {
 		return c.Do(ctx, Request{Method: "DELETE", Path: bucket, Query: Map{"policy": ""}})
@@ -144,18 +144,18 @@ func (c *Client) SetAnonymous(ctx context.Context, bucket, prefix string, a Acce
 
 // without returns the statement without its public grants for exactly this prefix, or nil if nothing remains.
 func (s statement) without(bucket, prefix string) statement {
-	if !s.public() || s["Resource"] == nil {
+	if !s.isPublic() || s["Resource"] == nil {
 		return s
 	}
 	s = maps.Clone(s)
-	if listed := texts(field(field(s["Condition"], "StringEquals"), "s3:prefix")); prefix != "" && slices.Contains(listed, prefix) {
+	if listed := stringList(field(field(s["Condition"], "StringEquals"), "s3:prefix")); prefix != "" && slices.Contains(listed, prefix) {
 		if listed = slices.DeleteFunc(listed, func(p string) bool { return p == prefix }); len(listed) == 0 {
 			return nil
 		}
 		field(s["Condition"], "StringEquals").(map[string]any)["s3:prefix"] = listed
 		return s
 	}
-	resources := slices.DeleteFunc(texts(s["Resource"]), func(r string) bool {
+	resources := slices.DeleteFunc(stringList(s["Resource"]), func(r string) bool {
 		return r == arnPrefix+bucket+"/"+prefix+"*" || r == arnPrefix+bucket && prefix == "" && s["Condition"] == nil
 	})
 	if s["Resource"] = resources; len(resources) == 0 {
@@ -164,10 +164,10 @@ func (s statement) without(bucket, prefix string) statement {
 	return s
 }
 
-const locate = "s3:GetBucketLocation" // some SDKs send it before any other request
+const getLocationAction = "s3:GetBucketLocation" // some SDKs send it before any other request
 
-func (s statement) onlyLocates() bool {
-	return s.public() && slices.Equal(texts(s["Action"]), []string{locate})
+func (s statement) onlyGetsLocation() bool {
+	return s.isPublic() && slices.Equal(stringList(s["Action"]), []string{getLocationAction})
 }
 
 func allow(resource string, actions ...string) statement {

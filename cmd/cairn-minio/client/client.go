@@ -32,9 +32,9 @@ const (
 // Client sends requests to one server. It is not safe for concurrent use.
 type Client struct {
 	Keys sigv4.Keys // empty: requests are anonymous
-	// Patience is how long a request is repeated while the server is unreachable or returns 503. Init containers often
+	// RetryTimeout is how long a request is repeated while the server is unreachable or returns 503. Init containers often
 	// start at the same time as their server.
-	Patience time.Duration
+	RetryTimeout time.Duration
 
 	s3        *s3client.Client // without keys
 	transport *http.Transport
@@ -82,7 +82,7 @@ func withText(e *s3client.Error) error {
 
 // Open returns the body and the headers of a successful response. The caller closes the body.
 func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Header, error) {
-	patience, cancel := context.WithTimeout(ctx, c.Patience)
+	retryCtx, cancel := context.WithTimeout(ctx, c.RetryTimeout)
 	defer cancel()
 	for redirected := false; ; {
 		response, err := c.send(ctx, r)
@@ -99,7 +99,7 @@ func (c *Client) Open(ctx context.Context, r Request) (io.ReadCloser, http.Heade
 		if again := responded && refusal.Status == http.StatusServiceUnavailable || network != nil && network.Op == "dial"; !again {
 			return nil, nil, err
 		}
-		if !retry.Sleep(patience, retryPause) {
+		if !retry.Sleep(retryCtx, retryPause) {
 			return nil, nil, err
 		}
 	}

@@ -38,8 +38,7 @@ const (
 	exitCertificate = 60
 )
 
-// failure is an error with its exit code.
-type failure struct {
+type exitError struct {
 	code int
 	err  error
 }
@@ -74,8 +73,8 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return f.code
 }
 
-// separate splits groups of short flags, such as -fsSm5.
-func separate(args []string) (out []string) {
+// splitShortFlags splits groups of short flags, such as -fsSm5.
+func splitShortFlags(args []string) (out []string) {
 	isValue := false
 	for _, arg := range args {
 		if isValue || !cmdline.IsFlag(arg) {
@@ -99,7 +98,7 @@ func separate(args []string) (out []string) {
 }
 
 func parse(args []string) (*command, error) {
-	line, err := cmdline.Parse(separate(args), flags)
+	line, err := cmdline.Parse(splitShortFlags(args), flags)
 	if err != nil {
 		return nil, err
 	}
@@ -163,20 +162,20 @@ func (c *command) request(ctx context.Context) (*http.Request, error) {
 }
 
 // fetch sends the request, repeats it as the flags ask, and prints the last response.
-func (c *command) fetch(ctx context.Context) failure {
+func (c *command) fetch(ctx context.Context) exitError {
 	request, err := c.request(ctx)
 	if err != nil {
-		return failure{exitURL, err}
+		return exitError{exitURL, err}
 	}
 	start := time.Now()
 	for attempt := 0; ; attempt++ {
-		var f failure
+		var f exitError
 		status := 0
 		response, err := c.client.Do(request)
 		if err != nil {
 			f = classify(err)
 		} else if status = response.StatusCode; status >= 400 && (c.line.Has("fail") || c.line.Has("fail-with-body")) {
-			f = failure{exitStatus, fmt.Errorf("the server returned %s", response.Status)}
+			f = exitError{exitStatus, fmt.Errorf("the server returned %s", response.Status)}
 		}
 		transient := f.code == exitTimeout || f.code == exitResolve || slices.Contains([]int{408, 429, 500, 502, 503, 504}, status) ||
 			f.code == exitConnect && c.line.Has("retry-connrefused") || f.code != 0 && c.line.Has("retry-all-errors")
@@ -195,16 +194,16 @@ func (c *command) fetch(ctx context.Context) failure {
 	}
 }
 
-func (c *command) print(response *http.Response, withBody bool) failure {
+func (c *command) print(response *http.Response, withBody bool) exitError {
 	withHeader := c.line.Has("head") || c.line.Has("include")
 	if !withBody && !withHeader {
-		return failure{}
+		return exitError{}
 	}
 	out := c.stdout
 	if path := c.line.Value("output"); path != "" && path != "-" {
 		f, err := os.Create(path)
 		if err != nil {
-			return failure{exitWrite, err}
+			return exitError{exitWrite, err}
 		}
 		defer f.Close()
 		out = f
@@ -213,7 +212,7 @@ func (c *command) print(response *http.Response, withBody bool) failure {
 		var header strings.Builder
 		_ = response.Header.Write(&header) // a builder takes everything
 		if _, err := fmt.Fprintf(out, "%s %s\r\n%s\r\n", response.Proto, response.Status, &header); err != nil {
-			return failure{exitWrite, err}
+			return exitError{exitWrite, err}
 		}
 	}
 	if withBody {
@@ -221,7 +220,7 @@ func (c *command) print(response *http.Response, withBody bool) failure {
 			return classify(err)
 		}
 	}
-	return failure{}
+	return exitError{}
 }
 
 func writeOut(format string, status int) string {
@@ -229,24 +228,24 @@ func writeOut(format string, status int) string {
 	return strings.NewReplacer("%{http_code}", code, "%{response_code}", code, `\n`, "\n", `\r`, "\r", `\t`, "\t").Replace(format)
 }
 
-func classify(err error) failure {
+func classify(err error) exitError {
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err
 	}
 	if _, ok := errors.AsType[*os.PathError](err); ok {
-		return failure{exitWrite, err}
+		return exitError{exitWrite, err}
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
-		return failure{exitResolve, err}
+		return exitError{exitResolve, err}
 	}
 	if n, ok := errors.AsType[net.Error](err); ok && n.Timeout() {
-		return failure{exitTimeout, err}
+		return exitError{exitTimeout, err}
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		return failure{exitConnect, err}
+		return exitError{exitConnect, err}
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return failure{exitCertificate, err}
+		return exitError{exitCertificate, err}
 	}
-	return failure{exitReceive, err}
+	return exitError{exitReceive, err}
 }

@@ -20,27 +20,27 @@ func adminCommands() []command {
 	return []command{
 		{"admin info", "ALIAS", "", info},
 		{"admin user add", "ALIAS USER SECRETKEY", "", addUser},
-		{"admin user remove|admin user rm", "ALIAS USER", "", change("DELETE", "remove-user", "accessKey", "", "User %s removed.")},
-		{"admin user enable", "ALIAS USER", "", change("PUT", "set-user-status", "accessKey", "enabled", "User %s enabled.")},
-		{"admin user disable", "ALIAS USER", "", change("PUT", "set-user-status", "accessKey", "disabled", "User %s disabled.")},
+		{"admin user remove|admin user rm", "ALIAS USER", "", changeCommand("DELETE", "remove-user", "accessKey", "", "User %s removed.")},
+		{"admin user enable", "ALIAS USER", "", changeCommand("PUT", "set-user-status", "accessKey", "enabled", "User %s enabled.")},
+		{"admin user disable", "ALIAS USER", "", changeCommand("PUT", "set-user-status", "accessKey", "disabled", "User %s disabled.")},
 		{"admin user list|admin user ls", "ALIAS", "", listUsers},
 		{"admin user info", "ALIAS USER", "", userInfo},
 		{"admin policy create|admin policy add", "ALIAS POLICY FILE", "", createPolicy},
-		{"admin policy remove|admin policy rm", "ALIAS POLICY", "", change("DELETE", "remove-canned-policy", "name", "", "Policy %s removed.")},
+		{"admin policy remove|admin policy rm", "ALIAS POLICY", "", changeCommand("DELETE", "remove-canned-policy", "name", "", "Policy %s removed.")},
 		{"admin policy list|admin policy ls", "ALIAS", "", listPolicies},
-		{"admin policy info", "ALIAS POLICY", "", show("info-canned-policy", "name")},
-		{"admin policy attach", "ALIAS POLICY...", "user|u= group|g=", associate("attach")},
-		{"admin policy detach", "ALIAS POLICY...", "user|u= group|g=", associate("detach")},
+		{"admin policy info", "ALIAS POLICY", "", showCommand("info-canned-policy", "name")},
+		{"admin policy attach", "ALIAS POLICY...", "user|u= group|g=", attachCommand("attach")},
+		{"admin policy detach", "ALIAS POLICY...", "user|u= group|g=", attachCommand("detach")},
 		{"admin policy set", "ALIAS POLICY user=USER|group=GROUP", "", replacePolicies},
 		{"admin group add", "ALIAS GROUP USER...", "", changeGroup(false)},
 		{"admin group remove|admin group rm", "ALIAS GROUP [USER...]", "", changeGroup(true)},
 		{"admin group list|admin group ls", "ALIAS", "", listGroups},
-		{"admin group info", "ALIAS GROUP", "", show("group", "group")},
+		{"admin group info", "ALIAS GROUP", "", showCommand("group", "group")},
 		{"admin user svcacct add|admin accesskey create", "ALIAS [USER]", keyFlags, addKey},
 		{"admin user svcacct list|admin user svcacct ls|admin accesskey list|admin accesskey ls", "ALIAS [USER]", "", listKeys},
 		{"admin user svcacct info|admin accesskey info", "ALIAS ACCESSKEY", "", keyInfo},
 		{"admin user svcacct remove|admin user svcacct rm|admin accesskey remove|admin accesskey rm", "ALIAS ACCESSKEY", "",
-			change("DELETE", "delete-service-account", "accessKey", "", "Access key %s removed.")},
+			changeCommand("DELETE", "delete-service-account", "accessKey", "", "Access key %s removed.")},
 	}
 }
 
@@ -54,7 +54,7 @@ type adminRequest struct {
 }
 
 func (c *call) admin(r adminRequest) error {
-	p, err := c.remote(c.Words[0])
+	p, err := c.parseRemote(c.Words[0])
 	if err != nil {
 		return err
 	}
@@ -88,8 +88,8 @@ func (c *call) do(r adminRequest, format string, args ...any) error {
 	return c.print(nil, format, args...)
 }
 
-// change returns a command that sends its second argument as a parameter, with a status unless that is empty.
-func change(method, name, parameter, status, done string) func(*call) error {
+// changeCommand returns a command that sends its second argument as a parameter, with a status unless that is empty.
+func changeCommand(method, name, parameter, status, done string) func(*call) error {
 	return func(c *call) error {
 		query := client.Map{parameter: c.Words[1]}
 		if status != "" {
@@ -99,8 +99,8 @@ func change(method, name, parameter, status, done string) func(*call) error {
 	}
 }
 
-// show returns a command that prints the server's JSON about its second argument.
-func show(name, parameter string) func(*call) error {
+// showCommand returns a command that prints the server's JSON about its second argument.
+func showCommand(name, parameter string) func(*call) error {
 	return func(c *call) error {
 		var out json.RawMessage
 		if err := c.admin(adminRequest{method: "GET", name: name, query: client.Map{parameter: c.Words[1]}, out: &out}); err != nil {
@@ -130,7 +130,7 @@ func listUsers(c *call) error {
 	if err := c.admin(adminRequest{method: "GET", name: "list-users", out: &users, encrypted: true}); err != nil {
 		return err
 	}
-	return each(sorted(users), func(name string) error { return c.printUser(name, users[name]) })
+	return forEachArg(sortedKeys(users), func(name string) error { return c.printUser(name, users[name]) })
 }
 
 func userInfo(c *call) error {
@@ -142,7 +142,7 @@ func userInfo(c *call) error {
 }
 
 func (c *call) policyFile(path string) (json.RawMessage, error) {
-	document, err := c.document(path)
+	document, err := c.readDocument(path)
 	if err != nil {
 		return nil, err
 	}
@@ -166,11 +166,11 @@ func listPolicies(c *call) error {
 	if err := c.admin(adminRequest{method: "GET", name: "list-canned-policies", out: &policies}); err != nil {
 		return err
 	}
-	return each(sorted(policies), func(name string) error { return c.print(fields{"policy": name}, "%s", name) })
+	return forEachArg(sortedKeys(policies), func(name string) error { return c.print(fields{"policy": name}, "%s", name) })
 }
 
-// associate returns the command attach or detach. It succeeds if nothing changes, so that scripts can run again.
-func associate(verb string) func(*call) error {
+// attachCommand returns the command attach or detach. It succeeds if nothing changes, so that scripts can run again.
+func attachCommand(verb string) func(*call) error {
 	return func(c *call) error {
 		if c.Has("user") == c.Has("group") {
 			return errors.New("specify either --user or --group")
@@ -206,7 +206,7 @@ func listGroups(c *call) error {
 		return err
 	}
 	slices.Sort(groups)
-	return each(groups, func(name string) error { return c.print(fields{"group": name}, "%s", name) })
+	return forEachArg(groups, func(name string) error { return c.print(fields{"group": name}, "%s", name) })
 }
 
 // owner returns the user whose keys a command is about; "" is the caller.

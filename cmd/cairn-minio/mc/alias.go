@@ -84,8 +84,9 @@ func (c *call) saveAliases(all map[string]alias) error {
 	return nil
 }
 
-// lookup returns an alias from MC_HOST_name, from the file, or the built-in one. Its URL is empty if there is none.
-func (c *call) lookup(name string) (alias, error) {
+// lookupAlias returns an alias from MC_HOST_name, from the file, or the built-in one. Its URL is empty if there is
+// none.
+func (c *call) lookupAlias(name string) (alias, error) {
 	if value := strings.TrimSpace(c.Getenv("MC_HOST_" + name)); value != "" {
 		// Not parsed as a URL: secrets are written here without escaping.
 		m := regexp.MustCompile(`^(https?://)(?:([^:]*):(.*)@)?([^@]*)$`).FindStringSubmatch(value)
@@ -119,7 +120,7 @@ func (c *call) connect(name string, a alias) (*client.Client, error) {
 	}
 	cl, err := client.New(a.URL, sigv4.Keys{AccessKey: a.AccessKey, SecretKey: a.SecretKey, Token: a.SessionToken}, secure)
 	if err == nil {
-		cl.Patience, c.clients[name] = c.Patience, cl
+		cl.RetryTimeout, c.clients[name] = c.RetryTimeout, cl
 	}
 	return cl, err
 }
@@ -178,8 +179,8 @@ func listAliases(c *call) error {
 		all["local"] = alias{}
 		names = slices.Sorted(maps.Keys(all))
 	}
-	return each(names, func(name string) error {
-		a, err := c.lookup(name)
+	return forEachArg(names, func(name string) error {
+		a, err := c.lookupAlias(name)
 		if err != nil || a.URL == "" {
 			return cmp.Or(err, unknownAlias(name))
 		}

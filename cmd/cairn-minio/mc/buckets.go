@@ -10,11 +10,11 @@ import (
 )
 
 func makeBucket(c *call) error {
-	return each(c.Words, func(arg string) error {
+	return forEachArg(c.Words, func(arg string) error {
 		if filepath.IsAbs(arg) { // in the server's volume, it becomes a bucket at the next start
 			return os.MkdirAll(arg, 0o755)
 		}
-		p, err := c.inBucket(arg)
+		p, err := c.parseInBucket(arg)
 		if err != nil {
 			return err
 		}
@@ -25,7 +25,7 @@ func makeBucket(c *call) error {
 		}
 		existed := err == nil
 		if !existed {
-			err = c.create(p)
+			err = c.createBucket(p)
 			existed = s3client.HasCode(err, "BucketAlreadyOwnedByYou")
 		}
 		switch {
@@ -51,20 +51,20 @@ func makeBucket(c *call) error {
 	})
 }
 
-func (c *call) create(p place) error {
+func (c *call) createBucket(p location) error {
 	r := client.Request{Method: "PUT", Path: p.bucket}
 	if c.Has("with-lock") {
 		r.Header = client.Map{"X-Amz-Bucket-Object-Lock-Enabled": "true"}
 	}
 	if region := c.Value("region"); region != "" && region != "us-east-1" {
-		r.Body = []byte(element("CreateBucketConfiguration", text("LocationConstraint", region)))
+		r.Body = []byte(xmlElement("CreateBucketConfiguration", xmlText("LocationConstraint", region)))
 	}
 	return p.server.Do(c.ctx, r)
 }
 
 func removeBucket(c *call) error {
-	return each(c.Words, func(arg string) error {
-		p, err := c.bucket(arg)
+	return forEachArg(c.Words, func(arg string) error {
+		p, err := c.parseBucket(arg)
 		if err != nil {
 			return err
 		}

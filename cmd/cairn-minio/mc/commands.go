@@ -41,35 +41,35 @@ func commands() []command {
 		{"anonymous get-json|policy get-json", "ALIAS/BUCKET", "", getPolicy},
 		{"version enable", "ALIAS/BUCKET", "", setVersioning("Enabled")},
 		{"version suspend", "ALIAS/BUCKET", "", setVersioning("Suspended")},
-		{"version info", "ALIAS/BUCKET", "", versioning},
+		{"version info", "ALIAS/BUCKET", "", getVersioning},
 		{"retention set", "MODE VALIDITY PATH", "default recursive|r bypass", setRetention},
-		{"retention info", "ALIAS/BUCKET", "default", retention},
+		{"retention info", "ALIAS/BUCKET", "default", getRetention},
 		{"encrypt set", "sse-s3|sse-kms [KEY] ALIAS/BUCKET", "", setEncryption},
-		{"encrypt info", "ALIAS/BUCKET", "", encryption},
+		{"encrypt info", "ALIAS/BUCKET", "", getEncryption},
 		{"ilm rule add|ilm add", "ALIAS/BUCKET", "id= prefix= expire-days|expiry-days= noncurrent-expire-days|noncurrentversion-expiration-days= expire-delete-marker", addRule},
 		{"ilm rule list|ilm rule ls|ilm ls", "ALIAS/BUCKET", "", listRules},
 		{"cors set", "ALIAS/BUCKET FILE", "", setCORS},
 	}, adminCommands())
 }
 
-// names returns all spellings of all commands.
-func names() (all []string) {
+// commandNames returns all spellings of all commands.
+func commandNames() (all []string) {
 	for _, cmd := range commands() {
 		all = append(all, strings.Split(cmd.names, "|")...)
 	}
 	return all
 }
 
-func begins(words []string, name string) bool {
+func hasWordPrefix(words []string, name string) bool {
 	want := strings.Fields(name)
 	return len(words) >= len(want) && slices.Equal(words[:len(want)], want)
 }
 
-// find returns the command with the longest name that the words begin with, and that name.
-func find(words []string) (found *command, name string) {
+// findCommand returns the command with the longest name that the words begin with, and that name.
+func findCommand(words []string) (found *command, name string) {
 	for _, cmd := range commands() {
 		for n := range strings.SplitSeq(cmd.names, "|") {
-			if begins(words, n) && len(n) > len(name) {
+			if hasWordPrefix(words, n) && len(n) > len(name) {
 				found, name = &cmd, n
 			}
 		}
@@ -119,12 +119,12 @@ func alternatives() map[string]string {
 // unsupported names the command without its arguments, which may be secrets.
 func unsupported(words []string) error {
 	n := 1
-	for n < len(words) && slices.ContainsFunc(names(), func(name string) bool { return strings.HasPrefix(name, strings.Join(words[:n], " ")+" ") }) {
+	for n < len(words) && slices.ContainsFunc(commandNames(), func(name string) bool { return strings.HasPrefix(name, strings.Join(words[:n], " ")+" ") }) {
 		n++
 	}
 	advice := "mc --help lists the supported commands"
 	for name, text := range alternatives() {
-		if begins(words, name) {
+		if hasWordPrefix(words, name) {
 			advice = text
 		}
 	}

@@ -34,9 +34,9 @@ func isContentHeader(name string) bool {
 	return slices.Contains([]string{"Content-Type", "Content-Encoding", "Content-Disposition", "Content-Language", "Cache-Control", "Expires"}, name)
 }
 
-func sorted[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-func (c *call) open(p place) (source, error) {
+func (c *call) open(p location) (source, error) {
 	if p.local() {
 		info, err := os.Stat(p.key)
 		if err != nil {
@@ -64,7 +64,7 @@ func contentType(name string) string {
 	return cmp.Or(kind, "application/octet-stream")
 }
 
-func (c *call) write(to place, from source) error {
+func (c *call) write(to location, from source) error {
 	if to.local() {
 		if err := os.MkdirAll(filepath.Dir(to.key), 0o755); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (c *call) write(to place, from source) error {
 	return to.server.Put(c.ctx, to.path(), from.header, from, from.size)
 }
 
-func (c *call) transfer(from, to place) error {
+func (c *call) transfer(from, to location) error {
 	if from.local() && to.local() {
 		return fmt.Errorf("neither %s nor %s begins with a known alias: define it with mc alias set", from, to)
 	}
@@ -114,7 +114,7 @@ func (c *call) transfer(from, to place) error {
 }
 
 // transferChild copies a relative name from one directory to another.
-func (c *call) transferChild(from, to place, name string) error {
+func (c *call) transferChild(from, to location, name string) error {
 	from, fromErr := from.child(name)
 	to, toErr := to.child(name)
 	if err := errors.Join(fromErr, toErr); err != nil {
@@ -124,8 +124,8 @@ func (c *call) transferChild(from, to place, name string) error {
 }
 
 func cat(c *call) error {
-	return each(c.Words, func(arg string) error {
-		p, err := c.place(arg)
+	return forEachArg(c.Words, func(arg string) error {
+		p, err := c.parseLocation(arg)
 		if err != nil {
 			return err
 		}
@@ -140,18 +140,18 @@ func cat(c *call) error {
 }
 
 func pipe(c *call) error {
-	to, err := c.inBucket(c.Words[0])
+	to, err := c.parseInBucket(c.Words[0])
 	if err != nil {
 		return err
 	}
 	return c.write(to, source{io.NopCloser(c.Stdin), 0, client.Map{"Content-Type": contentType(to.key)}})
 }
 
-// side returns a source or target of a copy.
-func (c *call) side(arg string) (place, error) {
-	p, err := c.place(arg)
+// copyLocation returns a source or target of a copy.
+func (c *call) copyLocation(arg string) (location, error) {
+	p, err := c.parseLocation(arg)
 	if err == nil && !p.local() {
-		return c.inBucket(arg)
+		return c.parseInBucket(arg)
 	}
 	return p, err
 }
@@ -159,7 +159,7 @@ func (c *call) side(arg string) (place, error) {
 // copyObjects copies the content of a directory that is written with a trailing slash, and otherwise the directory.
 func copyObjects(c *call) error {
 	sources := c.Words[:len(c.Words)-1]
-	target, err := c.side(c.Words[len(sources)])
+	target, err := c.copyLocation(c.Words[len(sources)])
 	if err != nil {
 		return err
 	}
@@ -169,8 +169,8 @@ func copyObjects(c *call) error {
 			return err
 		}
 	}
-	return each(sources, func(arg string) error {
-		from, err := c.side(arg)
+	return forEachArg(sources, func(arg string) error {
+		from, err := c.copyLocation(arg)
 		if err != nil {
 			return err
 		}
@@ -205,7 +205,7 @@ func copyObjects(c *call) error {
 }
 
 // contains reports whether a copy from p to other would find its own results.
-func (p place) contains(other place) bool {
+func (p location) contains(other location) bool {
 	return !p.local() && p.server == other.server && p.bucket == other.bucket && strings.HasPrefix(other.asDir().key, p.asDir().key)
 }
 
@@ -217,8 +217,8 @@ func matches(pattern, name string) bool {
 
 // mirror copies what the target lacks. It deletes only after the whole source was read and copied without an error.
 func mirror(c *call) error {
-	from, fromErr := c.side(c.Words[0])
-	to, toErr := c.side(c.Words[1])
+	from, fromErr := c.copyLocation(c.Words[0])
+	to, toErr := c.copyLocation(c.Words[1])
 	if err := errors.Join(fromErr, toErr); err != nil {
 		return err
 	}
@@ -260,10 +260,10 @@ func mirror(c *call) error {
 	if err != nil || !c.Has("remove") {
 		return err
 	}
-	return each(sorted(extra), func(key string) error { return c.removeExtra(to, key) })
+	return forEachArg(sortedKeys(extra), func(key string) error { return c.removeExtra(to, key) })
 }
 
-func (c *call) removeExtra(dir place, key string) error {
+func (c *call) removeExtra(dir location, key string) error {
 	p, err := dir.child(key)
 	switch {
 	case err != nil:

@@ -14,14 +14,14 @@ import (
 
 const readyPause = 500 * time.Millisecond
 
-func (c *call) probe(p place, endpoint string) error {
-	p.server.Patience = 0
+func (c *call) probe(p location, endpoint string) error {
+	p.server.RetryTimeout = 0
 	return p.server.Do(c.ctx, client.Request{Method: "GET", Path: "minio/health/" + endpoint, Anonymous: true})
 }
 
 // ready waits without a limit: a health check has its own timeout, and a script expects a ready server afterwards.
 func ready(c *call) error {
-	p, err := c.remote(c.Words[0])
+	p, err := c.parseRemote(c.Words[0])
 	if err != nil {
 		return err
 	}
@@ -44,8 +44,8 @@ func ready(c *call) error {
 	}
 }
 
-// number returns the value of a flag, or a default.
-func (c *call) number(flag string, otherwise int) (int, error) {
+// intFlag returns the value of a flag, or a default.
+func (c *call) intFlag(flag string, otherwise int) (int, error) {
 	n, err := strconv.Atoi(cmp.Or(c.Value(flag), strconv.Itoa(otherwise)))
 	if err != nil || c.Has(flag) && n < 1 {
 		return 0, fmt.Errorf("--%s is %q: use a positive number", flag, c.Value(flag))
@@ -55,10 +55,10 @@ func (c *call) number(flag string, otherwise int) (int, error) {
 
 // ping fails if its last attempt fails.
 func ping(c *call) error {
-	p, err := c.remote(c.Words[0])
-	count, countErr := c.number("count", 0)
-	failuresMax, failuresErr := c.number("error-count", 0)
-	seconds, secondsErr := c.number("interval", 1)
+	p, err := c.parseRemote(c.Words[0])
+	count, countErr := c.intFlag("count", 0)
+	failuresMax, failuresErr := c.intFlag("error-count", 0)
+	seconds, secondsErr := c.intFlag("interval", 1)
 	if err := errors.Join(err, countErr, failuresErr, secondsErr); err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func ping(c *call) error {
 
 // info needs valid keys and a ready server, which is what scripts use it to find out.
 func info(c *call) error {
-	p, err := c.remote(c.Words[0])
+	p, err := c.parseRemote(c.Words[0])
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@ import (
 const dateLayout = "2006-01-02 15:04:05 MST"
 
 func list(c *call) error {
-	return each(c.Words, func(arg string) error {
-		p, err := c.place(arg)
+	return forEachArg(c.Words, func(arg string) error {
+		p, err := c.parseLocation(arg)
 		switch {
 		case err != nil:
 			return err
@@ -37,7 +37,7 @@ func list(c *call) error {
 	})
 }
 
-func (c *call) listLocal(p place) error {
+func (c *call) listLocal(p location) error {
 	info, err := os.Stat(p.key)
 	switch {
 	case err != nil && !strings.Contains(strings.TrimSuffix(p.key, "/"), "/"):
@@ -65,7 +65,7 @@ func (c *call) printFile(info os.FileInfo) error {
 	return c.printEntry(client.Entry{Key: info.Name(), Size: info.Size(), Modified: info.ModTime()})
 }
 
-func (c *call) listBuckets(p place) error {
+func (c *call) listBuckets(p location) error {
 	buckets, err := p.server.Buckets(c.ctx)
 	for _, b := range buckets {
 		if p.bucket = strings.TrimSuffix(b.Key, "/"); c.Has("recursive") {
@@ -78,7 +78,7 @@ func (c *call) listBuckets(p place) error {
 }
 
 // listObjects prints keys from the last slash of the prefix on, after lead.
-func (c *call) listObjects(p place, lead string) error {
+func (c *call) listObjects(p location, lead string) error {
 	dir, _ := path.Split(p.key)
 	return p.server.List(c.ctx, client.Listing{Bucket: p.bucket, Prefix: p.key, Recursive: c.Has("recursive"), Versions: c.Has("versions")}, func(e client.Entry) error {
 		if e.Key = lead + strings.TrimPrefix(e.Key, dir); e.Key == "" {
@@ -106,10 +106,10 @@ func (c *call) printEntry(e client.Entry) error {
 		result["versionId"], result["isDeleteMarker"] = e.Version, e.Marker
 		columns += e.Version + map[bool]string{false: " PUT ", true: " DEL "}[e.Marker]
 	}
-	return c.print(result, "[%s] %6s %s%s", e.Modified.Local().Format(dateLayout), size(e.Size), columns, e.Key)
+	return c.print(result, "[%s] %6s %s%s", e.Modified.Local().Format(dateLayout), formatSize(e.Size), columns, e.Key)
 }
 
-func size(n int64) string {
+func formatSize(n int64) string {
 	value, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB"}
 	for value >= 1024 && len(units) > 1 {
 		value, units = value/1024, units[1:]
@@ -121,7 +121,7 @@ func size(n int64) string {
 }
 
 func findObjects(c *call) error {
-	p, err := c.inBucket(c.Words[0])
+	p, err := c.parseInBucket(c.Words[0])
 	if err != nil {
 		return err
 	}
@@ -135,8 +135,8 @@ func findObjects(c *call) error {
 }
 
 func stat(c *call) error {
-	return each(c.Words, func(arg string) error {
-		p, err := c.remote(arg)
+	return forEachArg(c.Words, func(arg string) error {
+		p, err := c.parseRemote(arg)
 		if err != nil {
 			return err
 		}
@@ -171,9 +171,9 @@ func (c *call) printObject(name string, header http.Header) error {
 			metadata[key] = header.Get(key)
 		}
 	}
-	for _, key := range sorted(metadata) {
+	for _, key := range sortedKeys(metadata) {
 		terminal.Fprintf(&lines, "\n  %s: %s", key, metadata[key])
 	}
 	return c.print(fields{"name": name, "lastModified": date, "size": n, "etag": etag, "type": "file", "metadata": metadata},
-		"Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :%s", name, date.Local().Format(dateLayout), size(n), etag, terminal.Formatted(lines.String()))
+		"Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :%s", name, date.Local().Format(dateLayout), formatSize(n), etag, terminal.Formatted(lines.String()))
 }

@@ -23,7 +23,7 @@ type Env struct {
 	Getenv         func(string) string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	Patience       time.Duration // see client.Client
+	RetryTimeout   time.Duration // see client.Client
 	// Local returns the alias "local", which exists without being set.
 	Local func() (url string, keys sigv4.Keys)
 }
@@ -61,7 +61,7 @@ func (c *call) run(args []string) error {
 	if len(words) == 0 && (slices.Contains(args, "--version") || slices.Contains(args, "-v")) {
 		return c.print(nil, "mc of cairn-minio")
 	}
-	cmd, name := find(words)
+	cmd, name := findCommand(words)
 	if cmd == nil {
 		if len(words) == 0 || words[0] == "help" || slices.Contains(args, "--help") || slices.Contains(args, "-h") {
 			return c.help()
@@ -104,7 +104,7 @@ func IsCommand(args []string) bool {
 	if len(words) == 0 {
 		return false
 	}
-	return slices.ContainsFunc(slices.Concat(names(), slices.Collect(maps.Keys(alternatives()))), func(name string) bool {
+	return slices.ContainsFunc(slices.Concat(commandNames(), slices.Collect(maps.Keys(alternatives()))), func(name string) bool {
 		return strings.Fields(name)[0] == words[0]
 	})
 }
@@ -131,8 +131,8 @@ func (c *call) print(result fields, format string, args ...any) error {
 	return terminal.NewEncoder(c.Stdout).Encode(all)
 }
 
-// each calls do for every argument, even after a failure.
-func each(args []string, do func(arg string) error) error {
+// forEachArg calls do for every argument, even after a failure.
+func forEachArg(args []string, do func(arg string) error) error {
 	var all []error
 	for _, arg := range args {
 		if err := do(arg); err != nil {

@@ -12,8 +12,8 @@ var errNoObject = errors.New("the object does not exist")
 
 // remove deletes only objects, never local files.
 func remove(c *call) error {
-	return each(c.Words, func(arg string) error {
-		p, err := c.inBucket(arg)
+	return forEachArg(c.Words, func(arg string) error {
+		p, err := c.parseInBucket(arg)
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func remove(c *call) error {
 }
 
 // removeAll deletes the entries of a listing in the bucket of p. If selected is not nil, it chooses among them.
-func (c *call) removeAll(l client.Listing, p place, selected func(key string) bool) error {
+func (c *call) removeAll(l client.Listing, p location, selected func(key string) bool) error {
 	return p.server.List(c.ctx, l, func(e client.Entry) error {
 		if selected != nil && !selected(e.Key) {
 			return nil
@@ -47,7 +47,7 @@ func (c *call) removeAll(l client.Listing, p place, selected func(key string) bo
 	})
 }
 
-func (c *call) removeObject(p place, version string) error {
+func (c *call) removeObject(p location, version string) error {
 	r := client.Request{Method: "DELETE", Path: p.path()}
 	if version != "" {
 		r.Query = client.Map{"versionId": version}

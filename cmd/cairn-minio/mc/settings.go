@@ -19,36 +19,35 @@ import (
 	"cairn/storage/textfile"
 )
 
-// element returns an XML element with content that is XML already.
-func element(name string, content ...string) string {
+// xmlElement returns an XML element with content that is XML already.
+func xmlElement(name string, content ...string) string {
 	return "<" + name + ">" + strings.Join(content, "") + "</" + name + ">"
 }
 
-// text returns an XML element that contains text.
-func text(name, value string) string {
+func xmlText(name, value string) string {
 	var escaped strings.Builder
 	_ = xml.EscapeText(&escaped, []byte(value)) // a builder takes everything
-	return element(name, escaped.String())
+	return xmlElement(name, escaped.String())
 }
 
-func (c *call) putSetting(p place, name, document string) error {
+func (c *call) putSetting(p location, name, document string) error {
 	return p.server.Do(c.ctx, client.Request{Method: "PUT", Path: p.path(), Query: client.Map{name: ""}, Body: []byte(document)})
 }
 
-// setting decodes a setting of the bucket that the first argument names.
-func (c *call) setting(name string, out any) (place, error) {
-	p, err := c.bucket(c.Words[0])
+// getSetting decodes a setting of the bucket that the first argument names.
+func (c *call) getSetting(name string, out any) (location, error) {
+	p, err := c.parseBucket(c.Words[0])
 	if err != nil {
 		return p, err
 	}
 	return p, p.server.XML(c.ctx, client.Request{Method: "GET", Path: p.bucket, Query: client.Map{name: ""}}, out)
 }
 
-// document reads a file that a person wrote. It may be a pipe, as in <(echo ...).
-func (c *call) document(path string) (string, error) {
+// readDocument reads a file that a person wrote. It may be a pipe, as in <(echo ...).
+func (c *call) readDocument(path string) (string, error) {
 	from := c.Stdin
 	if path != "-" && path != "/dev/stdin" {
-		s, err := c.open(place{key: path})
+		s, err := c.open(location{key: path})
 		if err != nil {
 			return "", err
 		}
@@ -66,11 +65,11 @@ func (c *call) document(path string) (string, error) {
 }
 
 func (c *call) putDocument(bucket, name, file string) error {
-	p, err := c.bucket(bucket)
+	p, err := c.parseBucket(bucket)
 	if err != nil {
 		return err
 	}
-	document, err := c.document(file)
+	document, err := c.readDocument(file)
 	if err == nil {
 		err = c.putSetting(p, name, document)
 	}
@@ -85,7 +84,7 @@ func setPolicy(c *call) error { return c.putDocument(c.Words[1], "policy", c.Wor
 func setCORS(c *call) error { return c.putDocument(c.Words[0], "cors", c.Words[1]) }
 
 func getPolicy(c *call) error {
-	p, err := c.bucket(c.Words[0])
+	p, err := c.parseBucket(c.Words[0])
 	if err != nil {
 		return err
 	}
@@ -104,7 +103,7 @@ func setAnonymous(c *call) error {
 	if err != nil {
 		return err
 	}
-	p, err := c.inBucket(strings.TrimSuffix(c.Words[1], "*"))
+	p, err := c.parseInBucket(strings.TrimSuffix(c.Words[1], "*"))
 	if err == nil {
 		err = p.server.SetAnonymous(c.ctx, p.bucket, p.key, access)
 	}
@@ -115,14 +114,14 @@ func setAnonymous(c *call) error {
 }
 
 func getAnonymous(c *call) error {
-	p, err := c.inBucket(strings.TrimSuffix(c.Words[0], "*"))
+	p, err := c.parseInBucket(strings.TrimSuffix(c.Words[0], "*"))
 	if err != nil {
 		return err
 	}
 	return c.printAnonymous(p)
 }
 
-func (c *call) printAnonymous(p place) error {
+func (c *call) printAnonymous(p location) error {
 	access, err := p.server.Anonymous(c.ctx, p.bucket, p.key)
 	if err != nil {
 		return err
@@ -130,14 +129,14 @@ func (c *call) printAnonymous(p place) error {
 	return c.print(fields{"bucket": p.String(), "permission": access}, "Anonymous access to %s: %s", p, access)
 }
 
-func (c *call) putVersioning(p place, status string) error {
+func (c *call) putVersioning(p location, status string) error {
 	p.key = ""
-	return c.putSetting(p, "versioning", element("VersioningConfiguration", text("Status", status)))
+	return c.putSetting(p, "versioning", xmlElement("VersioningConfiguration", xmlText("Status", status)))
 }
 
 func setVersioning(status string) func(*call) error {
 	return func(c *call) error {
-		p, err := c.bucket(c.Words[0])
+		p, err := c.parseBucket(c.Words[0])
 		if err == nil {
 			err = c.putVersioning(p, status)
 		}
@@ -148,16 +147,16 @@ func setVersioning(status string) func(*call) error {
 	}
 }
 
-func versioning(c *call) error {
+func getVersioning(c *call) error {
 	var v struct{ Status string }
-	p, err := c.setting("versioning", &v)
+	p, err := c.getSetting("versioning", &v)
 	if err != nil {
 		return err
 	}
 	return c.printVersioning(p, v.Status)
 }
 
-func (c *call) printVersioning(p place, status string) error {
+func (c *call) printVersioning(p location, status string) error {
 	return c.print(fields{"url": p.String(), "versioning": fields{"status": status}}, "%s: versioning is %s", p, cmp.Or(strings.ToLower(status), "off"))
 }
 
@@ -167,23 +166,23 @@ func setRetention(c *call) error {
 	if mode != "GOVERNANCE" && mode != "COMPLIANCE" || validity == nil {
 		return errors.New("specify governance or compliance, and then days or years, as in 30d or 1y")
 	}
-	p, err := c.inBucket(c.Words[2])
+	p, err := c.parseInBucket(c.Words[2])
 	switch {
 	case err != nil:
 		return err
 	case c.Has("default") && p.key != "":
 		return errors.New("--default applies to a whole bucket: remove the key")
 	case c.Has("default"):
-		period := text(map[string]string{"d": "Days", "y": "Years"}[validity[2]], validity[1])
-		err = c.putSetting(p, "object-lock", element("ObjectLockConfiguration", text("ObjectLockEnabled", "Enabled"),
-			element("Rule", element("DefaultRetention", text("Mode", mode), period))))
+		period := xmlText(map[string]string{"d": "Days", "y": "Years"}[validity[2]], validity[1])
+		err = c.putSetting(p, "object-lock", xmlElement("ObjectLockConfiguration", xmlText("ObjectLockEnabled", "Enabled"),
+			xmlElement("Rule", xmlElement("DefaultRetention", xmlText("Mode", mode), period))))
 	default:
 		n, _ := strconv.Atoi(validity[1]) // digits only
 		until := time.Now().UTC().AddDate(0, 0, n)
 		if validity[2] == "y" {
 			until = time.Now().UTC().AddDate(n, 0, 0)
 		}
-		err = c.retainObjects(p, element("Retention", text("Mode", mode), text("RetainUntilDate", until.Format(time.RFC3339))))
+		err = c.retainObjects(p, xmlElement("Retention", xmlText("Mode", mode), xmlText("RetainUntilDate", until.Format(time.RFC3339))))
 	}
 	if err != nil {
 		return err
@@ -191,7 +190,7 @@ func setRetention(c *call) error {
 	return c.print(fields{"mode": mode, "validity": validity[0]}, "Retention of %s: %s for %s", p, mode, validity[0])
 }
 
-func (c *call) retainObjects(p place, document string) error {
+func (c *call) retainObjects(p location, document string) error {
 	retain := func(e client.Entry) error {
 		r := client.Request{Method: "PUT", Path: p.bucket + "/" + e.Key, Query: client.Map{"retention": ""}, Body: []byte(document)}
 		if c.Has("bypass") {
@@ -208,11 +207,11 @@ func (c *call) retainObjects(p place, document string) error {
 	return retain(client.Entry{Key: p.key})
 }
 
-func retention(c *call) error {
+func getRetention(c *call) error {
 	var lock struct {
 		Default struct{ Mode, Days, Years string } `xml:"Rule>DefaultRetention"`
 	}
-	p, err := c.setting("object-lock", &lock)
+	p, err := c.getSetting("object-lock", &lock)
 	if err != nil {
 		return err
 	}
@@ -230,28 +229,28 @@ func setEncryption(c *call) error {
 	var rule string
 	switch kind := strings.ToLower(c.Words[0]); {
 	case kind == "sse-s3" && len(c.Words) == 2:
-		rule = text("SSEAlgorithm", "AES256")
+		rule = xmlText("SSEAlgorithm", "AES256")
 	case kind == "sse-kms" && len(c.Words) == 3:
-		rule = text("SSEAlgorithm", "aws:kms") + text("KMSMasterKeyID", c.Words[1])
+		rule = xmlText("SSEAlgorithm", "aws:kms") + xmlText("KMSMasterKeyID", c.Words[1])
 	default:
 		return errors.New("specify sse-s3, or sse-kms and a key")
 	}
 	c.Words = c.Words[len(c.Words)-1:]
-	p, err := c.bucket(c.Words[0])
+	p, err := c.parseBucket(c.Words[0])
 	if err == nil {
-		err = c.putSetting(p, "encryption", element("ServerSideEncryptionConfiguration", element("Rule", element("ApplyServerSideEncryptionByDefault", rule))))
+		err = c.putSetting(p, "encryption", xmlElement("ServerSideEncryptionConfiguration", xmlElement("Rule", xmlElement("ApplyServerSideEncryptionByDefault", rule))))
 	}
 	if err != nil {
 		return err
 	}
-	return encryption(c)
+	return getEncryption(c)
 }
 
-func encryption(c *call) error {
+func getEncryption(c *call) error {
 	var e struct {
 		Algorithm string `xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
 	}
-	p, err := c.setting("encryption", &e)
+	p, err := c.getSetting("encryption", &e)
 	if err != nil {
 		return err
 	}
@@ -271,33 +270,33 @@ type rules struct {
 func addRule(c *call) error {
 	actions := ""
 	if c.Has("expire-days") {
-		actions += text("Days", c.Value("expire-days"))
+		actions += xmlText("Days", c.Value("expire-days"))
 	}
 	if c.Has("expire-delete-marker") {
-		actions += text("ExpiredObjectDeleteMarker", "true")
+		actions += xmlText("ExpiredObjectDeleteMarker", "true")
 	}
 	if actions != "" {
-		actions = element("Expiration", actions)
+		actions = xmlElement("Expiration", actions)
 	}
 	if c.Has("noncurrent-expire-days") {
-		actions += element("NoncurrentVersionExpiration", text("NoncurrentDays", c.Value("noncurrent-expire-days")))
+		actions += xmlElement("NoncurrentVersionExpiration", xmlText("NoncurrentDays", c.Value("noncurrent-expire-days")))
 	}
 	if actions == "" {
 		return errors.New("specify --expire-days, --noncurrent-expire-days or --expire-delete-marker")
 	}
 	var old rules
-	p, err := c.setting("lifecycle", &old)
+	p, err := c.getSetting("lifecycle", &old)
 	if err != nil && !s3client.HasCode(err, "NoSuchLifecycleConfiguration") {
 		return err
 	}
 	id, all := cmp.Or(c.Value("id"), strings.ToLower(rand.Text())), ""
 	for _, r := range old.Rule {
 		if r.ID != id {
-			all += element("Rule", r.XML)
+			all += xmlElement("Rule", r.XML)
 		}
 	}
-	all += element("Rule", text("ID", id), element("Filter", text("Prefix", c.Value("prefix"))), text("Status", "Enabled"), actions)
-	if err := c.putSetting(p, "lifecycle", element("LifecycleConfiguration", all)); err != nil {
+	all += xmlElement("Rule", xmlText("ID", id), xmlElement("Filter", xmlText("Prefix", c.Value("prefix"))), xmlText("Status", "Enabled"), actions)
+	if err := c.putSetting(p, "lifecycle", xmlElement("LifecycleConfiguration", all)); err != nil {
 		return err
 	}
 	return c.print(fields{"id": id}, "Added lifecycle rule %s to %s.", id, p)
@@ -305,7 +304,7 @@ func addRule(c *call) error {
 
 func listRules(c *call) error {
 	var all rules
-	_, err := c.setting("lifecycle", &all)
+	_, err := c.getSetting("lifecycle", &all)
 	for _, r := range all.Rule {
 		err = cmp.Or(err, c.print(fields{"id": r.ID, "rule": r.XML}, "%s", r.XML))
 	}

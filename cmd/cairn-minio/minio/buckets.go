@@ -87,7 +87,7 @@ func (p *plan) createBuckets(ctx context.Context, cairn string, logger *slog.Log
 	if err != nil {
 		return err
 	}
-	c.Patience = 24 * time.Hour // a large store opens slowly, and a server that fails ends the wait
+	c.RetryTimeout = 24 * time.Hour // a large store opens slowly, and a server that fails ends the wait
 	server := exec.Command(cairn, "server")
 	server.Stderr = stderr
 	server.Env = p.environ(map[string]string{"CAIRN_LISTEN": addresses[0], "CAIRN_ADMIN_LISTEN": addresses[1], "CAIRN_CONSOLE_LISTEN": "off",

@@ -17,14 +17,14 @@ func (p *plan) directories(words []string) (dirs []string, err error) {
 		words = strings.Fields(p.vars.get("MINIO_VOLUMES", "MINIO_DATA_DIR"))
 	}
 	if p.vars.get("MINIO_DISTRIBUTED_NODES") != "" {
-		return nil, severalNodes("MINIO_DISTRIBUTED_NODES")
+		return nil, severalNodesError("MINIO_DISTRIBUTED_NODES")
 	}
 	if len(words) == 0 {
 		words = []string{p.defaultDirectory()}
 	}
 	for _, word := range words {
 		if strings.Contains(word, "://") {
-			return nil, severalNodes(word)
+			return nil, severalNodesError(word)
 		}
 		if dirs, err = expand(dirs, word); err != nil {
 			return nil, err
@@ -46,7 +46,7 @@ func (p *plan) defaultDirectory() string {
 	return filepath.Join(p.vars.root, "data")
 }
 
-func severalNodes(source string) error {
+func severalNodesError(source string) error {
 	return fmt.Errorf("%s describes a cluster, but this image runs a single node. Name only local directories, as in server /data, "+
 		"or create a cluster with the image cairn (docs/cluster.md)", source)
 }

@@ -208,7 +208,7 @@ func (p *plan) report(logger *slog.Logger) {
 	if p.settings["CAIRN_ROOT_SECRET_KEY"] == defaultKey {
 		logger.Warn("default credentials in use, which anyone can guess: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
 	}
-	if names := p.vars.unread(); len(names) > 0 {
+	if names := p.vars.unused(); len(names) > 0 {
 		logger.Warn("variables have no effect in cairn", "names", strings.Join(names, " "), "read", "docs/minio-image.md")
 	}
 	if len(p.occupied) > 0 {

@@ -114,7 +114,7 @@ func TestVariablesWithoutEffectAreListed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := p.vars.unread(); !slices.Equal(got, []string{"MINIO_DOMAIN", "MINIO_KMS_SECRET_KEY", "MINIO_UPDATE"}) {
+	if got := p.vars.unused(); !slices.Equal(got, []string{"MINIO_DOMAIN", "MINIO_KMS_SECRET_KEY", "MINIO_UPDATE"}) {
 		t.Errorf("the unread variables are %q, want MINIO_DOMAIN, MINIO_KMS_SECRET_KEY and MINIO_UPDATE", got)
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"cairn/s3api/sigv4"
 )
 
-// published is the configuration file by which other commands in the container find the server. JSON is a subset of
-// YAML, so cairn reads it. The image points CAIRN_CONFIG to /dev/shm, which is in memory, and writable for every user
-// even if the container is read-only.
-type published struct {
+// publishedConfig is the configuration file by which other commands in the container find the server. JSON is a subset
+// of YAML, so cairn reads it. The image points CAIRN_CONFIG to /dev/shm, which is in memory, and writable for every
+// user even if the container is read-only.
+type publishedConfig struct {
 	DataDir     string `json:"data-dir"`
 	Listen      string `json:"listen"`
 	AdminListen string `json:"admin-listen"`
@@ -39,13 +39,13 @@ func (p *plan) publish() error {
 	out := json.NewEncoder(f)
 	out.SetEscapeHTML(false)
 	out.SetIndent("", "  ")
-	return out.Encode(published{s["CAIRN_DATA_DIR"], s["CAIRN_LISTEN"], s["CAIRN_ADMIN_LISTEN"], s["CAIRN_REGION"],
+	return out.Encode(publishedConfig{s["CAIRN_DATA_DIR"], s["CAIRN_LISTEN"], s["CAIRN_ADMIN_LISTEN"], s["CAIRN_REGION"],
 		s["CAIRN_TLS_CERT"], s["CAIRN_TLS_KEY"], s["CAIRN_ROOT_ACCESS_KEY"], s["CAIRN_ROOT_SECRET_KEY"]})
 }
 
 // Local returns the URL and the keys of the server in this container. Without one, it returns only the usual URL.
 func Local() (url string, keys sigv4.Keys) {
-	var p published
+	var p publishedConfig
 	if path := os.Getenv("CAIRN_CONFIG"); isPublished(path) {
 		if data, err := os.ReadFile(path); err == nil {
 			_ = json.Unmarshal(data, &p) // incomplete while the server starts

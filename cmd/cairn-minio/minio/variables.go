@@ -112,8 +112,8 @@ func (v variables) credentials() (user, password string, err error) {
 // servicePattern matches the variables that Kubernetes sets for a service whose name begins with minio.
 const servicePattern = `_SERVICE_(HOST|PORT)|_PORT(_\d+_(TCP|UDP).*)?$`
 
-// unread returns the names of the MINIO_ variables that had no effect.
-func (v variables) unread() (names []string) {
+// unused returns the names of the MINIO_ variables that had no effect.
+func (v variables) unused() (names []string) {
 	service := regexp.MustCompile(servicePattern)
 	for name, value := range v.values {
 		if strings.HasPrefix(name, "MINIO_") && value != "" && !v.read[name] && !service.MatchString(name) {

@@ -5,17 +5,17 @@ import { expired, lines, query, s3xml, stream } from './api.js';
 import { text } from './xml.js';
 import { button, dialog, field, form, shown } from './ui.js';
 import { bytes, count, plural } from './format.js';
-import { allOf, can, inFolder, offer, restoring } from './rights.js';
+import { allOf, can, inFolder, offer, restorePermission } from './rights.js';
 
-// sweep runs one of the server's operations on everything below a prefix (see Empty in empty.go) and returns what was done. With file, prefix is the key of one file. If the session expires, it continues after a new sign-in.
-export async function sweep(what, bucket, prefix, { since, told, signal, file } = {}) {
+// sweep runs one of the server's operations on everything below a prefix (see EmptyRequest in empty.go) and returns what was done. With file, prefix is the key of one file. If the session expires, it continues after a new sign-in.
+export async function sweep(what, bucket, prefix, { since, onProgress, signal, file } = {}) {
   const byCopy = what === 'restore' && !await can('s3:DeleteObjectVersion', file ? { bucket, key: prefix } : inFolder(bucket, prefix));
   const sum = { done: 0, bytes: 0, failed: 0, why: '', since };
   for (;;) {
     let now = {};
     const add = () => { sum.done += now.done || 0; sum.bytes += now.bytes || 0; sum.failed += now.failed || 0; sum.why ||= now.why || ''; };
     try {
-      await stream('POST', 'empty', (line) => { now = line; if (what === 'delete') sum.since ||= line.since; if (told) told(sum.done + line.done); }, { body: JSON.stringify({ bucket, prefix, what, since, by_copy: byCopy, one_file: file }), signal });
+      await stream('POST', 'empty', (line) => { now = line; if (what === 'delete') sum.since ||= line.since; if (onProgress) onProgress(sum.done + line.done); }, { body: JSON.stringify({ bucket, prefix, what, since, by_copy: byCopy, one_file: file }), signal });
       add();
       return sum;
     } catch (err) {
@@ -39,8 +39,8 @@ export async function undoSince(bucket, prefix, { since, done }) {
   return (await deletions(bucket, prefix, since)).find((d) => (files += d.files) >= done)?.since || since;
 }
 
-// counted returns the totals of a bucket from its counters, or null if the user can't view them.
-export async function counted(bucket) {
+// bucketTotals returns the totals of a bucket from its counters, or null if the user can't view them.
+export async function bucketTotals(bucket) {
   const sum = { objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0 };
   if (!await can('cairn:GetUsage', { bucket })) return null;
   try {
@@ -58,8 +58,8 @@ export async function versioning(bucket) {
   return s3xml('GET', { bucket, ask: { versioning: '' } }).then((v) => text(v, 'Status') || 'Off', (err) => (err.status === 403 ? '' : Promise.reject(err)));
 }
 
-// emptying is the action for can of emptying a bucket.
-export const emptying = (bucket) => allOf(['s3:DeleteObject', inFolder(bucket, '')], ['s3:ListBucket', { bucket }]);
+// emptyPermission is the action for can of emptying a bucket.
+export const emptyPermission = (bucket) => allOf(['s3:DeleteObject', inFolder(bucket, '')], ['s3:ListBucket', { bucket }]);
 
 // emptyBucket opens the dialog for emptying a bucket; done is called after each change.
 export function emptyBucket(bucket, done, first) {
@@ -67,7 +67,7 @@ export function emptyBucket(bucket, done, first) {
   dialog(`Empty ${bucket}`, (d) => {
     const body = h('div', null, h('p', { class: 'quiet' }, 'Calculating…'));
     const ofVersions = can(allOf(['s3:DeleteObjectVersion', inFolder(bucket, '')], ['s3:ListBucketVersions', { bucket }]));
-    Promise.all([counted(bucket), versioning(bucket), ofVersions]).then(([sum, state, destroys]) => plan(body, d, { bucket, sum, kept: state === 'Enabled', destroys, done, first, stop }), (err) => fill(body, h('p', { class: 'problem' }, err.message)));
+    Promise.all([bucketTotals(bucket), versioning(bucket), ofVersions]).then(([sum, state, destroys]) => plan(body, d, { bucket, sum, kept: state === 'Enabled', destroys, done, first, stop }), (err) => fill(body, h('p', { class: 'problem' }, err.message)));
     return body;
   }, { onclose: () => stop.abort() });
 }
@@ -105,16 +105,16 @@ async function run(body, d, of, what, undo) {
   const bar = h('progress', { max: '1', aria: { label: 'Progress' } });
   const line = h('p', null, 'Starting…');
   fill(body, line, bar, h('footer', null, button('Stop', () => d.close())));
-  const told = (n) => {
+  const onProgress = (n) => {
     const part = total ? `${count(n)} of about ${count(total)}` : count(n);
     fill(line, what === 'restore' ? `Restored ${part}` : `Deleted ${part}`);
     if (total) bar.value = Math.min(1, n / total);
   };
   try {
-    const was = await sweep(what, bucket, '', { since: undo && await undoSince(bucket, '', undo), told, signal: stop.signal });
+    const was = await sweep(what, bucket, '', { since: undo && await undoSince(bucket, '', undo), onProgress, signal: stop.signal });
     const result = what === 'restore' ? `Restored ${plural(was.done, 'file')}.` : `Deleted ${plural(was.done, what === 'delete' ? 'file' : 'version')}.`;
     fill(body, h('p', { role: 'status' }, result), was.failed > 0 && h('p', { class: 'problem' }, what === 'restore' ? `${plural(was.failed, 'file')} could not be restored:` : `${plural(was.failed, 'version')} could not be deleted:`, ' ', shown(was.why)),
-      h('footer', null, what === 'delete' && kept && was.done > 0 && offer(button('Undo', () => run(body, d, of, 'restore', was), { icon: 'history' }), restoring(inFolder(bucket, ''))), button('Close', () => d.close(), { kind: 'main' })));
+      h('footer', null, what === 'delete' && kept && was.done > 0 && offer(button('Undo', () => run(body, d, of, 'restore', was), { icon: 'history' }), restorePermission(inFolder(bucket, ''))), button('Close', () => d.close(), { kind: 'main' })));
   } catch (err) {
     if (err.name !== 'AbortError') fill(body, h('p', { class: 'problem' }, err.message), h('footer', null, button('Close', () => d.close())));
   }

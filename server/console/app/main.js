@@ -4,7 +4,7 @@ import { h, fill, icon, logo } from './dom.js';
 import { call, onExpired } from './api.js';
 import { button, oops, say } from './ui.js';
 import { link, me } from './route.js';
-import { offer, trust } from './rights.js';
+import { offer, setRootAccess } from './rights.js';
 import { again, cameBack, hidden, hint, signedInAside, signInPage, tellHow } from './signin.js';
 
 // Pages are loaded when the user first opens them. The last part is the permission that a page needs.
@@ -113,7 +113,7 @@ function known(now) {
   hint('known', 1, (new Date(now.until) - Date.now()) / 1000);
   if (me.arn && me.arn !== now.arn) { location.reload(); return; }
   Object.assign(me, now);
-  trust(me.root && me.account === 'root');
+  setRootAccess(me.root && me.account === 'root');
   who.title = me.arn;
   fill(who, h('strong', null, me.name), h('small', null, me.root ? 'Full access' : me.account === 'root' ? 'User' : `User in account ${me.account}`));
 }

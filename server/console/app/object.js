@@ -7,7 +7,7 @@ import { ask, badge, button, dialog, field, form, menu, oops, panel, say, shown,
 import { changeForm, Resource, setting } from './changes.js';
 import { bytes, when } from './format.js';
 import { preview } from './preview.js';
-import { allOf, can, offer, restoring } from './rights.js';
+import { allOf, can, offer, restorePermission } from './rights.js';
 import { share } from './share.js';
 import { sweep } from './empty.js';
 
@@ -197,7 +197,7 @@ async function versions(body, of) {
     const latest = text(v, 'IsLatest') === 'true';
     return h('li', null, h('div', null, h('strong', null, when(text(v, 'LastModified'))), ' ', latest && badge('current', 'good'), gone && badge('deleted', 'bad'),
       h('br'), h('small', { class: 'quiet' }, gone ? 'delete marker' : `${bytes(Number(text(v, 'Size')))} · ${text(v, 'StorageClass')}`)),
-    h('div', { class: 'row' }, gone && latest && offer(button('Restore', () => act(undelete, 'Object restored'), { small: true }), restoring(at)),
+    h('div', { class: 'row' }, gone && latest && offer(button('Restore', () => act(undelete, 'Object restored'), { small: true }), restorePermission(at)),
       !gone && offer(h('a', { class: 'button plain only small', href: fileURL(of.bucket, of.key, { version: id }), download: true, title: 'Download this version', aria: { label: 'Download this version' } }, icon('download')), 's3:GetObjectVersion', at),
       !gone && !latest && offer(button('Restore this version', () => act(() => copy({ bucket: of.bucket, key: of.key, version: id, to: of.key }), 'Version restored'), { icon: 'history', only: true, small: true, kind: 'plain' }), allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])),
       offer(button('Delete this version permanently', () => ask('Delete this version permanently?', 'You can’t restore it.', 'Delete', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Deleted')), { icon: 'trash', only: true, small: true, kind: 'plain' }), 's3:DeleteObjectVersion', at)));

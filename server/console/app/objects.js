@@ -10,9 +10,9 @@ import { go, link } from './route.js';
 import { add, dropped, onUploaded } from './uploads.js';
 import { afterDelete, details } from './object.js';
 import { allLinks, share } from './share.js';
-import { emptyBucket, emptying, sweep, undoSince, versioning } from './empty.js';
+import { emptyBucket, emptyPermission, sweep, undoSince, versioning } from './empty.js';
 import { chooseDeletions, isDeleted } from './restore.js';
-import { can, inFolder, offer, restoring } from './rights.js';
+import { can, inFolder, offer, restorePermission } from './rights.js';
 
 // The first page is small, so that a bucket opens fast, whatever its size. Rows requests the next ones.
 const pageFirst = 200, pageNext = 1000;
@@ -122,7 +122,7 @@ class Browser {
       { label: 'Share links…', icon: 'link', act: allLinks },
       { label: 'Storage usage', icon: 'usage', act: () => go('usage', bucket, prefix && { p: prefix }) },
       { label: 'Bucket settings', icon: 'settings', act: () => go('settings', bucket), needs: ['s3:GetLifecycleConfiguration', { bucket }] },
-      { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(bucket, reload), needs: [emptying(bucket)] },
+      { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(bucket, reload), needs: [emptyPermission(bucket)] },
       { label: 'Delete bucket…', icon: 'trash', bad: true, act: () => this.dropBucket(), needs: ['s3:DeleteBucket', { bucket }] },
     ]));
   }
@@ -300,7 +300,7 @@ class Browser {
         item.class && item.class !== 'STANDARD' && h('span', { class: 'badge' }, item.class.replace(/_/g, ' ').toLowerCase())),
       h('span', { role: 'cell', class: 'num' }, item.gone ? h('span', { class: 'quiet' }, 'deleted') : item.folder ? '' : bytes(item.size)),
       h('span', { role: 'cell', class: 'wide-only quiet', onpointerenter: (e) => { if (item.changed) e.target.title = when(item.changed); } }, item.changed ? ago(item.changed) : ''),
-      h('span', { role: 'cell', class: 'end' }, item.gone ? offer(button(`Restore ${label}`, () => this.restore([item]), { icon: 'history', only: true, small: true, kind: 'plain' }), this.may(restoring, item))
+      h('span', { role: 'cell', class: 'end' }, item.gone ? offer(button(`Restore ${label}`, () => this.restore([item]), { icon: 'history', only: true, small: true, kind: 'plain' }), this.may(restorePermission, item))
         : offer(h('a', { class: 'button plain only small', href: item.folder ? zipURL(this.bucket, item.key) : fileURL(this.bucket, item.key), download: true, title: 'Download', aria: { label: `Download ${label}` } }, icon('download')), this.may('s3:GetObject', item))));
   }
 
@@ -327,7 +327,7 @@ class Browser {
     fill(this.bar, h('strong', null, `${count(picked.length)} selected`),
       !gone && one && offer(button('Download', () => this.download(picked), { icon: 'download', small: true }), this.may('s3:GetObject', one)),
       !gone && picked.length === 1 && offer(button('Share', () => share(this.bucket, one.key, one.folder), { icon: 'link', small: true }), this.may('s3:GetObject', one)),
-      (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.restore(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restoring, one)),
+      (gone || this.deleted.checked && picked.some((i) => i.folder)) && offer(button('Restore', () => this.restore(picked.filter((i) => i.gone || i.folder)), { icon: 'history', small: true }), this.may(restorePermission, one)),
       !gone && one && offer(button('Delete', () => this.remove(picked), { icon: 'trash', small: true, kind: 'danger' }), this.may('s3:DeleteObject', one)),
       picked.length < this.items.length && button(this.next ? `Select first ${total}` : `Select all ${total}`, () => this.mark(this.items, true), { small: true, kind: 'plain' }),
       button('Clear selection', () => this.mark(picked, false), { small: true, kind: 'plain' }));
@@ -345,18 +345,18 @@ class Browser {
     const effects = [afterDelete(this.versioned)];
     if (picked.some((i) => i.folder)) effects.unshift('Folders are deleted with all files in them.');
     ask(`Delete ${plural(picked.length, 'entry', 'entries')}?`, effects.join(' '), 'Delete', async () => {
-      const told = (done) => fill(this.note, `Deleted ${count(done)}…`);
-      let n = await removeAll(this.bucket, picked.filter((i) => !i.folder), told);
+      const onProgress = (done) => fill(this.note, `Deleted ${count(done)}…`);
+      let n = await removeAll(this.bucket, picked.filter((i) => !i.folder), onProgress);
       const sweeps = new Map();
       for (const f of picked.filter((i) => i.folder)) {
-        const was = await sweep('delete', this.bucket, f.key, { told: (done) => told(n + done) });
+        const was = await sweep('delete', this.bucket, f.key, { onProgress: (done) => onProgress(n + done) });
         if (was.failed) throw new Error(was.why);
         sweeps.set(f.key, was);
         n += was.done;
       }
       this.chosen.clear();
       await this.load(true);
-      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: offer(button('Undo', () => this.undelete(picked, (folder) => undoSince(this.bucket, folder, sweeps.get(folder))), { small: true }), this.may(restoring, picked[0])) } : {});
+      say(`Deleted ${plural(n, 'file')}`, this.versioned ? { action: offer(button('Undo', () => this.undelete(picked, (folder) => undoSince(this.bucket, folder, sweeps.get(folder))), { small: true }), this.may(restorePermission, picked[0])) } : {});
     });
   }
 
@@ -369,7 +369,7 @@ class Browser {
     try {
       let n = 0;
       for (const item of items) {
-        const was = await sweep('restore', this.bucket, item.key, { file: !item.folder, since: item.folder ? await since(item.key) : undefined, told: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
+        const was = await sweep('restore', this.bucket, item.key, { file: !item.folder, since: item.folder ? await since(item.key) : undefined, onProgress: (done) => fill(this.note, `Restored ${count(n + done)}…`) });
         if (was.failed) throw new Error(was.why);
         n += was.done;
       }
@@ -426,10 +426,10 @@ function saveTogether(chosen) {
 const unwritable = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/;
 
 // removeAll deletes objects, a thousand at a time.
-async function removeAll(bucket, picked, told) {
+async function removeAll(bucket, picked, onProgress) {
   let done = 0;
   const drop = async (some) => {
-    for (const key of some.filter((k) => unwritable.test(k))) { await s3('DELETE', { bucket, key }); told(++done); }
+    for (const key of some.filter((k) => unwritable.test(k))) { await s3('DELETE', { bucket, key }); onProgress(++done); }
     const keys = some.filter((k) => !unwritable.test(k));
     if (!keys.length) return;
     const doc = await s3xml('POST', { bucket, ask: { delete: '' }, body: x('Delete', x('Quiet', 'true'), keys.map((k) => x('Object', x('Key', k)))) });
@@ -438,7 +438,7 @@ async function removeAll(bucket, picked, told) {
       const first = `${text(failed[0], 'Key')}: ${text(failed[0], 'Message')}`;
       throw new Error(failed.length > 1 ? `${first} (and ${failed.length - 1} more)` : first);
     }
-    told(done += keys.length);
+    onProgress(done += keys.length);
   };
   const keys = picked.filter((i) => !i.gone).map((i) => i.key);
   for (let i = 0; i < keys.length; i += 1000) await drop(keys.slice(i, i + 1000));

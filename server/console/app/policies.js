@@ -12,11 +12,11 @@ const versionsMax = 5; // of a managed policy in IAM
 const example = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: ['s3:ListBucket', 's3:GetObject'], Resource: ['arn:aws:s3:::BUCKET', 'arn:aws:s3:::BUCKET/*'] }] });
 
 // iamName returns the name that a user typed. If IAM would reject it, the error suggests another one.
-export function iamName(typed, most = 128) {
+export function iamName(typed, lengthMax = 128) {
   const name = typed.trim();
-  if (/^[\w+=,.@-]+$/.test(name) && name.length <= most) return name;
-  const other = name.normalize('NFKD').toLowerCase().replace(/[\u0300-\u036f]/g, '').replace(/ß/g, 'ss').replace(/[^\w+=,.@-]+/g, '.').replace(/^\.+|\.+$/g, '').slice(0, most);
-  throw new Error(`Use up to ${most} letters, digits and the characters + = , . @ _ -, without spaces or accents.${other && ` For example: ${other}`}`);
+  if (/^[\w+=,.@-]+$/.test(name) && name.length <= lengthMax) return name;
+  const other = name.normalize('NFKD').toLowerCase().replace(/[\u0300-\u036f]/g, '').replace(/ß/g, 'ss').replace(/[^\w+=,.@-]+/g, '.').replace(/^\.+|\.+$/g, '').slice(0, lengthMax);
+  throw new Error(`Use up to ${lengthMax} letters, digits and the characters + = , . @ _ -, without spaces or accents.${other && ` For example: ${other}`}`);
 }
 
 function checked(source) {

@@ -5,10 +5,10 @@ import { call } from './api.js';
 const known = new Map();
 let everything = false;
 let waiting = null;
-const questionsMost = 200; // of one request
+const queriesMax = 200; // of one request
 
-// trust is for the root account of the store, which is allowed to do everything.
-export function trust(all) {
+// setRootAccess is for the root account of the store, which is allowed to do everything.
+export function setRootAccess(all) {
   everything = all;
   known.clear();
 }
@@ -20,7 +20,7 @@ export function can(action, { bucket, key, prefix, user } = {}) {
   const question = { action, bucket, key, prefix, user };
   const id = JSON.stringify(question);
   if (!known.has(id)) {
-    if (!waiting || waiting.questions.length === questionsMost) {
+    if (!waiting || waiting.questions.length === queriesMax) {
       waiting = { questions: [] };
       const batch = waiting;
       batch.answer = Promise.resolve().then(async () => {
@@ -43,8 +43,8 @@ export const anyOf = (...list) => async () => (await answers(list)).some(Boolean
 // inFolder names a file that stands for all files of a folder.
 export const inFolder = (bucket, prefix) => ({ bucket, key: prefix + 'file' });
 
-// restoring is the action of restoring a deleted file: by removing its delete marker, or by copying its last version.
-export const restoring = (at) => anyOf(['s3:DeleteObjectVersion', at], [allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])]);
+// restorePermission is the action of restoring a deleted file: by removing its delete marker, or by copying its last version.
+export const restorePermission = (at) => anyOf(['s3:DeleteObjectVersion', at], [allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])]);
 
 // offer hides an element unless the user is allowed to perform its action. needs are the arguments of can.
 export function offer(el, ...needs) {

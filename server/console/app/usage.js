@@ -6,11 +6,11 @@ import { all, text } from './xml.js';
 import { button, card, oops, shown } from './ui.js';
 import { bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './route.js';
-import { counted, emptyBucket, emptying } from './empty.js';
+import { bucketTotals, emptyBucket, emptyPermission } from './empty.js';
 import { showIncomplete } from './incomplete.js';
 import { offer } from './rights.js';
 
-export const page = (at) => (at.name ? ofBucket(at.name, at.params.p || '') : ofStore());
+export const page = (at) => (at.name ? bucketUsage(at.name, at.params.p || '') : storeUsage());
 
 // share is a bar that shows a part of a whole.
 const share = (part, whole) => h('span', { class: 'share', aria: { hidden: 'true' } }, h('span', { style: { width: Math.max(part ? 1 : 0, 100 * part / (whole || 1)) + '%' } }));
@@ -21,8 +21,8 @@ const table = (label, first, rows) => h('table', { class: 'list usage', aria: { 
 const row = (name, size, whole, files, previous) => h('tr', null, h('th', { scope: 'row' }, name, share(size, whole)), h('td', { class: 'num' }, bytes(size), h('small', { class: 'quiet wide-only' }, ' ' + percent(whole ? size / whole : 0))),
   h('td', { class: 'num wide-only' }, files), h('td', { class: 'num wide-only' }, previous));
 
-// ofStore lists the buckets with their sizes. These come from counters, so no objects are listed.
-async function ofStore() {
+// storeUsage lists the buckets with their sizes. These come from counters, so no objects are listed.
+async function storeUsage() {
   const found = [];
   const take = (line) => {
     if (!line.bucket || line.bucket.deleted) return;
@@ -48,7 +48,7 @@ const ages = { 30: 'Up to 1 month', 180: '1 to 6 months', 365: '6 to 12 months',
 
 const previous = (part) => (part.previous ? `${count(part.previous)} (${bytes(part.previous_bytes)})` : '0');
 
-async function ofBucket(bucket, prefix) {
+async function bucketUsage(bucket, prefix) {
   const [note, unfinished, uploads] = [h('span'), h('span'), h('div', { class: 'below' })];
   const reload = () => dispatchEvent(new HashChangeEvent('hashchange'));
   const parts = h('div');
@@ -58,7 +58,7 @@ async function ofBucket(bucket, prefix) {
   const el = h('div', { class: 'page' }, offer(h('p', { class: 'up' }, h('a', { href: prefix ? link('usage', bucket, up && { p: up + '/' }) : link('usage') }, icon('back'), prefix ? 'Parent folder' : 'All buckets')),
     ...(prefix ? ['s3:ListBucket', { bucket, prefix: up && up + '/' }] : ['cairn:GetUsage'])),
     h('div', { class: 'head' }, h('div', null, h('h1', null, shown(bucket + (prefix && '/' + prefix))), h('p', { class: 'quiet' }, note, unfinished)), h('div', { class: 'row' }, halt, h('a', { class: 'button', href: link('b', bucket, prefix && { p: prefix }) }, 'Show files'),
-      !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, reload), { icon: 'trash' }), emptying(bucket)))), parts, uploads);
+      !prefix && offer(button('Empty bucket…', () => emptyBucket(bucket, reload), { icon: 'trash' }), emptyPermission(bucket)))), parts, uploads);
   const draw = (l) => {
     if (!el.isConnected && drawn) { stop.abort(); return; }
     drawn = el.isConnected;
@@ -71,7 +71,7 @@ async function ofBucket(bucket, prefix) {
     h('h2', { class: 'apart' }, 'By age'), table('Storage usage by age', 'Last changed', l.ages.map((a) => row(ages[a.name], a.bytes + a.previous_bytes, whole, count(a.objects), previous(a)))));
   };
   let drawn = false;
-  if (!prefix) counted(bucket).then((sum) => fill(unfinished, sum?.uploads > 0 && `, plus ${incomplete(sum.uploads, sum.uploadBytes)}`), oops);
+  if (!prefix) bucketTotals(bucket).then((sum) => fill(unfinished, sum?.uploads > 0 && `, plus ${incomplete(sum.uploads, sum.uploadBytes)}`), oops);
   showIncomplete(uploads, bucket, prefix, reload, stop.signal).catch(oops);
   fill(note, 'Calculating…');
   stream('GET', 'usage?' + query({ bucket, prefix }), draw, { signal: stop.signal }).catch((err) => { if (err.name !== 'AbortError') { fill(note, h('span', { class: 'problem' }, err.message)); if (err.status === 0) oops(err); } }).finally(() => halt.remove());

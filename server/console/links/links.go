@@ -39,7 +39,7 @@ import (
 
 // Limits of links.
 const (
-	LastsMax     = 366 * 24 * time.Hour
+	LifetimeMax  = 366 * 24 * time.Hour
 	ownMax       = 1000   // of one creator
 	storeMax     = 10_000 // of the whole store
 	nameBytesMax = 1024
@@ -87,8 +87,8 @@ func (l *Link) bucketReplaced(r sysstate.Reader) (bool, error) {
 	}
 }
 
-// visitors returns the session with which visitors act.
-func (l *Link) visitors() *credentials.Session {
+// visitorSession returns the session with which visitors act.
+func (l *Link) visitorSession() *credentials.Session {
 	session := l.Session
 	session.MarkLink(l.Created)
 	return &session
@@ -126,12 +126,12 @@ type Config struct {
 type Store struct {
 	cfg Config
 
-	turn   *semaphore.Weighted // held while credentials are issued; it protects issued
-	issued map[string]issued   // by the links' IDs
+	issueLock *semaphore.Weighted   // held while credentials are issued; it protects issued
+	issued    map[string]issuedKeys // by the links' IDs
 }
 
-// issued are the credentials that visitors of a link share.
-type issued struct {
+// issuedKeys are the credentials that visitors of a link share.
+type issuedKeys struct {
 	keys  sigv4.Keys
 	until time.Time // then, new ones are issued
 }
@@ -144,7 +144,7 @@ func New(cfg Config) *Store {
 	if cfg.StoreMax == 0 {
 		cfg.StoreMax = storeMax
 	}
-	return &Store{cfg: cfg, turn: semaphore.NewWeighted(1), issued: map[string]issued{}}
+	return &Store{cfg: cfg, issueLock: semaphore.NewWeighted(1), issued: map[string]issuedKeys{}}
 }
 
 const (
@@ -160,7 +160,7 @@ func IDOf(token string) string { return token[:min(len(token), idChars)] }
 // Create stores a link to what l names, with the permissions of a session. It returns the link with its token, which is
 // not stored. Errors: InvalidArgument; EntityTooLarge: there are too many links.
 func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Duration) (Link, string, error) {
-	if lasts < time.Minute || lasts > LastsMax {
+	if lasts < time.Minute || lasts > LifetimeMax {
 		return l, "", errs.New(errs.InvalidArgument, operation, "", "a link is valid for one minute to one year: choose another expiration date")
 	}
 	if l.Bucket == "" || strings.Contains(l.Bucket, "/") || l.Key == "" && !l.Folder || len(l.Key) > nameBytesMax || l.Folder && l.Version != "" {
@@ -178,7 +178,7 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 	l.Until = l.Created.Add(lasts)
 	if err = s.add(ctx, &l, nil); errs.Is(err, errs.EntityTooLarge) {
 		var ended map[string]bool
-		if _, ended, err = s.survey(ctx, func(*Link) bool { return true }); err == nil {
+		if _, ended, err = s.partition(ctx, func(*Link) bool { return true }); err == nil {
 			err = s.add(ctx, &l, ended)
 		}
 	}
@@ -188,7 +188,7 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 // add stores a link within the limits. It removes expired links, and those whose IDs are in ended.
 func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
-		all, err := read(t)
+		all, err := readLinks(t)
 		if err != nil {
 			return err
 		}
@@ -225,8 +225,8 @@ func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
 	})
 }
 
-// read returns all links. It skips damaged rows: they open nothing.
-func read(t *rows.Tx) (all []Link, err error) {
+// readLinks returns all links. It skips damaged rows: they open nothing.
+func readLinks(t *rows.Tx) (all []Link, err error) {
 	for after, more := "", true; more; {
 		var page []sysstate.Identity
 		if page, more, err = t.Reader.IdentityPage(prefix, after, 1000); err != nil {
@@ -249,18 +249,18 @@ func (s *Store) List(ctx context.Context, by sigv4.Keys, scope Scope) ([]Link, e
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := s.survey(ctx, func(l *Link) bool { return mayManage(&session, scope, l) && !s.expired(l) })
+	all, _, err := s.partition(ctx, func(l *Link) bool { return mayManage(&session, scope, l) && !s.expired(l) })
 	slices.SortStableFunc(all, func(a, b Link) int { return b.Created.Compare(a.Created) })
 	return all, err
 }
 
-// survey divides the selected links into those that remain, and the IDs of those that have ended with their creators
+// partition divides the selected links into those that remain, and the IDs of those that have ended with their creators
 // or buckets.
-func (s *Store) survey(ctx context.Context, selected func(*Link) bool) (remaining []Link, ended map[string]bool, err error) {
+func (s *Store) partition(ctx context.Context, selected func(*Link) bool) (remaining []Link, ended map[string]bool, err error) {
 	var all []Link
 	err = s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		ended = map[string]bool{}
-		all, err = read(rows.New(r, operation))
+		all, err = readLinks(rows.New(r, operation))
 		all = slices.DeleteFunc(all, func(l Link) bool { return !selected(&l) })
 		for i := 0; i < len(all) && err == nil; i++ {
 			ended[all[i].ID], err = all[i].bucketReplaced(r)
@@ -271,7 +271,7 @@ func (s *Store) survey(ctx context.Context, selected func(*Link) bool) (remainin
 		if ended[l.ID] {
 			continue
 		}
-		switch _, err := s.cfg.Sessions.Identity(ctx, l.visitors()); {
+		switch _, err := s.cfg.Sessions.Identity(ctx, l.visitorSession()); {
 		case errs.Is(err, errs.NotFound):
 			ended[l.ID] = true
 		case err == nil, errs.Is(err, errs.AccessDenied), errs.Is(err, errs.Corrupt):
@@ -348,19 +348,19 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 }
 
 const (
-	keysLast  = 12 * time.Hour // a download may take that long
-	keysShare = time.Hour
-	issuedMax = 1000
+	keysLifetime  = 12 * time.Hour // a download may take that long
+	keysReuseTime = time.Hour
+	issuedMax     = 1000
 )
 
 // keys returns credentials for a link. Visitors share them for a while, because the store remembers only a limited
 // number of issued sessions.
 func (s *Store) keys(ctx context.Context, l *Link) (sigv4.Keys, error) {
 	now := s.cfg.Now()
-	if err := s.turn.Acquire(ctx, 1); err != nil {
+	if err := s.issueLock.Acquire(ctx, 1); err != nil {
 		return sigv4.Keys{}, err
 	}
-	defer s.turn.Release(1)
+	defer s.issueLock.Release(1)
 	if k, ok := s.issued[l.ID]; ok && now.Before(k.until) {
 		return k.keys, nil
 	}
@@ -368,17 +368,17 @@ func (s *Store) keys(ctx context.Context, l *Link) (sigv4.Keys, error) {
 	if err != nil {
 		return sigv4.Keys{}, err
 	}
-	maps.DeleteFunc(s.issued, func(_ string, k issued) bool { return !now.Before(k.until) })
+	maps.DeleteFunc(s.issued, func(_ string, k issuedKeys) bool { return !now.Before(k.until) })
 	if len(s.issued) >= issuedMax {
 		clear(s.issued)
 	}
-	s.issued[l.ID] = issued{k, now.Add(keysShare)}
+	s.issued[l.ID] = issuedKeys{k, now.Add(keysReuseTime)}
 	return k, nil
 }
 
 func (s *Store) issue(ctx context.Context, l *Link) (sigv4.Keys, error) {
-	session := l.visitors()
-	session.Until = s.cfg.Now().Add(keysLast).Unix()
+	session := l.visitorSession()
+	session.Until = s.cfg.Now().Add(keysLifetime).Unix()
 	t, err := s.cfg.Sessions.Issue(ctx, session)
 	return sigv4.Keys{AccessKey: t.AccessKey, SecretKey: t.SecretKey, Token: t.Token}, err
 }

@@ -136,9 +136,9 @@ func TestLinkOutlivesSession(t *testing.T) {
 	s.opens("of another bob", token, false)
 }
 
-// TestLinkHasPermissionsOfNow: a link permits what its creator may read when it is opened, and nothing after the
+// TestLinkFollowsCurrentPermissions: a link permits what its creator may read when it is opened, and nothing after the
 // creator has lost the permission.
-func TestLinkHasPermissionsOfNow(t *testing.T) {
+func TestLinkFollowsCurrentPermissions(t *testing.T) {
 	s := newStage(t)
 	ann := s.signIn("ann")
 	_, token := s.create(ann, "a", 24*time.Hour)
@@ -225,7 +225,7 @@ func TestLinksAreLimited(t *testing.T) {
 	for what, bad := range map[string]struct {
 		links.Link
 		lasts time.Duration
-	}{"no file": {links.Link{Bucket: "b"}, time.Hour}, "no bucket": {links.Link{Key: "k"}, time.Hour}, "a path as the bucket": {links.Link{Bucket: "b/in", Key: "k"}, time.Hour}, "no time": {links.Link{Bucket: "b", Key: "k"}, 0}, "for ever": {links.Link{Bucket: "b", Key: "k"}, 2 * links.LastsMax}} {
+	}{"no file": {links.Link{Bucket: "b"}, time.Hour}, "no bucket": {links.Link{Key: "k"}, time.Hour}, "a path as the bucket": {links.Link{Bucket: "b/in", Key: "k"}, time.Hour}, "no time": {links.Link{Bucket: "b", Key: "k"}, 0}, "for ever": {links.Link{Bucket: "b", Key: "k"}, 2 * links.LifetimeMax}} {
 		if _, _, err := s.Create(t.Context(), ann, bad.Link, bad.lasts); !errs.Is(err, errs.InvalidArgument) {
 			t.Errorf("%s: got %v, want InvalidArgument", what, err)
 		}

@@ -22,7 +22,7 @@ const (
 )
 
 // attributes returns everything that the old store says about a version, except its storage class.
-func (src *source) attributes(ctx context.Context, a *answer) (out *metapb.Attributes, err error) {
+func (src *source) attributes(ctx context.Context, a *objectResponse) (out *metapb.Attributes, err error) {
 	out = attributesOf(a.header)
 	out.Tags, err = src.tags(ctx, a)
 	return out, err
@@ -30,19 +30,19 @@ func (src *source) attributes(ctx context.Context, a *answer) (out *metapb.Attri
 
 // attributesOf returns the attributes in the headers of a version, as a PUT with these headers stores them.
 func attributesOf(h http.Header) *metapb.Attributes {
-	contentType := pair("", h["Content-Type"])
+	contentType := headerKV("", h["Content-Type"])
 	a := &metapb.Attributes{ContentType: contentType.Value, RawContentType: contentType.Raw}
 	for _, name := range []string{"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Expires", "x-amz-website-redirect-location"} {
-		if kv := pair(name, h.Values(name)); kv.Value != "" {
+		if kv := headerKV(name, h.Values(name)); kv.Value != "" {
 			a.Headers = append(a.Headers, kv)
 		}
 	}
 	for name, values := range h {
 		if name, ok := strings.CutPrefix(name, metaPrefix); ok && name != "" {
-			a.User = append(a.User, pair(strings.ToLower(name), values))
+			a.User = append(a.User, headerKV(strings.ToLower(name), values))
 		}
 	}
-	sorted(a.User)
+	sortKVs(a.User)
 	a.LegalHold = strings.EqualFold(h.Get("X-Amz-Object-Lock-Legal-Hold"), "ON")
 	a.LegalHoldOff = strings.EqualFold(h.Get("X-Amz-Object-Lock-Legal-Hold"), "OFF")
 	mode := strings.ToUpper(h.Get("X-Amz-Object-Lock-Mode"))
@@ -58,8 +58,8 @@ func attributesOf(h http.Header) *metapb.Attributes {
 	return a
 }
 
-// pair returns a header as it is stored. Bytes that are not UTF-8 are kept, next to their reading as Latin-1.
-func pair(name string, values []string) *metapb.KV {
+// headerKV returns a header as it is stored. Bytes that are not UTF-8 are kept, next to their reading as Latin-1.
+func headerKV(name string, values []string) *metapb.KV {
 	value := strings.Join(values, ",")
 	if utf8.ValidString(value) {
 		return &metapb.KV{Name: name, Value: value}
@@ -71,34 +71,35 @@ func pair(name string, values []string) *metapb.KV {
 	return &metapb.KV{Name: name, Value: string(latin), Raw: []byte(value)}
 }
 
-func sorted(all []*metapb.KV) []*metapb.KV {
+func sortKVs(all []*metapb.KV) []*metapb.KV {
 	slices.SortFunc(all, func(a, b *metapb.KV) int { return cmp.Compare(a.Name, b.Name) })
 	return all
 }
 
-// outdated reports whether a version has other tags or locks in the old store, which no client has changed in cairn.
-func outdated(row *metapb.ObjectRow, said *metapb.Attributes) bool {
+// propertiesOutdated reports whether a version has other tags or locks in the old store, which no client has changed in
+// cairn.
+func propertiesOutdated(row *metapb.ObjectRow, reported *metapb.Attributes) bool {
 	a := row.GetAttributes()
 	tags, hold, retention := rangestate.ClientChanges(row)
-	return tags == 0 && !slices.EqualFunc(a.GetTags(), said.Tags, (*metapb.KV).EqualVT) ||
-		hold == 0 && a.GetLegalHold() != said.LegalHold ||
-		retention == 0 && (a.GetLockMode() != said.LockMode || a.GetLockUntilMs() != said.LockUntilMs)
+	return tags == 0 && !slices.EqualFunc(a.GetTags(), reported.Tags, (*metapb.KV).EqualVT) ||
+		hold == 0 && a.GetLegalHold() != reported.LegalHold ||
+		retention == 0 && (a.GetLockMode() != reported.LockMode || a.GetLockUntilMs() != reported.LockUntilMs)
 }
 
-// contested reports which properties of a version have changed in both stores, and differ.
-func contested(row *metapb.ObjectRow, said *metapb.Attributes) (which [rangestate.PropertyCount]bool) {
+// conflictingProperties reports which properties of a version have changed in both stores, and differ.
+func conflictingProperties(row *metapb.ObjectRow, reported *metapb.Attributes) (which [rangestate.PropertyCount]bool) {
 	for i, changed := range rangestate.ChangedByClients(row) {
 		if baseline := rangestate.Baseline(row)[i]; changed && baseline != 0 {
-			there := rangestate.PropertiesOf(said)[i]
+			there := rangestate.PropertiesOf(reported)[i]
 			which[i] = there != baseline && there != rangestate.PropertiesOf(row.Attributes)[i]
 		}
 	}
 	return which
 }
 
-// diverged reports whether any property of a version is contested.
-func diverged(row *metapb.ObjectRow, said *metapb.Attributes) bool {
-	return contested(row, said) != [rangestate.PropertyCount]bool{}
+// hasPropertyConflict reports whether any property of a version is contested.
+func hasPropertyConflict(row *metapb.ObjectRow, reported *metapb.Attributes) bool {
+	return conflictingProperties(row, reported) != [rangestate.PropertyCount]bool{}
 }
 
 // checksumsOf returns the checksum in the headers of a whole version, if there is one.

@@ -39,19 +39,19 @@ func (s *Service) Compare(ctx context.Context, progress func(Count)) (*Report, e
 	var before Count // of the buckets that are done
 	report, err := s.compareAll(ctx, j, func(row *bucketRow) (*findings, error) {
 		c := &comparison{s: s, job: j, row: row}
-		c.persist = func(ctx context.Context, step func(context.Context) error) error {
+		c.retryStep = func(ctx context.Context, step func(context.Context) error) error {
 			if progress != nil {
 				progress(Count{before.Versions + c.found.listed.Versions, before.Bytes + c.found.listed.Bytes})
 			}
 			return retry.Do(ctx, retry.Backoff{Min: waitMin, Max: waitMax}, func(attempt int) (bool, error) {
 				err := step(ctx)
-				return (temporary(err) || errs.Is(err, errs.Unavailable)) && attempt < compareTries, err
+				return (isTemporary(err) || errs.Is(err, errs.Unavailable)) && attempt < compareTries, err
 			})
 		}
 		defer func() { before.addAll(c.found.listed) }()
 		return c.run(ctx)
 	})
-	if fromSource(err) {
+	if isSourceError(err) {
 		return nil, errs.New(errs.Unavailable, "import", "", "the stores cannot be compared: "+explain(err))
 	} else if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func (s *Service) compareAll(ctx context.Context, j *job, compare func(*bucketRo
 	if limit := counts.limit(); limit != "" {
 		report.Limits = append(report.Limits, limit)
 	}
-	proven, err := src.confirm(ctx)
+	proven, err := src.confirmIdentity(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -135,8 +135,8 @@ func (f *findings) addAll(o *findings) {
 	f.keys, f.entries, f.unsettled = f.keys+o.keys, f.entries+o.entries, f.unsettled || o.unsettled
 }
 
-// see counts an entry that the old store has, or had.
-func (f *findings) see(e *entry, exists bool) {
+// countEntry counts an entry that the old store has, or had.
+func (f *findings) countEntry(e *entry, exists bool) {
 	if exists && !e.marker {
 		f.listed.add(e.size)
 	}
@@ -146,14 +146,14 @@ func (f *findings) see(e *entry, exists bool) {
 	f.entries++
 }
 
-// tally collects the findings of concurrent checks.
-type tally struct {
+// sharedFindings collects the findings of concurrent checks.
+type sharedFindings struct {
 	mu sync.Mutex
 	findings
 }
 
 // count adds what check finds out about an entry, and the problem that it returns, if any.
-func (t *tally) count(bucket string, e *entry, check func(*findings) (kind, why string, err error)) error {
+func (t *sharedFindings) count(bucket string, e *entry, check func(*findings) (kind, why string, err error)) error {
 	one := &findings{}
 	kind, why, err := check(one)
 	if kind != "" {
@@ -170,18 +170,18 @@ type comparison struct {
 	s   *Service
 	job *job
 	row *bucketRow
-	// persist runs a step, and repeats it after errors that may end.
-	persist func(context.Context, func(context.Context) error) error
+	// retryStep runs a step, and repeats it after errors that may end.
+	retryStep func(context.Context, func(context.Context) error) error
 	// copies is the last attempt to copy the versions; nil: the copy is still under way.
-	copies *round
-	// mends lets the comparison import the versions that the passes have missed, and do what the operator has asked for.
+	copies *copyRound
+	// repairs lets the comparison import the versions that the passes have missed, and do what the operator has asked for.
 	// If it changes anything, its findings are unsettled. nil: it changes nothing.
-	mends *FinishOptions
+	repairs *FinishOptions
 
-	bucket    *objects.Bucket
-	found     findings
-	cross     crosscheck
-	askedTags atomic.Bool // see checkAccess
+	bucket      *objects.Bucket
+	found       findings
+	cross       crosscheck
+	checkedTags atomic.Bool // see checkAccess
 }
 
 func (c *comparison) cutoffMS() int64 {
@@ -191,12 +191,12 @@ func (c *comparison) cutoffMS() int64 {
 	return cmp.Or(c.row.CutoffMS, c.job.CutoffMS)
 }
 
-// early reports whether an entry was certainly written before clients had switched.
-func (c *comparison) early(src *source, e *entry) bool {
-	return c.cutoffMS() != 0 && !src.late(e, c.cutoffMS()-skewMinMS)
+// isBeforeSwitch reports whether an entry was certainly written before clients had switched.
+func (c *comparison) isBeforeSwitch(src *source, e *entry) bool {
+	return c.cutoffMS() != 0 && !src.isAfterCutoff(e, c.cutoffMS()-skewMinMS)
 }
 
-func (c *comparison) mergesLate() bool { return c.mends != nil && c.mends.MergeLate }
+func (c *comparison) mergesLate() bool { return c.repairs != nil && c.repairs.MergeLate }
 
 func (c *comparison) run(ctx context.Context) (*findings, error) {
 	b, err := c.s.cfg.Objects.ImportedBucket(ctx, c.row.Name)
@@ -208,7 +208,7 @@ func (c *comparison) run(ctx context.Context) (*findings, error) {
 	if err != nil && !bucketGone(err) {
 		return nil, err
 	}
-	left, err := c.s.remote(ctx, 0)
+	left, err := c.s.countUncopied(ctx, 0)
 	c.found = findings{Verified: Verified{NotCopied: left[b.ID]}}
 	c.found.problems.add(Problem{Kind: ProblemDiffers, Bucket: c.row.Name, Why: "the bucket was deleted in one of the stores, so they cannot be compared"})
 	return &c.found, err
@@ -216,14 +216,14 @@ func (c *comparison) run(ctx context.Context) (*findings, error) {
 
 func (c *comparison) compare(ctx context.Context) error {
 	for p := (&scan{s: c.s, bucket: c.bucket, at: &cursor{}, metadata: true}); !p.done; {
-		if err := c.persist(ctx, func(ctx context.Context) error { return c.compareNext(ctx, p) }); err != nil {
+		if err := c.retryStep(ctx, func(ctx context.Context) error { return c.compareNext(ctx, p) }); err != nil {
 			return err
 		}
 	}
 	if err := c.crosscheck(ctx); err != nil {
 		return err
 	}
-	return c.persist(ctx, func(ctx context.Context) error {
+	return c.retryStep(ctx, func(ctx context.Context) error {
 		src, err := c.s.source(ctx)
 		if err != nil || c.bucket.Import.OwnLifecycle || c.job.Phase == Finishing && c.job.Finish.MergeLate {
 			return err
@@ -240,7 +240,7 @@ func (c *comparison) compare(ctx context.Context) error {
 func (c *comparison) prepare(m *merge) *merge {
 	m.checks = true
 	m.admits = func(i int) bool {
-		return c.mergesLate() || c.mends != nil && c.early(m.src, &m.page.entries[i]) && !m.rivals[i]
+		return c.mergesLate() || c.repairs != nil && c.isBeforeSwitch(m.src, &m.page.entries[i]) && !m.nullConflicts[i]
 	}
 	return m
 }
@@ -252,18 +252,18 @@ func (c *comparison) compareNext(ctx context.Context, p *scan) error {
 	if err != nil {
 		return err
 	}
-	t := &tally{}
-	if c.found.ByHash.Versions+c.found.ByLength.Versions == 0 { // a page that has failed may have had the answer
-		c.askedTags.Store(false)
+	t := &sharedFindings{}
+	if c.found.ByHash.Versions+c.found.ByLength.Versions == 0 { // a page that has failed may have had the response
+		c.checkedTags.Store(false)
 	}
 	c.prepare(m).unlisted = func(ctx context.Context, key string, row *metapb.ObjectRow, exists bool) error {
 		e := entryOf(key, row)
 		return t.count(c.row.Name, &e, func(found *findings) (kind, why string, err error) {
-			if found.see(&e, exists); !exists {
+			if found.countEntry(&e, exists); !exists {
 				return c.compareDeleted(ctx, m.src, key, row, found)
 			}
 			if !rangestate.Remote(row) { // otherwise, it is a problem anyway
-				c.cross.unlisted(e)
+				c.cross.addUnlisted(e)
 			}
 			return c.compareKnown(ctx, m.src, &e, row, found)
 		})
@@ -272,19 +272,20 @@ func (c *comparison) compareNext(ctx context.Context, p *scan) error {
 		return err
 	}
 	if len(m.page.entries) > 0 { // a listing with metadata needs no reads, so one for each page checks it
-		m.page.entries[0].said = nil
+		m.page.entries[0].reported = nil
 	}
-	if err := c.account(ctx, m, t, func(int) bool { return true }); err != nil {
+	if err := c.checkEntries(ctx, m, t, func(int) bool { return true }); err != nil {
 		return err
 	}
 	p.advance(m)
 	return nil
 }
 
-// account checks some entries of a page that has been merged, and adds the results to the findings together with t.
-func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted func(i int) bool) error {
+// checkEntries checks some entries of a page that has been merged, and adds the results to the findings together with
+// t.
+func (c *comparison) checkEntries(ctx context.Context, m *merge, t *sharedFindings, wanted func(i int) bool) error {
 	checks, ctx := errgroup.WithContext(ctx)
-	checks.SetLimit(headsAtOnce)
+	checks.SetLimit(headConcurrency)
 	for i := range m.page.entries {
 		e := &m.page.entries[i]
 		if !wanted(i) {
@@ -292,7 +293,7 @@ func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted fun
 		}
 		checks.Go(func() error {
 			return t.count(c.row.Name, e, func(found *findings) (kind, why string, err error) {
-				if found.see(e, true); m.rows[i] == nil {
+				if found.countEntry(e, true); m.rows[i] == nil {
 					if kind, why, err = c.compareNew(ctx, m, i, found); kind != "" || err != nil {
 						return kind, why, err
 					}
@@ -307,7 +308,7 @@ func (c *comparison) account(ctx context.Context, m *merge, t *tally, wanted fun
 	}
 	for i := range m.page.entries {
 		if m.rows[i] == nil {
-			c.cross.account(&m.page.entries[i])
+			c.cross.markAccounted(&m.page.entries[i])
 		}
 	}
 	c.found.addAll(&t.findings)
@@ -323,7 +324,7 @@ func (c *comparison) compareDeleted(ctx context.Context, src *source, key string
 	case c.copies == nil || !c.job.Finish.RemoveDeleted:
 		return ProblemDeleted, "it was deleted in the old store, and cairn keeps its copy", nil
 	}
-	if c.mends != nil {
+	if c.repairs != nil {
 		if deleted, err := src.hasDeleted(ctx, c.row.Name, row); err != nil || !deleted {
 			return ProblemDeleted, "the old store may have lost the bucket's data, so cairn keeps its copy: check that store, or delete the copy yourself", err
 		}
@@ -332,8 +333,8 @@ func (c *comparison) compareDeleted(ctx context.Context, src *source, key string
 	if needed, err := c.s.hidesDeleted(ctx, c.bucket, key, row); needed || err != nil {
 		return ProblemDeleted, "this delete marker was removed in the old store, and cairn keeps it to hide a deleted version: delete that version in cairn", err
 	}
-	if c.mends != nil {
-		if err := c.s.forget(ctx, c.bucket, key, row, true); !errs.Is(err, errs.ObjectLocked) {
+	if c.repairs != nil {
+		if err := c.s.removeImported(ctx, c.bucket, key, row, true); !errs.Is(err, errs.ObjectLocked) {
 			found.unsettled = true
 			return "", "", err
 		}
@@ -351,7 +352,7 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 		return "", "", nil
 	case rangestate.Remote(row):
 		found.NotCopied.add(e.size)
-		kind, why = e.obstacle(src)
+		kind, why = e.listedProblem(src)
 		if c.copies == nil {
 			return cmp.Or(kind, ProblemMissing), cmp.Or(why, "its data has not been copied yet"), nil
 		}
@@ -361,7 +362,7 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 		}
 		return kind, why, nil
 	}
-	if e.said == nil || outdated(row, e.said) || diverged(row, e.said) {
+	if e.reported == nil || propertiesOutdated(row, e.reported) || hasPropertyConflict(row, e.reported) {
 		if kind, why, err = c.compareProperties(ctx, src, e, row, found); err != nil {
 			return "", "", err
 		}
@@ -385,25 +386,25 @@ func (c *comparison) compareKnown(ctx context.Context, src *source, e *entry, ro
 
 // compareProperties reads a version that has been copied, and compares its tags and locks.
 func (c *comparison) compareProperties(ctx context.Context, src *source, e *entry, row *metapb.ObjectRow, found *findings) (kind, why string, err error) {
-	var said *metapb.Attributes
+	var reported *metapb.Attributes
 	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, row))
 	switch {
 	case client.HasStatus(err, http.StatusBadRequest) && row.Attributes.GetEncryption().GetMode() == metapb.Encryption_SSE_C: // only its client can read its metadata
 		return "", "", nil
-	case err == nil && !a.is(row) && a.marked(): // a client has just replaced it in cairn
+	case err == nil && !a.matches(row) && a.marked(): // a client has just replaced it in cairn
 		return "", "", nil
-	case client.HasStatus(err, http.StatusNotFound), err == nil && !a.mayBe(row):
+	case client.HasStatus(err, http.StatusNotFound), err == nil && !a.mayMatch(row):
 		found.unsettled = true
 		return ProblemDiffers, whyChanging, nil
 	case err == nil:
-		said, err = src.attributes(ctx, a)
+		reported, err = src.attributes(ctx, a)
 	}
 	switch {
-	case temporary(err):
+	case isTemporary(err):
 		return "", "", err
 	case err != nil:
 		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
-	case !outdated(row, said) && !diverged(row, said):
+	case !propertiesOutdated(row, reported) && !hasPropertyConflict(row, reported):
 		return "", "", nil
 	}
 	// A client may have changed them in cairn since the row was read.
@@ -411,16 +412,16 @@ func (c *comparison) compareProperties(ctx context.Context, src *source, e *entr
 		return "", "", err
 	}
 	switch {
-	case diverged(row, said) && !(c.mergesLate() && outdated(row, said)):
+	case hasPropertyConflict(row, reported) && !(c.mergesLate() && propertiesOutdated(row, reported)):
 		found.unsettled = true // the write-back may be between two changes
 		return ProblemDiffers, "its tags or locks were changed in both stores, and each keeps its own: make them equal", nil
-	case !outdated(row, said):
+	case !propertiesOutdated(row, reported):
 		return "", "", nil
 	case shared(c.bucket):
 		return ProblemMissing, "a change of its tags or locks has not been imported yet", nil
 	case c.mergesLate():
 		found.unsettled = true
-		if err := c.s.amend(ctx, c.bucket, e.key, row, &metapb.AmendImportOp{Describe: said}); !errs.Is(err, errs.InvalidRequest) {
+		if err := c.s.amend(ctx, c.bucket, e.key, row, &metapb.AmendImportOp{Describe: reported}); !errs.Is(err, errs.InvalidRequest) {
 			return "", "", err
 		}
 		fallthrough
@@ -434,25 +435,25 @@ func (c *comparison) compareProperties(ctx context.Context, src *source, e *entr
 func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *findings) (kind, why string, err error) {
 	e, res := &m.page.entries[i], m.results[i]
 	replaced := res.GetImported() == metapb.ImportOutcome_IMPORT_REPLACED
-	if e.unfit() == "" && !e.marker && (res == nil || replaced && m.src.late(e, c.cutoffMS())) {
-		writer, err := m.writer(ctx, e)
+	if e.whyUnsupported() == "" && !e.marker && (res == nil || replaced && m.src.isAfterCutoff(e, c.cutoffMS())) {
+		writer, err := m.identifyWriter(ctx, e)
 		if err != nil {
 			return "", "", err
 		}
 		replaced = writer != metapb.ImportEntry_CLIENT
 	}
-	if res == nil && e.marker && e.unfit() == "" { // before format 4, the range cannot say that it may be the copy of a marker in cairn
+	if res == nil && e.marker && e.whyUnsupported() == "" { // before format 4, the range cannot say that it may be the copy of a marker in cairn
 		row, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")
 		if err != nil {
 			return "", "", err
 		}
 		if row != nil && row.Origin == nil {
-			return c.compareDoubtful(ctx, m.src, e, found)
+			return c.compareAmbiguous(ctx, m.src, e, found)
 		}
 	}
 	switch {
-	case e.unfit() != "":
-		kind, why = ProblemUnsupported, e.unfit()
+	case e.whyUnsupported() != "":
+		kind, why = ProblemUnsupported, e.whyUnsupported()
 	case replaced, res.GetImported() == metapb.ImportOutcome_IMPORT_KNOWN:
 		found.Changed++
 		return "", "", nil
@@ -461,12 +462,12 @@ func (c *comparison) compareNew(ctx context.Context, m *merge, i int, found *fin
 	case !res.Ok:
 		kind, why = ProblemDiffers, res.Detail
 	case res.Imported == metapb.ImportOutcome_IMPORT_DOUBTFUL:
-		return c.compareDoubtful(ctx, m.src, e, found)
+		return c.compareAmbiguous(ctx, m.src, e, found)
 	case res.Imported != metapb.ImportOutcome_IMPORT_LACKING && res.Imported != metapb.ImportOutcome_IMPORT_REPLACED:
 		kind, why, found.unsettled = ProblemDiffers, whyChanging, true
-	case shared(c.bucket) && !m.src.late(e, c.cutoffMS()):
+	case shared(c.bucket) && !m.src.isAfterCutoff(e, c.cutoffMS()):
 		kind, why = ProblemMissing, "it has not been imported yet"
-	case c.early(m.src, e) && !m.rivals[i]:
+	case c.isBeforeSwitch(m.src, e) && !m.nullConflicts[i]:
 		kind, why = ProblemMissing, "the old store has left it out of an earlier listing: finishing the import copies it"
 	case e.marker:
 		kind, why = ProblemLate, "a client or a lifecycle rule has added this delete marker in the old store after clients had switched"

@@ -31,8 +31,8 @@ type copyID struct {
 	seq    uint64
 }
 
-// errUnsteady means that two reads of a version have returned different data.
-var errUnsteady = errors.New("the site returns different data for each read")
+// errInconsistentReads means that two reads of a version have returned different data.
+var errInconsistentReads = errors.New("the site returns different data for each read")
 
 // transfer is one attempt to copy a version.
 type transfer struct {
@@ -43,9 +43,9 @@ type transfer struct {
 	row      *metapb.ObjectRow
 	customer *objects.CustomerKey
 
-	arrival *objects.ImportWriter
-	opaque  bool // its ETag need not follow from its data
-	sums    []*metapb.Checksum
+	writer *objects.ImportWriter
+	opaque bool // its ETag need not follow from its data
+	sums   []*metapb.Checksum
 }
 
 // copy gives a remote version its data. It returns an error of the old store if that no longer has the version.
@@ -73,9 +73,9 @@ func (s *Service) copy(ctx context.Context, b *objects.Bucket, key storage.Key, 
 	}
 	t := &transfer{s: s, src: src, bucket: b, key: key, row: row, customer: customer}
 	if partsOf(row.Etag) > 0 || row.Size > storage.PutBytesMax {
-		err = t.inParts(ctx)
+		err = t.copyParts(ctx)
 	} else {
-		err = t.whole(ctx)
+		err = t.copyWhole(ctx)
 	}
 	if !errs.Is(err, errs.Conflict) && !errs.Is(err, errs.NoSuchUpload) {
 		if err == nil {
@@ -84,8 +84,8 @@ func (s *Service) copy(ctx context.Context, b *objects.Bucket, key storage.Key, 
 		return err
 	}
 	// The version has changed in one of the stores.
-	if t.arrival != nil {
-		_ = t.arrival.Abort(ctx) // otherwise, the end of the import does
+	if t.writer != nil {
+		_ = t.writer.Abort(ctx) // otherwise, the end of the import does
 	}
 	if shared(b) {
 		if err := s.refresh(ctx, src, b, key, rangestate.IDOf(row).String()); err != nil {
@@ -114,24 +114,24 @@ func (s *Service) version(ctx context.Context, b *objects.Bucket, key storage.Ke
 	return row, err
 }
 
-func (t *transfer) open(ctx context.Context, f objects.FetchRequest) (*answer, error) {
+func (t *transfer) open(ctx context.Context, f objects.FetchRequest) (*objectResponse, error) {
 	f.Customer = t.customer
 	return t.s.open(ctx, t.src, t.bucket, t.key, t.row, f)
 }
 
-// begin takes the version's attributes from an answer.
-func (t *transfer) begin(ctx context.Context, a *answer) error {
-	said, err := t.src.attributes(ctx, a)
+// begin takes the version's attributes from a response.
+func (t *transfer) begin(ctx context.Context, a *objectResponse) error {
+	reported, err := t.src.attributes(ctx, a)
 	if err != nil {
 		return err
 	}
 	t.opaque = t.customer != nil || strings.HasPrefix(a.header.Get(encryptionHeader), "aws:kms")
-	t.sums, t.arrival = checksumsOf(a.header), t.s.cfg.Objects.NewImportWriter(t.bucket, t.key, t.row, said, t.customer)
+	t.sums, t.writer = checksumsOf(a.header), t.s.cfg.Objects.NewImportWriter(t.bucket, t.key, t.row, reported, t.customer)
 	return nil
 }
 
-// whole copies a version with one request.
-func (t *transfer) whole(ctx context.Context) error {
+// copyWhole copies a version with one request.
+func (t *transfer) copyWhole(ctx context.Context) error {
 	a, err := t.open(ctx, objects.FetchRequest{Data: true, Length: int64(t.row.Size)})
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (t *transfer) whole(ctx context.Context) error {
 	if len(t.sums) > 0 && !t.sums[0].Composite {
 		data.sum = checksum.New(t.sums[0].Algorithm)
 	}
-	got, err := t.arrival.Write(ctx, data)
+	got, err := t.writer.Write(ctx, data)
 	if err != nil {
 		return cmp.Or(data.err, err)
 	}
@@ -165,12 +165,12 @@ func (t *transfer) whole(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.arrival.Commit(ctx, proof, t.sums, nil)
+	return t.writer.Commit(ctx, proof, t.sums, nil)
 }
 
 // readAgain decides about data that does not match its ETag: either the ETag is wrong, or the data was damaged on its
-// way. first is an earlier answer.
-func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first *answer) (metapb.Origin_Proof, error) {
+// way. first is an earlier response.
+func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first *objectResponse) (metapb.Origin_Proof, error) {
 	a, err := t.open(ctx, objects.FetchRequest{Data: true, Length: int64(t.row.Size)})
 	if err != nil {
 		return 0, err
@@ -183,7 +183,7 @@ func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first
 			return 0, err
 		}
 		if hex.EncodeToString(sum.Sum(nil)) != p.Etag {
-			return 0, errors.Join(sourceError{errUnsteady}, t.arrival.Abort(ctx))
+			return 0, errors.Join(sourceError{errInconsistentReads}, t.writer.Abort(ctx))
 		}
 	}
 	if first.header.Get(encryptionHeader) != "" { // not every store shows the MD5 of encrypted data
@@ -192,9 +192,9 @@ func (t *transfer) readAgain(ctx context.Context, parts []*metapb.PartRow, first
 	return metapb.Origin_WRONG_ETAG, nil
 }
 
-// inParts copies a version part by part, and continues an earlier attempt. It keeps the version's own parts if the old
-// store returns them: clients may read by part, and only their MD5s prove the ETag.
-func (t *transfer) inParts(ctx context.Context) error {
+// copyParts copies a version part by part, and continues an earlier attempt. It keeps the version's own parts if the
+// old store returns them: clients may read by part, and only their MD5s prove the ETag.
+func (t *transfer) copyParts(ctx context.Context) error {
 	head, err := t.open(ctx, objects.FetchRequest{})
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func (t *transfer) inParts(ctx context.Context) error {
 	if err := t.begin(ctx, head); err != nil {
 		return err
 	}
-	have, err := t.arrival.Parts(ctx)
+	have, err := t.writer.Parts(ctx)
 	if err != nil {
 		return err
 	}
@@ -216,10 +216,10 @@ func (t *transfer) inParts(ctx context.Context) error {
 		}
 		parts, offset = append(parts, p), offset+int64(p.Size)
 	}
-	own := count > 0 && (len(parts) == 0 || t.isOwn(ctx, parts, offset))
+	own := count > 0 && (len(parts) == 0 || t.isOriginalPart(ctx, parts, offset))
 	for offset < size || len(parts) == 0 {
 		var p *metapb.PartRow
-		if p, own, err = t.part(ctx, len(parts)+1, offset, own); err != nil {
+		if p, own, err = t.copyPart(ctx, len(parts)+1, offset, own); err != nil {
 			return err
 		}
 		parts, offset = append(parts, p), offset+int64(p.Size)
@@ -237,28 +237,28 @@ func (t *transfer) inParts(ctx context.Context) error {
 	if proof == metapb.Origin_WRONG_ETAG {
 		t.sums = nil
 	}
-	return t.arrival.Commit(ctx, proof, t.sums, parts)
+	return t.writer.Commit(ctx, proof, t.sums, parts)
 }
 
-// isOwn reports whether the last of the parts, which ends at offset, is a part in the old store, too.
-func (t *transfer) isOwn(ctx context.Context, parts []*metapb.PartRow, offset int64) bool {
+// isOriginalPart reports whether the last of the parts, which ends at offset, is a part in the old store, too.
+func (t *transfer) isOriginalPart(ctx context.Context, parts []*metapb.PartRow, offset int64) bool {
 	a, err := t.open(ctx, objects.FetchRequest{Part: len(parts)})
 	if err != nil {
-		return temporary(err) // the next request finds out
+		return isTemporary(err) // the next request finds out
 	}
 	a.close()
 	return a.length == int64(parts[len(parts)-1].Size) && (a.offset+a.length == offset || a.header.Get("Content-Range") == "")
 }
 
-// part copies the next part: the version's own one if own is true and the old store returns it, as the result says.
-func (t *transfer) part(ctx context.Context, number int, offset int64, own bool) (*metapb.PartRow, bool, error) {
+// copyPart copies the next part: the version's own one if own is true and the old store returns it, as the result says.
+func (t *transfer) copyPart(ctx context.Context, number int, offset int64, own bool) (*metapb.PartRow, bool, error) {
 	size, count := int64(t.row.Size), partsOf(t.row.Etag)
-	var a *answer
+	var a *objectResponse
 	var err error
 	if own {
 		a, err = t.open(ctx, objects.FetchRequest{Data: true, Part: number})
 		switch {
-		case temporary(err) || client.HasStatus(err, http.StatusForbidden):
+		case isTemporary(err) || client.HasStatus(err, http.StatusForbidden):
 			return nil, false, err
 		case err != nil: // the request for a range finds out whether the version is still there
 			own = false
@@ -275,7 +275,7 @@ func (t *transfer) part(ctx context.Context, number int, offset int64, own bool)
 	}
 	defer a.close()
 	data := a.data()
-	p, err := t.arrival.WritePart(ctx, number, data, a.length)
+	p, err := t.writer.WritePart(ctx, number, data, a.length)
 	if err == nil {
 		t.s.fetched.Add(a.length)
 	}
@@ -319,17 +319,17 @@ func multipartETag(parts []*metapb.PartRow) string {
 	return fmt.Sprintf("%x-%d", all.Sum(nil), len(parts))
 }
 
-// answerData reads the body of an answer, and fails unless that has the announced length.
-type answerData struct {
+// checkedBody reads the body of a response, and fails unless that has the announced length.
+type checkedBody struct {
 	r    io.Reader
 	left int64
 	sum  hash.Hash // gets all bytes; may be nil
 	err  error     // of the old store
 }
 
-func (a *answer) data() *answerData { return &answerData{r: a.body, left: a.length} }
+func (a *objectResponse) data() *checkedBody { return &checkedBody{r: a.body, left: a.length} }
 
-func (d *answerData) Read(p []byte) (int, error) {
+func (d *checkedBody) Read(p []byte) (int, error) {
 	n, err := d.r.Read(p)
 	switch d.left -= int64(n); {
 	case d.left < 0:

@@ -24,13 +24,13 @@ const (
 	copyWeight   = 48
 	largeWeight  = 6
 	weightBytes  = 1 << 20
-	copyRestMax  = 10 * time.Minute // between two attempts to copy versions that have failed
+	copyPauseMax = 10 * time.Minute // between two attempts to copy versions that have failed
 	roundsMax    = 6                // of attempts for an end of the import
 	failuresKept = 4 * ProblemsMax
 )
 
-// round is the result of one attempt to copy all versions.
-type round struct {
+// copyRound is the result of one attempt to copy all versions.
+type copyRound struct {
 	mu        sync.Mutex
 	copied    int64
 	failed    int64
@@ -38,14 +38,14 @@ type round struct {
 	why       map[copyID]error // for up to failuresKept of them
 }
 
-// keepCopying copies versions as passes find them, until ctx ends.
-func (w *work) keepCopying(ctx context.Context) error {
+// copyLoop copies versions as passes find them, until ctx ends.
+func (w *jobRunner) copyLoop(ctx context.Context) error {
 	for rest := waitMin; ; {
 		r, err := w.copyAll(ctx)
 		if err != nil {
 			return err
 		}
-		if rest = min(2*rest, copyRestMax); r.copied > 0 {
+		if rest = min(2*rest, copyPauseMax); r.copied > 0 {
 			rest = waitMin
 		} else if r.failed == 0 || r.temporary { // requests add versions, too
 			rest = min(rest, waitMax)
@@ -57,13 +57,13 @@ func (w *work) keepCopying(ctx context.Context) error {
 }
 
 // copyAll tries once to copy every version that has no data yet.
-func (w *work) copyAll(ctx context.Context) (*round, error) {
-	r := &round{why: map[copyID]error{}}
-	left, err := w.remote(ctx, 0)
+func (w *jobRunner) copyAll(ctx context.Context) (*copyRound, error) {
+	r := &copyRound{why: map[copyID]error{}}
+	left, err := w.countUncopied(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
-	buckets, err := w.imported(ctx)
+	buckets, err := w.importingBuckets(ctx)
 	for i := 0; i < len(buckets) && err == nil; i++ {
 		if left[buckets[i].ID].Versions != 0 {
 			err = w.copyBucket(ctx, buckets[i], r)
@@ -79,17 +79,17 @@ func (w *work) copyAll(ctx context.Context) (*round, error) {
 }
 
 // copyBucket is copyAll for one bucket.
-func (w *work) copyBucket(ctx context.Context, b *objects.Bucket, r *round) error {
-	defer w.does(copying, "copying "+b.Name)()
+func (w *jobRunner) copyBucket(ctx context.Context, b *objects.Bucket, r *copyRound) error {
+	defer w.setActivity(copying, "copying "+b.Name)()
 	copies, ctx := errgroup.WithContext(ctx)
-	room := semaphore.NewWeighted(copyWeight)
+	capacity := semaphore.NewWeighted(copyWeight)
 	err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
 		weight := min(1+int64(v.Row.Size/weightBytes), largeWeight)
-		if err := room.Acquire(ctx, weight); err != nil {
+		if err := capacity.Acquire(ctx, weight); err != nil {
 			return err
 		}
 		copies.Go(func() error {
-			defer room.Release(weight)
+			defer capacity.Release(weight)
 			return w.copyOne(ctx, b, v, r)
 		})
 		return nil
@@ -99,18 +99,18 @@ func (w *work) copyBucket(ctx context.Context, b *objects.Bucket, r *round) erro
 
 // copyOne copies a version, and records in r if that fails for a reason of its own. While either store as a whole
 // fails, it waits.
-func (w *work) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.KeyedRow, r *round) error {
+func (w *jobRunner) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.KeyedRow, r *copyRound) error {
 	var failure error
-	err := w.persist(ctx, func(ctx context.Context) error {
+	err := w.retryStep(ctx, func(ctx context.Context) error {
 		switch failure = w.copy(ctx, b, storage.Key(v.Key), v.Row, nil); {
 		case failure == nil, errs.Is(failure, errs.InvalidRequest), errs.Is(failure, errs.InvalidState), client.HasStatus(failure, http.StatusBadRequest):
 			return nil
-		case !fromSource(failure):
+		case !isSourceError(failure):
 			return failure
 		}
 		src, err := w.source(ctx)
 		if err == nil {
-			err = src.reach(ctx, b.Name)
+			err = src.checkReachable(ctx, b.Name)
 		}
 		if bucketGone(err) {
 			return nil
@@ -127,15 +127,15 @@ func (w *work) copyOne(ctx context.Context, b *objects.Bucket, v *metapb.KeyedRo
 		r.copied++
 		return nil
 	}
-	r.failed, r.temporary = r.failed+1, r.temporary || temporary(failure)
+	r.failed, r.temporary = r.failed+1, r.temporary || isTemporary(failure)
 	if len(r.why) < failuresKept {
 		r.why[copyID{b.ID, storage.Key(v.Key), v.Row.Seq}] = failure
 	}
 	return nil
 }
 
-// copyRest repeats copyAll while that may help.
-func (w *work) copyRest(ctx context.Context) (*round, error) {
+// copyRemaining repeats copyAll while that may help.
+func (w *jobRunner) copyRemaining(ctx context.Context) (*copyRound, error) {
 	for n := 1; ; n++ {
 		r, err := w.copyAll(ctx)
 		if err != nil || n == roundsMax || r.copied == 0 && !r.temporary {
@@ -148,7 +148,7 @@ func (w *work) copyRest(ctx context.Context) (*round, error) {
 }
 
 // problemOf returns why a version was not copied.
-func (r *round) problemOf(id copyID) (kind, why string) {
+func (r *copyRound) problemOf(id copyID) (kind, why string) {
 	err := r.why[id]
 	switch e := client.AsError(err); {
 	case err == nil:
@@ -157,7 +157,7 @@ func (r *round) problemOf(id copyID) (kind, why string) {
 		return ProblemCustomerKey, whyCustomerKey
 	case e != nil && e.Code == "InvalidObjectState":
 		return ProblemUnreadable, whyArchived
-	case e == nil && fromSource(err):
+	case e == nil && isSourceError(err):
 		return ProblemUnreadable, ofOldStore(err)
 	}
 	return ProblemUnreadable, explain(err)

@@ -60,15 +60,15 @@ func (e *entry) fingerprint(withID bool) fingerprint {
 	return fingerprint(sum[:])
 }
 
-func (x *crosscheck) account(e *entry) {
+func (x *crosscheck) markAccounted(e *entry) {
 	if x.accounted == nil {
 		x.accounted = map[fingerprint]bool{}
 	}
 	x.accounted[e.fingerprint(true)], x.accounted[e.fingerprint(false)] = true, true
 }
 
-// unlisted records a version that the first listing lacks. It may be called concurrently.
-func (x *crosscheck) unlisted(e entry) {
+// addUnlisted records a version that the first listing lacks. It may be called concurrently.
+func (x *crosscheck) addUnlisted(e entry) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.hidden == nil {
@@ -86,21 +86,21 @@ func (c *comparison) crosscheck(ctx context.Context) error {
 		q := query{bucket: c.row.Name, prefix: folders[0], delimiter: "/", max: folderPage}
 		p, err := c.fetch(ctx, q)
 		// Some stores cannot list a folder with an unusual name, such as "a//".
-		odd := func(folder string) bool {
+		isUnusual := func(folder string) bool {
 			return len(folder) <= len(q.prefix) || strings.Trim(folder[len(q.prefix):], "./") == ""
 		}
-		if err == nil && p.next == nil && int64(len(p.prefixes)) <= budget && !slices.ContainsFunc(p.prefixes, odd) {
+		if err == nil && p.next == nil && int64(len(p.prefixes)) <= budget && !slices.ContainsFunc(p.prefixes, isUnusual) {
 			budget, folders = budget-int64(len(p.prefixes)), append(folders, p.prefixes...)
-			err = c.persist(ctx, func(ctx context.Context) error { return c.checkVersions(ctx, p) })
+			err = c.retryStep(ctx, func(ctx context.Context) error { return c.checkVersions(ctx, p) })
 		} else if err == nil {
 			q.delimiter = ""
 			err = c.eachPage(ctx, q, c.checkVersions)
 		}
-		if err != nil && !rejected(err) {
+		if err != nil && !isListingRejected(err) {
 			return err
 		}
 	}
-	if err := c.eachPage(ctx, query{bucket: c.row.Name, max: objectPage, objects: true}, c.checkObjects); err != nil && !rejected(err) {
+	if err := c.eachPage(ctx, query{bucket: c.row.Name, max: objectPage, objects: true}, c.checkObjects); err != nil && !isListingRejected(err) {
 		return err
 	}
 	for _, e := range slices.SortedFunc(maps.Values(c.cross.hidden), func(a, b entry) int { return strings.Compare(a.key, b.key) }) {
@@ -109,20 +109,20 @@ func (c *comparison) crosscheck(ctx context.Context) error {
 	return nil
 }
 
-// rejected reports whether the old store does not offer a kind of listing.
-func rejected(err error) bool {
-	return unsupported(err) || client.HasStatus(err, http.StatusBadRequest)
+// isListingRejected reports whether the old store does not offer a kind of listing.
+func isListingRejected(err error) bool {
+	return isUnsupported(err) || client.HasStatus(err, http.StatusBadRequest)
 }
 
 // fetch returns a page of a second listing.
 func (c *comparison) fetch(ctx context.Context, q query) (p *page, err error) {
 	var refused error
-	err = c.persist(ctx, func(ctx context.Context) error {
+	err = c.retryStep(ctx, func(ctx context.Context) error {
 		src, err := c.s.source(ctx)
 		if err == nil {
 			p, err = src.list(ctx, q)
 		}
-		if rejected(err) {
+		if isListingRejected(err) {
 			refused, err = err, nil
 		}
 		return err
@@ -137,7 +137,7 @@ func (c *comparison) eachPage(ctx context.Context, q query, check func(context.C
 	for {
 		p, err := c.fetch(ctx, q)
 		if err == nil {
-			err = c.persist(ctx, func(ctx context.Context) error { return check(ctx, p) })
+			err = c.retryStep(ctx, func(ctx context.Context) error { return check(ctx, p) })
 		}
 		if err != nil || p.next == nil {
 			return err
@@ -148,7 +148,7 @@ func (c *comparison) eachPage(ctx context.Context, q query, check func(context.C
 
 // importedRows returns the imported rows of the entries' keys. It skips the folders between them.
 func (c *comparison) importedRows(ctx context.Context, entries []entry) (found []*metapb.KeyedRow, err error) {
-	entries = slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return e.unfit() != "" })
+	entries = slices.DeleteFunc(slices.Clone(entries), func(e entry) bool { return e.whyUnsupported() != "" })
 	var after *metapb.VersionPos
 	for more := true; more && len(entries) > 0; {
 		if string(after.GetKey()) != entries[0].key {
@@ -171,8 +171,9 @@ func (c *comparison) importedRows(ctx context.Context, entries []entry) (found [
 	return found, nil
 }
 
-// unknown returns the fingerprints of the entries that have no row and have not been accounted for, and the rows.
-func (c *comparison) unknown(ctx context.Context, entries []entry, withID bool) (map[fingerprint]bool, []*metapb.KeyedRow, error) {
+// unknownEntries returns the fingerprints of the entries that have no row and have not been accounted for, and the
+// rows.
+func (c *comparison) unknownEntries(ctx context.Context, entries []entry, withID bool) (map[fingerprint]bool, []*metapb.KeyedRow, error) {
 	rows, err := c.importedRows(ctx, entries)
 	unknown := map[fingerprint]bool{}
 	for i := range entries {
@@ -190,7 +191,7 @@ func (c *comparison) unknown(ctx context.Context, entries []entry, withID bool) 
 
 // checkVersions accounts for the entries of a page that the first listing has not shown.
 func (c *comparison) checkVersions(ctx context.Context, p *page) error {
-	unknown, rows, err := c.unknown(ctx, p.entries, true)
+	unknown, rows, err := c.unknownEntries(ctx, p.entries, true)
 	if err != nil || len(unknown) == 0 {
 		return err
 	}
@@ -211,18 +212,18 @@ func (c *comparison) checkVersions(ctx context.Context, p *page) error {
 		_, listed := m.index[[2]string{string(r.Key), r.Row.Origin.VersionId}]
 		return !listed
 	})
-	if err := m.see(ctx, rows); err != nil {
+	if err := m.matchRows(ctx, rows); err != nil {
 		return err
 	}
 	if err := m.add(ctx); err != nil {
 		return err
 	}
-	return c.account(ctx, m, &tally{}, func(i int) bool { return m.rows[i] == nil && unknown[part.entries[i].fingerprint(true)] })
+	return c.checkEntries(ctx, m, &sharedFindings{}, func(i int) bool { return m.rows[i] == nil && unknown[part.entries[i].fingerprint(true)] })
 }
 
 // checkObjects is checkVersions for a page of current objects. A read of each unknown one finds its version.
 func (c *comparison) checkObjects(ctx context.Context, p *page) error {
-	unknown, _, err := c.unknown(ctx, p.entries, false)
+	unknown, _, err := c.unknownEntries(ctx, p.entries, false)
 	if err != nil {
 		return err
 	}
@@ -235,8 +236,8 @@ func (c *comparison) checkObjects(ctx context.Context, p *page) error {
 		if !unknown[e.fingerprint(false)] {
 			continue
 		}
-		switch a, err := src.head(ctx, ref{bucket: c.row.Name, key: e.key}); {
-		case temporary(err):
+		switch a, err := src.head(ctx, versionRef{bucket: c.row.Name, key: e.key}); {
+		case isTemporary(err):
 			return err
 		case client.HasStatus(err, http.StatusNotFound): // it was deleted meanwhile
 		case err != nil:
@@ -255,27 +256,27 @@ func (c *comparison) checkObjects(ctx context.Context, p *page) error {
 	return c.checkVersions(ctx, versions)
 }
 
-// usage is what MinIO's scanner has counted on its drives, without a listing. nil: the store has no counts.
-type usage struct {
+// minioUsage is what MinIO's scanner has counted on its drives, without a listing. nil: the store has no counts.
+type minioUsage struct {
 	LastUpdate time.Time
 	Buckets    map[string]struct{ ObjectsCount, VersionsCount int64 } `json:"bucketsUsageInfo"`
 
-	atMS   int64    // LastUpdate as a range time
-	doubts []string // buckets for which it has no count, or a higher one from before the switch
+	atMS        int64    // LastUpdate as a range time
+	unconfirmed []string // buckets for which it has no count, or a higher one from before the switch
 }
 
-func (src *source) usage(ctx context.Context) (*usage, error) {
+func (src *source) usage(ctx context.Context) (*minioUsage, error) {
 	if src.product != settings.MinIO {
 		return nil, nil
 	}
-	u := &usage{}
+	u := &minioUsage{}
 	if !src.link.Site.VirtualHost {
-		_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/datausageinfo"}, documentBytesMax)
+		_, body, err := src.link.DoWithRetry(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/datausageinfo"}, documentBytesMax)
 		if err != nil && client.AsError(err) == nil {
-			return nil, blame(err)
+			return nil, wrapSourceError(err)
 		}
 		if err != nil || json.Unmarshal(body, u) != nil { // the report says that there are no counts
-			u = &usage{}
+			u = &minioUsage{}
 		}
 	}
 	u.atMS = u.LastUpdate.UnixMilli() - src.skewMS.Load()
@@ -284,7 +285,7 @@ func (src *source) usage(ctx context.Context) (*usage, error) {
 
 // check compares the count of a bucket with what its listings have shown. Until the cutoff, clients may have deleted
 // what was counted, so only a later count is a problem.
-func (u *usage) check(bucket string, found *findings, cutoffMS int64, report *Report) {
+func (u *minioUsage) check(bucket string, found *findings, cutoffMS int64, report *Report) {
 	if u == nil {
 		return
 	}
@@ -292,10 +293,10 @@ func (u *usage) check(bucket string, found *findings, cutoffMS int64, report *Re
 	surplus := max(counts.ObjectsCount-found.keys, counts.VersionsCount-found.entries)
 	switch {
 	case !counted:
-		u.doubts = append(u.doubts, bucket+": no count")
+		u.unconfirmed = append(u.unconfirmed, bucket+": no count")
 	case surplus <= 0:
 	case cutoffMS == 0 || u.atMS < cutoffMS:
-		u.doubts = append(u.doubts, fmt.Sprintf("%s: %d more than listed", bucket, surplus))
+		u.unconfirmed = append(u.unconfirmed, fmt.Sprintf("%s: %d more than listed", bucket, surplus))
 	default:
 		report.Problems.add(Problem{Kind: ProblemUnlisted, Bucket: bucket, Why: fmt.Sprintf(
 			"MinIO has counted more objects or versions than it lists (%d more, at %s). Look for an object with the name of a folder. After recent deletes there, wait for MinIO's next scan",
@@ -304,13 +305,13 @@ func (u *usage) check(bucket string, found *findings, cutoffMS int64, report *Re
 }
 
 // limit returns the sentence of the report on buckets that the counts do not confirm, or "".
-func (u *usage) limit() string {
-	if u == nil || len(u.doubts) == 0 {
+func (u *minioUsage) limit() string {
+	if u == nil || len(u.unconfirmed) == 0 {
 		return ""
 	}
-	named := strings.Join(u.doubts[:min(len(u.doubts), namedMax)], "; ")
-	if len(u.doubts) > namedMax {
-		named += fmt.Sprintf("; %d more", len(u.doubts)-namedMax)
+	named := strings.Join(u.unconfirmed[:min(len(u.unconfirmed), namedMax)], "; ")
+	if len(u.unconfirmed) > namedMax {
+		named += fmt.Sprintf("; %d more", len(u.unconfirmed)-namedMax)
 	}
 	return fmt.Sprintf("MinIO's own counts do not confirm the listings of some buckets, and may be outdated (%s). MinIO updates them with each scan.", named)
 }

@@ -16,9 +16,9 @@ import (
 const whyDenied = ": repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE' with the root credentials, and finish with --merge-late"
 
 // denies reports whether the old store denies the read of a property. It returns only temporary errors.
-func (src *source) denies(ctx context.Context, r ref, property string) (bool, error) {
-	err := src.decode(ctx, r.request(http.MethodGet, property+"="), &struct{}{})
-	if temporary(err) && !unsupported(err) && !isMalformed(err) {
+func (src *source) denies(ctx context.Context, r versionRef, property string) (bool, error) {
+	err := src.getXML(ctx, r.request(http.MethodGet, property+"="), &struct{}{})
+	if isTemporary(err) && !isUnsupported(err) && !isMalformed(err) {
 		return false, err
 	}
 	return client.HasStatus(err, http.StatusForbidden), nil
@@ -27,14 +27,14 @@ func (src *source) denies(ctx context.Context, r ref, property string) (bool, er
 // hidesLocks reports whether a bucket is known to have object lock, and to deny only the reads of its locks.
 func (src *source) hidesLocks(ctx context.Context, bucket string) bool {
 	var doc struct{ ObjectLockEnabled string }
-	if src.decode(ctx, &site.Request{Bucket: bucket, Query: "object-lock="}, &doc) != nil || doc.ObjectLockEnabled != "Enabled" {
+	if src.getXML(ctx, &site.Request{Bucket: bucket, Query: "object-lock="}, &doc) != nil || doc.ObjectLockEnabled != "Enabled" {
 		return false
 	}
 	p, err := src.list(ctx, query{bucket: bucket, max: 1})
 	if err != nil || len(p.entries) == 0 {
 		return false
 	}
-	r := ref{bucket, p.entries[0].key, p.entries[0].id}
+	r := versionRef{bucket, p.entries[0].key, p.entries[0].id}
 	for _, property := range []string{"retention", "legal-hold"} {
 		if denied, _ := src.denies(ctx, r, property); denied { // after an error, the comparison asks again
 			resp, err := src.open(ctx, r.request(http.MethodGet, ""))
@@ -57,7 +57,7 @@ func (c *comparison) checkAccess(ctx context.Context, src *source, e *entry, row
 	}{
 		{"retention", "retention", c.bucket.Lock.Enabled && row.Attributes.GetLockMode() == ""},
 		{"legal-hold", "legal hold", c.bucket.Lock.Enabled && !row.Attributes.GetLegalHold()},
-		{"tagging", "tags", (src.product == settings.MinIO || src.product == settings.AWS) && !c.askedTags.Swap(true)},
+		{"tagging", "tags", (src.product == settings.MinIO || src.product == settings.AWS) && !c.checkedTags.Swap(true)},
 	} {
 		if !p.doubtful {
 			continue

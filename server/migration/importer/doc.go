@@ -5,7 +5,7 @@
 // rows, so another node can continue at any time.
 //
 // Until the operator says that all clients have switched, some may still write to the old store. So every request first
-// looks there for its key, or for its page of a listing (look.go). Data that has not been copied is read from the old
+// looks there for its key, or for its page of a listing (lookup.go). Data that has not been copied is read from the old
 // store, and copied next. New writes go back to the old store by a replication rule, with a guard that checks
 // each of them (writeback.go).
 //

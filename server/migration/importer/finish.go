@@ -18,12 +18,12 @@ import (
 const comparisonsMax = 4
 
 // mergesLate reports whether the operator has asked for the late changes of the old store.
-func (w *work) mergesLate() bool { return w.job.Phase == Finishing && w.job.Finish.MergeLate }
+func (w *jobRunner) mergesLate() bool { return w.job.Phase == Finishing && w.job.Finish.MergeLate }
 
-// finish copies the rest and compares the stores. If the result allows it, a second turn releases the buckets.
-func (w *work) finish(ctx context.Context) error {
+// finish copies the rest and compares the stores. If the result allows it, a second generation releases the buckets.
+func (w *jobRunner) finish(ctx context.Context) error {
 	if w.job.Verified {
-		return w.end(ctx, Finished)
+		return w.releaseBuckets(ctx, Finished)
 	}
 	if err := w.listAll(ctx); err != nil {
 		return err
@@ -32,21 +32,21 @@ func (w *work) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := w.putReport(ctx, w.job.Turn, *report); err != nil {
+	if err := w.putReport(ctx, w.job.Generation, *report); err != nil {
 		return err
 	}
 	if report.Problems.count() > 0 && !w.job.Finish.AcceptProblems {
 		return w.advance(ctx, func(j *job) { j.Phase = Blocked })
 	}
 	// A request may have added a version since its bucket was compared.
-	buckets, err := w.close(ctx)
+	buckets, err := w.closeBuckets(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := w.copyRest(ctx); err != nil {
+	if _, err := w.copyRemaining(ctx); err != nil {
 		return err
 	}
-	left, err := w.remote(ctx, 0)
+	left, err := w.countUncopied(ctx, 0)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (w *work) finish(ctx context.Context) error {
 }
 
 // reportUnseen adds up to n versions without data to the report that it does not name yet, and stores it.
-func (w *work) reportUnseen(ctx context.Context, report *Report, buckets []*objects.Bucket, n int64) error {
+func (w *jobRunner) reportUnseen(ctx context.Context, report *Report, buckets []*objects.Bucket, n int64) error {
 	for _, b := range buckets {
 		err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
 			p := Problem{Kind: ProblemUnreadable, Bucket: b.Name, Key: string(v.Key), VersionID: v.Row.Origin.VersionId}
@@ -86,23 +86,23 @@ func (w *work) reportUnseen(ctx context.Context, report *Report, buckets []*obje
 			return err
 		}
 	}
-	return w.putReport(ctx, w.job.Turn, *report)
+	return w.putReport(ctx, w.job.Generation, *report)
 }
 
 // verify copies the rest and compares all buckets. The report comes from comparisons that have changed nothing.
-func (w *work) verify(ctx context.Context) (*Report, error) {
-	last, err := w.copyRest(ctx)
+func (w *jobRunner) verify(ctx context.Context) (*Report, error) {
+	last, err := w.copyRemaining(ctx)
 	if err != nil {
 		return nil, err
 	}
 	return w.compareAll(ctx, w.job, func(row *bucketRow) (found *findings, err error) {
 		var keys, entries int64 // the old store's counts may still include what an earlier comparison has removed
 		for n := 1; ; n++ {
-			c := &comparison{s: w.Service, job: w.job, row: row, persist: w.persistPage, copies: last}
+			c := &comparison{s: w.Service, job: w.job, row: row, retryStep: w.retryPage, copies: last}
 			if n < comparisonsMax {
-				c.mends = &w.job.Finish
+				c.repairs = &w.job.Finish
 			}
-			done := w.does(listing, "comparing "+row.Name)
+			done := w.setActivity(listing, "comparing "+row.Name)
 			found, err = c.run(ctx)
 			if done(); err != nil {
 				return nil, err
@@ -112,41 +112,41 @@ func (w *work) verify(ctx context.Context) (*Report, error) {
 				if row.Verified = &found.Verified; found.listed.Versions > 0 {
 					row.Listed = found.listed
 				}
-				return found, w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row)
+				return found, w.putRow(ctx, w.job.Generation, bucketPrefix+row.Name, row)
 			}
 			retry.Sleep(ctx, waitMin)
-			if last, err = w.copyRest(ctx); err != nil {
+			if last, err = w.copyRemaining(ctx); err != nil {
 				return nil, err
 			}
 		}
 	})
 }
 
-// close keeps further versions of the old store out of all buckets, and returns these.
-func (w *work) close(ctx context.Context) ([]*objects.Bucket, error) {
-	buckets, err := w.imported(ctx)
+// closeBuckets keeps further versions of the old store out of all buckets, and returns these.
+func (w *jobRunner) closeBuckets(ctx context.Context) ([]*objects.Bucket, error) {
+	buckets, err := w.importingBuckets(ctx)
 	for i := 0; i < len(buckets) && err == nil; i++ {
-		err = w.mark(ctx, buckets[i], func(to *metapb.BucketImport) { to.State = metapb.BucketImport_CLOSED })
+		err = w.setBucketState(ctx, buckets[i], func(to *metapb.BucketImport) { to.State = metapb.BucketImport_CLOSED })
 	}
 	return buckets, err
 }
 
-func (w *work) cancel(ctx context.Context) error { return w.end(ctx, Canceled) }
+func (w *jobRunner) cancel(ctx context.Context) error { return w.releaseBuckets(ctx, Canceled) }
 
-// end releases all buckets from the old store.
-func (w *work) end(ctx context.Context, phase Phase) error {
-	defer w.does(listing, "releasing the buckets")()
-	buckets, err := w.close(ctx)
+// releaseBuckets releases all buckets from the old store.
+func (w *jobRunner) releaseBuckets(ctx context.Context, phase Phase) error {
+	defer w.setActivity(listing, "releasing the buckets")()
+	buckets, err := w.closeBuckets(ctx)
 	if err != nil {
 		return err
 	}
-	left, err := w.remote(ctx, 0)
+	left, err := w.countUncopied(ctx, 0)
 	if err != nil {
 		return err
 	}
 	for _, b := range buckets {
 		if left[b.ID].Versions != 0 {
-			if err := w.forgetRemote(ctx, b); err != nil {
+			if err := w.removeUncopied(ctx, b); err != nil {
 				return err
 			}
 		}
@@ -154,7 +154,7 @@ func (w *work) end(ctx context.Context, phase Phase) error {
 			return err
 		}
 		if phase == Finished {
-			if err := w.carryLifecycle(ctx, b); err != nil {
+			if err := w.importLifecycle(ctx, b); err != nil {
 				return err
 			}
 		}
@@ -168,12 +168,12 @@ func (w *work) end(ctx context.Context, phase Phase) error {
 	return w.advance(ctx, func(j *job) { j.Phase, j.Ended = phase, w.cfg.Now().UTC().Truncate(time.Second) })
 }
 
-// forgetRemote removes the versions of a bucket that were not copied. They stay in the old store.
-func (w *work) forgetRemote(ctx context.Context, b *objects.Bucket) error {
+// removeUncopied removes the versions of a bucket that were not copied. They stay in the old store.
+func (w *jobRunner) removeUncopied(ctx context.Context, b *objects.Bucket) error {
 	removals, ctx := errgroup.WithContext(ctx)
 	removals.SetLimit(copyWeight)
 	err := w.eachRemote(ctx, b, func(v *metapb.KeyedRow) error {
-		removals.Go(func() error { return w.forget(ctx, b, string(v.Key), v.Row, false) })
+		removals.Go(func() error { return w.removeImported(ctx, b, string(v.Key), v.Row, false) })
 		return ctx.Err()
 	})
 	return errors.Join(removals.Wait(), err)

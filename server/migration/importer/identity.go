@@ -24,11 +24,11 @@ const noID = "The old store shows no ID, so cairn cannot prove that its address 
 
 // identity is the result of the last look at the ID of the store that responds at the old store's address.
 type identity struct {
-	asking   *semaphore.Weighted // guards shown and answered
-	shown    string
-	asked    atomic.Int64 // looks that have begun
-	answered int64        // the one that has set shown
-	replaced atomic.Bool  // shown is the ID of another store
+	lock      *semaphore.Weighted // guards shown and answered
+	shown     string
+	started   atomic.Int64 // requests that have begun
+	completed int64        // the one that has set shown
+	replaced  atomic.Bool  // shown is the ID of another store
 }
 
 // replacedError means that another store responds at the old store's address. It counts as an outage.
@@ -49,7 +49,7 @@ func (src *source) identify(ctx context.Context) (string, error) {
 			return id, nil
 		}
 	}
-	return id, cmp.Or(err, blame(ctx.Err()))
+	return id, cmp.Or(err, wrapSourceError(ctx.Err()))
 }
 
 // deploymentID returns MinIO's deployment ID, or "" if there is another store or the credentials cannot read it.
@@ -57,8 +57,8 @@ func (src *source) deploymentID(ctx context.Context) (string, error) {
 	if src.product != settings.MinIO || src.link.Site.VirtualHost {
 		return "", nil
 	}
-	_, body, err := src.link.Insist(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
-	if err = blame(err); temporary(err) && !unsupported(err) && !client.HasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
+	_, body, err := src.link.DoWithRetry(ctx, &site.Request{Method: http.MethodGet, Bucket: "minio", Key: "admin/v3/info"}, documentBytesMax)
+	if err = wrapSourceError(err); isTemporary(err) && !isUnsupported(err) && !client.HasStatus(err, http.StatusBadGateway) { // a proxy may hide the admin API
 		return "", err
 	}
 	var info struct{ DeploymentID string }
@@ -68,25 +68,25 @@ func (src *source) deploymentID(ctx context.Context) (string, error) {
 	return clip(info.DeploymentID), nil
 }
 
-// confirm reports whether the store shows the ID with which the import began, and fails if it shows another one.
-// Concurrent calls share a request, but only one that began after them.
-func (src *source) confirm(ctx context.Context) (proven bool, err error) {
+// confirmIdentity reports whether the store shows the ID with which the import began, and fails if it shows another
+// one. Concurrent calls share a request, but only one that began after them.
+func (src *source) confirmIdentity(ctx context.Context) (proven bool, err error) {
 	if src.id == "" {
 		return false, nil
 	}
 	last := &src.identity
-	before := last.asked.Load()
-	if err := last.asking.Acquire(ctx, 1); err != nil {
-		return false, blame(err)
+	before := last.started.Load()
+	if err := last.lock.Acquire(ctx, 1); err != nil {
+		return false, wrapSourceError(err)
 	}
-	defer last.asking.Release(1)
-	if last.answered <= before {
-		n := last.asked.Add(1)
+	defer last.lock.Release(1)
+	if last.completed <= before {
+		n := last.started.Add(1)
 		id, err := src.identify(ctx)
 		if err != nil {
 			return false, err
 		}
-		last.shown, last.answered = id, n
+		last.shown, last.completed = id, n
 		last.replaced.Store(id != "" && id != src.id)
 	}
 	if last.replaced.Load() {
@@ -98,7 +98,7 @@ func (src *source) confirm(ctx context.Context) (proven bool, err error) {
 // stillReplaced keeps requests away from a store that confirm has rejected, until the old store is back.
 func (src *source) stillReplaced(ctx context.Context) (err error) {
 	if src.identity.replaced.Load() {
-		_, err = src.confirm(ctx)
+		_, err = src.confirmIdentity(ctx)
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (src *source) stillReplaced(ctx context.Context) (err error) {
 func (s *Service) confirmedSource(ctx context.Context) (*source, error) {
 	src, err := s.source(ctx)
 	if err == nil {
-		_, err = src.confirm(ctx)
+		_, err = src.confirmIdentity(ctx)
 	}
 	return src, err
 }
@@ -116,7 +116,7 @@ func (s *Service) confirmedSource(ctx context.Context) (*source, error) {
 // bucket or a version on its first page must be older than that version or the import: a store that has restarted
 // without its data has only newer ones. The bucket's date alone is not enough, because some stores update it.
 func (src *source) hasDeleted(ctx context.Context, bucket string, row *metapb.ObjectRow) (bool, error) {
-	if proven, err := src.confirm(ctx); proven || err != nil {
+	if proven, err := src.confirmIdentity(ctx); proven || err != nil {
 		return proven, err
 	}
 	// Some listings have only whole seconds.
@@ -124,7 +124,7 @@ func (src *source) hasDeleted(ctx context.Context, bucket string, row *metapb.Ob
 	var list struct {
 		Buckets []struct{ Name, CreationDate string } `xml:"Buckets>Bucket"`
 	}
-	if err := src.decode(ctx, &site.Request{}, &list); temporary(err) {
+	if err := src.getXML(ctx, &site.Request{}, &list); isTemporary(err) {
 		return false, err
 	}
 	for _, b := range list.Buckets {

@@ -17,10 +17,10 @@ import (
 
 // Config configures a Service. All fields are required.
 type Config struct {
-	Meta    *metaclient.Client
-	Objects *objects.Store
-	Sites   *site.Registry
-	Carrier func() *settings.Carrier
+	Meta     *metaclient.Client
+	Objects  *objects.Store
+	Sites    *site.Registry
+	Settings func() *settings.Importer
 	// Queues returns the state of replication, which includes the writes that go back to the old store.
 	Queues func(ctx context.Context, bucket string) ([]status.Replication, error)
 	Leads  func() bool // whether this node does the background work
@@ -34,7 +34,7 @@ type Service struct {
 	poke chan struct{} // the job has changed
 	read readQueue
 
-	known   atomic.Pointer[knownSource]
+	known   atomic.Pointer[cachedSource]
 	copying sync.Map     // by copyID, for each version that this node is copying: a channel that is closed afterwards
 	copied  atomic.Int64 // versions, since the process started
 	fetched atomic.Int64 // bytes of their data
@@ -50,23 +50,23 @@ func New(cfg Config) *Service {
 	return &Service{cfg: cfg, poke: make(chan struct{}, 1), read: readQueue{added: make(chan struct{}, 1)}}
 }
 
-// knownSource is the old store as this node has last looked it up.
-type knownSource struct {
+// cachedSource is the old store as this node has last looked it up.
+type cachedSource struct {
 	*source
 	at time.Time
 }
 
-// sourceAge is how long a node keeps using the old store's settings. It is shorter than skewMinMS, so every node knows
+// sourceTTL is how long a node keeps using the old store's settings. It is shorter than skewMinMS, so every node knows
 // a cutoff before its time has come.
-const sourceAge = time.Second
+const sourceTTL = time.Second
 
 // source returns the old store of the running import.
 func (s *Service) source(ctx context.Context) (*source, error) {
 	last := s.known.Load()
-	if last != nil && time.Since(last.at) < sourceAge {
+	if last != nil && time.Since(last.at) < sourceTTL {
 		return last.source, nil
 	}
-	now := &knownSource{at: time.Now()}
+	now := &cachedSource{at: time.Now()}
 	link, err := s.cfg.Sites.Link(ctx, SiteName)
 	if errs.Is(err, errs.NotFound) {
 		return nil, errs.New(errs.Unavailable, "import", "", "the old store is no longer registered: repeat 'cairn import start --endpoint URL --access-key KEY --secret-key-file FILE'")

@@ -20,7 +20,7 @@ const (
 // ID.
 func (src *source) leftOut(ctx context.Context, included []string, showsID bool) (string, error) {
 	names, err := src.buckets(ctx)
-	if temporary(err) {
+	if isTemporary(err) {
 		return "", err
 	}
 	// Other stores have no way to tell whether a list is complete.
@@ -31,7 +31,7 @@ func (src *source) leftOut(ctx context.Context, included []string, showsID bool)
 	}
 	if counts != nil {
 		for name := range counts.Buckets { // they may include deleted buckets
-			if !slices.Contains(names, name) && !bucketGone(src.reach(ctx, name)) {
+			if !slices.Contains(names, name) && !bucketGone(src.checkReachable(ctx, name)) {
 				names, complete = append(names, name), false
 			}
 		}

@@ -27,11 +27,11 @@ func (src *source) lifecycle(ctx context.Context, bucket string) (string, error)
 			Text string `xml:",innerxml"`
 		} `xml:"Rule"`
 	}
-	switch err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "lifecycle="}, &doc); {
+	switch err := src.getXML(ctx, &site.Request{Bucket: bucket, Query: "lifecycle="}, &doc); {
 	case err == nil:
-	case client.AsError(err) == nil && !isMalformed(err), client.AsError(err) != nil && temporary(err), client.HasStatus(err, http.StatusNotFound) && client.AsError(err).Code == "NoSuchBucket":
+	case client.AsError(err) == nil && !isMalformed(err), client.AsError(err) != nil && isTemporary(err), client.HasStatus(err, http.StatusNotFound) && client.AsError(err).Code == "NoSuchBucket":
 		return "", err
-	case client.HasStatus(err, http.StatusForbidden) && src.reach(ctx, bucket) != nil: // it denies more than this request
+	case client.HasStatus(err, http.StatusForbidden) && src.checkReachable(ctx, bucket) != nil: // it denies more than this request
 		return "", err
 	}
 	if len(doc.Rules) == 0 {
@@ -52,7 +52,7 @@ type rulesRow struct {
 }
 
 func (s *Service) recordedRules(ctx context.Context, bucket string) (string, error) {
-	row, err := get[rulesRow](ctx, s, rulesPrefix+bucket)
+	row, err := getRow[rulesRow](ctx, s, rulesPrefix+bucket)
 	if row == nil {
 		return noRules, err
 	}
@@ -69,14 +69,14 @@ func (s *Service) recordRules(ctx context.Context, src *source, j *job, bucket s
 	if err != nil || hash == was {
 		return err
 	}
-	return s.put(ctx, j.Turn, rulesPrefix+bucket, &rulesRow{hash})
+	return s.putRow(ctx, j.Generation, rulesPrefix+bucket, &rulesRow{hash})
 }
 
 // recordAllRules is recordRules for all buckets. Where it fails, changes since the bucket's latest pass count as late.
 func (s *Service) recordAllRules(ctx context.Context, src *source, j *job) {
-	names, _ := j.wanted(ctx, src)
+	names, _ := j.selectBuckets(ctx, src)
 	var reads errgroup.Group
-	reads.SetLimit(headsAtOnce)
+	reads.SetLimit(headConcurrency)
 	for _, name := range names {
 		reads.Go(func() error { return s.recordRules(ctx, src, j, name) })
 	}
@@ -85,7 +85,7 @@ func (s *Service) recordAllRules(ctx context.Context, src *source, j *job) {
 
 // followRules records a bucket's rules when a pass begins. The last pass gives the row the cutoff and the rules of the
 // switch.
-func (w *work) followRules(ctx context.Context, row *bucketRow) error {
+func (w *jobRunner) followRules(ctx context.Context, row *bucketRow) error {
 	src, err := w.source(ctx)
 	switch {
 	case err != nil:
@@ -112,13 +112,13 @@ func ownLifecycle(bucket string) settings.Item {
 		Why: "the bucket had objects in cairn before, or a client has changed its rules there: set the old store's rules yourself if you want them"}
 }
 
-// carryLifecycle gives a bucket its lifecycle rules. The notes have counted them since the start.
-func (w *work) carryLifecycle(ctx context.Context, b *objects.Bucket) error {
+// importLifecycle gives a bucket its lifecycle rules. The notes have counted them since the start.
+func (w *jobRunner) importLifecycle(ctx context.Context, b *objects.Bucket) error {
 	src, err := w.confirmedSource(ctx)
 	if err != nil {
 		return err
 	}
-	row, err := get[bucketRow](ctx, w.Service, bucketPrefix+b.Name)
+	row, err := getRow[bucketRow](ctx, w.Service, bucketPrefix+b.Name)
 	if err != nil {
 		return err
 	}
@@ -128,9 +128,9 @@ func (w *work) carryLifecycle(ctx context.Context, b *objects.Bucket) error {
 	} else if err != nil {
 		return err
 	}
-	return w.note(ctx, func(notes *Notes) error {
+	return w.updateNotes(ctx, func(notes *Notes) error {
 		switch {
-		case b.Import.OwnLifecycle && b.Lifecycle == nil: // with rules in cairn, the Carrier changes nothing either
+		case b.Import.OwnLifecycle && b.Lifecycle == nil: // with rules in cairn, settings.Importer changes nothing either
 			if hash != noRules {
 				notes.add(ownLifecycle(b.Name))
 			}
@@ -141,7 +141,7 @@ func (w *work) carryLifecycle(ctx context.Context, b *objects.Bucket) error {
 		}
 		imported := notes.Imported
 		notes.Imported = nil
-		err := w.carry(notes, func(c *settings.Carrier) ([]settings.Item, error) { return c.Lifecycle(ctx, src.link, b.Name) })
+		err := w.noteSettings(notes, func(c *settings.Importer) ([]settings.Item, error) { return c.Lifecycle(ctx, src.link, b.Name) })
 		if notes.Imported = imported; bucketGone(err) {
 			return nil
 		}

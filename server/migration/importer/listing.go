@@ -29,7 +29,7 @@ type entry struct {
 	size       int64
 	etag       string
 	class      string
-	said       *metapb.Attributes // its tags, locks and encryption; nil: the listing does not have them
+	reported   *metapb.Attributes // its tags, locks and encryption; nil: the listing does not have them
 }
 
 type position = client.Position
@@ -39,7 +39,7 @@ type query struct {
 	bucket, prefix, delimiter string
 	after                     position
 	max                       int
-	metadata                  bool // include entry.said, if the store can
+	metadata                  bool // include entry.reported, if the store can
 	objects                   bool // list the current objects instead of the versions
 }
 
@@ -70,15 +70,15 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 	list := client.ListQuery{
 		Versions: !plain, Prefix: q.prefix, Delimiter: q.delimiter, After: q.after, MaxKeys: q.max, Metadata: q.metadata, NoTokens: !q.objects,
 	}
-	err := src.decode(ctx, &site.Request{Bucket: q.bucket, Query: list.Encode()}, doc)
+	err := src.getXML(ctx, &site.Request{Bucket: q.bucket, Query: list.Encode()}, doc)
 	switch malformed := (*malformedError)(nil); {
 	case q.metadata && errors.As(err, &malformed): // not every name of metadata is valid in XML
 		q.metadata = false
 		return src.list(ctx, q)
-	case !plain && (unsupported(err) || err == nil && doc.XMLName.Local == "ListBucketResult"):
+	case !plain && (isUnsupported(err) || err == nil && doc.XMLName.Local == "ListBucketResult"):
 		// With a store that has versions, its objects would pass for null versions, and the others for deleted.
 		if state, failed := src.versioning(ctx, q.bucket); failed != nil || state != metapb.Versioning_VERSIONING_NEVER || src.product == settings.MinIO {
-			return nil, cmp.Or(failed, err, blame(&malformedError{errors.New("it lists no versions")}))
+			return nil, cmp.Or(failed, err, wrapSourceError(&malformedError{errors.New("it lists no versions")}))
 		}
 		src.noVersions.Store(true)
 		return src.list(ctx, q)
@@ -105,19 +105,19 @@ const (
 	minioNewListing = minioTag + "return:]"
 )
 
-// find returns the entry of the current version in an answer.
-func (src *source) find(ctx context.Context, a *answer) (entry, error) {
-	said := a.entry()
+// find returns the entry of the current version in a response.
+func (src *source) find(ctx context.Context, a *objectResponse) (entry, error) {
+	reported := a.entry()
 	p, err := src.list(ctx, query{bucket: a.bucket, prefix: a.key, max: firstPage})
 	if err != nil {
-		return said, err
+		return reported, err
 	}
 	for _, e := range p.entries {
-		if e.key == said.key && e.id == said.id && !e.marker && e.size == said.size && max(e.modifiedMS-said.modifiedMS, said.modifiedMS-e.modifiedMS) < 1000 {
+		if e.key == reported.key && e.id == reported.id && !e.marker && e.size == reported.size && max(e.modifiedMS-reported.modifiedMS, reported.modifiedMS-e.modifiedMS) < 1000 {
 			return e, nil
 		}
 	}
-	return said, nil
+	return reported, nil
 }
 
 // fill converts the response to q.
@@ -128,9 +128,9 @@ func (p *page) fill(doc *client.ListResult, q client.ListQuery) error {
 			p.prefixes = append(p.prefixes, l.Key)
 			continue
 		}
-		e := entry{key: l.Key, id: plainID(l.Version), marker: l.Marker, latest: l.Latest, modifiedMS: max(l.Modified.UnixMilli(), 1)}
+		e := entry{key: l.Key, id: normalizeVersionID(l.Version), marker: l.Marker, latest: l.Latest, modifiedMS: max(l.Modified.UnixMilli(), 1)}
 		if !e.marker {
-			e.size, e.etag, e.class, e.said = l.Size, strings.Trim(l.ETag, `"`), l.Class, listedAttributes(&l)
+			e.size, e.etag, e.class, e.reported = l.Size, strings.Trim(l.ETag, `"`), l.Class, listedAttributes(&l)
 		}
 		p.entries = append(p.entries, e)
 	}
@@ -148,12 +148,12 @@ func listedAttributes(e *client.Entry) *metapb.Attributes {
 	for name, values := range tags {
 		a.Tags = append(a.Tags, &metapb.KV{Name: name, Value: values[0]})
 	}
-	sorted(a.Tags)
+	sortKVs(a.Tags)
 	return a
 }
 
-// unfit returns why cairn cannot store a version, or "".
-func (e *entry) unfit() string {
+// whyUnsupported returns why cairn cannot store a version, or "".
+func (e *entry) whyUnsupported() string {
 	switch {
 	case e.key == "" || len(e.key) > storage.KeyBytesMax || !utf8.ValidString(e.key):
 		return "S3 keys have 1 to 1024 bytes of UTF-8: copy the object to another key in the old store"

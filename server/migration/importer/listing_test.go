@@ -66,7 +66,7 @@ func FuzzListing(f *testing.F) {
 		seen := map[[2]string]bool{}
 		for _, e := range p.entries {
 			id := [2]string{e.key, e.id}
-			if seen[id] || e.key > p.last() || e.modifiedMS < 1 || e.id == "null" || e.marker && e.size != 0 || e.unfit() == "" && (e.key == "" || e.size < 0) {
+			if seen[id] || e.key > p.last() || e.modifiedMS < 1 || e.id == "null" || e.marker && e.size != 0 || e.whyUnsupported() == "" && (e.key == "" || e.size < 0) {
 				t.Fatalf("entry %+v", e)
 			}
 			seen[id] = true

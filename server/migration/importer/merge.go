@@ -18,8 +18,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// headsAtOnce is how many versions of one page are looked up in the old store at the same time.
-const headsAtOnce = 16
+// headConcurrency is how many versions of one page are looked up in the old store at the same time.
+const headConcurrency = 16
 
 // merge brings a bucket's rows up to date with one page of the old store's listing. Its caller passes the rows that the
 // page should contain to see, and then calls add.
@@ -41,9 +41,9 @@ type merge struct {
 
 	index map[[2]string]int // of the entries, by key and ID
 	// For each entry:
-	rows    []*metapb.ObjectRow   // that was imported for it before; nil: none
-	rivals  []bool                // another null version was imported for its key
-	results []*metapb.RangeResult // of add; nil: it was not needed
+	rows          []*metapb.ObjectRow   // that was imported for it before; nil: none
+	nullConflicts []bool                // another null version was imported for its key
+	results       []*metapb.RangeResult // of add; nil: it was not needed
 }
 
 // newMerge returns a merge that admits what clients have written before they switched. The bucket's last pass has
@@ -51,9 +51,9 @@ type merge struct {
 func (s *Service) newMerge(src *source, b *objects.Bucket, p *page, newerSeq uint64) *merge {
 	m := &merge{
 		s: s, src: src, bucket: b, page: p, newerSeq: newerSeq, index: make(map[[2]string]int, len(p.entries)),
-		rows: make([]*metapb.ObjectRow, len(p.entries)), results: make([]*metapb.RangeResult, len(p.entries)), rivals: make([]bool, len(p.entries)),
+		rows: make([]*metapb.ObjectRow, len(p.entries)), results: make([]*metapb.RangeResult, len(p.entries)), nullConflicts: make([]bool, len(p.entries)),
 	}
-	m.admits = func(i int) bool { return shared(b) && !src.late(&p.entries[i], src.cutoffMS.Load()) }
+	m.admits = func(i int) bool { return shared(b) && !src.isAfterCutoff(&p.entries[i], src.cutoffMS.Load()) }
 	p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { // a version that moves while it is listed may appear twice
 		_, twice := m.index[[2]string{e.key, e.id}]
 		if !twice {
@@ -70,10 +70,10 @@ func shared(b *objects.Bucket) bool { return b.Import.GetState() == metapb.Bucke
 // hasFormat4 reports whether the ranges can check entries, and the rows of the import can have all their fields.
 func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) }
 
-// see matches rows with the page's entries. The old store may have deleted the others.
-func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
+// matchRows matches rows with the page's entries. The old store may have deleted the others.
+func (m *merge) matchRows(ctx context.Context, rows []*metapb.KeyedRow) error {
 	checks, ctx := errgroup.WithContext(ctx)
-	checks.SetLimit(headsAtOnce)
+	checks.SetLimit(headConcurrency)
 	for _, r := range rows {
 		key, row := string(r.Key), r.Row
 		if row.Origin == nil || row.RemovedMs != 0 {
@@ -84,14 +84,14 @@ func (m *merge) see(ctx context.Context, rows []*metapb.KeyedRow) error {
 		case listed && m.page.entries[i].same(row):
 			m.rows[i] = row
 		case listed && row.NullVersion: // the range decides which one is newer
-			m.rivals[i] = true
+			m.nullConflicts[i] = true
 		case !listed && !rangestate.FromOldStore(m.bucket.Import, row): // the old store has never had it
 		case listed && m.droppable(row) && !m.checks:
-			checks.Go(func() error { return m.s.forget(ctx, m.bucket, key, row, false) })
+			checks.Go(func() error { return m.s.removeImported(ctx, m.bucket, key, row, false) })
 		case listed:
 			m.rows[i] = row
 		case m.droppable(row) || m.unlisted != nil:
-			checks.Go(func() error { return m.missing(ctx, key, row) })
+			checks.Go(func() error { return m.handleMissing(ctx, key, row) })
 		}
 	}
 	return checks.Wait()
@@ -104,8 +104,8 @@ func (m *merge) droppable(row *metapb.ObjectRow) bool {
 	return shared(m.bucket) && m.src.hasClients() && rangestate.FromOldStore(m.bucket.Import, row) && (row.DeleteMarker || rangestate.Remote(row))
 }
 
-// missing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
-func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) error {
+// handleMissing handles a row that the page lacks. The row may be newer than the page, so the old store is asked again.
+func (m *merge) handleMissing(ctx context.Context, key string, row *metapb.ObjectRow) error {
 	_, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, key, row))
 	e := client.AsError(err)
 	exists := e == nil || e.Status != http.StatusNotFound || row.DeleteMarker && e.Header.Get("X-Amz-Delete-Marker") == "true"
@@ -123,12 +123,12 @@ func (m *merge) missing(ctx context.Context, key string, row *metapb.ObjectRow) 
 		drop = !needed
 	}
 	switch {
-	case temporary(err):
+	case isTemporary(err):
 		return err
 	case drop && m.checks: // the next pass removes it
 		return nil
 	case drop:
-		return m.s.forget(ctx, m.bucket, key, row, false)
+		return m.s.removeImported(ctx, m.bucket, key, row, false)
 	case m.unlisted == nil:
 		return nil
 	}
@@ -152,12 +152,12 @@ func (s *Service) hidesDeleted(ctx context.Context, b *objects.Bucket, key strin
 			if after.Seq = r.Row.Seq; r.Row.DeleteMarker || r.Row.RemovedMs != 0 {
 				continue
 			}
-			there := ref{bucket: b.Name, key: key} // the ID of a written-back copy is not known
+			there := versionRef{bucket: b.Name, key: key} // the ID of a written-back copy is not known
 			if rangestate.FromOldStore(b.Import, r.Row) {
 				there = src.refOf(b.Name, key, r.Row)
 			}
 			switch _, err := src.head(ctx, there); {
-			case temporary(err):
+			case isTemporary(err):
 				return false, err
 			case !client.HasStatus(err, http.StatusNotFound):
 				return false, nil
@@ -176,7 +176,7 @@ func (m *merge) add(ctx context.Context) error {
 	for from, to := 0, 0; from < len(entries); from = to {
 		var run []int
 		for to = from; to < len(entries) && entries[to].key == entries[from].key; to++ {
-			if entries[to].unfit() == "" && (m.rows[to] != nil || m.admits(to) || m.checks && m.s.hasFormat4()) {
+			if entries[to].whyUnsupported() == "" && (m.rows[to] != nil || m.admits(to) || m.checks && m.s.hasFormat4()) {
 				run = append(run, to)
 			}
 		}
@@ -190,12 +190,12 @@ func (m *merge) add(ctx context.Context) error {
 	}
 	asks := func(i int) bool { return m.results[i].GetImported() == metapb.ImportOutcome_IMPORT_NEEDS_WRITER }
 	runs = slices.DeleteFunc(runs, func(run []int) bool { return !slices.ContainsFunc(run, asks) })
-	heads, asking := errgroup.WithContext(ctx)
-	heads.SetLimit(headsAtOnce)
+	heads, headCtx := errgroup.WithContext(ctx)
+	heads.SetLimit(headConcurrency)
 	for _, i := range slices.Concat(runs...) {
 		if asks(i) {
 			heads.Go(func() (err error) {
-				writers[i], err = m.writer(asking, &entries[i])
+				writers[i], err = m.identifyWriter(headCtx, &entries[i])
 				return err
 			})
 		}
@@ -206,8 +206,8 @@ func (m *merge) add(ctx context.Context) error {
 	return m.propose(ctx, runs, writers)
 }
 
-// writer finds out who has written a version into the old store. It returns UNKNOWN if that is no longer there.
-func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer, error) {
+// identifyWriter finds out who has written a version into the old store. It returns UNKNOWN if that is no longer there.
+func (m *merge) identifyWriter(ctx context.Context, e *entry) (metapb.ImportEntry_Writer, error) {
 	row := m.rowOf(e)
 	a, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, e.key, row))
 	switch {
@@ -218,17 +218,17 @@ func (m *merge) writer(ctx context.Context, e *entry) (metapb.ImportEntry_Writer
 	case err != nil:
 		return 0, err
 	}
-	echo, err := m.s.echoOf(ctx, m.src, m.bucket, a)
-	switch _, sure := s3dest.Marked(e.key, a.header); {
+	echo, err := m.s.matchWriteBack(ctx, m.src, m.bucket, a)
+	switch _, certain := s3dest.MarkedVersion(e.key, a.header); {
 	case err != nil:
 		return 0, err
-	case echo == sureEcho: // if that has replaced the listed version, nothing is left to import
+	case echo == certainlyWrittenBack: // if that has replaced the listed version, nothing is left to import
 		return metapb.ImportEntry_CAIRN, nil
-	case echo == likelyEcho:
+	case echo == likelyWrittenBack:
 		return metapb.ImportEntry_EITHER, nil
-	case !a.mayBe(row):
+	case !a.mayMatch(row):
 		return metapb.ImportEntry_UNKNOWN, nil
-	case sure:
+	case certain:
 		return metapb.ImportEntry_CLIENT, nil
 	}
 	return metapb.ImportEntry_EITHER, nil
@@ -303,8 +303,8 @@ func (m *merge) lastSeq() uint64 {
 	return m.newerSeq
 }
 
-// forget removes an imported version. It removes one with data only if withData is true.
-func (s *Service) forget(ctx context.Context, b *objects.Bucket, key string, row *metapb.ObjectRow, withData bool) error {
+// removeImported removes an imported version. It removes one with data only if withData is true.
+func (s *Service) removeImported(ctx context.Context, b *objects.Bucket, key string, row *metapb.ObjectRow, withData bool) error {
 	if row.WriteId == nil && !row.DeleteMarker { // it comes from a listing
 		whole, err := s.version(ctx, b, storage.Key(key), row.Seq)
 		if err != nil || whole.GetNonce() != row.Nonce {

@@ -32,7 +32,7 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 		return nil, nil, invalid("name at most %d buckets, or none to import all", namesMax)
 	}
 	for try := 0; ; try++ {
-		link, err := s.cfg.Sites.Try(at)
+		link, err := s.cfg.Sites.TemporaryLink(at)
 		if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.InvalidArgument { // the operator has named no site
 			return nil, nil, errs.New(e.Kind, "import", "", strings.NewReplacer("the site", "the old store", "replicated objects", "objects").Replace(e.Detail))
 		}
@@ -49,7 +49,7 @@ func (s *Service) connect(ctx context.Context, o Options) (*source, []string, er
 			at.Region = e.Region
 			continue
 		}
-		if fromSource(err) {
+		if isSourceError(err) {
 			err = explainOptions(err)
 		}
 		return nil, nil, err
@@ -69,7 +69,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune("/?#%\\", r) }) {
 			return nil, invalid("%q is not the name of a bucket", name)
 		}
-		if err := src.reach(ctx, name); client.HasStatus(err, http.StatusNotFound) {
+		if err := src.checkReachable(ctx, name); client.HasStatus(err, http.StatusNotFound) {
 			return nil, invalid("the old store has no bucket %q", name)
 		} else if err != nil {
 			return nil, err
@@ -80,7 +80,7 @@ func (s *Service) inspect(ctx context.Context, src *source, wanted []string) (na
 		return nil, invalid("the endpoint leads to this same store: specify the S3 address of the old store")
 	}
 	if src.product, err = settings.Detect(ctx, src.link); err != nil {
-		return nil, blame(err)
+		return nil, wrapSourceError(err)
 	}
 	deployment, err := src.deploymentID(ctx)
 	src.id = cmp.Or(deployment, store)
@@ -120,7 +120,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		return invalid("the credentials cannot read the retentions and legal holds in the bucket %q, which would be lost: use the root credentials of the old store", names[i])
 	}
 	for _, name := range names {
-		if exposes, err := s.wouldExpose(ctx, src, name); fromSource(err) {
+		if exposes, err := s.wouldExpose(ctx, src, name); isSourceError(err) {
 			return explainOptions(err)
 		} else if err != nil {
 			return err
@@ -137,9 +137,9 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		}
 	}
 	// Clients could not have asked such a store for encryption, so what they write now may go there without it.
-	at.Rejects, at.AllowUnencrypted = s3dest.Untested(encrypts, conditions), !encrypts
+	at.Rejects, at.AllowUnencrypted = s3dest.AssumedRejects(encrypts, conditions), !encrypts
 	if last.Phase.Ended() {
-		if err := s.clear(ctx, last.Turn, rowPrefix); err != nil {
+		if err := s.clearRows(ctx, last.Generation, rowPrefix); err != nil {
 			return err
 		}
 	}
@@ -147,11 +147,11 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 		return err
 	}
 	return s.changeJob(ctx, func(j *job) (bool, error) {
-		if j.Turn != last.Turn && j.Phase.Ended() != last.Phase.Ended() || j.Verified && !j.Phase.Ended() || j.Phase == Canceling {
+		if j.Generation != last.Generation && j.Phase.Ended() != last.Phase.Ended() || j.Verified && !j.Phase.Ended() || j.Phase == Canceling {
 			return false, invalid("the import has changed meanwhile: see 'cairn import status'")
 		}
-		if j.Turn == 0 || j.Phase.Ended() {
-			*j = job{Turn: j.Turn, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
+		if j.Generation == 0 || j.Phase.Ended() {
+			*j = job{Generation: j.Generation, Store: s.storeNumber(j, src), StartedMS: src.nowMS(), Started: s.cfg.Now().UTC().Truncate(time.Second)}
 		}
 		if len(j.Buckets) > 0 && (len(o.Buckets) == 0 || slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(j.Buckets, name) })) {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
@@ -208,18 +208,18 @@ func (s *Service) mayStart(ctx context.Context, last *job, src *source, names []
 		return nil
 	}
 	// The old store may have moved. With another store, cairn would take all that it has not copied for deleted.
-	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	begun, err := listRows[bucketRow](ctx, s, bucketPrefix)
 	if err == nil && (len(begun) == 0 || slices.ContainsFunc(begun, func(b *bucketRow) bool { return !slices.Contains(names, b.Name) })) {
 		err = invalid("an import from %s is running, and this endpoint does not have its buckets: finish or cancel it first", last.Endpoint)
 	}
 	return err
 }
 
-// running changes the job if it has not ended.
-func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) error {
+// changeRunningJob changes the job if it has not ended.
+func (s *Service) changeRunningJob(ctx context.Context, change func(*job) (bool, error)) error {
 	return s.changeJob(ctx, func(j *job) (bool, error) {
 		switch {
-		case j.Turn == 0:
+		case j.Generation == 0:
 			return false, noImport()
 		case j.Phase.Ended():
 			return false, errs.Newf(errs.InvalidState, "import", "", "the import is already %s: see 'cairn import status'", j.Phase)
@@ -231,7 +231,7 @@ func (s *Service) running(ctx context.Context, change func(*job) (bool, error)) 
 // beforeSwitch looks at the changes in the old store that have no date, just before clients count as switched. An
 // outage does not stop the switch: the changes that it hides become problems. Another store at that address does.
 func (s *Service) beforeSwitch(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	j, err := s.job(ctx)
 	if err != nil || j.Phase.Ended() {
@@ -244,13 +244,13 @@ func (s *Service) beforeSwitch(ctx context.Context) error {
 	if err != nil || j.Switched {
 		return nil
 	}
-	var looks sync.WaitGroup
-	looks.Go(func() { err = src.decode(ctx, &site.Request{}, &struct{}{}) })
-	looks.Go(func() { s.recordAllRules(ctx, src, j) })
+	var lookups sync.WaitGroup
+	lookups.Go(func() { err = src.getXML(ctx, &site.Request{}, &struct{}{}) })
+	lookups.Go(func() { s.recordAllRules(ctx, src, j) })
 	if j.Phase == Running {
 		s.followDeletes(ctx)
 	}
-	looks.Wait()
+	lookups.Wait()
 	if e := client.AsError(err); e != nil && e.Code == "RequestTimeTooSkewed" { // the clock decides which changes are late
 		return errs.New(errs.InvalidState, "import", "", explain(err))
 	}
@@ -263,7 +263,7 @@ func (s *Service) Switched(ctx context.Context) error {
 		return err
 	}
 	var cutoffMS int64
-	err := s.running(ctx, func(j *job) (bool, error) {
+	err := s.changeRunningJob(ctx, func(j *job) (bool, error) {
 		was := j.Switched
 		j.switchOver(s.cfg.Meta.NowMS())
 		cutoffMS = j.CutoffMS
@@ -283,7 +283,7 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 	if err := s.beforeSwitch(ctx); err != nil {
 		return err
 	}
-	return s.running(ctx, func(j *job) (bool, error) {
+	return s.changeRunningJob(ctx, func(j *job) (bool, error) {
 		switch {
 		case j.Phase == Preparing, j.Phase == Canceling:
 			return false, errs.Newf(errs.InvalidState, "import", "", "the import is %s: see 'cairn import status'", j.Phase)
@@ -298,11 +298,11 @@ func (s *Service) Finish(ctx context.Context, o FinishOptions) error {
 
 // Cancel implements Operations.
 func (s *Service) Cancel(ctx context.Context) error {
-	unsent, err := s.unsent(ctx)
+	unsent, err := s.countUnsent(ctx)
 	if err != nil {
 		return err
 	}
-	return s.running(ctx, func(j *job) (bool, error) {
+	return s.changeRunningJob(ctx, func(j *job) (bool, error) {
 		was := j.Phase
 		j.Phase, j.Unsent = Canceling, max(j.Unsent, unsent)
 		return was != Canceling, nil

@@ -16,31 +16,31 @@ import (
 )
 
 const (
-	checkpointEvery = 5 * time.Second
+	checkpointInterval = 5 * time.Second
 	// While clients may write to the old store, passes repeat after this time, and take at most a tenth of the time.
-	restMin = time.Minute
+	pauseMin = time.Minute
 )
 
-// keepListing runs passes over all buckets, until one that began after all clients had switched is complete.
-func (w *work) keepListing(ctx context.Context) error {
+// listLoop runs passes over all buckets, until one that began after all clients had switched is complete.
+func (w *jobRunner) listLoop(ctx context.Context) error {
 	for {
 		began := time.Now()
 		if err := w.listAll(ctx); err != nil || w.job.Switched {
 			return err
 		}
-		if !retry.Sleep(ctx, max(restMin, 9*time.Since(began))) {
+		if !retry.Sleep(ctx, max(pauseMin, 9*time.Since(began))) {
 			return ctx.Err()
 		}
 	}
 }
 
 // listAll runs a pass over each bucket that has not had its last one, first over those that never had one.
-func (w *work) listAll(ctx context.Context) error {
+func (w *jobRunner) listAll(ctx context.Context) error {
 	src, err := w.confirmedSource(ctx)
 	if err != nil {
 		return err
 	}
-	begun, err := w.discover(ctx, src)
+	begun, err := w.discoverBuckets(ctx, src)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (w *work) listAll(ctx context.Context) error {
 	begun = slices.DeleteFunc(begun, func(b *bucketRow) bool { return b.Skipped != "" })
 	slices.SortStableFunc(begun, func(a, b *bucketRow) int { return int(min(a.Listed.Versions, 1) - min(b.Listed.Versions, 1)) })
 	for _, row := range begun {
-		b, err := w.align(ctx, src, row.Name, false)
+		b, err := w.syncBucketState(ctx, src, row.Name, false)
 		if err == nil && shared(b) {
 			err = w.pass(ctx, b, row)
 		}
@@ -62,7 +62,7 @@ func (w *work) listAll(ctx context.Context) error {
 // followDeletes looks for the last deletes of clients, just before they count as switched. Deletes have no date, so
 // those that it does not find in time become problems, like losses.
 func (s *Service) followDeletes(ctx context.Context) {
-	begun, _ := all[bucketRow](ctx, s, bucketPrefix) // the comparison reports what any failure here leaves
+	begun, _ := listRows[bucketRow](ctx, s, bucketPrefix) // the comparison reports what any failure here leaves
 	for _, row := range begun {
 		b, err := s.cfg.Objects.ImportedBucket(ctx, row.Name)
 		if err != nil || b.Import == nil || !shared(&b) {
@@ -70,7 +70,7 @@ func (s *Service) followDeletes(ctx context.Context) {
 		}
 		for p := (&scan{s: s, bucket: &b, at: &cursor{}}); !p.done; {
 			m, err := p.next(ctx)
-			if err != nil || p.seeRows(ctx, m) != nil {
+			if err != nil || p.matchRows(ctx, m) != nil {
 				break
 			}
 			p.advance(m)
@@ -78,10 +78,10 @@ func (s *Service) followDeletes(ctx context.Context) {
 	}
 }
 
-// persistPage is persist for a step that concerns a bucket. It gives up if one of the stores no longer has that.
-func (w *work) persistPage(ctx context.Context, step func(context.Context) error) error {
+// retryPage is persist for a step that concerns a bucket. It gives up if one of the stores no longer has that.
+func (w *jobRunner) retryPage(ctx context.Context, step func(context.Context) error) error {
 	var gone error
-	err := w.persist(ctx, func(ctx context.Context) (err error) {
+	err := w.retryStep(ctx, func(ctx context.Context) (err error) {
 		if err = step(ctx); bucketGone(err) {
 			gone, err = err, nil
 		}
@@ -94,8 +94,8 @@ func (w *work) persistPage(ctx context.Context, step func(context.Context) error
 }
 
 // pass merges the whole listing of a bucket. It continues the last pass if it can.
-func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) error {
-	defer w.does(listing, "listing "+row.Name)()
+func (w *jobRunner) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) error {
+	defer w.setActivity(listing, "listing "+row.Name)()
 	final := w.job.Switched
 	if row.Pass == nil || row.Pass.Final != final {
 		row.Pass = &cursor{Final: final}
@@ -107,11 +107,11 @@ func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) erro
 	}
 	p, stored := &scan{s: w.Service, bucket: b, at: row.Pass, metadata: final}, time.Now()
 	for !p.done {
-		if err := w.persistPage(ctx, func(ctx context.Context) error { return w.mergeNext(ctx, p) }); err != nil {
+		if err := w.retryPage(ctx, func(ctx context.Context) error { return w.mergeNext(ctx, p) }); err != nil {
 			return err
 		}
-		if !p.done && time.Since(stored) >= checkpointEvery {
-			if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
+		if !p.done && time.Since(stored) >= checkpointInterval {
+			if err := w.putRow(ctx, w.job.Generation, bucketPrefix+row.Name, row); err != nil {
 				return err
 			}
 			stored = time.Now()
@@ -124,10 +124,10 @@ func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) erro
 	}
 	// The row comes first: no pass follows the last one.
 	row.Listed, row.Pass = row.Pass.Count, nil
-	if err := w.put(ctx, w.job.Turn, bucketPrefix+row.Name, row); err != nil {
+	if err := w.putRow(ctx, w.job.Generation, bucketPrefix+row.Name, row); err != nil {
 		return err
 	}
-	return w.mark(ctx, b, func(to *metapb.BucketImport) {
+	return w.setBucketState(ctx, b, func(to *metapb.BucketImport) {
 		if to.Indexed = true; final {
 			to.State = metapb.BucketImport_SWITCHED
 		}
@@ -135,12 +135,12 @@ func (w *work) pass(ctx context.Context, b *objects.Bucket, row *bucketRow) erro
 }
 
 // mergeNext merges the next page of a pass.
-func (w *work) mergeNext(ctx context.Context, p *scan) error {
+func (w *jobRunner) mergeNext(ctx context.Context, p *scan) error {
 	m, err := p.next(ctx)
 	if err != nil {
 		return err
 	}
-	m.admits = func(i int) bool { return w.mergesLate() || !m.src.late(&m.page.entries[i], w.job.CutoffMS) }
+	m.admits = func(i int) bool { return w.mergesLate() || !m.src.isAfterCutoff(&m.page.entries[i], w.job.CutoffMS) }
 	if err := p.merge(ctx, m); err != nil {
 		return err
 	}
@@ -159,21 +159,21 @@ func (w *work) mergeNext(ctx context.Context, p *scan) error {
 // followProperties imports the changes of tags and locks of the page's versions.
 func (m *merge) followProperties(ctx context.Context) error {
 	heads, ctx := errgroup.WithContext(ctx)
-	heads.SetLimit(headsAtOnce)
+	heads.SetLimit(headConcurrency)
 	for i := range m.page.entries {
 		e, row := &m.page.entries[i], m.rows[i]
-		if !row.GetOrigin().GetDescribed() || e.marker || e.said != nil && !outdated(row, e.said) {
+		if !row.GetOrigin().GetDescribed() || e.marker || e.reported != nil && !propertiesOutdated(row, e.reported) {
 			continue
 		}
 		heads.Go(func() error {
 			a, err := m.src.head(ctx, m.src.refOf(m.bucket.Name, e.key, row))
-			if err == nil && a.is(row) {
-				err = m.s.describe(ctx, m.src, m.bucket, row, a)
+			if err == nil && a.matches(row) {
+				err = m.s.storeAttributes(ctx, m.src, m.bucket, row, a)
 			}
 			switch { // the comparison reports what concerns only this version
-			case temporary(err):
-				return m.src.reach(ctx, m.bucket.Name)
-			case fromSource(err), errs.Is(err, errs.InvalidRequest):
+			case isTemporary(err):
+				return m.src.checkReachable(ctx, m.bucket.Name)
+			case isSourceError(err), errs.Is(err, errs.InvalidRequest):
 				return nil
 			}
 			return err
@@ -209,7 +209,7 @@ func (p *scan) next(ctx context.Context) (*merge, error) {
 }
 
 func (p *scan) merge(ctx context.Context, m *merge) error {
-	if err := p.seeRows(ctx, m); err != nil {
+	if err := p.matchRows(ctx, m); err != nil {
 		return err
 	}
 	return m.add(ctx)
@@ -232,8 +232,8 @@ func (p *scan) advance(m *merge) {
 	}
 }
 
-// seeRows passes the rows to a merge that lie between the previous page and the end of its own.
-func (p *scan) seeRows(ctx context.Context, m *merge) error {
+// matchRows passes the rows to a merge that lie between the previous page and the end of its own.
+func (p *scan) matchRows(ctx context.Context, m *merge) error {
 	at := p.at
 	var after, through *metapb.VersionPos
 	var last entry
@@ -268,7 +268,7 @@ func (p *scan) seeRows(ctx context.Context, m *merge) error {
 				break
 			}
 		}
-		if err := m.see(ctx, rows); err != nil {
+		if err := m.matchRows(ctx, rows); err != nil {
 			return err
 		}
 	}
@@ -276,7 +276,7 @@ func (p *scan) seeRows(ctx context.Context, m *merge) error {
 }
 
 // eachRemote calls fn for the versions of a bucket that have not been copied.
-func (w *work) eachRemote(ctx context.Context, b *objects.Bucket, fn func(*metapb.KeyedRow) error) error {
+func (w *jobRunner) eachRemote(ctx context.Context, b *objects.Bucket, fn func(*metapb.KeyedRow) error) error {
 	var after *metapb.VersionPos
 	for more := true; more; {
 		var rows []*metapb.KeyedRow

@@ -21,7 +21,7 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	defer src.link.Close()
 	p := &Plan{Product: src.product, Buckets: []BucketPlan{}}
 	if !o.NoUsers {
-		err = s.carry(&p.Notes, func(c *settings.Carrier) ([]settings.Item, error) { return c.Users(ctx, src.link, false) })
+		err = s.noteSettings(&p.Notes, func(c *settings.Importer) ([]settings.Item, error) { return c.Users(ctx, src.link, false) })
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.planBucket(ctx, src, names[i], p, progress)
@@ -29,7 +29,7 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	if err == nil {
 		p.LeftOut, err = src.leftOut(ctx, names, src.id != "")
 	}
-	if fromSource(err) {
+	if isSourceError(err) {
 		err = explainOptions(err)
 	}
 	if err != nil {
@@ -38,13 +38,13 @@ func (s *Service) Plan(ctx context.Context, o Options, progress func(Count)) (*P
 	return p, nil
 }
 
-// carry adds the items of a call of the Carrier to notes.
-func (s *Service) carry(notes *Notes, call func(*settings.Carrier) ([]settings.Item, error)) error {
-	items, err := call(s.cfg.Carrier())
+// noteSettings adds the items of a call of settings.Importer to notes.
+func (s *Service) noteSettings(notes *Notes, call func(*settings.Importer) ([]settings.Item, error)) error {
+	items, err := call(s.cfg.Settings())
 	if err == nil {
 		notes.add(items...)
 	} else if errs.KindOf(err) == errs.Other {
-		err = blame(err)
+		err = wrapSourceError(err)
 	}
 	return err
 }
@@ -60,16 +60,16 @@ func (s *Service) wouldExpose(ctx context.Context, src *source, name string) (ex
 	case err != nil:
 		return false, err
 	}
-	err = s.carry(&Notes{}, func(c *settings.Carrier) (_ []settings.Item, err error) {
+	err = s.noteSettings(&Notes{}, func(c *settings.Importer) (_ []settings.Item, err error) {
 		exposes, err = c.Exposes(ctx, src.link, name)
 		return nil, err
 	})
 	return exposes, err
 }
 
-// carryBucket is carry for the settings of a bucket. It returns their items, why cairn cannot have the bucket, or "",
-// and whether the bucket has objects from before the import.
-func (s *Service) carryBucket(ctx context.Context, src *source, name string, apply bool, notes *Notes) (items []settings.Item, skipped string, used bool, err error) {
+// noteBucketSettings is carry for the settings of a bucket. It returns their items, why cairn cannot have the bucket,
+// or "", and whether the bucket has objects from before the import.
+func (s *Service) noteBucketSettings(ctx context.Context, src *source, name string, apply bool, notes *Notes) (items []settings.Item, skipped string, used bool, err error) {
 	b, err := s.cfg.Objects.ImportedBucket(ctx, name)
 	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
 		return nil, "", false, err
@@ -80,7 +80,7 @@ func (s *Service) carryBucket(ctx context.Context, src *source, name string, app
 		notes.add(settings.Item{Kind: settings.KindBucket, Name: name, Outcome: settings.Skipped, Why: whyPublic})
 		return nil, whyPublic, false, nil
 	}
-	err = s.carry(notes, func(c *settings.Carrier) (_ []settings.Item, err error) {
+	err = s.noteSettings(notes, func(c *settings.Importer) (_ []settings.Item, err error) {
 		items, err = c.Bucket(ctx, src.link, name, apply)
 		for i := range items {
 			switch it := &items[i]; {
@@ -101,7 +101,7 @@ func (s *Service) carryBucket(ctx context.Context, src *source, name string, app
 
 // planBucket adds a bucket to a plan.
 func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
-	_, skipped, _, err := s.carryBucket(ctx, src, name, false, &plan.Notes)
+	_, skipped, _, err := s.noteBucketSettings(ctx, src, name, false, &plan.Notes)
 	if skipped != "" {
 		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
 	}
@@ -109,7 +109,7 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 		return err
 	}
 	var uploads struct{ Upload []struct{ Key string } }
-	if src.decode(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
+	if src.getXML(ctx, &site.Request{Bucket: name, Query: "max-uploads=1&uploads="}, &uploads) == nil && len(uploads.Upload) > 0 {
 		plan.Notes.add(settings.Item{Kind: "multipart uploads", Name: name, Outcome: settings.Skipped, Why: "uploads that are in progress when their client switches must be started again"})
 	}
 	b, tried := BucketPlan{Name: name}, false
@@ -120,7 +120,7 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 		}
 		for i := range p.entries {
 			e := &p.entries[i]
-			kind, why := e.obstacle(src)
+			kind, why := e.listedProblem(src)
 			if kind == "" && !e.marker && !tried { // a store may list what it does not return
 				kind, why = src.tryRead(ctx, name, e)
 				tried = true
@@ -153,7 +153,7 @@ func (src *source) tryRead(ctx context.Context, bucket string, e *entry) (kind, 
 		_, err = src.attributes(ctx, a)
 	}
 	switch {
-	case err == nil, temporary(err):
+	case err == nil, isTemporary(err):
 		return "", ""
 	case client.HasStatus(err, http.StatusBadRequest):
 		return ProblemCustomerKey, whyCustomerKey
@@ -166,12 +166,12 @@ const (
 	whyArchived    = "it is archived: restore it in the old store before the import ends"
 )
 
-// obstacle returns the problem that a listing shows about a version, if any.
-func (e *entry) obstacle(src *source) (kind, why string) {
+// listedProblem returns the problem that a listing shows about a version, if any.
+func (e *entry) listedProblem(src *source) (kind, why string) {
 	switch class := storage.StorageClass(e.class); {
-	case e.unfit() != "":
-		return ProblemUnsupported, e.unfit()
-	case e.said.GetEncryption().GetMode() == metapb.Encryption_SSE_C:
+	case e.whyUnsupported() != "":
+		return ProblemUnsupported, e.whyUnsupported()
+	case e.reported.GetEncryption().GetMode() == metapb.Encryption_SSE_C:
 		return ProblemCustomerKey, whyCustomerKey
 	case src.product != settings.MinIO && (class == storage.Glacier || class == storage.DeepArchive):
 		return ProblemUnreadable, whyArchived

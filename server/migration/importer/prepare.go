@@ -14,13 +14,13 @@ import (
 )
 
 // prepare imports the users and creates the buckets. After that, clients can switch.
-func (w *work) prepare(ctx context.Context) error {
-	defer w.does(listing, "importing users and creating buckets")()
+func (w *jobRunner) prepare(ctx context.Context) error {
+	defer w.setActivity(listing, "importing users and creating buckets")()
 	src, err := w.source(ctx)
 	if err != nil {
 		return err
 	}
-	names, err := w.job.wanted(ctx, src)
+	names, err := w.job.selectBuckets(ctx, src)
 	if err != nil {
 		return err
 	}
@@ -32,11 +32,11 @@ func (w *work) prepare(ctx context.Context) error {
 		}
 	}
 	for _, name := range names {
-		if err := w.adopt(ctx, src, name, notes); err != nil {
+		if err := w.adoptBucket(ctx, src, name, notes); err != nil {
 			return err
 		}
 	}
-	if err := w.put(ctx, w.job.Turn, notesKey, notes); err != nil {
+	if err := w.putRow(ctx, w.job.Generation, notesKey, notes); err != nil {
 		return err
 	}
 	return w.advance(ctx, func(j *job) { j.Phase = Running })
@@ -73,43 +73,43 @@ func (s *Service) mayImportAgain(ctx context.Context, names []string) error {
 	return nil
 }
 
-// wanted returns the buckets of the old store that the job includes.
-func (j *job) wanted(ctx context.Context, src *source) ([]string, error) {
+// selectBuckets returns the buckets of the old store that the job includes.
+func (j *job) selectBuckets(ctx context.Context, src *source) ([]string, error) {
 	if len(j.Buckets) > 0 {
 		return j.Buckets, nil
 	}
 	return src.buckets(ctx)
 }
 
-// adopt creates a bucket with its settings and begins its import.
-func (w *work) adopt(ctx context.Context, src *source, name string, notes *Notes) error {
-	row, err := get[bucketRow](ctx, w.Service, bucketPrefix+name)
+// adoptBucket creates a bucket with its settings and begins its import.
+func (w *jobRunner) adoptBucket(ctx context.Context, src *source, name string, notes *Notes) error {
+	row, err := getRow[bucketRow](ctx, w.Service, bucketPrefix+name)
 	if err != nil {
 		return err
 	}
 	if row == nil {
 		row = &bucketRow{Name: name}
 	}
-	items, skipped, used, err := w.carryBucket(ctx, src, name, true, notes)
+	items, skipped, used, err := w.noteBucketSettings(ctx, src, name, true, notes)
 	if err == nil {
-		err = w.record(ctx, settingsPrefix(name), items)
+		err = w.recordItems(ctx, settingsPrefix(name), items)
 	}
 	if err != nil {
 		return err
 	}
 	row.Skipped = clip(skipped)
 	// The row comes first: it is how the end of the import finds the bucket.
-	if err := w.put(ctx, w.job.Turn, bucketPrefix+name, row); err != nil || row.Skipped != "" {
+	if err := w.putRow(ctx, w.job.Generation, bucketPrefix+name, row); err != nil || row.Skipped != "" {
 		return err
 	}
 	w.succeeded()
-	_, err = w.align(ctx, src, name, used)
+	_, err = w.syncBucketState(ctx, src, name, used)
 	return err
 }
 
-// align marks a bucket as being imported, and follows changes of its versioning in the old store. It returns the
-// bucket. used means that the bucket had objects before the import.
-func (w *work) align(ctx context.Context, src *source, name string, used bool) (*objects.Bucket, error) {
+// syncBucketState marks a bucket as being imported, and follows changes of its versioning in the old store. It returns
+// the bucket. used means that the bucket had objects before the import.
+func (w *jobRunner) syncBucketState(ctx context.Context, src *source, name string, used bool) (*objects.Bucket, error) {
 	b, err := w.cfg.Objects.ImportedBucket(ctx, name)
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func (w *work) align(ctx context.Context, src *source, name string, used bool) (
 			return nil, err
 		}
 	}
-	return &b, w.mark(ctx, &b, func(to *metapb.BucketImport) {
+	return &b, w.setBucketState(ctx, &b, func(to *metapb.BucketImport) {
 		if to.WriteBack = nil; w.job.WriteBack {
 			to.WriteBack = writeBackRule(name, there, w.hasFormat4())
 		}
@@ -134,8 +134,8 @@ func (w *work) align(ctx context.Context, src *source, name string, used bool) (
 	})
 }
 
-// mark changes the state of a bucket's import, in b too.
-func (w *work) mark(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
+// setBucketState changes the state of a bucket's import, in b too.
+func (w *jobRunner) setBucketState(ctx context.Context, b *objects.Bucket, change func(*metapb.BucketImport)) error {
 	to := b.Import.CloneVT()
 	if to == nil {
 		if to = (&metapb.BucketImport{}); w.hasFormat4() {
@@ -150,11 +150,11 @@ func (w *work) mark(ctx context.Context, b *objects.Bucket, change func(*metapb.
 
 // setImport is objects.Store.PutBucketImport, unless the job has changed: a former leader must not undo the work of
 // its successor.
-func (w *work) setImport(ctx context.Context, b *objects.Bucket, to *metapb.BucketImport) error {
+func (w *jobRunner) setImport(ctx context.Context, b *objects.Bucket, to *metapb.BucketImport) error {
 	if j, err := w.Service.job(ctx); err != nil {
 		return err
-	} else if j.Turn != w.job.Turn {
-		return errOvertaken()
+	} else if j.Generation != w.job.Generation {
+		return errJobChanged()
 	}
 	if err := w.cfg.Objects.PutBucketImport(ctx, b, to); err != nil {
 		return err
@@ -165,29 +165,29 @@ func (w *work) setImport(ctx context.Context, b *objects.Bucket, to *metapb.Buck
 
 // newBuckets returns the buckets that the import has begun, and the names of the others that it includes.
 func (s *Service) newBuckets(ctx context.Context, src *source, j *job) (begun []*bucketRow, names []string, err error) {
-	if names, err = j.wanted(ctx, src); err != nil {
+	if names, err = j.selectBuckets(ctx, src); err != nil {
 		return nil, nil, err
 	}
-	begun, err = all[bucketRow](ctx, s, bucketPrefix)
+	begun, err = listRows[bucketRow](ctx, s, bucketPrefix)
 	return begun, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return slices.ContainsFunc(begun, func(b *bucketRow) bool { return b.Name == name })
 	}), err
 }
 
-// discover adopts the buckets that are new in the old store, and returns all that the import has begun.
-func (w *work) discover(ctx context.Context, src *source) ([]*bucketRow, error) {
+// discoverBuckets adopts the buckets that are new in the old store, and returns all that the import has begun.
+func (w *jobRunner) discoverBuckets(ctx context.Context, src *source) ([]*bucketRow, error) {
 	begun, names, err := w.newBuckets(ctx, src, w.job)
 	if err != nil || len(names) == 0 {
 		return begun, err
 	}
 	if w.job.Switched && len(begun) > 0 && !w.mergesLate() {
-		if buckets, err := w.imported(ctx); err != nil || !slices.ContainsFunc(buckets, shared) { // after the last pass, they are late
+		if buckets, err := w.importingBuckets(ctx); err != nil || !slices.ContainsFunc(buckets, shared) { // after the last pass, they are late
 			return begun, err
 		}
 	}
-	err = w.note(ctx, func(notes *Notes) error {
+	err = w.updateNotes(ctx, func(notes *Notes) error {
 		for _, name := range names {
-			if err := w.adopt(ctx, src, name, notes); err != nil && !bucketGone(err) {
+			if err := w.adoptBucket(ctx, src, name, notes); err != nil && !bucketGone(err) {
 				return err
 			}
 		}
@@ -196,12 +196,11 @@ func (w *work) discover(ctx context.Context, src *source) ([]*bucketRow, error) 
 	if err != nil {
 		return nil, err
 	}
-	return all[bucketRow](ctx, w.Service, bucketPrefix)
+	return listRows[bucketRow](ctx, w.Service, bucketPrefix)
 }
 
-// note changes the stored notes.
-func (w *work) note(ctx context.Context, change func(*Notes) error) error {
-	notes, err := get[Notes](ctx, w.Service, notesKey)
+func (w *jobRunner) updateNotes(ctx context.Context, change func(*Notes) error) error {
+	notes, err := getRow[Notes](ctx, w.Service, notesKey)
 	if err != nil {
 		return err
 	}
@@ -211,7 +210,7 @@ func (w *work) note(ctx context.Context, change func(*Notes) error) error {
 	if err := change(notes); err != nil {
 		return err
 	}
-	return w.put(ctx, w.job.Turn, notesKey, notes)
+	return w.putRow(ctx, w.job.Generation, notesKey, notes)
 }
 
 // bucketGone reports whether a request about a bucket has failed because one of the stores no longer has it.
@@ -219,9 +218,8 @@ func bucketGone(err error) bool {
 	return client.HasStatus(err, http.StatusNotFound) || errs.Is(err, errs.NoSuchBucket)
 }
 
-// imported returns the buckets that are being imported.
-func (w *work) imported(ctx context.Context) (buckets []*objects.Bucket, err error) {
-	begun, err := all[bucketRow](ctx, w.Service, bucketPrefix)
+func (w *jobRunner) importingBuckets(ctx context.Context) (buckets []*objects.Bucket, err error) {
+	begun, err := listRows[bucketRow](ctx, w.Service, bucketPrefix)
 	if err != nil {
 		return nil, err
 	}

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	lookEvery     = 2 * time.Second // at the job. A command through this node does not wait for that
-	progressEvery = 2 * time.Second
-	waitMin       = time.Second // before a step that has failed is repeated
-	waitMax       = 30 * time.Second
+	pollInterval     = 2 * time.Second // at the job. A command through this node does not wait for that
+	progressInterval = 2 * time.Second
+	waitMin          = time.Second // before a step that has failed is repeated
+	waitMax          = 30 * time.Second
 )
 
 // Run does this node's background work until ctx ends, and returns when it has stopped.
@@ -28,10 +28,10 @@ func (s *Service) Run(ctx context.Context) {
 	for range readCopiers {
 		running.Go(func() { s.copyRead(ctx) })
 	}
-	var turn int64 // of the job that is being worked on; 0: none
+	var generation int64 // of the job that is being worked on; 0: none
 	stop := func() {}
 	defer func() { stop() }()
-	for ok := true; ok; ok = retry.SleepOrWake(ctx, pulse.After(lookEvery), s.poke) {
+	for ok := true; ok; ok = retry.SleepOrWake(ctx, pulse.After(pollInterval), s.poke) {
 		var j *job
 		if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format3) && s.cfg.Leads() {
 			var err error
@@ -44,17 +44,17 @@ func (s *Service) Run(ctx context.Context) {
 			j = &job{}
 			worker.Report(ctx, nil) // during an import, publish reports
 		}
-		if j.Turn != turn {
+		if j.Generation != generation {
 			stop()
-			if turn, stop = j.Turn, func() {}; turn != 0 {
+			if generation, stop = j.Generation, func() {}; generation != 0 {
 				stop = s.begin(ctx, j)
 			}
 		}
 	}
 }
 
-// work is the background work on one turn of a job.
-type work struct {
+// jobRunner is the background work on one generation of a job.
+type jobRunner struct {
 	*Service
 	job   *job
 	added chan struct{} // a pass has added versions
@@ -70,21 +70,21 @@ type work struct {
 // begin starts the work on a job. stop ends it and waits for that.
 func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &work{Service: s, job: j, added: make(chan struct{}, 1)}
+	w := &jobRunner{Service: s, job: j, added: make(chan struct{}, 1)}
 	var running sync.WaitGroup
-	running.Go(func() { w.publish(ctx) })
-	step := func(run func(context.Context) error) { running.Go(func() { _ = w.persist(ctx, run) }) } // fails only with ctx
+	running.Go(func() { w.publishProgress(ctx) })
+	step := func(run func(context.Context) error) { running.Go(func() { _ = w.retryStep(ctx, run) }) } // fails only with ctx
 	switch j.Phase {
 	case Preparing:
 		step(func(ctx context.Context) error {
-			if j.Turn > 1 && !retry.Sleep(ctx, sourceAge) { // until then, a node may use the store of the previous start
+			if j.Generation > 1 && !retry.Sleep(ctx, sourceTTL) { // until then, a node may use the store of the previous start
 				return ctx.Err()
 			}
 			return w.prepare(ctx)
 		})
 	case Running, Blocked:
-		step(w.keepListing)
-		step(w.keepCopying)
+		step(w.listLoop)
+		step(w.copyLoop)
 	case Finishing:
 		step(w.finish)
 	case Canceling:
@@ -96,8 +96,8 @@ func (s *Service) begin(ctx context.Context, j *job) (stop func()) {
 	}
 }
 
-// persist repeats a step until it succeeds or ctx ends. Meanwhile, the status shows its error.
-func (w *work) persist(ctx context.Context, step func(context.Context) error) error {
+// retryStep repeats a step until it succeeds or ctx ends. Meanwhile, the status shows its error.
+func (w *jobRunner) retryStep(ctx context.Context, step func(context.Context) error) error {
 	backoff := retry.Backoff{Min: waitMin, Max: waitMax}
 	for {
 		began := time.Now()
@@ -108,14 +108,14 @@ func (w *work) persist(ctx context.Context, step func(context.Context) error) er
 		if time.Since(began) > 2*waitMax {
 			backoff.Reset()
 		}
-		done := w.wait(err)
+		done := w.setWaiting(err)
 		backoff.Wait(ctx)
 		done()
 	}
 }
 
-// wait records why a step waits, until done is called.
-func (w *work) wait(err error) (done func()) {
+// setWaiting records why a step waits, until done is called.
+func (w *jobRunner) setWaiting(err error) (done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.progress.Error == "" {
@@ -133,7 +133,7 @@ func (w *work) wait(err error) (done func()) {
 }
 
 // succeeded records that a request to the old store has worked, which ends the error unless a step still waits.
-func (w *work) succeeded() {
+func (w *jobRunner) succeeded() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting == 0 && w.progress.Error != "" {
@@ -148,8 +148,8 @@ const (
 	copying
 )
 
-// does records what a lane does, until done is called.
-func (w *work) does(lane int, what string) (done func()) {
+// setActivity records what a loop does, until done is called.
+func (w *jobRunner) setActivity(lane int, what string) (done func()) {
 	set := func(what string) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -159,11 +159,11 @@ func (w *work) does(lane int, what string) (done func()) {
 	return func() { set("") }
 }
 
-// publish stores the progress whenever it has changed, until ctx ends.
-func (w *work) publish(ctx context.Context) {
+// publishProgress stores the progress whenever it has changed, until ctx ends.
+func (w *jobRunner) publishProgress(ctx context.Context) {
 	var stored *progress
 	at, copied, fetched := time.Now(), w.copied.Load(), w.fetched.Load()
-	for retry.Sleep(ctx, progressEvery) {
+	for retry.Sleep(ctx, progressInterval) {
 		w.mu.Lock()
 		p := w.progress
 		if p.Doing = w.doing[listing] + w.doing[copying]; w.doing[listing] != "" && w.doing[copying] != "" {
@@ -177,16 +177,16 @@ func (w *work) publish(ctx context.Context) {
 		seconds, nowCopied, nowFetched := time.Since(at).Seconds(), w.copied.Load(), w.fetched.Load()
 		p.PerSecond, p.BytesPerSecond = math.Ceil(float64(nowCopied-copied)/seconds), math.Ceil(float64(nowFetched-fetched)/seconds)
 		at, copied, fetched = time.Now(), nowCopied, nowFetched
-		if (stored == nil || p != *stored) && w.put(ctx, w.job.Turn, progressKey, &p) == nil {
+		if (stored == nil || p != *stored) && w.putRow(ctx, w.job.Generation, progressKey, &p) == nil {
 			stored = &p
 		}
 	}
 }
 
 // advance changes the job, unless an operator has done so first. The work then starts over.
-func (w *work) advance(ctx context.Context, change func(*job)) error {
+func (w *jobRunner) advance(ctx context.Context, change func(*job)) error {
 	return w.changeJob(ctx, func(j *job) (bool, error) {
-		if j.Turn != w.job.Turn {
+		if j.Generation != w.job.Generation {
 			return false, nil
 		}
 		was := j.Phase

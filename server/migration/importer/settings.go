@@ -10,36 +10,36 @@ import (
 
 const (
 	// The rows with this prefix record users and settings as they were imported, in pages.
-	carriedPrefix = rowPrefix + "carried/"
-	usersPrefix   = carriedPrefix + "users/"
-	itemsPerRow   = 40 // see problemsPerRow
+	recordedPrefix = rowPrefix + "carried/"
+	usersPrefix    = recordedPrefix + "users/"
+	itemsPerRow    = 40 // see problemsPerRow
 
 	// unrecorded is the limit of a report that has no such rows to compare with.
 	unrecorded = "Users and settings that were imported before data format 4 are not compared again: check them yourself."
 )
 
-func settingsPrefix(bucket string) string { return carriedPrefix + "buckets/" + bucket + "/" }
+func settingsPrefix(bucket string) string { return recordedPrefix + "buckets/" + bucket + "/" }
 
-// carriedRow is a page of recorded items.
-type carriedRow struct {
+// recordedRow is a page of recorded items.
+type recordedRow struct {
 	Items []settings.Item `json:"items"`
 }
 
-func (s *Service) recorded(ctx context.Context, prefix string) (items []settings.Item, err error) {
-	pages, err := all[carriedRow](ctx, s, prefix)
+func (s *Service) recordedItems(ctx context.Context, prefix string) (items []settings.Item, err error) {
+	pages, err := listRows[recordedRow](ctx, s, prefix)
 	for _, page := range pages {
 		items = append(items, page.Items...)
 	}
 	return items, err
 }
 
-// record remembers the items of a call of the Carrier, so that compareSettings can tell changes in the old store from
-// those in cairn.
-func (w *work) record(ctx context.Context, prefix string, items []settings.Item) error {
+// recordItems remembers the items of a call of settings.Importer, so that compareSettings can tell changes in the old
+// store from those in cairn.
+func (w *jobRunner) recordItems(ctx context.Context, prefix string, items []settings.Item) error {
 	if !w.hasFormat4() {
 		return nil
 	}
-	earlier, err := w.recorded(ctx, prefix)
+	earlier, err := w.recordedItems(ctx, prefix)
 	for i := range items {
 		items[i].Why = clip(items[i].Why)
 	}
@@ -47,31 +47,31 @@ func (w *work) record(ctx context.Context, prefix string, items []settings.Item)
 	for from := 0; from < len(now) && err == nil; from += itemsPerRow {
 		page := now[from:min(from+itemsPerRow, len(now))]
 		if from+len(page) > len(earlier) || !slices.Equal(page, earlier[from:from+len(page)]) {
-			err = w.put(ctx, w.job.Turn, fmt.Sprintf("%s%06d", prefix, from/itemsPerRow), &carriedRow{page})
+			err = w.putRow(ctx, w.job.Generation, fmt.Sprintf("%s%06d", prefix, from/itemsPerRow), &recordedRow{page})
 		}
 	}
 	return err
 }
 
 // importUsers imports the users, groups and policies that cairn does not have.
-func (w *work) importUsers(ctx context.Context, src *source, notes *Notes) error {
+func (w *jobRunner) importUsers(ctx context.Context, src *source, notes *Notes) error {
 	var items []settings.Item
-	err := w.carry(notes, func(c *settings.Carrier) (_ []settings.Item, err error) {
+	err := w.noteSettings(notes, func(c *settings.Importer) (_ []settings.Item, err error) {
 		items, err = c.Users(ctx, src.link, true)
 		return items, err
 	})
 	if err != nil {
 		return err
 	}
-	return w.record(ctx, usersPrefix, items)
+	return w.recordItems(ctx, usersPrefix, items)
 }
 
 // compareSettings adds the users and settings to a report that have changed in the old store, but not in cairn. A
 // permission that was revoked there would otherwise return with the switch. It also adds the permissions that cairn
 // has had beyond those of the old store since before the import. It changes neither store.
 func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buckets []*bucketRow, report *Report) (err error) {
-	compare := func(prefix, bucket string, find func(*settings.Carrier, []settings.Item) ([]settings.Change, error)) error {
-		recorded, err := s.recorded(ctx, prefix)
+	compare := func(prefix, bucket string, find func(*settings.Importer, []settings.Item) ([]settings.Change, error)) error {
+		recorded, err := s.recordedItems(ctx, prefix)
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buck
 			}
 			return nil
 		}
-		return s.carry(&report.Notes, func(c *settings.Carrier) (items []settings.Item, err error) {
+		return s.noteSettings(&report.Notes, func(c *settings.Importer) (items []settings.Item, err error) {
 			changes, err := find(c, recorded)
 			for _, change := range changes {
 				if items = append(items, change.Item); !change.Replaced {
@@ -92,13 +92,13 @@ func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buck
 		})
 	}
 	if j.Users {
-		err = compare(usersPrefix, "", func(c *settings.Carrier, recorded []settings.Item) ([]settings.Change, error) {
+		err = compare(usersPrefix, "", func(c *settings.Importer, recorded []settings.Item) ([]settings.Change, error) {
 			return c.UserChanges(ctx, src.link, recorded)
 		})
 	}
 	for i := 0; i < len(buckets) && err == nil; i++ {
 		if b := buckets[i]; b.Skipped == "" {
-			err = compare(settingsPrefix(b.Name), b.Name, func(c *settings.Carrier, recorded []settings.Item) ([]settings.Change, error) {
+			err = compare(settingsPrefix(b.Name), b.Name, func(c *settings.Importer, recorded []settings.Item) ([]settings.Change, error) {
 				return c.BucketChanges(ctx, src.link, b.Name, recorded)
 			})
 		}
@@ -112,11 +112,11 @@ func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buck
 // reportNotes returns the notes for a report: those of compareSettings, and all of the import. The status has room only
 // for the first ones.
 func (s *Service) reportNotes(ctx context.Context, changes Notes) (Notes, error) {
-	notes, err := get[Notes](ctx, s, notesKey)
+	notes, err := getRow[Notes](ctx, s, notesKey)
 	if err != nil || notes == nil {
 		return changes, err
 	}
-	recorded, err := s.recorded(ctx, carriedPrefix)
+	recorded, err := s.recordedItems(ctx, recordedPrefix)
 	if err != nil {
 		return changes, err
 	}

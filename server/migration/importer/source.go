@@ -51,7 +51,7 @@ type source struct {
 }
 
 func newSource(link *site.Link, product string, nowMS func() int64) *source {
-	return &source{link: link, product: product, nowMS: nowMS, identity: identity{asking: semaphore.NewWeighted(1)}}
+	return &source{link: link, product: product, nowMS: nowMS, identity: identity{lock: semaphore.NewWeighted(1)}}
 }
 
 // sourceError is an error of the old store, or of the connection to it.
@@ -59,16 +59,15 @@ type sourceError struct{ error }
 
 func (e sourceError) Unwrap() error { return e.error }
 
-func fromSource(err error) bool { return errors.As(err, &sourceError{}) }
+func isSourceError(err error) bool { return errors.As(err, &sourceError{}) }
 
-// temporary reports whether an error of the old store usually ends by itself.
-func temporary(err error) bool {
+// isTemporary reports whether an error of the old store usually ends by itself.
+func isTemporary(err error) bool {
 	e := client.AsError(err)
-	return fromSource(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Temporary())
+	return isSourceError(err) && !errors.As(err, new(*missingError)) && (e == nil || e.Temporary())
 }
 
-// blame marks an error as one of the old store.
-func blame(err error) error {
+func wrapSourceError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -85,8 +84,8 @@ func bareNotFound(err error) bool {
 	return e != nil && e.Status == http.StatusNotFound && e.Code == "" && e.Header.Get("X-Amz-Request-Id") == "" && e.Header.Get("X-Amz-Delete-Marker") == ""
 }
 
-// late reports whether an entry was written after a cutoff, which is 0 if there is none.
-func (src *source) late(e *entry, cutoffMS int64) bool {
+// isAfterCutoff reports whether an entry was written after a cutoff, which is 0 if there is none.
+func (src *source) isAfterCutoff(e *entry, cutoffMS int64) bool {
 	return cutoffMS != 0 && e.modifiedMS-src.skewMS.Load() >= cutoffMS
 }
 
@@ -95,8 +94,8 @@ func (src *source) hasClients() bool {
 	return !src.switched.Load() || src.nowMS() < src.cutoffMS.Load()
 }
 
-// sawDate learns the old store's time from the response to a request that began at a time.
-func (src *source) sawDate(header http.Header, began time.Time) {
+// observeDate learns the old store's time from the response to a request that began at a time.
+func (src *source) observeDate(header http.Header, began time.Time) {
 	date, err := http.ParseTime(header.Get("Date"))
 	took := time.Since(began).Milliseconds()
 	skew := date.UnixMilli() + 500 - (src.nowMS() - took/2)
@@ -114,10 +113,10 @@ func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Respon
 	if err := src.stillReplaced(ctx); err != nil {
 		return nil, err
 	}
-	err = site.Insist(ctx, func() (err error) {
+	err = site.Retry(ctx, func() (err error) {
 		began := time.Now()
 		if resp, err = src.link.Open(ctx, r); err == nil {
-			src.sawDate(resp.Header, began)
+			src.observeDate(resp.Header, began)
 		}
 		return err
 	})
@@ -130,21 +129,21 @@ func (src *source) open(ctx context.Context, r *site.Request) (resp *http.Respon
 		}
 		return resp, err
 	}
-	return resp, blame(err)
+	return resp, wrapSourceError(err)
 }
 
-// decode sends a GET request and decodes the response into out. That does not count against the bandwidth limit.
-func (src *source) decode(ctx context.Context, r *site.Request, out any) error {
+// getXML sends a GET request and decodes the response into out. That does not count against the bandwidth limit.
+func (src *source) getXML(ctx context.Context, r *site.Request, out any) error {
 	if err := src.stillReplaced(ctx); err != nil {
 		return err
 	}
 	r.Method = http.MethodGet
 	began := time.Now()
-	header, body, err := src.link.Insist(ctx, r, documentBytesMax)
+	header, body, err := src.link.DoWithRetry(ctx, r, documentBytesMax)
 	if err != nil {
-		return blame(err)
+		return wrapSourceError(err)
 	}
-	src.sawDate(header, began)
+	src.observeDate(header, began)
 	if err := xml.Unmarshal(body, out); err != nil {
 		return sourceError{&malformedError{err}}
 	}
@@ -166,7 +165,7 @@ func (src *source) buckets(ctx context.Context) (names []string, err error) {
 			Names             []string `xml:"Buckets>Bucket>Name"`
 			ContinuationToken string
 		}
-		if err := src.decode(ctx, &site.Request{Query: query}, &page); err != nil {
+		if err := src.getXML(ctx, &site.Request{Query: query}, &page); err != nil {
 			return nil, err
 		}
 		names = append(names, page.Names...)
@@ -182,9 +181,9 @@ func (src *source) buckets(ctx context.Context) (names []string, err error) {
 // versioning returns the versioning state of a bucket.
 func (src *source) versioning(ctx context.Context, bucket string) (metapb.Versioning, error) {
 	var doc struct{ Status string }
-	err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc)
+	err := src.getXML(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc)
 	switch {
-	case unsupported(err):
+	case isUnsupported(err):
 		return metapb.Versioning_VERSIONING_NEVER, nil
 	case doc.Status == "Enabled":
 		return metapb.Versioning_VERSIONING_ENABLED, nil
@@ -194,20 +193,20 @@ func (src *source) versioning(ctx context.Context, bucket string) (metapb.Versio
 	return metapb.Versioning_VERSIONING_NEVER, err
 }
 
-// unsupported reports whether the old store does not have an operation.
-func unsupported(err error) bool {
+// isUnsupported reports whether the old store does not have an operation.
+func isUnsupported(err error) bool {
 	return client.HasStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed)
 }
 
-// ref names a version in the old store.
-type ref struct {
+// versionRef names a version in the old store.
+type versionRef struct {
 	bucket, key string
 	id          string // "" is the current version
 }
 
 // refOf returns the name of an imported version in the old store.
-func (src *source) refOf(bucket, key string, row *metapb.ObjectRow) ref {
-	r := ref{bucket, key, row.Origin.VersionId}
+func (src *source) refOf(bucket, key string, row *metapb.ObjectRow) versionRef {
+	r := versionRef{bucket, key, row.Origin.VersionId}
 	if row.NullVersion && !src.noVersions.Load() {
 		r.id = "null"
 	}
@@ -215,24 +214,24 @@ func (src *source) refOf(bucket, key string, row *metapb.ObjectRow) ref {
 }
 
 // request returns a request for a version. query is empty or encoded.
-func (r ref) request(method, query string) *site.Request {
+func (r versionRef) request(method, query string) *site.Request {
 	if r.id != "" {
 		query = strings.TrimPrefix(query+"&versionId="+sigv4.EscapeQuery(r.id), "&")
 	}
 	return &site.Request{Method: method, Bucket: r.bucket, Key: r.key, Query: query, Header: http.Header{}}
 }
 
-// answer is the old store's response to a GET or HEAD.
-type answer struct {
-	ref
+// objectResponse is the old store's response to a GET or HEAD.
+type objectResponse struct {
+	versionRef
 	header         http.Header
 	body           io.ReadCloser
 	offset, length int64 // of the bytes that it covers
 	size           int64 // of the version
 }
 
-// get reads a version, or some of its bytes. The caller must close the answer.
-func (src *source) get(ctx context.Context, r ref, f objects.FetchRequest, size int64) (*answer, error) {
+// get reads a version, or some of its bytes. The caller must close the response.
+func (src *source) get(ctx context.Context, r versionRef, f objects.FetchRequest, size int64) (*objectResponse, error) {
 	method, query := http.MethodHead, ""
 	if f.Data {
 		method = http.MethodGet
@@ -254,23 +253,23 @@ func (src *source) get(ctx context.Context, r ref, f objects.FetchRequest, size 
 	}
 	resp, err := src.open(ctx, req)
 	if r.id == "null" && client.HasStatus(err, http.StatusBadRequest, http.StatusNotImplemented) && !needsKey(err) {
-		r.id = "" // a store without versions. The caller compares the answer with its row
+		r.id = "" // a store without versions. The caller compares the response with its row
 		return src.get(ctx, r, f, size)
 	}
 	if r.id == "null" && client.HasStatus(err, http.StatusNotFound) && src.mayMissNull() {
-		switch a, failed := src.get(ctx, ref{r.bucket, r.key, ""}, f, size); {
+		switch a, failed := src.get(ctx, versionRef{r.bucket, r.key, ""}, f, size); {
 		case failed == nil && a.version() == "":
 			return a, nil
 		case failed == nil:
 			a.close()
-		case temporary(failed):
+		case isTemporary(failed):
 			err = failed
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	a := &answer{ref: r, header: resp.Header, body: resp.Body, length: resp.ContentLength, size: resp.ContentLength}
+	a := &objectResponse{versionRef: r, header: resp.Header, body: resp.Body, length: resp.ContentLength, size: resp.ContentLength}
 	var last int64
 	if n, _ := fmt.Sscanf(resp.Header.Get("Content-Range"), "bytes %d-%d/%d", &a.offset, &last, &a.size); n == 3 {
 		a.length = last + 1 - a.offset
@@ -287,7 +286,7 @@ func (src *source) mayMissNull() bool {
 }
 
 // head is get without the data.
-func (src *source) head(ctx context.Context, r ref) (*answer, error) {
+func (src *source) head(ctx context.Context, r versionRef) (*objectResponse, error) {
 	a, err := src.get(ctx, r, objects.FetchRequest{}, 0)
 	if err == nil {
 		a.close()
@@ -295,22 +294,24 @@ func (src *source) head(ctx context.Context, r ref) (*answer, error) {
 	return a, err
 }
 
-func (a *answer) close() { _ = a.body.Close() } // nothing was written to it
+func (a *objectResponse) close() { _ = a.body.Close() } // nothing was written to it
 
-func (a *answer) etag() string { return strings.Trim(a.header.Get("ETag"), `"`) }
+func (a *objectResponse) etag() string { return strings.Trim(a.header.Get("ETag"), `"`) }
 
 // version returns the ID of the version that the old store has returned; "" for a null version.
-func (a *answer) version() string { return plainID(a.header.Get("X-Amz-Version-Id")) }
+func (a *objectResponse) version() string {
+	return normalizeVersionID(a.header.Get("X-Amz-Version-Id"))
+}
 
-func plainID(id string) string {
+func normalizeVersionID(id string) string {
 	if id == "null" {
 		return ""
 	}
 	return id
 }
 
-// mayBe reports whether the answer is about this version, as far as its ID, size and date show.
-func (a *answer) mayBe(row *metapb.ObjectRow) bool {
+// mayMatch reports whether the response is about this version, as far as its ID, size and date show.
+func (a *objectResponse) mayMatch(row *metapb.ObjectRow) bool {
 	if row.DeleteMarker || a.size != int64(row.Size) {
 		return false
 	}
@@ -322,26 +323,26 @@ func (a *answer) mayBe(row *metapb.ObjectRow) bool {
 	return a.version() == "" && (err != nil || redated || date.Sub(time.UnixMilli(row.ModifiedMs)).Abs() < time.Second)
 }
 
-// entry returns the version of an answer as a listing would show it, but with a date in whole seconds.
-func (a *answer) entry() entry {
+// entry returns the version of a response as a listing would show it, but with a date in whole seconds.
+func (a *objectResponse) entry() entry {
 	date, _ := http.ParseTime(a.header.Get("Last-Modified"))
 	return entry{
-		key: a.key, id: cmp.Or(a.version(), plainID(a.id)), latest: a.id == "", modifiedMS: max(date.UnixMilli(), 1), size: a.size, etag: a.etag(),
+		key: a.key, id: cmp.Or(a.version(), normalizeVersionID(a.id)), latest: a.id == "", modifiedMS: max(date.UnixMilli(), 1), size: a.size, etag: a.etag(),
 		class: a.header.Get("X-Amz-Storage-Class"),
 	}
 }
 
-// is reports whether the answer is certainly about this version.
-func (a *answer) is(row *metapb.ObjectRow) bool {
-	return a.mayBe(row) && (!row.NullVersion || a.etag() == row.Etag)
+// matches reports whether the response is certainly about this version.
+func (a *objectResponse) matches(row *metapb.ObjectRow) bool {
+	return a.mayMatch(row) && (!row.NullVersion || a.etag() == row.Etag)
 }
 
 // marked reports whether cairn has written the version.
-func (a *answer) marked() bool { return a.markedSeq() != 0 }
+func (a *objectResponse) marked() bool { return a.markedSeq() != 0 }
 
 // markedSeq returns the number of the version in cairn of which this one is marked as a copy, or 0.
-func (a *answer) markedSeq() uint64 {
-	of, _ := s3dest.Marked(a.key, a.header)
+func (a *objectResponse) markedSeq() uint64 {
+	of, _ := s3dest.MarkedVersion(a.key, a.header)
 	return uint64(of.Seq)
 }
 
@@ -355,8 +356,8 @@ func needsKey(err error) bool {
 	return strings.Contains(text, "encrypt") || strings.Contains(text, "sse-c")
 }
 
-// tags returns the tags of the version of an answer.
-func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err error) {
+// tags returns the tags of the version of a response.
+func (src *source) tags(ctx context.Context, a *objectResponse) (tags []*metapb.KV, err error) {
 	count := a.header.Get("X-Amz-Tagging-Count")
 	// Other stores may leave out the count although there are tags.
 	counts := src.product == settings.MinIO || src.product == settings.AWS || strings.HasPrefix(a.header.Get("Server"), "cairn")
@@ -366,27 +367,27 @@ func (src *source) tags(ctx context.Context, a *answer) (tags []*metapb.KV, err 
 	var doc struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
-	r := a.ref
+	r := a.versionRef
 	if id := a.version(); id != "" {
 		r.id = id
 	}
-	err = src.decode(ctx, r.request(http.MethodGet, "tagging="), &doc)
+	err = src.getXML(ctx, r.request(http.MethodGet, "tagging="), &doc)
 	if r.id == "null" && client.HasStatus(err, http.StatusNotFound) && src.mayMissNull() {
-		if found, failed := src.head(ctx, ref{r.bucket, r.key, ""}); failed == nil && found.version() == "" {
-			err = src.decode(ctx, found.request(http.MethodGet, "tagging="), &doc)
+		if found, failed := src.head(ctx, versionRef{r.bucket, r.key, ""}); failed == nil && found.version() == "" {
+			err = src.getXML(ctx, found.request(http.MethodGet, "tagging="), &doc)
 		}
 	}
 	if e := client.AsError(err); e != nil && e.Code == "NoSuchTagSet" {
 		return nil, nil
 	}
-	if count == "" && unsupported(err) {
+	if count == "" && isUnsupported(err) {
 		src.noTags.Store(true)
 		return nil, nil
 	}
 	for _, t := range doc.Tags {
 		tags = append(tags, &metapb.KV{Name: t.Key, Value: t.Value})
 	}
-	return sorted(tags), err
+	return sortKVs(tags), err
 }
 
 // explainOptions is explain for a command that has just been given the old store's address and credentials.
@@ -400,7 +401,7 @@ func explainOptions(err error) error {
 // explain returns an error of the old store with what to do about it.
 func explain(err error) string {
 	switch e := client.AsError(err); {
-	case !fromSource(err):
+	case !isSourceError(err):
 		return err.Error()
 	case isMalformed(err), isReplaced(err):
 	case e == nil:

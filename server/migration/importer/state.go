@@ -31,20 +31,20 @@ const (
 
 // job is an import as the operator has asked for it.
 type job struct {
-	// Turn counts the changes of the job. The background work starts over after each, and writes nothing for an earlier
-	// turn.
-	Turn      int64         `json:"turn"`
-	Phase     Phase         `json:"phase"`
-	Endpoint  string        `json:"endpoint"`
-	Product   string        `json:"product"`
-	Buckets   []string      `json:"buckets,omitempty"`
-	Users     bool          `json:"users,omitempty"`
-	WriteBack bool          `json:"write_back,omitempty"`
-	Switched  bool          `json:"switched,omitempty"`
-	Finish    FinishOptions `json:"finish"`
-	Verified  bool          `json:"verified,omitempty"` // the report is final, and the buckets are being released
-	Started   time.Time     `json:"started"`
-	Ended     time.Time     `json:"ended,omitzero"`
+	// Generation counts the changes of the job. The background work starts over after each, and writes nothing for an
+	// earlier turn.
+	Generation int64         `json:"turn"`
+	Phase      Phase         `json:"phase"`
+	Endpoint   string        `json:"endpoint"`
+	Product    string        `json:"product"`
+	Buckets    []string      `json:"buckets,omitempty"`
+	Users      bool          `json:"users,omitempty"`
+	WriteBack  bool          `json:"write_back,omitempty"`
+	Switched   bool          `json:"switched,omitempty"`
+	Finish     FinishOptions `json:"finish"`
+	Verified   bool          `json:"verified,omitempty"` // the report is final, and the buckets are being released
+	Started    time.Time     `json:"started"`
+	Ended      time.Time     `json:"ended,omitzero"`
 	// StartedMS is the range time of the start; 0: it is not known.
 	StartedMS int64 `json:"started_ms,omitempty" since:"4"`
 	// CutoffMS is the range time after which writes to the old store are late; 0: there is none yet.
@@ -166,8 +166,8 @@ func noImport() error {
 	return errs.New(errs.NotFound, "import", "", "no import was started: see 'cairn import plan --help'")
 }
 
-// get reads a row into a new value. It returns nil if there is none.
-func get[T any](ctx context.Context, s *Service, key string) (row *T, err error) {
+// getRow reads a row into a new value. It returns nil if there is none.
+func getRow[T any](ctx context.Context, s *Service, key string) (row *T, err error) {
 	err = s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) (err error) {
 		row, err = rows.Get[T](rows.New(sys, "import"), key)
 		return err
@@ -175,8 +175,8 @@ func get[T any](ctx context.Context, s *Service, key string) (row *T, err error)
 	return row, err
 }
 
-// all reads the rows with a prefix, in the order of their keys.
-func all[T any](ctx context.Context, s *Service, prefix string) (out []*T, err error) {
+// listRows reads the rows with a prefix, in the order of their keys.
+func listRows[T any](ctx context.Context, s *Service, prefix string) (out []*T, err error) {
 	err = s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) error {
 		out = nil
 		for after, more := "", true; more; {
@@ -199,7 +199,7 @@ func all[T any](ctx context.Context, s *Service, prefix string) (out []*T, err e
 
 // job returns the running import, or the last one. NotFound: there was none.
 func (s *Service) job(ctx context.Context) (*job, error) {
-	j, err := get[job](ctx, s, jobKey)
+	j, err := getRow[job](ctx, s, jobKey)
 	if err == nil && j == nil {
 		err = noImport()
 	}
@@ -217,22 +217,22 @@ func (s *Service) changeJob(ctx context.Context, change func(*job) (bool, error)
 		if changed, err := change(j); err != nil || !changed {
 			return err
 		}
-		j.Turn++
+		j.Generation++
 		return t.Put(jobKey, j)
 	})
 }
 
-// errOvertaken ends the work on a job that has changed.
-func errOvertaken() error { return errs.New(errs.Closed, "import", "", "the import has changed") }
+// errJobChanged ends the work on a job that has changed.
+func errJobChanged() error { return errs.New(errs.Closed, "import", "", "the import has changed") }
 
-// put writes a row, or removes it if value is nil, unless the job has changed since turn.
-func (s *Service) put(ctx context.Context, turn int64, key string, value any) error {
+// putRow writes a row, or removes it if value is nil, unless the job has changed since turn.
+func (s *Service) putRow(ctx context.Context, generation int64, key string, value any) error {
 	return rows.Change(ctx, s.cfg.Meta, "import", func(t *rows.Tx) error {
 		switch j, err := rows.GetOrNew[job](t, jobKey); {
 		case err != nil:
 			return err
-		case j.Turn != turn:
-			return errOvertaken()
+		case j.Generation != generation:
+			return errJobChanged()
 		case value == nil:
 			return t.Remove(key)
 		}
@@ -240,8 +240,8 @@ func (s *Service) put(ctx context.Context, turn int64, key string, value any) er
 	})
 }
 
-// clear removes the rows with a prefix, except the job.
-func (s *Service) clear(ctx context.Context, turn int64, prefix string) error {
+// clearRows removes the rows with a prefix, except the job.
+func (s *Service) clearRows(ctx context.Context, generation int64, prefix string) error {
 	for after, more := "", true; more; {
 		var page []sysstate.Identity
 		err := s.cfg.Meta.Configuration(ctx, func(sys sysstate.Reader) (err error) {
@@ -250,7 +250,7 @@ func (s *Service) clear(ctx context.Context, turn int64, prefix string) error {
 		})
 		for i := 0; i < len(page) && err == nil; i++ {
 			if after = page[i].Key; after != jobKey {
-				err = s.put(ctx, turn, after, nil)
+				err = s.putRow(ctx, generation, after, nil)
 			}
 		}
 		if err != nil {
@@ -261,19 +261,19 @@ func (s *Service) clear(ctx context.Context, turn int64, prefix string) error {
 }
 
 // putReport replaces the report. Its buckets are in their own rows.
-func (s *Service) putReport(ctx context.Context, turn int64, r Report) error {
-	if err := s.put(ctx, turn, reportKey, nil); err != nil {
+func (s *Service) putReport(ctx context.Context, generation int64, r Report) error {
+	if err := s.putRow(ctx, generation, reportKey, nil); err != nil {
 		return err
 	}
-	if err := s.clear(ctx, turn, problemPrefix); err != nil {
+	if err := s.clearRows(ctx, generation, problemPrefix); err != nil {
 		return err
 	}
 	for n := 0; n*problemsPerRow < len(r.Problems.First); n++ {
 		page := Problems{First: r.Problems.First[n*problemsPerRow : min((n+1)*problemsPerRow, len(r.Problems.First))]}
-		if err := s.put(ctx, turn, fmt.Sprintf("%s%03d", problemPrefix, n), &page); err != nil {
+		if err := s.putRow(ctx, generation, fmt.Sprintf("%s%03d", problemPrefix, n), &page); err != nil {
 			return err
 		}
 	}
 	r.Problems.First, r.Buckets = nil, nil
-	return s.put(ctx, turn, reportKey, &r)
+	return s.putRow(ctx, generation, reportKey, &r)
 }

@@ -24,19 +24,19 @@ func (s *Service) Status(ctx context.Context) (*Status, error) {
 		Phase: j.Phase, Endpoint: j.Endpoint, Product: j.Product, Started: j.Started, Ended: j.Ended, Switched: j.Switched, WriteBack: j.WriteBack, Buckets: []BucketStatus{},
 		Unsent: j.Unsent,
 	}
-	if notes, err := get[Notes](ctx, s, notesKey); err != nil {
+	if notes, err := getRow[Notes](ctx, s, notesKey); err != nil {
 		return nil, err
 	} else if notes != nil {
 		out.Notes = *notes
 	}
-	if report, err := get[Report](ctx, s, reportKey); err != nil {
+	if report, err := getRow[Report](ctx, s, reportKey); err != nil {
 		return nil, err
 	} else if report != nil {
 		out.Problems = report.Problems.count()
 	}
 	var left map[storage.BucketID]Count
 	if !j.Phase.Ended() {
-		if left, err = s.remote(ctx, 0); err == nil {
+		if left, err = s.countUncopied(ctx, 0); err == nil {
 			err = s.addProgress(ctx, out)
 		}
 	}
@@ -51,20 +51,20 @@ func (s *Service) Status(ctx context.Context) (*Status, error) {
 
 // addProgress adds what the background work has recorded, and what the old store has not received yet.
 func (s *Service) addProgress(ctx context.Context, out *Status) error {
-	p, err := get[progress](ctx, s, progressKey)
+	p, err := getRow[progress](ctx, s, progressKey)
 	if err != nil {
 		return err
 	}
 	if p != nil {
 		out.Doing, out.Error, out.ErrorSince, out.Failed, out.PerSecond, out.BytesPerSecond = p.Doing, p.Error, p.ErrorSince, p.Failed, p.PerSecond, p.BytesPerSecond
 	}
-	unsent, err := s.unsent(ctx)
+	unsent, err := s.countUnsent(ctx)
 	out.Unsent = max(out.Unsent, unsent)
 	return err
 }
 
-// unsent returns how many new writes the old store does not have.
-func (s *Service) unsent(ctx context.Context) (n int64, err error) {
+// countUnsent returns how many new writes the old store does not have.
+func (s *Service) countUnsent(ctx context.Context) (n int64, err error) {
 	queues, err := s.cfg.Queues(ctx, "")
 	for _, q := range queues {
 		if q.Site == SiteName {
@@ -75,7 +75,7 @@ func (s *Service) unsent(ctx context.Context) (n int64, err error) {
 }
 
 func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.BucketID]Count) error {
-	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	begun, err := listRows[bucketRow](ctx, s, bucketPrefix)
 	if err != nil {
 		return err
 	}
@@ -104,8 +104,8 @@ func (s *Service) addBuckets(ctx context.Context, out *Status, left map[storage.
 	return nil
 }
 
-// remote returns how many versions have not been copied yet, for one bucket or, if that is 0, for all.
-func (s *Service) remote(ctx context.Context, bucket storage.BucketID) (map[storage.BucketID]Count, error) {
+// countUncopied returns how many versions have not been copied yet, for one bucket or, if that is 0, for all.
+func (s *Service) countUncopied(ctx context.Context, bucket storage.BucketID) (map[storage.BucketID]Count, error) {
 	first, last := bucket, bucket
 	if bucket == 0 {
 		first, last = 1, math.MaxUint64
@@ -130,7 +130,7 @@ func (s *Service) remote(ctx context.Context, bucket storage.BucketID) (map[stor
 
 // Report implements Operations.
 func (s *Service) Report(ctx context.Context) (*Report, error) {
-	r, err := get[Report](ctx, s, reportKey)
+	r, err := getRow[Report](ctx, s, reportKey)
 	if err != nil {
 		return nil, err
 	}
@@ -150,14 +150,14 @@ func (s *Service) Report(ctx context.Context) (*Report, error) {
 	if r.Notes, err = s.reportNotes(ctx, r.Notes); err != nil {
 		return nil, err
 	}
-	pages, err := all[Problems](ctx, s, problemPrefix)
+	pages, err := listRows[Problems](ctx, s, problemPrefix)
 	if err != nil {
 		return nil, err
 	}
 	for _, p := range pages {
 		r.Problems.First = append(r.Problems.First, p.First...)
 	}
-	begun, err := all[bucketRow](ctx, s, bucketPrefix)
+	begun, err := listRows[bucketRow](ctx, s, bucketPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -188,11 +188,11 @@ func (s *Service) Verify(ctx context.Context, report *status.Report) {
 	if report.Importing = i >= 0; !report.Importing {
 		return
 	}
-	limited, cancel := context.WithTimeout(ctx, lookTimeout)
+	limited, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	src, err := s.source(limited)
 	if err == nil {
-		err = src.reach(limited, now.Buckets[i].Name)
+		err = src.checkReachable(limited, now.Buckets[i].Name)
 	}
 	text := fmt.Sprintf("the import from %s is not complete, and only that store has the data of some versions (found so far: %d)", now.Endpoint, now.Left.Versions)
 	if err == nil {

@@ -40,7 +40,7 @@ func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metap
 // version that cairn has copied or that a client has replaced.
 func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
 	w.Describe = s.hasFormat4()
-	return forSender(s.guard(ctx, w))
+	return toSenderError(s.guard(ctx, w))
 }
 
 // GuardProperties implements s3dest.Guard. The old store keeps the tags and locks that were changed there. Changes of
@@ -60,15 +60,15 @@ func (s *Service) GuardProperties(ctx context.Context, bucket, key string, row *
 	}
 	a, err := src.head(ctx, src.refOf(bucket, key, row))
 	if err != nil {
-		return kept, forSender(err)
+		return kept, toSenderError(err)
 	}
-	said, err := src.attributes(ctx, a)
+	reported, err := src.attributes(ctx, a)
 	if err != nil {
-		return kept, forSender(err)
+		return kept, toSenderError(err)
 	}
 	var arrived rangestate.Properties
 	here, baseline := rangestate.PropertiesOf(row.Attributes), rangestate.Baseline(row)
-	for i, there := range rangestate.PropertiesOf(said) {
+	for i, there := range rangestate.PropertiesOf(reported) {
 		if changed[i] && there == here[i] && there != baseline[i] {
 			arrived[i] = there
 		}
@@ -76,12 +76,12 @@ func (s *Service) GuardProperties(ctx context.Context, bucket, key string, row *
 	if arrived != (rangestate.Properties{}) {
 		err = s.amend(ctx, &b, key, row, &metapb.AmendImportOp{Baseline: arrived[:]})
 	}
-	return contested(row, said), err
+	return conflictingProperties(row, reported), err
 }
 
-// forSender turns an outage of the old store into an error after which the write-back tries again.
-func forSender(err error) error {
-	if temporary(err) {
+// toSenderError turns an outage of the old store into an error after which the write-back tries again.
+func toSenderError(err error) error {
+	if isTemporary(err) {
 		return errs.Wrap(errs.Unavailable, "import", "", err)
 	}
 	return err
@@ -110,11 +110,11 @@ func (s *Service) guard(ctx context.Context, w *s3dest.Write) error {
 	}
 	var unknown error
 	if w.Over != nil {
-		if unknown = s.mayCover(ctx, src, &b, &answer{ref: ref{bucket: b.Name, key: w.Key}, header: w.Over, size: w.OverSize}, w.Row); fromSource(unknown) {
+		if unknown = s.mayOverwrite(ctx, src, &b, &objectResponse{versionRef: versionRef{bucket: b.Name, key: w.Key}, header: w.Over, size: w.OverSize}, w.Row); isSourceError(unknown) {
 			return unknown
 		}
 	}
-	// This comes last: what mayCover has found to be imported may be newer than the write.
+	// This comes last: what mayOverwrite has found to be imported may be newer than the write.
 	if newest, err := s.row(ctx, &b, key, ""); err != nil {
 		return err
 	} else if newest.GetOrigin() != nil && newest.Seq > w.Row.Seq {
@@ -145,7 +145,7 @@ func (src *source) mayWrite(ctx context.Context, w *s3dest.Write) error {
 	case w.Row.Origin != nil: // it must not return if it was deleted there
 		if _, err := src.head(ctx, src.refOf(w.Bucket, w.Key, w.Row)); client.HasStatus(err, http.StatusNotFound) {
 			return s3dest.ErrLeave
-		} else if temporary(err) {
+		} else if isTemporary(err) {
 			return err
 		}
 	case w.Over == nil && src.product == settings.MinIO && !strings.HasSuffix(w.Key, "/"):
@@ -164,22 +164,22 @@ func (src *source) mayWrite(ctx context.Context, w *s3dest.Write) error {
 // keys that end with a slash, and MinIO can exclude prefixes from versioning.
 func (src *source) keepsDeleted(ctx context.Context, bucket, key string) (bool, error) {
 	var doc s3dest.Versioning
-	if err := src.decode(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc); err != nil {
+	if err := src.getXML(ctx, &site.Request{Bucket: bucket, Query: "versioning="}, &doc); err != nil {
 		return false, err
 	}
 	return doc.Covers(key) && (!strings.HasSuffix(key, "/") || src.product == settings.AWS), nil
 }
 
-// mayCover checks that a row may replace or hide the old store's current object. Its error says why it may not.
-func (s *Service) mayCover(ctx context.Context, src *source, b *objects.Bucket, a *answer, row *metapb.ObjectRow) error {
-	switch echo, err := s.echoOf(ctx, src, b, a); {
+// mayOverwrite checks that a row may replace or hide the old store's current object. Its error says why it may not.
+func (s *Service) mayOverwrite(ctx context.Context, src *source, b *objects.Bucket, a *objectResponse, row *metapb.ObjectRow) error {
+	switch echo, err := s.matchWriteBack(ctx, src, b, a); {
 	case err != nil:
 		return err
-	case echo == sureEcho, echo == likelyEcho && row.Origin == nil:
+	case echo == certainlyWrittenBack, echo == likelyWrittenBack && row.Origin == nil:
 		return nil
 	}
 	have, err := s.row(ctx, b, storage.Key(a.key), cmp.Or(a.version(), "null"))
-	if err != nil || have.GetOrigin() != nil && a.is(have) {
+	if err != nil || have.GetOrigin() != nil && a.matches(have) {
 		return err
 	}
 	e, err := src.find(ctx, a)
@@ -208,13 +208,13 @@ func (s *Service) mayCover(ctx context.Context, src *source, b *objects.Bucket, 
 // conditions for writes. It only starts an upload and aborts it, so no object appears there.
 func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditions bool, err error) {
 	send := func(method, query string, header http.Header, body string) (http.Header, []byte, error) {
-		got, doc, err := src.link.Insist(ctx, &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}, documentBytesMax)
-		return got, doc, blame(err)
+		got, doc, err := src.link.DoWithRetry(ctx, &site.Request{Method: method, Bucket: bucket, Key: "cairn-import-test", Query: query, Header: header, Body: []byte(body)}, documentBytesMax)
+		return got, doc, wrapSourceError(err)
 	}
 	got, doc, err := send(http.MethodPost, "uploads=", http.Header{encryptionHeader: {"AES256"}}, "")
 	// Some stores ignore the header. Of the others, MinIO does not confirm it in all releases.
 	encrypts = err == nil && (got.Get(encryptionHeader) != "" || src.product == settings.MinIO)
-	if rejected(err) {
+	if isListingRejected(err) {
 		_, doc, err = send(http.MethodPost, "uploads=", nil, "")
 	}
 	var upload struct{ UploadId string }
@@ -226,7 +226,7 @@ func (src *source) probe(ctx context.Context, bucket string) (encrypts, conditio
 	if conditions = src.product == settings.MinIO; !conditions { // MinIO would log an internal error
 		_, _, err = send(http.MethodPost, id, http.Header{"If-None-Match": {"*"}},
 			`<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"00000000000000000000000000000000"</ETag></Part></CompleteMultipartUpload>`)
-		conditions = !unsupported(err)
+		conditions = !isUnsupported(err)
 	}
 	if _, _, err = send(http.MethodDelete, id, nil, ""); client.HasStatus(err, http.StatusNotFound) {
 		err = nil

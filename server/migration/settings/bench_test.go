@@ -28,7 +28,7 @@ const (
 // bench is a store of cairn with its S3 API on loopback.
 type bench struct {
 	*testing.T
-	*settings.Carrier
+	*settings.Importer
 	cfg      settings.Config
 	core     *core.Core
 	endpoint string
@@ -51,7 +51,7 @@ func newBench(t *testing.T) *bench {
 	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil),
 		Root:      func() (string, string) { return ownRoot, ownSecret },
 		HasTarget: func(_ context.Context, name string) (bool, error) { return name == "hook", nil }}
-	b.Carrier = settings.New(b.cfg)
+	b.Importer = settings.New(b.cfg)
 	finder := credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root, AccessKey: ownRoot, SecretKey: ownSecret}}, Identities: b.core.Identities})
 	h, err := s3api.New(s3api.Config{Accounts: finder.Account, Credentials: finder}, b.core.Objects)
 	b.must(err)

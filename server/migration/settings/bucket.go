@@ -14,8 +14,8 @@ import (
 // documentBytesMax limits the document of a setting.
 const documentBytesMax = 8 << 20
 
-// bucket is one call about a bucket.
-type bucket struct {
+// bucketImport is one call about a bucket.
+type bucketImport struct {
 	cfg     *Config
 	link    *site.Link
 	name    string
@@ -35,8 +35,8 @@ type setting struct {
 	root        string // of its XML document; "": it is JSON
 	// essential settings decide how objects are stored, so the import cannot continue without them.
 	essential bool
-	// opens is set if the setting can make objects available to others.
-	opens bool
+	// grantsAccess is set if the setting can make objects available to others.
+	grantsAccess bool
 	// convert changes the document for cairn. nil keeps it.
 	convert func(ctx context.Context, doc []byte) (change, error)
 }
@@ -59,7 +59,7 @@ type change struct {
 //
 // Call it before the first object is imported. A bucket that has objects in cairn gets no setting that would open it
 // to others.
-func (c *Carrier) Bucket(ctx context.Context, link *site.Link, name string, apply bool) ([]Item, error) {
+func (c *Importer) Bucket(ctx context.Context, link *site.Link, name string, apply bool) ([]Item, error) {
 	b, err := c.bucket(ctx, link, name, apply)
 	if err != nil {
 		return nil, err
@@ -68,15 +68,15 @@ func (c *Carrier) Bucket(ctx context.Context, link *site.Link, name string, appl
 		return b.items, err
 	}
 	for _, s := range b.settings() {
-		if err := b.carry(ctx, s); err != nil {
+		if err := b.importSetting(ctx, s); err != nil {
 			return nil, err
 		}
 	}
 	b.apply = false
-	if err := b.carry(ctx, b.lifecycle()); err != nil {
+	if err := b.importSetting(ctx, b.lifecycle()); err != nil {
 		return nil, err
 	}
-	if err := b.quota(ctx); err != nil {
+	if err := b.reportQuota(ctx); err != nil {
 		return nil, err
 	}
 	return b.items, nil
@@ -84,26 +84,26 @@ func (c *Carrier) Bucket(ctx context.Context, link *site.Link, name string, appl
 
 // Lifecycle sets the lifecycle rules of a bucket, unless it has some in cairn. Call it when the import ends, so that
 // nothing expires before it is verified.
-func (c *Carrier) Lifecycle(ctx context.Context, link *site.Link, name string) ([]Item, error) {
+func (c *Importer) Lifecycle(ctx context.Context, link *site.Link, name string) ([]Item, error) {
 	b, err := c.bucket(ctx, link, name, true)
 	if err != nil || !b.exists {
 		return nil, err
 	}
-	if err := b.carry(ctx, b.lifecycle()); err != nil {
+	if err := b.importSetting(ctx, b.lifecycle()); err != nil {
 		return nil, err
 	}
 	return b.items, nil
 }
 
-func (c *Carrier) bucket(ctx context.Context, link *site.Link, name string, apply bool) (*bucket, error) {
+func (c *Importer) bucket(ctx context.Context, link *site.Link, name string, apply bool) (*bucketImport, error) {
 	product, err := c.detect(ctx, link, false)
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{cfg: &c.cfg, link: link, name: name, product: product, apply: apply}
+	b := &bucketImport{cfg: &c.cfg, link: link, name: name, product: product, apply: apply}
 	listing, err := c.cfg.Do(ctx, &site.Request{Method: "GET", Bucket: name, Query: "max-keys=1&versions="})
 	if why := refusal(err); why == "" && err != nil {
-		return nil, own(err)
+		return nil, localError(err)
 	}
 	b.exists = err == nil
 	b.used = bytes.Contains(listing, []byte("<Version>")) || bytes.Contains(listing, []byte("<DeleteMarker>"))
@@ -123,8 +123,8 @@ func refusal(err error) string {
 	return text
 }
 
-// own returns a failure of cairn so that it is not taken for one of the old store.
-func own(err error) error {
+// localError returns a failure of cairn so that it is not taken for one of the old store.
+func localError(err error) error {
 	if e := client.AsError(err); e != nil {
 		return fmt.Errorf("cairn cannot store a bucket setting now: %s: %s", e.Code, cmp.Or(e.Detail, e.Message))
 	}
@@ -132,7 +132,7 @@ func own(err error) error {
 }
 
 // put makes or checks a request. refused is the reason if cairn does not accept it.
-func (b *bucket) put(ctx context.Context, apply bool, r *site.Request) (refused string, err error) {
+func (b *bucketImport) put(ctx context.Context, apply bool, r *site.Request) (refused string, err error) {
 	r.Method, r.Bucket = "PUT", b.name
 	if apply {
 		_, err = b.cfg.Do(ctx, r)
@@ -142,15 +142,15 @@ func (b *bucket) put(ctx context.Context, apply bool, r *site.Request) (refused 
 	if refused = refusal(err); refused != "" {
 		return refused, nil
 	}
-	return "", own(err)
+	return "", localError(err)
 }
 
-func (b *bucket) note(kind string, outcome Outcome, why string) {
+func (b *bucketImport) note(kind string, outcome Outcome, why string) {
 	b.items = append(b.items, Item{Kind: kind, Name: b.name, Outcome: outcome, Why: why})
 }
 
 // create creates the bucket, and reports whether it can exist in cairn.
-func (b *bucket) create(ctx context.Context) (bool, error) {
+func (b *bucketImport) create(ctx context.Context) (bool, error) {
 	switch {
 	case b.used:
 		b.note(KindBucket, Kept, "cairn already has objects in this bucket")
@@ -182,8 +182,8 @@ func isAbsent(err error) bool {
 }
 
 // read returns the document of a setting in the old store, or nil if there is none.
-func (b *bucket) read(ctx context.Context, s *setting) ([]byte, error) {
-	_, doc, err := b.link.Insist(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="}, documentBytesMax)
+func (b *bucketImport) read(ctx context.Context, s *setting) ([]byte, error) {
+	_, doc, err := b.link.DoWithRetry(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="}, documentBytesMax)
 	switch {
 	case isAbsent(err):
 		return nil, nil
@@ -195,7 +195,7 @@ func (b *bucket) read(ctx context.Context, s *setting) ([]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("cannot read the %s of bucket %s in the old store: %w", s.kind, b.name, err)
 	}
-	switch root := parse(doc); {
+	switch root := parseElement(doc); {
 	case len(bytes.TrimSpace(doc)) == 0, root != nil && root.name() == "ListBucketResult": // some stores ignore an unknown query
 		return nil, nil
 	case s.root == "" && bytes.HasPrefix(bytes.TrimSpace(doc), []byte("{")):
@@ -210,8 +210,7 @@ func (b *bucket) read(ctx context.Context, s *setting) ([]byte, error) {
 	return doc, nil
 }
 
-// carry imports a setting.
-func (b *bucket) carry(ctx context.Context, s setting) error {
+func (b *bucketImport) importSetting(ctx context.Context, s setting) error {
 	doc, err := b.read(ctx, &s)
 	if err != nil {
 		return err
@@ -233,7 +232,7 @@ func (b *bucket) carry(ctx context.Context, s setting) error {
 		b.unguarded = true
 	}
 	// The import follows the versioning, and reads the lifecycle rules when it ends.
-	if root := parse(c.doc); root != nil && s.query != "versioning" && s.query != "lifecycle" {
+	if root := parseElement(c.doc); root != nil && s.query != "versioning" && s.query != "lifecycle" {
 		item.State = hashOf([]byte(root.canonical()))
 	} else if root == nil && c.doc != nil {
 		item.State = hashOf(c.doc)
@@ -242,7 +241,7 @@ func (b *bucket) carry(ctx context.Context, s setting) error {
 	return nil
 }
 
-func (b *bucket) set(ctx context.Context, s *setting, c *change) (Item, error) {
+func (b *bucketImport) set(ctx context.Context, s *setting, c *change) (Item, error) {
 	not := func(outcome Outcome, why string) (Item, error) {
 		return Item{Kind: s.kind, Name: b.name, Outcome: outcome, Why: why, own: c.own}, nil
 	}
@@ -257,10 +256,10 @@ func (b *bucket) set(ctx context.Context, s *setting, c *change) (Item, error) {
 	case err != nil:
 		return Item{}, err
 	case same:
-		return arrived(s.kind, b.name, c.differences...), nil
+		return importedItem(s.kind, b.name, c.differences...), nil
 	case there:
 		return not(Kept, "the bucket has another one in cairn")
-	case s.opens && b.used:
+	case s.grantsAccess && b.used:
 		return not(Skipped, "it would also apply to the objects that the bucket already has in cairn: set it yourself if you want that")
 	}
 	if c.requests == nil {
@@ -276,22 +275,22 @@ func (b *bucket) set(ctx context.Context, s *setting, c *change) (Item, error) {
 			return not(Skipped, "cairn rejects it: "+refused)
 		}
 	}
-	item := arrived(s.kind, b.name, c.differences...)
+	item := importedItem(s.kind, b.name, c.differences...)
 	item.missing = !b.apply
 	return item, nil
 }
 
 // compare reports whether the bucket has the setting in cairn, and whether it is the same.
-func (b *bucket) compare(ctx context.Context, s *setting, c *change) (there, same bool, err error) {
+func (b *bucketImport) compare(ctx context.Context, s *setting, c *change) (there, same bool, err error) {
 	if !b.exists {
 		return false, false, nil
 	}
 	doc, err := b.cfg.Do(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="})
-	switch root := parse(doc); {
+	switch root := parseElement(doc); {
 	case isAbsent(err):
 		return false, false, nil
 	case err != nil:
-		return false, false, own(err)
+		return false, false, localError(err)
 	case root == nil:
 		c.own = hashOf(doc)
 		return true, bytes.Equal(doc, c.doc), nil
@@ -299,6 +298,6 @@ func (b *bucket) compare(ctx context.Context, s *setting, c *change) (there, sam
 		there, same = c.present(root)
 		return there, same, nil
 	default:
-		return root.canonical() != "", root.canonical() == parse(c.doc).canonical(), nil
+		return root.canonical() != "", root.canonical() == parseElement(c.doc).canonical(), nil
 	}
 }

@@ -61,7 +61,7 @@ type Change struct {
 
 // UserChanges returns how the users, groups and policies of the old store have changed since they were recorded. It
 // changes nothing.
-func (c *Carrier) UserChanges(ctx context.Context, link *site.Link, recorded []Item) ([]Change, error) {
+func (c *Importer) UserChanges(ctx context.Context, link *site.Link, recorded []Item) ([]Change, error) {
 	items, err := c.Users(ctx, link, false)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (c *Carrier) UserChanges(ctx context.Context, link *site.Link, recorded []I
 }
 
 // BucketChanges is like UserChanges for the settings of a bucket.
-func (c *Carrier) BucketChanges(ctx context.Context, link *site.Link, name string, recorded []Item) ([]Change, error) {
+func (c *Importer) BucketChanges(ctx context.Context, link *site.Link, name string, recorded []Item) ([]Change, error) {
 	product, err := c.detect(ctx, link, false)
 	if err != nil {
 		return nil, err
@@ -102,12 +102,12 @@ func (c *Carrier) BucketChanges(ctx context.Context, link *site.Link, name strin
 	if _, err := c.cfg.Do(ctx, &site.Request{Method: "HEAD", Bucket: name}); refusal(err) != "" {
 		return nil, nil
 	} else if err != nil {
-		return nil, own(err)
+		return nil, localError(err)
 	}
-	b := &bucket{cfg: &c.cfg, link: link, name: name, product: product, exists: true}
+	b := &bucketImport{cfg: &c.cfg, link: link, name: name, product: product, exists: true}
 	settings := b.settings()
 	for _, s := range settings {
-		if err := b.carry(ctx, s); err != nil {
+		if err := b.importSetting(ctx, s); err != nil {
 			return nil, err
 		}
 	}

@@ -85,8 +85,8 @@ func (e *element) canonical() string {
 	return strings.Join(parts, "")
 }
 
-// parse returns the root of a document, or nil if it is not XML.
-func parse(doc []byte) *element {
+// parseElement returns the root of a document, or nil if it is not XML.
+func parseElement(doc []byte) *element {
 	e := &element{}
 	if xml.Unmarshal(doc, e) != nil {
 		return nil

@@ -16,7 +16,7 @@ const (
 
 // findExcess marks the enabled users and service accounts of cairn that differ from those of the old store, and adds
 // those that only cairn has. Policies and groups have an effect only through them.
-func (p *people) findExcess(ctx context.Context) error {
+func (p *userImport) findExcess(ctx context.Context) error {
 	if slices.ContainsFunc(p.items, func(it Item) bool { return it.Kind == kindUsers }) { // the old store hides its users
 		return nil
 	}
@@ -62,17 +62,17 @@ func (p *people) findExcess(ctx context.Context) error {
 
 // findExcess marks the item of a policy or ACL that cairn does not have as wanted, if that may allow more. wanted is
 // nil and the item is empty if the old store has no such setting.
-func (b *bucket) findExcess(ctx context.Context, s *setting, wanted []byte, item *Item) error {
+func (b *bucketImport) findExcess(ctx context.Context, s *setting, wanted []byte, item *Item) error {
 	if !b.exists || s.query != "policy" && s.query != "acl" {
 		return nil
 	}
 	doc, err := b.cfg.Do(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: s.query + "="})
 	if err != nil && !isAbsent(err) {
-		return own(err)
+		return localError(err)
 	}
 	switch {
 	case s.query == "acl":
-		public, others := publicGrants(parse(doc))
+		public, others := publicGrants(parseElement(doc))
 		if len(public)+len(others) == 0 {
 			return nil
 		}
@@ -80,9 +80,9 @@ func (b *bucket) findExcess(ctx context.Context, s *setting, wanted []byte, item
 	case bytes.Contains(doc, []byte(`"Allow"`)):
 		status, err := b.cfg.Do(ctx, &site.Request{Method: "GET", Bucket: b.name, Query: "policyStatus="})
 		if err != nil {
-			return own(err)
+			return localError(err)
 		}
-		b.exposed = b.exposed || parse(status).text("IsPublic") == "true"
+		b.exposed = b.exposed || parseElement(status).text("IsPublic") == "true"
 	case !bytes.Contains(wanted, []byte(`"Deny"`)):
 		return nil
 	}
@@ -97,14 +97,14 @@ func (b *bucket) findExcess(ctx context.Context, s *setting, wanted []byte, item
 
 // Exposes reports whether a bucket is public in cairn by a policy or ACL that the old store does not have. It changes
 // nothing.
-func (c *Carrier) Exposes(ctx context.Context, link *site.Link, name string) (bool, error) {
+func (c *Importer) Exposes(ctx context.Context, link *site.Link, name string) (bool, error) {
 	b, err := c.bucket(ctx, link, name, false)
 	if err != nil {
 		return false, err
 	}
 	for _, s := range b.settings() {
-		if s.opens && err == nil {
-			err = b.carry(ctx, s)
+		if s.grantsAccess && err == nil {
+			err = b.importSetting(ctx, s)
 		}
 	}
 	return b.exposed, err

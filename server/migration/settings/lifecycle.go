@@ -9,14 +9,14 @@ import (
 	"cairn/server/replication/site"
 )
 
-func (b *bucket) lifecycle() setting {
+func (b *bucketImport) lifecycle() setting {
 	return setting{kind: "lifecycle", query: "lifecycle", root: "LifecycleConfiguration", convert: b.rules}
 }
 
 // rules keeps the lifecycle rules that cairn accepts. No rule removes more than the original, or removes it earlier.
-func (b *bucket) rules(ctx context.Context, doc []byte) (c change, err error) {
+func (b *bucketImport) rules(ctx context.Context, doc []byte) (c change, err error) {
 	kept := newElement("LifecycleConfiguration", "")
-	for i, rule := range parse(doc).all("Rule") {
+	for i, rule := range parseElement(doc).all("Rule") {
 		name := "rule " + cmp.Or(rule.text("ID"), strconv.Itoa(i+1))
 		for _, difference := range convertActions(rule, b.product == AWS) {
 			c.differences = append(c.differences, name+": "+difference)

@@ -16,18 +16,18 @@ import (
 
 // settings returns the settings in the order in which they are imported. Object lock needs versioning. A public access
 // block comes after the policy and the ACL, because it would reject them.
-func (b *bucket) settings() []setting {
+func (b *bucketImport) settings() []setting {
 	return []setting{
-		{kind: "versioning", query: "versioning", root: "VersioningConfiguration", essential: true, convert: versioning},
-		{kind: "object lock", query: "object-lock", root: "ObjectLockConfiguration", essential: true, convert: objectLock},
-		{kind: "encryption", query: "encryption", root: "ServerSideEncryptionConfiguration", convert: encryption},
+		{kind: "versioning", query: "versioning", root: "VersioningConfiguration", essential: true, convert: convertVersioning},
+		{kind: "object lock", query: "object-lock", root: "ObjectLockConfiguration", essential: true, convert: convertObjectLock},
+		{kind: "encryption", query: "encryption", root: "ServerSideEncryptionConfiguration", convert: convertEncryption},
 		{kind: "bucket tags", query: "tagging", root: "Tagging"},
-		{kind: "bucket policy", query: "policy", opens: true, convert: b.policy},
-		{kind: "bucket ACL", query: "acl", root: "AccessControlPolicy", opens: true, convert: b.acl},
+		{kind: "bucket policy", query: "policy", grantsAccess: true, convert: b.convertPolicy},
+		{kind: "bucket ACL", query: "acl", root: "AccessControlPolicy", grantsAccess: true, convert: b.convertACL},
 		{kind: "public access block", query: "publicAccessBlock", root: "PublicAccessBlockConfiguration"},
-		{kind: "CORS", query: "cors", root: "CORSConfiguration", opens: true},
-		{kind: "website", query: "website", root: "WebsiteConfiguration", opens: true},
-		{kind: "notifications", query: "notification", root: "NotificationConfiguration", convert: b.notifications},
+		{kind: "CORS", query: "cors", root: "CORSConfiguration", grantsAccess: true},
+		{kind: "website", query: "website", root: "WebsiteConfiguration", grantsAccess: true},
+		{kind: "notifications", query: "notification", root: "NotificationConfiguration", convert: b.convertNotifications},
 		{kind: "replication", query: "replication", root: "ReplicationConfiguration", convert: leftOut("set it up again after the import: see docs/replication.md")},
 		{kind: "access logging", query: "logging", root: "BucketLoggingStatus", convert: leftOut("enable it again with 'aws s3api put-bucket-logging'")},
 	}
@@ -37,8 +37,8 @@ func leftOut(advice string) func(context.Context, []byte) (change, error) {
 	return func(context.Context, []byte) (change, error) { return change{differences: []string{advice}}, nil }
 }
 
-func versioning(_ context.Context, doc []byte) (c change, _ error) {
-	root := parse(doc)
+func convertVersioning(_ context.Context, doc []byte) (c change, _ error) {
+	root := parseElement(doc)
 	if root.find("ExcludedPrefixes") != nil || root.text("ExcludeFolders") == "true" {
 		c.differences = append(c.differences, "cairn also keeps versions of the excluded prefixes and folders: remove them with a lifecycle rule")
 	}
@@ -51,8 +51,8 @@ func versioning(_ context.Context, doc []byte) (c change, _ error) {
 	return c, nil
 }
 
-func objectLock(_ context.Context, doc []byte) (c change, _ error) {
-	root := parse(doc)
+func convertObjectLock(_ context.Context, doc []byte) (c change, _ error) {
+	root := parseElement(doc)
 	if root.text("ObjectLockEnabled") != "Enabled" {
 		return c, nil
 	}
@@ -67,8 +67,8 @@ func objectLock(_ context.Context, doc []byte) (c change, _ error) {
 	return change{doc: root.encode()}, nil
 }
 
-func encryption(_ context.Context, doc []byte) (c change, _ error) {
-	root := parse(doc)
+func convertEncryption(_ context.Context, doc []byte) (c change, _ error) {
+	root := parseElement(doc)
 	by := root.find("Rule", "ApplyServerSideEncryptionByDefault")
 	if strings.HasPrefix(by.text("SSEAlgorithm"), "aws:kms") { // its key is not in cairn, and imported users have no kms: permissions
 		c.differences = append(c.differences, "new objects get SSE-S3 instead of SSE-KMS with the key "+cmp.Or(by.text("KMSMasterKeyID"), "aws/s3")+
@@ -83,7 +83,7 @@ func encryption(_ context.Context, doc []byte) (c change, _ error) {
 	return c, nil
 }
 
-func (b *bucket) policy(_ context.Context, doc []byte) (change, error) {
+func (b *bucketImport) convertPolicy(_ context.Context, doc []byte) (change, error) {
 	if b.product != MinIO {
 		return change{doc: doc}, nil
 	}
@@ -115,8 +115,8 @@ func publicGrants(acl *element) (header map[string][]string, others []string) {
 	return header, slices.Compact(others)
 }
 
-func (b *bucket) acl(_ context.Context, doc []byte) (c change, _ error) {
-	header, others := publicGrants(parse(doc))
+func (b *bucketImport) convertACL(_ context.Context, doc []byte) (c change, _ error) {
+	header, others := publicGrants(parseElement(doc))
 	if len(others) > 0 {
 		c.differences = append(c.differences, "the grants to "+strings.Join(others, ", ")+" are left out: give those users policies")
 	}
@@ -136,9 +136,9 @@ func (b *bucket) acl(_ context.Context, doc []byte) (c change, _ error) {
 	return c, nil
 }
 
-// notifications keeps the rules for which cairn has an event target with the same name.
-func (b *bucket) notifications(ctx context.Context, doc []byte) (c change, err error) {
-	old, kept := parse(doc), newElement("NotificationConfiguration", "")
+// convertNotifications keeps the rules for which cairn has an event target with the same name.
+func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c change, err error) {
+	old, kept := parseElement(doc), newElement("NotificationConfiguration", "")
 	for _, rule := range old.Children {
 		arn := cmp.Or(rule.text("Queue"), rule.text("Topic"), rule.text("CloudFunction"), rule.name())
 		parts := strings.Split(arn, ":")
@@ -177,7 +177,7 @@ func (b *bucket) notifications(ctx context.Context, doc []byte) (c change, err e
 // sameRules returns a change.present that ignores the IDs of rules, because cairn generates those that are missing.
 func sameRules(want *element, id string) func(*element) (there, same bool) {
 	return func(own *element) (there, same bool) {
-		wanted := parse(want.encode())
+		wanted := parseElement(want.encode())
 		for _, rule := range slices.Concat(own.Children, wanted.Children) {
 			rule.remove(id)
 		}
@@ -185,8 +185,8 @@ func sameRules(want *element, id string) func(*element) (there, same bool) {
 	}
 }
 
-// quota reports a quota, which cairn does not have.
-func (b *bucket) quota(ctx context.Context) error {
+// reportQuota reports a quota, which cairn does not have.
+func (b *bucketImport) reportQuota(ctx context.Context) error {
 	if b.product != MinIO {
 		return nil
 	}

@@ -44,7 +44,7 @@ const (
 
 // Users imports the policies, groups, users and service accounts of the old store. Without apply, it changes nothing
 // and returns what would happen.
-func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Item, error) {
+func (c *Importer) Users(ctx context.Context, link *site.Link, apply bool) ([]Item, error) {
 	product, err := c.detect(ctx, link, true) // afterwards, a denial means a missing permission, not a wrong key
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Ite
 	if err != nil {
 		return nil, err
 	}
-	p := &people{accounts: a, d: d, m: miniopolicy.NewDirectory(d), apply: apply, usable: map[[2]string]bool{}}
+	p := &userImport{accounts: a, d: d, m: miniopolicy.NewDirectory(d), apply: apply, usable: map[[2]string]bool{}}
 	p.rootKey, p.rootSecret = c.cfg.Root()
 	if err := p.run(ctx); err != nil {
 		return nil, err
@@ -78,8 +78,8 @@ func (c *Carrier) Users(ctx context.Context, link *site.Link, apply bool) ([]Ite
 	return p.items, nil
 }
 
-// people is one call of Users.
-type people struct {
+// userImport is one call of Users.
+type userImport struct {
 	*accounts
 	d                   *iam.Directory
 	m                   miniopolicy.Directory
@@ -90,15 +90,15 @@ type people struct {
 	usable map[[2]string]bool
 }
 
-func (p *people) run(ctx context.Context) error {
-	uploads := p.ofUploaders()
+func (p *userImport) run(ctx context.Context) error {
+	uploads := p.uploaderPolicies()
 	for _, name := range slices.Sorted(maps.Keys(p.policies)) {
-		if err := p.record(kindPolicy, name, translated(p.policies[name]))(p.policy(ctx, name, uploads[name])); err != nil {
+		if err := p.record(kindPolicy, name, canonicalPolicy(p.policies[name]))(p.importPolicy(ctx, name, uploads[name])); err != nil {
 			return err
 		}
 	}
 	for _, g := range p.groups {
-		if err := p.record(kindGroup, g.Name, fmt.Sprint(g.Disabled, sorted(g.Policies)))(p.group(ctx, g)); err != nil {
+		if err := p.record(kindGroup, g.Name, fmt.Sprint(g.Disabled, sorted(g.Policies)))(p.importGroup(ctx, g)); err != nil {
 			return err
 		}
 	}
@@ -107,13 +107,13 @@ func (p *people) run(ctx context.Context) error {
 		if slices.Contains(u.Policies, administrator) { // only an import with the root key shows it
 			state = ""
 		}
-		if err := p.record(kindUser, u.Name, state)(p.user(ctx, u)); err != nil {
+		if err := p.record(kindUser, u.Name, state)(p.importUser(ctx, u)); err != nil {
 			return err
 		}
 	}
 	for _, s := range p.services {
 		s.ParentPolicies = p.documentsOf(s.Parent)
-		if err := p.record(kindService, s.AccessKey, fmt.Sprint(s.Disabled, s.Expires.Unix(), s.Parent, s.Limit()))(p.service(ctx, s)); err != nil {
+		if err := p.record(kindService, s.AccessKey, fmt.Sprint(s.Disabled, s.Expires.Unix(), s.Parent, s.Limit()))(p.importServiceAccount(ctx, s)); err != nil {
 			return err
 		}
 	}
@@ -131,9 +131,9 @@ type result struct {
 
 // record returns a function that turns the result for an entity into its item. It returns errors that can be
 // temporary. state describes the entity in the old store.
-func (p *people) record(kind, name, state string) func(result, error) error {
+func (p *userImport) record(kind, name, state string) func(result, error) error {
 	return func(r result, err error) error {
-		item := arrived(kind, name, r.differences...)
+		item := importedItem(kind, name, r.differences...)
 		p.usable[[2]string{kind, name}] = err == nil && !r.unusable
 		switch refusal, _ := errors.AsType[*iam.Refusal](err); {
 		case refusal != nil && (refusal.Code == iam.ConcurrentModification || refusal.Code == iam.UnmodifiableEntity):
@@ -157,8 +157,8 @@ func (p *people) record(kind, name, state string) func(result, error) error {
 
 func sorted(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
 
-// translated returns a text that is the same for equal policies. MinIO exports lists in any order.
-func translated(doc []byte) string {
+// canonicalPolicy returns a text that is the same for equal policies. MinIO exports lists in any order.
+func canonicalPolicy(doc []byte) string {
 	t, err := miniopolicy.Translate(doc)
 	return fmt.Sprint(t.Text, t.Notes, err)
 }
@@ -184,8 +184,8 @@ func (a *accounts) documentsOf(user string) (docs [][]byte) {
 	return docs
 }
 
-// ofUploaders returns the policies of the users that one of their policies allows to upload.
-func (a *accounts) ofUploaders() map[string]bool {
+// uploaderPolicies returns the policies of the users that one of their policies allows to upload.
+func (a *accounts) uploaderPolicies() map[string]bool {
 	uploads, found := map[string]bool{}, map[string]bool{}
 	for name, doc := range a.policies {
 		t, _ := miniopolicy.Translate(doc) // a malformed one allows nothing
@@ -201,7 +201,7 @@ func (a *accounts) ofUploaders() map[string]bool {
 	return found
 }
 
-func (p *people) policy(ctx context.Context, name string, uploads bool) (r result, err error) {
+func (p *userImport) importPolicy(ctx context.Context, name string, uploads bool) (r result, err error) {
 	t, err := miniopolicy.Translate(p.policies[name])
 	if err != nil {
 		return r, err
@@ -223,7 +223,7 @@ func (p *people) policy(ctx context.Context, name string, uploads bool) (r resul
 	return r, nil
 }
 
-func (p *people) isAttached(policy string) bool {
+func (p *userImport) isAttached(policy string) bool {
 	return slices.ContainsFunc(p.users, func(u miniopolicy.User) bool { return slices.Contains(u.Policies, policy) }) ||
 		slices.ContainsFunc(p.groups, func(g miniopolicy.Group) bool { return slices.Contains(g.Policies, policy) })
 }
@@ -234,7 +234,7 @@ const administrator = ",root,"
 
 // resolve returns the policies or groups among names that cairn has as the old store has them, sorted. It makes r
 // unusable if one is missing, because that one may have denied something.
-func (p *people) resolve(r *result, kind string, names []string, quota int) (own []string) {
+func (p *userImport) resolve(r *result, kind string, names []string, quota int) (own []string) {
 	for _, name := range sorted(names) {
 		switch usable, known := p.usable[[2]string{kind, name}]; {
 		case name == administrator:
@@ -252,13 +252,13 @@ func (p *people) resolve(r *result, kind string, names []string, quota int) (own
 	return own
 }
 
-// hasMore reports whether a user or group has permissions in cairn that MinIO's view does not show.
-func (p *people) hasMore(ctx context.Context, kind iam.Kind, name string) (bool, error) {
+// hasExtraPermissions reports whether a user or group has permissions in cairn that MinIO's view does not show.
+func (p *userImport) hasExtraPermissions(ctx context.Context, kind iam.Kind, name string) (bool, error) {
 	e, err := p.m.Entity(ctx, kind, name)
 	return err == nil && len(e.Inline) > 0, err
 }
 
-func (p *people) group(ctx context.Context, g miniopolicy.Group) (r result, err error) {
+func (p *userImport) importGroup(ctx context.Context, g miniopolicy.Group) (r result, err error) {
 	g.Policies = p.resolve(&r, kindPolicy, g.Policies, iam.AdoptedAttachedMax)
 	own, err := p.m.Group(ctx, g.Name)
 	switch {
@@ -270,7 +270,7 @@ func (p *people) group(ctx context.Context, g miniopolicy.Group) (r result, err 
 	case err != nil:
 		return r, err
 	}
-	more, err := p.hasMore(ctx, iam.KindGroup, g.Name)
+	more, err := p.hasExtraPermissions(ctx, iam.KindGroup, g.Name)
 	if more || own.Disabled != g.Disabled || !slices.Equal(own.Policies, g.Policies) {
 		r.kept, r.unusable = "cairn has a group with this name and other permissions", true
 	}
@@ -278,7 +278,7 @@ func (p *people) group(ctx context.Context, g miniopolicy.Group) (r result, err 
 }
 
 // existing returns whether cairn has a user with this access key as its name, and whether the key has this secret.
-func (p *people) existing(ctx context.Context, key iam.ChosenKey) (there, sameSecret bool, err error) {
+func (p *userImport) existing(ctx context.Context, key iam.ChosenKey) (there, sameSecret bool, err error) {
 	if err := p.d.CheckKey(key); err != nil {
 		return false, false, err
 	}
@@ -296,7 +296,7 @@ func (p *people) existing(ctx context.Context, key iam.ChosenKey) (there, sameSe
 }
 
 // advice says how to enable a user that is imported disabled.
-func (p *people) advice(ctx context.Context, name string) string {
+func (p *userImport) advice(ctx context.Context, name string) string {
 	if e, _ := p.m.Entity(ctx, iam.KindUser, name); e != nil {
 		name = e.Name
 	}
@@ -307,7 +307,7 @@ const sameAsRoot = "cairn's root has the same keys, so its clients have all perm
 
 const otherSecret = "cairn has a user with this name and another secret key: clients with the old one are rejected"
 
-func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err error) {
+func (p *userImport) importUser(ctx context.Context, u miniopolicy.User) (r result, err error) {
 	if u.Name == p.rootKey {
 		if u.Secret != p.rootSecret {
 			r.kept = "cairn's root has this access key with another secret key: clients with the old one are rejected"
@@ -343,7 +343,7 @@ func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err er
 	if err != nil {
 		return r, err
 	}
-	more, err := p.hasMore(ctx, iam.KindUser, u.Name)
+	more, err := p.hasExtraPermissions(ctx, iam.KindUser, u.Name)
 	more = more || u.Disabled && !own.Disabled || !slices.Equal(own.Policies, u.Policies) || !slices.Equal(own.Groups, u.Groups)
 	if r.unusable = more; more || own.Disabled != u.Disabled {
 		r.kept = "cairn has this user with other permissions or another state"
@@ -351,7 +351,7 @@ func (p *people) user(ctx context.Context, u miniopolicy.User) (r result, err er
 	return r, err
 }
 
-func (p *people) service(ctx context.Context, s miniopolicy.ServiceAccount) (r result, err error) {
+func (p *userImport) importServiceAccount(ctx context.Context, s miniopolicy.ServiceAccount) (r result, err error) {
 	switch there, sameSecret, err := p.existing(ctx, iam.ChosenKey{ID: s.AccessKey, Secret: s.Secret}); {
 	case err != nil:
 		return r, err

@@ -16,15 +16,15 @@ import (
 const (
 	waitDefault = time.Minute
 	waitMax     = 24 * time.Hour
-	// tellTimeout limits the contact with sites that may be lost. They learn the result at their next contact.
-	tellTimeout = 5 * time.Second
+	// announceTimeout limits the contact with sites that may be lost. They learn the result at their next contact.
+	announceTimeout = 5 * time.Second
 )
 
 // command is a request of an operator. Its methods check the request, fill in the plan, and set run.
 type command struct {
 	*Service
 	status.Failover
-	sites directory
+	sites siteDirectory
 	plan  status.FailoverPlan
 	// first precedes run, and may be nil. It changes nothing, and Wait does not limit it.
 	first  func(context.Context) error
@@ -32,7 +32,7 @@ type command struct {
 	proofs map[uint64]*proof // by the IDs of their buckets
 }
 
-func (c *command) step(format string, args ...any) {
+func (c *command) addStep(format string, args ...any) {
 	c.plan.Steps = append(c.plan.Steps, fmt.Sprintf(format, args...))
 }
 
@@ -68,7 +68,7 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 			return status.FailoverPlan{}, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.wait())
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	if err := c.run(ctx); err != nil {
 		return status.FailoverPlan{}, err
@@ -77,7 +77,7 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 	return c.plan, nil
 }
 
-func (c *command) wait() time.Duration { return cmp.Or(c.Wait, waitDefault) }
+func (c *command) timeout() time.Duration { return cmp.Or(c.Wait, waitDefault) }
 
 func (c *command) prepare(ctx context.Context) error {
 	if needs := c.Action == status.FailoverMove || c.Action == status.FailoverMirror; needs != (c.Site != "") {
@@ -97,46 +97,46 @@ func (c *command) prepare(ctx context.Context) error {
 	case c.Bucket == "" || ofBucket == nil:
 		return errs.New(errs.InvalidArgument, "", "", "the actions are home and none with a bucket, mirror and stop without one, and move, force and cancel")
 	}
-	b, err := c.settled(ctx, c.sites, c.Bucket)
+	b, err := c.ensureHomeApplied(ctx, c.sites, c.Bucket)
 	if err != nil {
 		return err
 	}
 	return ofBucket(ctx, b)
 }
 
-// elsewhere returns an error if another site is the bucket's home.
-func (c *command) elsewhere(b *metapb.SysBucket) error {
+// checkHomeIsHere returns an error if another site is the bucket's home.
+func (c *command) checkHomeIsHere(b *metapb.SysBucket) error {
 	if store := b.Home.GetStore(); store != "" && store != c.self() {
-		return refuse("the home of bucket %s is site %s: run the command there. If that site is lost, run 'cairn replication failover %s --force' here", b.Name, c.sites.title(store), b.Name)
+		return refuse("the home of bucket %s is site %s: run the command there. If that site is lost, run 'cairn replication failover %s --force' here", b.Name, c.sites.displayName(store), b.Name)
 	}
 	return nil
 }
 
-// tell announces homes to the sites that respond soon.
-func (c *command) tell(ctx context.Context, buckets ...*metapb.SysBucket) {
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+// announceHomes announces homes to the sites that respond soon.
+func (c *command) announceHomes(ctx context.Context, buckets ...*metapb.SysBucket) {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	_ = c.announce(ctx, c.sites, buckets, "") // the others learn them at their next contact
 }
 
-// survey checks that all sites of the buckets respond, and warns of what a move to the store to omits.
-func (c *command) survey(ctx context.Context, buckets []*metapb.SysBucket, to string) error {
-	for i, answers := range c.exchange(ctx, c.sites, buckets, to, "") {
+// checkSites checks that all sites of the buckets respond, and warns of what a move to the store to omits.
+func (c *command) checkSites(ctx context.Context, buckets []*metapb.SysBucket, to string) error {
+	for i, responses := range c.exchangeHomes(ctx, c.sites, buckets, to, "") {
 		b, shared := buckets[i], false
 		if b.Import != nil && to != c.self() {
 			return importing(b)
 		}
-		for _, a := range answers {
+		for _, a := range responses {
 			switch {
 			case a.err != nil:
 				return refuse("nothing was changed, because every site of bucket %s must respond: %v", b.Name, a.err)
 			case !a.Member && a.store == to:
-				return noMember(b.Name, a.site)
+				return notMemberError(b.Name, a.site)
 			case !a.Member:
 				c.warn("Bucket %s at site %s does not share the home and keeps accepting writes: it has no rule back to this site, or denies s3:ReplicateObject on some keys.", a.bucket, a.site)
 			case a.store == to || to == c.self():
 				shared = true
-				if err := c.surveyRules(b, a.peer); err != nil {
+				if err := c.warnAboutRules(b, a.peer); err != nil {
 					return err
 				}
 			}
@@ -148,8 +148,8 @@ func (c *command) survey(ctx context.Context, buckets []*metapb.SysBucket, to st
 	return nil
 }
 
-// surveyRules warns of changes that a bucket's rules do not send to a peer.
-func (c *command) surveyRules(b *metapb.SysBucket, p peer) error {
+// warnAboutRules warns of changes that a bucket's rules do not send to a peer.
+func (c *command) warnAboutRules(b *metapb.SysBucket, p peer) error {
 	rules := replication.RulesTo(b.Replication, p.destination())
 	all := func(has func(*metapb.ReplicationRule) bool) bool {
 		return !slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool { return !has(r) })
@@ -179,13 +179,13 @@ func (c *command) surveyRules(b *metapb.SysBucket, p peer) error {
 		}
 	}
 	if len(missing) > 0 {
-		c.warn("The rules from bucket %s to site %s do not replicate: %s.", b.Name, p.site, listed(missing))
+		c.warn("The rules from bucket %s to site %s do not replicate: %s.", b.Name, p.site, joinNames(missing))
 	}
 	return nil
 }
 
-// stepDrain adds the wait for the queues to the plan.
-func (c *command) stepDrain(ctx context.Context, buckets []*metapb.SysBucket) error {
+// addDrainStep adds the wait for the queues to the plan.
+func (c *command) addDrainStep(ctx context.Context, buckets []*metapb.SysBucket) error {
 	queues, err := c.queues(ctx, buckets)
 	var changes, bytes uint64
 	for _, b := range buckets {
@@ -197,45 +197,45 @@ func (c *command) stepDrain(ctx context.Context, buckets []*metapb.SysBucket) er
 			}
 		}
 	}
-	c.step("Wait until site %s has every write. Changes that wait now: %d, with %d bytes.", c.Site, changes, bytes)
+	c.addStep("Wait until site %s has every write. Changes that wait now: %d, with %d bytes.", c.Site, changes, bytes)
 	return err
 }
 
 func (c *command) firstHome(ctx context.Context, b *metapb.SysBucket) error {
 	one := []*metapb.SysBucket{b}
-	if err := c.elsewhere(b); err != nil {
+	if err := c.checkHomeIsHere(b); err != nil {
 		return err
 	}
-	c.step("Stop writes to bucket %s on all sites.", b.Name)
-	c.step("Wait until the writes of the other sites have arrived here.")
-	c.step("Accept writes on this site only.")
+	c.addStep("Stop writes to bucket %s on all sites.", b.Name)
+	c.addStep("Wait until the writes of the other sites have arrived here.")
+	c.addStep("Accept writes on this site only.")
 	c.plan.Result = fmt.Sprintf("this site is the home of bucket %s", b.Name)
 	c.run = func(ctx context.Context) error {
-		defer c.tell(ctx, b)
+		defer c.announceHomes(ctx, b)
 		return c.move(ctx, one, c.self())
 	}
-	return c.survey(ctx, one, c.self())
+	return c.checkSites(ctx, one, c.self())
 }
 
 func (c *command) noHome(_ context.Context, b *metapb.SysBucket) error {
 	if originOf(b) != "" {
 		return refuse("bucket %s replicates with the whole store, and always has a home: see 'cairn replication mirror --help'", b.Name)
 	}
-	c.step("Accept writes to bucket %s on all sites.", b.Name)
+	c.addStep("Accept writes to bucket %s on all sites.", b.Name)
 	c.warn("Conditional writes to the same key can then succeed on two sites.")
 	c.plan.Result = fmt.Sprintf("bucket %s has no home", b.Name)
 	c.run = func(ctx context.Context) error {
 		if b.Home.GetStore() == "" {
 			return nil
 		}
-		defer c.tell(ctx, b)
-		closed, err := c.close(ctx, c.sites, b.Name)
+		defer c.announceHomes(ctx, b)
+		closed, err := c.beginMove(ctx, c.sites, b.Name)
 		if err != nil {
 			return err
 		}
-		return c.succeed(ctx, c.sites, closed, "")
+		return c.completeMove(ctx, c.sites, closed, "")
 	}
-	return c.elsewhere(b)
+	return c.checkHomeIsHere(b)
 }
 
 func (c *command) moveBucket(ctx context.Context, b *metapb.SysBucket) error {
@@ -245,20 +245,20 @@ func (c *command) moveBucket(ctx context.Context, b *metapb.SysBucket) error {
 	case "":
 		return refuse("bucket %s has no home, so all sites accept its writes: run 'cairn replication home %s --here' on the site that is to be its home", b.Name, b.Name)
 	case to:
-		c.step("Confirm that site %s, which is already the home, accepts writes to bucket %s.", c.Site, b.Name)
+		c.addStep("Confirm that site %s, which is already the home, accepts writes to bucket %s.", c.Site, b.Name)
 		c.run = func(ctx context.Context) error { return c.handOver(ctx, c.sites, one, c.Site) }
 		return nil
 	}
-	if err := c.elsewhere(b); err != nil {
+	if err := c.checkHomeIsHere(b); err != nil {
 		return err
 	}
-	if err := c.survey(ctx, one, to); err != nil {
+	if err := c.checkSites(ctx, one, to); err != nil {
 		return err
 	}
-	c.stepProve(ctx, one)
-	c.step("Stop writes to bucket %s on this site.", b.Name)
-	err := c.stepDrain(ctx, one)
-	c.step("Accept writes on site %s only.", c.Site)
+	c.addProofStep(ctx, one)
+	c.addStep("Stop writes to bucket %s on this site.", b.Name)
+	err := c.addDrainStep(ctx, one)
+	c.addStep("Accept writes on site %s only.", c.Site)
 	c.run = func(ctx context.Context) error {
 		if err := c.move(ctx, one, to); err != nil {
 			return err
@@ -273,11 +273,11 @@ func (c *command) forceBucket(ctx context.Context, b *metapb.SysBucket) error {
 		return refuse("bucket %s has no home, so this site already accepts its writes", b.Name)
 	}
 	one := []*metapb.SysBucket{b}
-	c.step("Accept writes to bucket %s on this site, without waiting for another site.", b.Name)
+	c.addStep("Accept writes to bucket %s on this site, without waiting for another site.", b.Name)
 	c.plan.Result = fmt.Sprintf("this site is the home of bucket %s", b.Name)
 	c.run = func(ctx context.Context) error {
-		defer c.tell(ctx, b)
-		return c.force(ctx, c.sites, one)
+		defer c.announceHomes(ctx, b)
+		return c.forceHomes(ctx, c.sites, one)
 	}
 	return c.warnMissing(ctx, one)
 }
@@ -292,11 +292,11 @@ func (c *command) warnMissing(ctx context.Context, buckets []*metapb.SysBucket) 
 	names := map[gap][]string{}
 	for _, b := range buckets {
 		if store := b.Home.GetStore(); store != "" && store != c.self() {
-			until, err := c.arrived(ctx, b)
+			until, err := c.replicatedUntil(ctx, b)
 			if err != nil {
 				return err
 			}
-			g := gap{c.sites.title(store), until.Truncate(time.Second)}
+			g := gap{c.sites.displayName(store), until.Truncate(time.Second)}
 			if names[g] = append(names[g], b.Name); len(names[g]) == 1 {
 				gaps = append(gaps, g)
 			}
@@ -308,20 +308,20 @@ func (c *command) warnMissing(ctx context.Context, buckets []*metapb.SysBucket) 
 	slices.SortFunc(gaps, func(a, b gap) int { return a.until.Compare(b.until) })
 	for _, g := range gaps {
 		if g.until.IsZero() {
-			c.warn("Any write of site %s may be missing, because it never reported that all had arrived, in: %s.", g.site, listed(names[g]))
+			c.warn("Any write of site %s may be missing, because it never reported that all had arrived, in: %s.", g.site, joinNames(names[g]))
 		} else {
-			c.warn("Writes that site %s acknowledged after %s may be missing in: %s.", g.site, g.until.Format(time.RFC3339), listed(names[g]))
+			c.warn("Writes that site %s acknowledged after %s may be missing in: %s.", g.site, g.until.Format(time.RFC3339), joinNames(names[g]))
 		}
 	}
 	return nil
 }
 
 func (c *command) cancelBucket(_ context.Context, b *metapb.SysBucket) error {
-	if !c.closing(b) {
+	if !c.isMoving(b) {
 		return refuse("no move of bucket %s is in progress on this site: see 'cairn replication home %s'", b.Name, b.Name)
 	}
-	c.step("Accept writes to bucket %s on this site again.", b.Name)
+	c.addStep("Accept writes to bucket %s on this site again.", b.Name)
 	c.plan.Result = fmt.Sprintf("this site is the home of bucket %s", b.Name)
-	c.run = func(ctx context.Context) error { return c.succeed(ctx, c.sites, b, c.self()) }
+	c.run = func(ctx context.Context) error { return c.completeMove(ctx, c.sites, b, c.self()) }
 	return nil
 }

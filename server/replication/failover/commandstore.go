@@ -30,7 +30,7 @@ func (c *command) mirror(ctx context.Context) error {
 	if err != nil {
 		return refuse("%v", err)
 	}
-	theirs, _, err := c.listing(ctx, c.Site, true)
+	theirs, _, err := c.listPeerItems(ctx, c.Site, true)
 	if err != nil {
 		return err
 	}
@@ -42,9 +42,9 @@ func (c *command) mirror(ctx context.Context) error {
 		return err
 	}
 	c.Versioning = c.Versioning || role.active() && role.Versioning
-	c.step("Make this store the primary, and site %s its secondary, which then rejects changes of users, permissions and buckets.", c.Site)
-	c.step("Replace the users, groups, roles, policies, identity providers and access keys of site %s with those of this store. Its root credentials stay.", c.Site)
-	c.step("Replicate all present and future buckets with their settings in both directions, with their home here. Deletes of versions replicate, too.")
+	c.addStep("Make this store the primary, and site %s its secondary, which then rejects changes of users, permissions and buckets.", c.Site)
+	c.addStep("Replace the users, groups, roles, policies, identity providers and access keys of site %s with those of this store. Its root credentials stay.", c.Site)
+	c.addStep("Replicate all present and future buckets with their settings in both directions, with their home here. Deletes of versions replicate, too.")
 	c.planIdentities(snap, theirs, there.Accounts)
 	merges, err := c.planBuckets(snap, theirs)
 	if err == nil && c.Plan {
@@ -57,7 +57,7 @@ func (c *command) mirror(ctx context.Context) error {
 		}
 		if _, err := c.changeRole(ctx, func(r *roleRow) error {
 			if *r != *role && (r.Peer != to || r.Number != next.Number || r.Primary != next.Primary) { // the secondary may have sent the role
-				return roleOvertaken()
+				return roleChangedError()
 			}
 			*r = roleRow{Site: c.Site, Peer: to, Number: next.Number, Primary: next.Primary, Versioning: next.Versioning}
 			return nil
@@ -68,7 +68,7 @@ func (c *command) mirror(ctx context.Context) error {
 			return fmt.Errorf("%w; repeat the command", err)
 		}
 		c.plan.Result = fmt.Sprintf("this store is the primary of site %s: 'cairn replication status' shows the progress", c.Site)
-		if await(ctx, func() error { _, _, err := c.round(ctx); return err }) != nil {
+		if await(ctx, func() error { _, _, err := c.syncRound(ctx); return err }) != nil {
 			c.plan.Result += ", because not all users and buckets have arrived yet"
 		}
 		return nil
@@ -101,7 +101,7 @@ func (s *Service) serveVersions(ctx context.Context, in *sitepb.VersionsRequest)
 	return s.cfg.Objects.CompareForMerge(ctx, in.Bucket, in.Page)
 }
 
-func roleOvertaken() error {
+func roleChangedError() error {
 	return refuse("another command has changed the role of this store: see 'cairn replication status'")
 }
 
@@ -113,7 +113,7 @@ func (c *command) planIdentities(snap *snapshot, theirs map[string]*sitepb.ItemD
 		}
 	}
 	if slices.Sort(lost); len(lost) > 0 {
-		c.warn("Site %s permanently loses its own: %s.", c.Site, listed(lost))
+		c.warn("Site %s permanently loses its own: %s.", c.Site, joinNames(lost))
 	}
 	for _, a := range c.cfg.Accounts {
 		if !slices.Contains(accounts, a.ID) {
@@ -121,7 +121,7 @@ func (c *command) planIdentities(snap *snapshot, theirs map[string]*sitepb.ItemD
 		}
 	}
 	if len(missing) > 0 {
-		c.warn("The buckets of these accounts do not replicate, and their users cannot sign in, until you add the accounts to the configuration of site %s: %s.", c.Site, listed(missing))
+		c.warn("The buckets of these accounts do not replicate, and their users cannot sign in, until you add the accounts to the configuration of site %s: %s.", c.Site, joinNames(missing))
 	}
 }
 
@@ -141,7 +141,7 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 		if other == nil || originOf(other) == c.origin(b) {
 			continue
 		}
-		if err := mergeable(b, other); err != nil {
+		if err := checkMergeable(b, other); err != nil {
 			return nil, refuse("bucket %s cannot replicate: %v", b.Name, err)
 		}
 		merged, merges = append(merged, b.Name), append(merges, &sitepb.Item{Key: b.Name, Value: []byte(c.origin(b))})
@@ -154,26 +154,26 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 	slices.Sort(local)
 	switch {
 	case c.Versioning && len(unversioned) == 0:
-		c.step("Enable versioning on all future buckets.")
+		c.addStep("Enable versioning on all future buckets.")
 	case c.Versioning:
-		c.step("Enable versioning on all future buckets, and on: %s.", listed(unversioned))
+		c.addStep("Enable versioning on all future buckets, and on: %s.", joinNames(unversioned))
 	case len(unversioned) > 0:
-		c.warn("Buckets without versioning do not replicate: %s. To enable it on these and on all future buckets, add --enable-versioning.", listed(unversioned))
+		c.warn("Buckets without versioning do not replicate: %s. To enable it on these and on all future buckets, add --enable-versioning.", joinNames(unversioned))
 	}
 	if len(local) > 0 {
-		c.step("Leave the buckets that only site %s has as they are: %s.", c.Site, listed(local))
+		c.addStep("Leave the buckets that only site %s has as they are: %s.", c.Site, joinNames(local))
 	}
 	if len(merged) > 0 {
-		c.warn("Both stores have these buckets: %s. Their objects are merged, and the settings of this store replace those of site %s, including lifecycle rules.", listed(merged), c.Site)
+		c.warn("Both stores have these buckets: %s. Their objects are merged, and the settings of this store replace those of site %s, including lifecycle rules.", joinNames(merged), c.Site)
 	}
 	if len(keyed) > 0 {
-		c.warn("Site %s gets the KMS keys of these buckets, but generates its own key material, even for keys in a key service that it does not have: %s.", c.Site, listed(keyed))
+		c.warn("Site %s gets the KMS keys of these buckets, but generates its own key material, even for keys in a key service that it does not have: %s.", c.Site, joinNames(keyed))
 	}
 	return merges, nil
 }
 
-// paired returns the role and state of a store that replicates as a whole, and its buckets that have their rule.
-func (c *command) paired(ctx context.Context) (role *roleRow, state *stateRow, buckets []*metapb.SysBucket, err error) {
+// pairState returns the role and state of a store that replicates as a whole, and its buckets that have their rule.
+func (c *command) pairState(ctx context.Context) (role *roleRow, state *stateRow, buckets []*metapb.SysBucket, err error) {
 	if role, state, err = c.role(ctx); err != nil {
 		return nil, nil, nil, err
 	}
@@ -188,20 +188,20 @@ func (c *command) homedHere(buckets []*metapb.SysBucket) []*metapb.SysBucket {
 	return slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b.Home.GetStore() != c.self() })
 }
 
-// tellRole announces the role if the other store responds soon.
-func (c *command) tellRole(ctx context.Context, role *roleRow) {
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
+// announceRole announces the role if the other store responds soon.
+func (c *command) announceRole(ctx context.Context, role *roleRow) {
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	_, _, _ = c.contact(ctx, role) // otherwise, it learns the role at its next contact
 }
 
 func (c *command) stop(ctx context.Context) error {
-	role, _, _, err := c.paired(ctx)
+	role, _, _, err := c.pairState(ctx)
 	if err != nil {
 		return err
 	}
-	c.step("Stop replicating users, permissions and buckets between this store and site %s.", role.Site)
-	c.step("Accept all writes and changes on both stores. Each keeps what it has.")
+	c.addStep("Stop replicating users, permissions and buckets between this store and site %s.", role.Site)
+	c.addStep("Accept all writes and changes on both stores. Each keeps what it has.")
 	c.warn("Changes that have not arrived yet are never sent: 'cairn replication status --wait' waits for them.")
 	c.plan.Result = fmt.Sprintf("this store and site %s are independent", role.Site)
 	c.run = func(ctx context.Context) error {
@@ -212,15 +212,15 @@ func (c *command) stop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		c.tellRole(ctx, role)
-		_, _, err = c.round(ctx)
+		c.announceRole(ctx, role)
+		_, _, err = c.syncRound(ctx)
 		return err
 	}
 	return nil
 }
 
 func (c *command) moveStore(ctx context.Context) error {
-	role, state, buckets, err := c.paired(ctx)
+	role, state, buckets, err := c.pairState(ctx)
 	if err != nil {
 		return err
 	}
@@ -231,21 +231,21 @@ func (c *command) moveStore(ctx context.Context) error {
 		return refuse("nothing was changed, because the other site must respond: %v", err)
 	}
 	here := c.homedHere(buckets)
-	if err := c.survey(ctx, here, role.Peer); err != nil {
+	if err := c.checkSites(ctx, here, role.Peer); err != nil {
 		return err
 	}
-	c.stepProve(ctx, here)
+	c.addProofStep(ctx, here)
 	if role.Primary == c.self() {
-		c.step("Stop changes of users, permissions and buckets, and wait until site %s has them all.", c.Site)
+		c.addStep("Stop changes of users, permissions and buckets, and wait until site %s has them all.", c.Site)
 		for _, p := range state.Problems {
-			if !isKeyProblem(p) { // stepProve has asked the site again
+			if !isKeyProblem(p) { // addProofStep has asked the site again
 				c.warn("Not included: %s.", p)
 			}
 		}
 	}
-	c.step("Stop writes to the buckets whose home is here: %d.", len(here))
-	err = c.stepDrain(ctx, here)
-	c.step("Make site %s the primary and the home of these buckets.", c.Site)
+	c.addStep("Stop writes to the buckets whose home is here: %d.", len(here))
+	err = c.addDrainStep(ctx, here)
+	c.addStep("Make site %s the primary and the home of these buckets.", c.Site)
 	c.plan.Result = fmt.Sprintf("site %s is the primary", c.Site)
 	c.run = c.handOverStore
 	return err
@@ -269,7 +269,7 @@ func (c *command) handOverStore(ctx context.Context) error {
 	}
 	var buckets []*metapb.SysBucket
 	if err == nil {
-		_, _, buckets, err = c.paired(ctx)
+		_, _, buckets, err = c.pairState(ctx)
 	}
 	if err == nil {
 		err = c.move(ctx, c.homedHere(buckets), frozen.Peer)
@@ -279,7 +279,7 @@ func (c *command) handOverStore(ctx context.Context) error {
 	role, failed := c.changeRole(ending, func(r *roleRow) error {
 		switch {
 		case *r != *frozen:
-			return roleOvertaken()
+			return roleChangedError()
 		case r.Moving && err == nil:
 			r.Number, r.Primary, r.Moving = r.Number+1, r.Peer, false
 		case r.Moving:
@@ -299,16 +299,16 @@ func (c *command) handOverStore(ctx context.Context) error {
 // sendSettings returns nil when the secondary has the same settings.
 func (c *command) sendSettings(ctx context.Context) error {
 	return await(ctx, func() error {
-		equal, problems, err := c.round(ctx)
+		equal, problems, err := c.syncRound(ctx)
 		if err == nil && !equal {
-			return fmt.Errorf("site %s does not have all users and bucket settings: %s", c.Site, cmp.Or(listed(problems), "allow more time with --wait"))
+			return fmt.Errorf("site %s does not have all users and bucket settings: %s", c.Site, cmp.Or(joinNames(problems), "allow more time with --wait"))
 		}
 		return err
 	})
 }
 
 func (c *command) forceStore(ctx context.Context) error {
-	role, state, _, err := c.paired(ctx)
+	role, state, _, err := c.pairState(ctx)
 	if err != nil {
 		return err
 	}
@@ -317,7 +317,7 @@ func (c *command) forceStore(ctx context.Context) error {
 		return err
 	}
 	buckets = slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return originOf(b) == "" })
-	c.step("Make this store the primary and the home of all replicated buckets (%d), without waiting for site %s.", len(buckets), role.Site)
+	c.addStep("Make this store the primary and the home of all replicated buckets (%d), without waiting for site %s.", len(buckets), role.Site)
 	if role.Primary != c.self() {
 		since := "were never confirmed to be complete here"
 		if !state.Equal.IsZero() {
@@ -330,27 +330,27 @@ func (c *command) forceStore(ctx context.Context) error {
 	c.run = func(ctx context.Context) error {
 		role, err := c.changeRole(ctx, func(r *roleRow) error {
 			if !r.active() {
-				return roleOvertaken()
+				return roleChangedError()
 			}
 			r.Number, r.Primary, r.Moving = r.Number+forcedStep, c.self(), false
 			return nil
 		})
 		if err == nil {
-			err = c.force(ctx, c.sites, buckets)
+			err = c.forceHomes(ctx, c.sites, buckets)
 		}
 		if err != nil {
 			return fmt.Errorf("%w; repeat the command", err)
 		}
-		c.tellRole(ctx, role)
-		c.tell(ctx, buckets...)
+		c.announceRole(ctx, role)
+		c.announceHomes(ctx, buckets...)
 		return nil
 	}
 	return c.warnMissing(ctx, buckets)
 }
 
 func (c *command) cancelStore(ctx context.Context) error {
-	_, _, buckets, err := c.paired(ctx)
-	c.step("Accept writes and changes again where a failover has stopped them. Homes that have moved stay at the other site.")
+	_, _, buckets, err := c.pairState(ctx)
+	c.addStep("Accept writes and changes again where a failover has stopped them. Homes that have moved stay at the other site.")
 	c.plan.Result = "no failover is in progress: 'cairn replication status' shows the homes"
 	c.run = func(ctx context.Context) error {
 		if _, err := c.changeRole(ctx, func(r *roleRow) error {
@@ -361,7 +361,7 @@ func (c *command) cancelStore(ctx context.Context) error {
 		}); err != nil {
 			return err
 		}
-		return c.reopen(ctx, c.sites, buckets)
+		return c.cancelMoves(ctx, c.sites, buckets)
 	}
 	return err
 }

@@ -17,17 +17,17 @@ const confirmWait = 10 * time.Second
 // concurrent use.
 type Confirmer struct {
 	s *Service
-	// silent has the last failure of each site, so that not every bucket waits for a site that is down.
-	silent map[string]silence
+	// unreachable has the last failure of each site, so that not every bucket waits for a site that is down.
+	unreachable map[string]peerFailure
 }
 
-type silence struct {
+type peerFailure struct {
 	at  time.Time
 	err error
 }
 
 // Confirmer returns a new Confirmer.
-func (s *Service) Confirmer() *Confirmer { return &Confirmer{s, map[string]silence{}} }
+func (s *Service) Confirmer() *Confirmer { return &Confirmer{s, map[string]peerFailure{}} }
 
 // Confirm exchanges the home of a bucket with all its peers, if the home is here. It returns an error if one that
 // may have become the home does not respond. If one has a higher home, the bucket gets it, and its ranges reject what
@@ -43,25 +43,25 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 	if err != nil || b.Home.GetStore() != c.s.self() {
 		return err
 	}
-	var d directory
+	var d siteDirectory
 	d, err = c.s.cfg.Sites.List(ctx)
 	if err != nil {
 		return err
 	}
 	for _, p := range d.peers(b) {
-		if last := c.silent[p.site]; time.Since(last.at) < contactEvery {
+		if last := c.unreachable[p.site]; time.Since(last.at) < contactInterval {
 			return last.err
 		}
 	}
-	st, err := c.s.present(ctx)
+	st, err := c.s.freshAuthority(ctx)
 	if err != nil {
 		return err
 	}
-	for _, a := range c.s.exchange(ctx, d, []*metapb.SysBucket{b}, c.s.self(), "")[0] {
+	for _, a := range c.s.exchangeHomes(ctx, d, []*metapb.SysBucket{b}, c.s.self(), "")[0] {
 		// A new store without a rule back cannot take over. The secondary may have done so at another endpoint.
 		if a.err != nil && (!a.outside || st.role.active() && a.store == st.role.Peer) {
 			err = fmt.Errorf("no version expires until site %s responds, because it may have taken over the bucket: restore the connection, or stop replicating to it (%w)", a.site, a.err)
-			c.silent[a.site] = silence{time.Now(), err}
+			c.unreachable[a.site] = peerFailure{time.Now(), err}
 		}
 	}
 	if err != nil {

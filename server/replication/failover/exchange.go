@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	offersMax    = 200 // of one call
-	strangersMax = 10000
-	strangerFor  = time.Minute
+	offersMax     = 200 // of one call
+	nonMembersMax = 10000
+	nonMemberTTL  = time.Minute
 )
 
-// answer is what a peer has said about a bucket.
-type answer struct {
+// peerResponse is what a peer has said about a bucket.
+type peerResponse struct {
 	*sitepb.HomeState // nil if err is set
 	peer
 	err error
@@ -33,19 +33,19 @@ type answer struct {
 	outside bool
 }
 
-// exchange offers the homes of buckets to their peers, and adopts higher ones. It returns the answers for each bucket.
-// They describe the peers' queues to the store to. If only is not "", it is the only site that is asked.
-func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.SysBucket, to, only string) [][]*answer {
+// exchangeHomes offers the homes of buckets to their peers, and adopts higher ones. It returns the answers for each
+// bucket. They describe the peers' queues to the store to. If only is not "", it is the only site that is asked.
+func (s *Service) exchangeHomes(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket, to, only string) [][]*peerResponse {
 	type offer struct {
-		*answer
+		*peerResponse
 		b *metapb.SysBucket
 	}
-	answers, offers := make([][]*answer, len(buckets)), map[string][]offer{}
+	responses, offers := make([][]*peerResponse, len(buckets)), map[string][]offer{}
 	for i, b := range buckets {
 		for _, p := range d.peers(b) {
 			if only == "" || p.site == only {
-				a := &answer{peer: p}
-				answers[i], offers[p.site] = append(answers[i], a), append(offers[p.site], offer{a, b})
+				a := &peerResponse{peer: p}
+				responses[i], offers[p.site] = append(responses[i], a), append(offers[p.site], offer{a, b})
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 				}
 				var reply *sitepb.Fence
 				if err == nil {
-					reply, err = s.ask(ctx, at, sitepb.CallHomes, in, out)
+					reply, err = s.callWithFence(ctx, at, sitepb.CallHomes, in, out)
 				}
 				if err == nil && len(out.Buckets) == len(some) {
 					for i, o := range some {
@@ -68,22 +68,22 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 					}
 				}
 				if err == nil && (out.Store != d.store(at) || len(out.Buckets) != len(some)) {
-					err = otherStore(at)
+					err = wrongStoreError(at)
 				}
 				var life string
 				if err == nil {
-					_, life, err = s.meet(ctx, contactWith{})
+					_, life, err = s.exchangeFences(ctx, fenceExchange{})
 				}
-				_ = each(some, func(i int, o offer) error { // errors are those of the answers
+				_ = forEachParallel(some, func(i int, o offer) error { // errors are those of the answers
 					if o.err = err; err == nil && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) > 0 {
-						_, o.err = s.adopt(ctx, d, o.b.Name, out.Buckets[i].Home)
+						_, o.err = s.adoptHome(ctx, d, o.b.Name, out.Buckets[i].Home)
 					}
 					if o.err == nil && reply.GetYields() && out.Buckets[i].GetHome().GetStore() == o.store && sysstate.CompareHomes(out.Buckets[i].Home, o.b.Home) >= 0 {
 						s.cfg.Logger.Warn("taking over as the home from a site that has gone back in time", "bucket", o.b.Name, "site", at)
-						o.err = s.force(ctx, d, []*metapb.SysBucket{o.b})
+						o.err = s.forceHomes(ctx, d, []*metapb.SysBucket{o.b})
 					}
 					if o.err == nil && to == s.self() {
-						o.err = s.discount(ctx, o.b, out.Buckets[i], life)
+						o.err = s.dropStaleQueueState(ctx, o.b, out.Buckets[i], life)
 					}
 					if o.err == nil {
 						o.HomeState = out.Buckets[i]
@@ -94,12 +94,12 @@ func (s *Service) exchange(ctx context.Context, d directory, buckets []*metapb.S
 		})
 	}
 	calls.Wait()
-	return answers
+	return responses
 }
 
-// discount removes what a peer claims about its queues to a bucket if it has not noticed yet that the bucket may have
-// lost versions. life is that of this store.
-func (s *Service) discount(ctx context.Context, b *metapb.SysBucket, theirs *sitepb.HomeState, life string) error {
+// dropStaleQueueState removes what a peer claims about its queues to a bucket if it has not noticed yet that the bucket
+// may have lost versions. life is that of this store.
+func (s *Service) dropStaleQueueState(ctx context.Context, b *metapb.SysBucket, theirs *sitepb.HomeState, life string) error {
 	if len(theirs.Marks) == 0 {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (s *Service) discount(ctx context.Context, b *metapb.SysBucket, theirs *sit
 
 func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
 	if len(in.Buckets) > offersMax {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	d, err := s.cfg.Sites.List(ctx)
 	if err != nil {
@@ -120,8 +120,8 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 	}
 	acct.Request.Seen = nil // the goroutines must not share it
 	buckets := make([]*metapb.SysBucket, len(in.Buckets))
-	if err := each(in.Buckets, func(i int, o *sitepb.HomeOffer) (err error) {
-		buckets[i], err = s.accept(ctx, d, acct, in.Store, o)
+	if err := forEachParallel(in.Buckets, func(i int, o *sitepb.HomeOffer) (err error) {
+		buckets[i], err = s.acceptHome(ctx, d, acct, in.Store, o)
 		if errs.Is(err, errs.NoSuchBucket) || errs.Is(err, errs.AccessDenied) {
 			return nil
 		}
@@ -133,7 +133,7 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.present(ctx)
+	st, err := s.freshAuthority(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 			continue
 		}
 		q := queues.to(d, b, in.To)
-		state.Member, state.Home, state.Drained = true, b.Home, st.closed() == "" && (q == nil || q.Drained())
+		state.Member, state.Home, state.Drained = true, b.Home, st.whyClosed() == "" && (q == nil || q.Drained())
 		if q == nil || q.Paused {
 			continue
 		}
@@ -155,10 +155,10 @@ func (s *Service) serveHomes(ctx context.Context, acct objects.Account, in *site
 	return out, nil
 }
 
-// accept adopts an offered home if it is higher, and returns the bucket. It returns nil if the buckets share no home.
-// A caller that may replicate to every key can already replace any object, so it needs no further permission.
-func (s *Service) accept(ctx context.Context, d directory, acct objects.Account, store string, o *sitepb.HomeOffer) (*metapb.SysBucket, error) {
-	acct, err := s.Vouch(ctx, acct, o.Bucket)
+// acceptHome adopts an offered home if it is higher, and returns the bucket. It returns nil if the buckets share no
+// home. A caller that may replicate to every key can already replace any object, so it needs no further permission.
+func (s *Service) acceptHome(ctx context.Context, d siteDirectory, acct objects.Account, store string, o *sitepb.HomeOffer) (*metapb.SysBucket, error) {
+	acct, err := s.CallerAccount(ctx, acct, o.Bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +169,7 @@ func (s *Service) accept(ctx context.Context, d directory, acct objects.Account,
 	if err != nil || !slices.ContainsFunc(d.peers(b), func(p peer) bool { return p.store == store && p.bucket == o.From }) {
 		return nil, err
 	}
-	return s.adopt(ctx, d, b.Name, o.Home)
+	return s.adoptHome(ctx, d, b.Name, o.Home)
 }
 
 // queueSet contains the state of replication by bucket and destination.
@@ -193,7 +193,7 @@ func (s *Service) queues(ctx context.Context, buckets []*metapb.SysBucket) (queu
 
 // to returns the state of a bucket's replication to a store, or nil if it has no rule for it. Of several destinations
 // there, it returns one that is not drained.
-func (set queueSet) to(d directory, b *metapb.SysBucket, store string) (q *status.Replication) {
+func (set queueSet) to(d siteDirectory, b *metapb.SysBucket, store string) (q *status.Replication) {
 	for _, p := range d.peers(b) {
 		if p.store == store && (q == nil || q.Drained()) {
 			q = cmp.Or(set[[2]string{b.Name, p.destination()}], &status.Replication{Walking: true}) // the rule is new
@@ -207,26 +207,26 @@ func (set queueSet) to(d directory, b *metapb.SysBucket, store string) (q *statu
 func (s *Service) Reconcile(ctx context.Context, bucket, at string) {
 	key := at + "/" + bucket
 	s.mu.Lock()
-	asked := s.strangers[key]
+	lastContact := s.nonMembers[key]
 	s.mu.Unlock()
-	if time.Since(asked) < strangerFor {
+	if time.Since(lastContact) < nonMemberTTL {
 		return
 	}
 	d, err := s.cfg.Sites.List(ctx)
 	if err != nil {
 		return // the next contact tries again
 	}
-	b, err := s.settled(ctx, d, bucket)
+	b, err := s.ensureHomeApplied(ctx, d, bucket)
 	if err != nil {
 		return
 	}
-	if !slices.ContainsFunc(s.exchange(ctx, d, []*metapb.SysBucket{b}, s.self(), at)[0], func(a *answer) bool { return a.err != nil || a.Member }) {
+	if !slices.ContainsFunc(s.exchangeHomes(ctx, d, []*metapb.SysBucket{b}, s.self(), at)[0], func(a *peerResponse) bool { return a.err != nil || a.Member }) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.strangers == nil || len(s.strangers) >= strangersMax {
-			s.strangers = map[string]time.Time{}
+		if s.nonMembers == nil || len(s.nonMembers) >= nonMembersMax {
+			s.nonMembers = map[string]time.Time{}
 		}
-		s.strangers[key] = time.Now()
+		s.nonMembers[key] = time.Now()
 	}
 }
 
@@ -253,14 +253,14 @@ func (s *Service) heartbeat(ctx context.Context) error {
 	for key := range gone {
 		news[key] = nil
 	}
-	for i, answers := range s.exchange(ctx, d, buckets, s.self(), "") {
-		for _, a := range answers {
+	for i, responses := range s.exchangeHomes(ctx, d, buckets, s.self(), "") {
+		for _, a := range responses {
 			if err = cmp.Or(err, a.err); a.store == a.GetHome().GetStore() && a.CompleteMs != 0 {
 				news[homeKey(buckets[i].Id)] = &homeRow{From: a.store, Until: time.UnixMilli(a.CompleteMs).UTC()}
 			}
 		}
 	}
-	return errors.Join(err, s.record(ctx, news))
+	return errors.Join(err, s.recordHomeTimes(ctx, news))
 }
 
 func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error) {
@@ -278,10 +278,10 @@ func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error
 	return keys, err
 }
 
-// record stores From and Until of rows, or removes them.
-func (s *Service) record(ctx context.Context, news map[string]*homeRow) error {
+// recordHomeTimes stores From and Until of rows, or removes them.
+func (s *Service) recordHomeTimes(ctx context.Context, news map[string]*homeRow) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(news)), sysstate.IdentityKeysMax) {
-		if err := rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+		if err := rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
 			err := t.Load(keys...)
 			for _, key := range keys {
 				var row *homeRow

@@ -14,7 +14,7 @@
 //
 // Every call has a fence (sitepb.Fence). With it, a receiver rejects the objects of another bucket or of a former peer,
 // and holds back those whose policies have not arrived (fence.go). A store also learns from it that it has gone back in
-// time (history.go), and then lets its peer take over (standing.go).
+// time (history.go), and then lets its peer take over (authority.go).
 //
 // Rows in the system group (package rows):
 //
@@ -79,10 +79,10 @@ type Config struct {
 const (
 	operation = "failover" // Op of errors
 
-	contactEvery  = 10 * time.Second // how often other sites are asked while nothing changes
-	lookEvery     = time.Second      // how often the primary looks for changes of its settings
-	bucketsAtOnce = 8
-	listedMax     = 20 // names or problems in a plan or a status
+	contactInterval   = 10 * time.Second // how often other sites are asked while nothing changes
+	pollInterval      = time.Second      // how often the primary looks for changes of its settings
+	bucketConcurrency = 8
+	listedMax         = 20 // names or problems in a plan or a status
 
 	// forcedStep is what a forced move adds to a number. It must outweigh planned moves that the lost site has begun or
 	// cancelled without this site's knowledge.
@@ -95,37 +95,37 @@ const (
 
 // Service is a node's part of failover. It is safe for concurrent use.
 type Service struct {
-	cfg  Config
-	turn chan struct{} // has an element during a round
-	keys sentKeys      // guarded by turn
+	cfg       Config
+	roundLock chan struct{} // has an element during a round
+	keys      sentKeys      // guarded by roundLock
 
-	greeting chan struct{} // is closed when greet has ended
-	stood    atomic.Pointer[cachedStanding]
-	stamping chan struct{} // has an element while a stamp is written
-	stamped  bool          // this process has begun a run; guarded by stamping
+	startupDone     chan struct{} // is closed when contactPeersAtStartup has ended
+	cachedAuthority atomic.Pointer[cachedAuthority]
+	stamping        chan struct{} // has an element while a stamp is written
+	stamped         bool          // this process has begun a run; guarded by stamping
 
-	mu        sync.Mutex
-	strangers map[string]time.Time // see Reconcile
-	summed    summary              // see summary
+	mu            sync.Mutex
+	nonMembers    map[string]time.Time // see Reconcile
+	cachedSummary summary              // see summary
 }
 
 // New returns a Service. It does nothing periodically before Run.
 func New(cfg Config) *Service {
-	return &Service{cfg: cfg, turn: make(chan struct{}, 1), greeting: make(chan struct{}), stamping: make(chan struct{}, 1)}
+	return &Service{cfg: cfg, roundLock: make(chan struct{}, 1), startupDone: make(chan struct{}), stamping: make(chan struct{}, 1)}
 }
 
 // Run stays in contact with other sites until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	s.greet(ctx)
-	loops.Go(func() { s.repeat(ctx, "failover role", lookEvery, (&doubting{Service: s}).step) })
-	loops.Go(func() { s.repeat(ctx, "failover heartbeat", contactEvery, s.heartbeat) })
-	s.repeat(ctx, "failover mirror", lookEvery, (&mirroring{Service: s}).step)
+	s.contactPeersAtStartup(ctx)
+	loops.Go(func() { s.runPeriodically(ctx, "failover role", pollInterval, (&stalenessTask{Service: s}).step) })
+	loops.Go(func() { s.runPeriodically(ctx, "failover heartbeat", contactInterval, s.heartbeat) })
+	s.runPeriodically(ctx, "failover mirror", pollInterval, (&mirrorTask{Service: s}).step)
 }
 
-// repeat calls step periodically while this node leads. With many buckets or users, it pauses longer.
-func (s *Service) repeat(ctx context.Context, name string, every time.Duration, step func(context.Context) error) {
+// runPeriodically calls step periodically while this node leads. With many buckets or users, it pauses longer.
+func (s *Service) runPeriodically(ctx context.Context, name string, every time.Duration, step func(context.Context) error) {
 	ctx = s.cfg.Runner.Service(ctx, name)
 	for pause := pulse.After(every); retry.Sleep(ctx, pause); {
 		began := time.Now()
@@ -171,11 +171,11 @@ func refuse(format string, args ...any) error {
 	return errs.Newf(errs.InvalidState, "", "", format, args...)
 }
 
-func malformed() error {
+func malformedError() error {
 	return errs.New(errs.InvalidRequest, operation, "", "the call of the other site is malformed")
 }
 
-func needsRoot() error {
+func needsRootError() error {
 	return errs.New(errs.InvalidRequest, operation, "", "whole stores replicate only with root credentials: register the site with those of its store")
 }
 
@@ -187,7 +187,7 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, call strin
 		})
 	}
 	if !acct.Is(s.cfg.Accounts[0].ID) {
-		return nil, needsRoot()
+		return nil, needsRootError()
 	}
 	switch call {
 	case sitepb.CallRole:
@@ -212,7 +212,7 @@ func serve[T any, In interface {
 }, Out site.Message](ctx context.Context, message []byte, fn func(context.Context, In) (Out, error)) ([]byte, error) {
 	in := In(new(T))
 	if in.UnmarshalVT(message) != nil {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	out, err := fn(ctx, in)
 	if err != nil {
@@ -223,15 +223,16 @@ func serve[T any, In interface {
 
 // call makes a call to a site.
 func (s *Service) call(ctx context.Context, at, name string, in, out site.Message) error {
-	_, err := s.ask(ctx, at, name, in, out)
+	_, err := s.callWithFence(ctx, at, name, in, out)
 	return err
 }
 
-// ask is like call, and returns the fence of the response. That is nil unless the registered store has sent one.
-func (s *Service) ask(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
+// callWithFence is like call, and returns the fence of the response. That is nil unless the registered store has sent
+// one.
+func (s *Service) callWithFence(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
 	link, err := s.cfg.Sites.Link(ctx, at)
 	if err == nil {
-		err = link.Fenced(outgoing{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }}).Call(ctx, &site.Call{Name: name, In: in, Out: out})
+		err = link.Fenced(outgoingFencer{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }}).Call(ctx, &site.Call{Name: name, In: in, Out: out})
 	}
 	if err != nil {
 		return nil, fmt.Errorf("site %s: %s", at, printable(err.Error()))
@@ -239,7 +240,7 @@ func (s *Service) ask(ctx context.Context, at, name string, in, out site.Message
 	return reply, nil
 }
 
-func otherStore(at string) error {
+func wrongStoreError(at string) error {
 	return errors.New("site " + at + " is no longer the store that was registered: correct its endpoint, or register it again with --replace")
 }
 
@@ -301,26 +302,26 @@ func (s *Service) bucket(ctx context.Context, name string) (b *metapb.SysBucket,
 	return b, err
 }
 
-// each calls fn for all elements, a few at a time, and returns the first error.
-func each[T any](all []T, fn func(i int, one T) error) error {
+// forEachParallel calls fn for all elements, a few at a time, and returns the first error.
+func forEachParallel[T any](all []T, fn func(i int, one T) error) error {
 	var calls errgroup.Group
-	calls.SetLimit(bucketsAtOnce)
+	calls.SetLimit(bucketConcurrency)
 	for i, one := range all {
 		calls.Go(func() error { return fn(i, one) })
 	}
 	return calls.Wait()
 }
 
-// quiet changes rows without making every gateway drop its caches. They must be read through System.
-type quiet struct{ rows.Meta }
+// cachePreservingMeta changes rows without making every gateway drop its caches. They must be read through System.
+type cachePreservingMeta struct{ rows.Meta }
 
-func (q quiet) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+func (q cachePreservingMeta) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
 	cmd.GetChangeIdentities().Quiet = true
 	return q.Meta.Sys(ctx, cmd)
 }
 
-// listed returns the first names as a text.
-func listed(names []string) string {
+// joinNames returns the first names as a text.
+func joinNames(names []string) string {
 	if len(names) <= listedMax {
 		return strings.Join(names, ", ")
 	}

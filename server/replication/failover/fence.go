@@ -34,8 +34,8 @@ func carriesObjects(call string) bool {
 	return call == sitepb.CallPut || call == sitepb.CallPart || call == sitepb.CallComplete
 }
 
-// outgoing is the site.Fencer of calls to one site.
-type outgoing struct {
+// outgoingFencer is the site.Fencer of calls to one site.
+type outgoingFencer struct {
 	*Service
 	to     string            // ID of the site's store, as it was registered
 	bucket *metapb.SysBucket // nil unless the calls replicate it with the whole store
@@ -44,7 +44,7 @@ type outgoing struct {
 
 // Fence returns a link whose calls replicate a bucket to a destination.
 func (s *Service) Fence(link *site.Link, b *metapb.SysBucket, destination string) *site.Link {
-	out := outgoing{Service: s, to: link.Site.Store}
+	out := outgoingFencer{Service: s, to: link.Site.Store}
 	if originOf(b) != "" && slices.ContainsFunc(replication.RulesTo(b.Replication, destination), isMirrorRule) {
 		out.bucket = b
 	}
@@ -52,14 +52,14 @@ func (s *Service) Fence(link *site.Link, b *metapb.SysBucket, destination string
 }
 
 // Before implements site.Fencer.
-func (o outgoing) Before(ctx context.Context, call string) (*sitepb.Fence, error) {
+func (o outgoingFencer) Before(ctx context.Context, call string) (*sitepb.Fence, error) {
 	var whole sitepb.Fence
 	if o.bucket != nil {
 		if err := o.describe(ctx, call, &whole); err != nil {
 			return nil, err
 		}
 	}
-	f, _, err := o.meet(ctx, contactWith{store: o.to, changes: carriesChanges(call)})
+	f, _, err := o.exchangeFences(ctx, fenceExchange{store: o.to, changes: carriesChanges(call)})
 	if err != nil {
 		return nil, err
 	}
@@ -68,15 +68,15 @@ func (o outgoing) Before(ctx context.Context, call string) (*sitepb.Fence, error
 }
 
 // describe fills in the fields for a bucket that replicates with the whole store.
-func (o outgoing) describe(ctx context.Context, call string, f *sitepb.Fence) error {
-	st, err := o.greeted(ctx)
+func (o outgoingFencer) describe(ctx context.Context, call string, f *sitepb.Fence) error {
+	st, err := o.awaitStartupContact(ctx)
 	switch {
 	case err != nil:
 		return err
-	case st.apart() != "" && call != sitepb.CallCompare:
-		return errors.New(st.apart())
+	case st.whyIsolated() != "" && call != sitepb.CallCompare:
+		return errors.New(st.whyIsolated())
 	}
-	if f.Origin, f.Role = originOf(o.bucket), st.role.wire(); !carriesObjects(call) || st.role.Primary != o.self() {
+	if f.Origin, f.Role = originOf(o.bucket), st.role.toProto(); !carriesObjects(call) || st.role.Primary != o.self() {
 		return nil
 	}
 	return o.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
@@ -95,16 +95,16 @@ func (o outgoing) describe(ctx context.Context, call string, f *sitepb.Fence) er
 }
 
 func settingsHash(b *metapb.SysBucket) ([]byte, error) {
-	value, err := replicated(b).MarshalVT()
+	value, err := replicatedFields(b).MarshalVT()
 	return digest(value), err
 }
 
 // After implements site.Fencer.
-func (o outgoing) After(ctx context.Context, theirs *sitepb.Fence) error {
+func (o outgoingFencer) After(ctx context.Context, theirs *sitepb.Fence) error {
 	if theirs == nil || theirs.Store != o.to {
 		return nil
 	}
-	if _, _, err := o.meet(ctx, contactWith{store: o.to, theirs: theirs}); err != nil {
+	if _, _, err := o.exchangeFences(ctx, fenceExchange{store: o.to, theirs: theirs}); err != nil {
 		return err
 	}
 	if o.reply != nil {
@@ -120,10 +120,10 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 		return s.admitOrdinary(ctx, acct, bucket, call, f)
 	}
 	if !acct.Is(s.cfg.Accounts[0].ID) {
-		return acct, needsRoot()
+		return acct, needsRootError()
 	}
 	if carriesObjects(call) {
-		if _, err := s.greeted(ctx); err != nil {
+		if _, err := s.awaitStartupContact(ctx); err != nil {
 			return acct, err
 		}
 	}
@@ -132,17 +132,17 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 		var b *metapb.SysBucket
 		var missing string
 		err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
-			b, missing, err = s.admissible(r, bucket, call, f)
+			b, missing, err = s.checkAdmission(r, bucket, call, f)
 			return err
 		})
 		switch {
 		case err != nil:
 			return acct, err
 		case missing == "":
-			vouched, err := s.Vouch(ctx, acct, bucket)
+			vouched, err := s.CallerAccount(ctx, acct, bucket)
 			return vouched.Mirroring(storage.BucketID(b.Id)), err
 		case time.Now().After(end) || !backoff.Wait(ctx):
-			return acct, busy(missing)
+			return acct, busyError(missing)
 		}
 	}
 }
@@ -154,14 +154,14 @@ func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucke
 	if carriesObjects(call) && f != nil {
 		return acct, nil
 	}
-	vouched, err := s.Vouch(ctx, acct, bucket)
+	vouched, err := s.CallerAccount(ctx, acct, bucket)
 	if err != nil || !carriesObjects(call) || !vouched.IsInternal() {
 		return vouched, err
 	}
 	var h history
 	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
 		t := rows.New(r, operation)
-		st, err := readStanding(t)
+		st, err := readAuthority(t)
 		if err == nil {
 			h, err = readHistory(t, st.role.Peer)
 		}
@@ -173,10 +173,10 @@ func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucke
 	return vouched, nil
 }
 
-func busy(why string) error { return errs.New(errs.Busy, operation, "", why) }
+func busyError(why string) error { return errs.New(errs.Busy, operation, "", why) }
 
-// admissible returns the bucket of a call, and what the call has to wait for, or "".
-func (s *Service) admissible(r sysstate.Reader, bucket, call string, f *sitepb.Fence) (b *metapb.SysBucket, missing string, err error) {
+// checkAdmission returns the bucket of a call, and what the call has to wait for, or "".
+func (s *Service) checkAdmission(r sysstate.Reader, bucket, call string, f *sitepb.Fence) (b *metapb.SysBucket, missing string, err error) {
 	t := rows.New(r, operation)
 	role, state, err := readRole(t)
 	if err != nil {
@@ -195,28 +195,28 @@ func (s *Service) admissible(r sysstate.Reader, bucket, call string, f *sitepb.F
 	case !carriesObjects(call):
 		return b, "", nil
 	}
-	st, err := readStanding(t)
+	st, err := readAuthority(t)
 	switch {
 	case err != nil:
 		return nil, "", err
-	case st.apart() != "":
-		return nil, "", busy("it was restored, and takes no objects yet: see 'cairn replication status' there")
+	case st.whyIsolated() != "":
+		return nil, "", busyError("it was restored, and takes no objects yet: see 'cairn replication status' there")
 	case role.Number > f.Role.GetNumber():
-		return nil, "", busy("the primary has changed, and the sending store learns that at its next contact")
+		return nil, "", busyError("the primary has changed, and the sending store learns that at its next contact")
 	case role.Number < f.Role.GetNumber() || role.Primary != f.Role.GetPrimary() || b.Home.GetStore() == "":
 		return nil, "it has not learned the present primary yet", nil
 	case role.Primary == s.self():
 		return b, "", nil
 	}
 	const waits = "objects wait until it has the users, permissions and bucket settings of the primary"
-	if st.kept && state.Synced < f.Config {
+	if st.supported && state.Synced < f.Config {
 		return nil, waits, nil
 	}
 	// The primary may have sent settings that this store has rejected, or later ones. Waiting would not help.
 	if hash, err := settingsHash(b); err != nil || bytes.Equal(hash, f.Settings) {
 		return b, "", err
 	}
-	return nil, "", busy(waits)
+	return nil, "", busyError(waits)
 }
 
 // Acknowledge returns the fence for the response to a call on a bucket that the caller was allowed to make. state is
@@ -225,11 +225,11 @@ func (s *Service) Acknowledge(ctx context.Context, acct objects.Account, bucket,
 	if f == nil {
 		return nil, nil
 	}
-	store, err := s.trusted(ctx, acct, bucket, f)
+	store, err := s.trustedStore(ctx, acct, bucket, f)
 	if err != nil {
 		return nil, err
 	}
-	mine, life, err := s.meet(ctx, contactWith{store: store, theirs: f, changes: carriesChanges(call)})
+	mine, life, err := s.exchangeFences(ctx, fenceExchange{store: store, theirs: f, changes: carriesChanges(call)})
 	if state != nil {
 		state.Mark = markInLife(state.Mark, life)
 	}
@@ -244,18 +244,18 @@ func markInLife(mark, life string) string {
 	return mark + "-" + life
 }
 
-// trusted returns the store that a fence names, or "" if the caller may not speak for it. Its word can make this store
-// give up its homes or its role, so it needs the rights with which it could take them anyway. bucket may be "".
-func (s *Service) trusted(ctx context.Context, acct objects.Account, bucket string, f *sitepb.Fence) (string, error) {
+// trustedStore returns the store that a fence names, or "" if the caller may not speak for it. Its word can make this
+// store give up its homes or its role, so it needs the rights with which it could take them anyway. bucket may be "".
+func (s *Service) trustedStore(ctx context.Context, acct objects.Account, bucket string, f *sitepb.Fence) (string, error) {
 	all, err := s.cfg.Sites.List(ctx)
-	d := directory(all)
+	d := siteDirectory(all)
 	switch {
 	case err != nil || d.name(f.Store) == "":
 		return "", err
 	case acct.Is(s.cfg.Accounts[0].ID):
 		return f.Store, nil
 	}
-	st, err := s.standing(ctx)
+	st, err := s.authority(ctx)
 	if err != nil || bucket == "" || st.role.active() && st.role.Peer == f.Store {
 		return "", err
 	}
@@ -278,26 +278,26 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, 
 	}
 	f, err := sitepb.FenceOf(message)
 	if err != nil {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	if f == nil {
 		return s.dispatch(ctx, acct, call, message)
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
-	c := contactWith{store: f.Store}
+	c := fenceExchange{store: f.Store}
 	var homes sitepb.HomesRequest
 	if len(c.store) > idBytesMax || call == sitepb.CallHomes && (homes.UnmarshalVT(message) != nil || len(homes.Buckets) > offersMax) {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	for _, offer := range append([]*sitepb.HomeOffer{{}}, homes.Buckets...) {
-		if store, err := s.trusted(ctx, acct, offer.Bucket, f); unlessDeleted(err) != nil {
+		if store, err := s.trustedStore(ctx, acct, offer.Bucket, f); unlessDeleted(err) != nil {
 			return nil, err
 		} else if store != "" {
 			c.theirs = f
 			break
 		}
 	}
-	mine, _, err := s.meet(ctx, c)
+	mine, _, err := s.exchangeFences(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -305,7 +305,7 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, 
 	if err != nil {
 		return nil, err
 	}
-	st, err := s.present(ctx)
+	st, err := s.freshAuthority(ctx)
 	if err != nil {
 		return nil, err
 	}

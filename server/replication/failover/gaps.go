@@ -23,10 +23,10 @@ const (
 	// localMax keeps the row small. Further buckets count as not replicated.
 	localMax = 500
 
-	askPerBucket = 50 * time.Millisecond // added to tellTimeout
-	// echoTime is how long a site may take to send what it has just queued. It queues the deletes that it receives.
-	echoTime = time.Second
-	keysTime = 2 * lookEvery // for a new KMS key to reach the other store
+	timeoutPerBucket = 50 * time.Millisecond // added to announceTimeout
+	// requeueDelay is how long a site may take to send what it has just queued. It queues the deletes that it receives.
+	requeueDelay       = time.Second
+	keyPropagationTime = 2 * pollInterval // for a new KMS key to reach the other store
 )
 
 // localRow contains the buckets that only the secondary had when an operator confirmed the plan of 'mirror'. Any other
@@ -48,7 +48,7 @@ func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[s
 	}
 	slices.Sort(row.Buckets)
 	row.Buckets = row.Buckets[:min(len(row.Buckets), localMax)]
-	return rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
+	return rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
 }
 
 // Gaps returns the reasons why another site differs from a bucket, or for "" from the store, although the queues here
@@ -78,23 +78,23 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 	}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout+keysTime+time.Duration(len(buckets))*askPerBucket)
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout+keyPropagationTime+time.Duration(len(buckets))*timeoutPerBucket)
 	defer cancel()
 	if role.active() {
-		gaps = s.unreplicated(role, state, buckets, bucket != "")
+		gaps = s.unreplicatedGaps(role, state, buckets, bucket != "")
 	}
 	var keys, settings, stranded []status.ReplicationGap
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	if role.Primary == s.self() {
-		asking.Go(func() { keys = s.lastingKeyGaps(ctx, role, buckets) })
-		asking.Go(func() { settings = s.unsentSettings(ctx, role) })
+		requests.Go(func() { keys = s.persistentKeyGaps(ctx, role, buckets) })
+		requests.Go(func() { settings = s.unsentSettings(ctx, role) })
 		if bucket == "" {
-			asking.Go(func() { stranded = s.stranded(ctx, role, buckets, local) })
+			requests.Go(func() { stranded = s.secondaryOnlyGaps(ctx, role, buckets, local) })
 		}
 	}
 	homed := slices.DeleteFunc(slices.Clone(buckets), func(b *metapb.SysBucket) bool { return b.Home.GetStore() == "" })
-	backlogs := s.backlogs(ctx, d, homed, "")
-	asking.Wait()
+	backlogs := s.backlogGaps(ctx, d, homed, "")
+	requests.Wait()
 	return slices.Concat(gaps, keys, backlogs, stranded, settings), nil
 }
 
@@ -102,7 +102,7 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 // them instead of waiting for equal hashes, which never come if the secondary rejects a bucket.
 func (s *Service) unsentSettings(ctx context.Context, role *roleRow) []status.ReplicationGap {
 	for range 2 { // the round of another node may take the ticket
-		if equal, problems, err := s.round(ctx); err == nil && (equal || len(problems) > 0) {
+		if equal, problems, err := s.syncRound(ctx); err == nil && (equal || len(problems) > 0) {
 			return nil
 		}
 	}
@@ -113,9 +113,9 @@ func mirrored(b *metapb.SysBucket) bool {
 	return originOf(b) != "" && slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule)
 }
 
-// unreplicated returns the buckets of a whole store that do not have its rule. If an operator has named the bucket,
+// unreplicatedGaps returns the buckets of a whole store that do not have its rule. If an operator has named the bucket,
 // rules of its own count, too.
-func (s *Service) unreplicated(role *roleRow, state *stateRow, buckets []*metapb.SysBucket, named bool) (gaps []status.ReplicationGap) {
+func (s *Service) unreplicatedGaps(role *roleRow, state *stateRow, buckets []*metapb.SysBucket, named bool) (gaps []status.ReplicationGap) {
 	for _, b := range buckets {
 		if mirrored(b) || b.State != metapb.BucketState_BUCKET_ACTIVE {
 			continue
@@ -143,8 +143,8 @@ func withoutVersioning(b *metapb.SysBucket, role *roleRow) string {
 	return fmt.Sprintf("bucket %s does not replicate, because it has no versioning: enable that, or run 'cairn replication mirror %s --enable-versioning'", b.Name, role.Site)
 }
 
-// stranded returns the buckets that only the secondary has, unless an operator has confirmed that.
-func (s *Service) stranded(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local *localRow) (gaps []status.ReplicationGap) {
+// secondaryOnlyGaps returns the buckets that only the secondary has, unless an operator has confirmed that.
+func (s *Service) secondaryOnlyGaps(ctx context.Context, role *roleRow, mine []*metapb.SysBucket, local *localRow) (gaps []status.ReplicationGap) {
 	known := map[string]bool{}
 	for _, b := range mine {
 		known[b.Name] = true
@@ -175,17 +175,17 @@ func (s *Service) stranded(ctx context.Context, role *roleRow, mine []*metapb.Sy
 	return gaps
 }
 
-// backlogs returns the sites that may have unsent writes of buckets that have a home. If only is not "", it is the
+// backlogGaps returns the sites that may have unsent writes of buckets that have a home. If only is not "", it is the
 // only site that is asked.
-func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.SysBucket, only string) (gaps []status.ReplicationGap) {
+func (s *Service) backlogGaps(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket, only string) (gaps []status.ReplicationGap) {
 	// The writes that count are older than a site's time after its first answer. Only the home accepts later ones.
 	closedMS := map[string]int64{}
 	for again := false; ; again = true {
 		var behind []*metapb.SysBucket
 		silent := map[string]bool{}
-		for i, answers := range s.exchange(ctx, d, buckets, s.self(), only) {
+		for i, responses := range s.exchangeHomes(ctx, d, buckets, s.self(), only) {
 			b := buckets[i]
-			for _, a := range answers {
+			for _, a := range responses {
 				g := status.ReplicationGap{Bucket: b.Name, Site: a.site, Pending: true}
 				switch {
 				case mirrored(b) && !slices.ContainsFunc(b.Replication.Rules, func(r *metapb.ReplicationRule) bool { return isMirrorRule(r) && r.Site == a.site }) && !a.GetMember():
@@ -217,7 +217,7 @@ func (s *Service) backlogs(ctx context.Context, d directory, buckets []*metapb.S
 		if len(behind) == 0 {
 			return gaps
 		}
-		retry.Sleep(ctx, echoTime) // the next exchange reports the end of ctx
+		retry.Sleep(ctx, requeueDelay) // the next exchange reports the end of ctx
 		buckets = behind
 	}
 }
@@ -229,19 +229,19 @@ func isKeyProblem(text string) bool { return strings.HasPrefix(text, keyProblemP
 // keyGaps returns the buckets of a whole store to which clients could not write at the other store, because that cannot
 // use the key of their default encryption. A store that does not respond has none: other checks report it.
 func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) (gaps []status.ReplicationGap) {
-	asked := map[[2]string]string{}
+	tested := map[[2]string]string{}
 	for _, b := range buckets {
 		key := objects.DefaultEncryption(b).GetMaster()
 		if key == "" || !role.active() || !mirrored(b) {
 			continue
 		}
-		why, known := asked[[2]string{b.Owner, key}]
+		why, known := tested[[2]string{b.Owner, key}]
 		if !known {
 			var err error
 			if why, err = s.cfg.Replication().TestKey(ctx, b, role.Site+"/"+b.Name, key); err != nil {
 				continue
 			}
-			asked[[2]string{b.Owner, key}] = why
+			tested[[2]string{b.Owner, key}] = why
 		}
 		if why != "" {
 			gaps = append(gaps, status.ReplicationGap{Bucket: b.Name, Site: role.Site, Text: fmt.Sprintf(
@@ -251,10 +251,10 @@ func (s *Service) keyGaps(ctx context.Context, role *roleRow, buckets []*metapb.
 	return gaps
 }
 
-// lastingKeyGaps is keyGaps without the keys that are just on their way.
-func (s *Service) lastingKeyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) []status.ReplicationGap {
+// persistentKeyGaps is keyGaps without the keys that are just on their way.
+func (s *Service) persistentKeyGaps(ctx context.Context, role *roleRow, buckets []*metapb.SysBucket) []status.ReplicationGap {
 	gaps := s.keyGaps(ctx, role, buckets)
-	if len(gaps) == 0 || !retry.Sleep(ctx, keysTime) {
+	if len(gaps) == 0 || !retry.Sleep(ctx, keyPropagationTime) {
 		return gaps
 	}
 	return s.keyGaps(ctx, role, buckets)

@@ -16,9 +16,9 @@ import (
 // acknowledges, and they remember the stamps and show them at each contact.
 
 const (
-	historyKey   = "history/own"
-	peersPrefix  = "history/peers/"
-	strangersKey = "history/strangers" // one peerRow for all callers whose word does not count
+	historyKey        = "history/own"
+	peersPrefix       = "history/peers/"
+	untrustedPeersKey = "history/strangers" // one peerRow for all callers whose word does not count
 
 	runsMax   = 32
 	seenMax   = 4
@@ -80,7 +80,7 @@ type history struct {
 // readHistory reads the rows for a store, or for "" those for strangers.
 func readHistory(t *rows.Tx, store string) (h history, err error) {
 	if h.key = peersPrefix + store; store == "" {
-		h.key = strangersKey
+		h.key = untrustedPeersKey
 	}
 	st, err := t.Reader.Store()
 	if err != nil {
@@ -97,9 +97,9 @@ func readHistory(t *rows.Tx, store string) (h history, err error) {
 	return h, err
 }
 
-// lacks returns those of this store's stamps that it has lost, and that the other store has not shown before. What a
-// third one has shown does not count, because each store that knows of a loss may have to take over.
-func (h *history) lacks(seen []*sitepb.Stamp) []*sitepb.Stamp {
+// lostStamps returns those of this store's stamps that it has lost, and that the other store has not shown before. What
+// a third one has shown does not count, because each store that knows of a loss may have to take over.
+func (h *history) lostStamps(seen []*sitepb.Stamp) []*sitepb.Stamp {
 	return slices.DeleteFunc(slices.Clone(seen), func(s *sitepb.Stamp) bool {
 		forgotten := len(h.own.Runs) == runsMax && s.Count < h.own.Runs[0].Count
 		return forgotten || h.own.Runs.has(s) || h.peer.Missed.has(s)
@@ -115,15 +115,16 @@ func (h *history) advance(run uint64) {
 	h.own.Runs, h.own.Era = h.own.Runs.with(&sitepb.Stamp{Run: run, Count: last.GetCount() + 1}, runsMax), h.era
 }
 
-// contactWith describes an exchange of fences with another store.
-type contactWith struct {
+// fenceExchange describes an exchange of fences with another store.
+type fenceExchange struct {
 	store   string        // its ID, or "" if its word does not count: then it only makes senders compare their buckets
 	theirs  *sitepb.Fence // nil: nothing was received
 	changes bool          // this store is about to send or acknowledge a change
 }
 
-// meet learns from the fence of another store, and returns this store's fence for it, and its life. Both are durable.
-func (s *Service) meet(ctx context.Context, c contactWith) (mine *sitepb.Fence, life string, err error) {
+// exchangeFences learns from the fence of another store, and returns this store's fence for it, and its life. Both are
+// durable.
+func (s *Service) exchangeFences(ctx context.Context, c fenceExchange) (mine *sitepb.Fence, life string, err error) {
 	var h history
 	if err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
 		h, err = readHistory(rows.New(r, operation), c.store)
@@ -133,11 +134,11 @@ func (s *Service) meet(ctx context.Context, c contactWith) (mine *sitepb.Fence, 
 	}
 	if c.theirs.GetTo() == s.self() {
 		if len(c.theirs.Seen) > seenMax {
-			return nil, "", malformed()
+			return nil, "", malformedError()
 		}
 		// This ignores the format: a store that has issued stamps had format 4 before it went back in time.
-		if len(h.lacks(c.theirs.Seen)) > 0 {
-			if h, err = s.wentBack(ctx, c); err != nil {
+		if len(h.lostStamps(c.theirs.Seen)) > 0 {
+			if h, err = s.recordRollback(ctx, c); err != nil {
 				return nil, "", err
 			}
 		}
@@ -154,13 +155,13 @@ func (s *Service) meet(ctx context.Context, c contactWith) (mine *sitepb.Fence, 
 	return mine, h.own.Life, nil
 }
 
-func (c contactWith) unseen(h *history) bool {
+func (c fenceExchange) unseen(h *history) bool {
 	return c.store != "" && c.theirs.GetStamp() != nil && !h.peer.Seen.has(c.theirs.Stamp)
 }
 
 // stamp records the other store's stamp and, for a change, raises this store's count above before. Concurrent calls
 // share one command: any stamp that is issued after a change was stored stands for that change.
-func (s *Service) stamp(ctx context.Context, c contactWith, before uint64) (h history, err error) {
+func (s *Service) stamp(ctx context.Context, c fenceExchange, before uint64) (h history, err error) {
 	select {
 	case s.stamping <- struct{}{}:
 		defer func() { <-s.stamping }()
@@ -168,7 +169,7 @@ func (s *Service) stamp(ctx context.Context, c contactWith, before uint64) (h hi
 		return h, context.Cause(ctx)
 	}
 	advanced := false
-	err = rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) (err error) {
+	err = rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) (err error) {
 		if h, err = readHistory(t, c.store); err != nil {
 			return err
 		}
@@ -194,9 +195,9 @@ func (s *Service) stamp(ctx context.Context, c contactWith, before uint64) (h hi
 
 func (s *Service) newRun() uint64 { return s.cfg.Meta.Random64() | 1 }
 
-// wentBack records that another store has shown stamps that this one has lost. The new life changes the marks of all
-// buckets, so every sender compares them again.
-func (s *Service) wentBack(ctx context.Context, c contactWith) (h history, err error) {
+// recordRollback records that another store has shown stamps that this one has lost. The new life changes the marks of
+// all buckets, so every sender compares them again.
+func (s *Service) recordRollback(ctx context.Context, c fenceExchange) (h history, err error) {
 	sum, err := s.summary(ctx)
 	if err != nil {
 		return h, err
@@ -206,7 +207,7 @@ func (s *Service) wentBack(ctx context.Context, c contactWith) (h history, err e
 		if h, err = readHistory(t, c.store); err != nil {
 			return err
 		}
-		if lost = h.lacks(c.theirs.Seen); len(lost) == 0 {
+		if lost = h.lostStamps(c.theirs.Seen); len(lost) == 0 {
 			return nil
 		}
 		for _, one := range lost {
@@ -225,7 +226,7 @@ func (s *Service) wentBack(ctx context.Context, c contactWith) (h history, err e
 		if err := t.Put(h.key, h.peer); err != nil || c.store == "" {
 			return err
 		}
-		return fallBehind(t, c.store, sum.hash)
+		return markBehind(t, c.store, sum.hash)
 	})
 	if err == nil && len(lost) > 0 {
 		s.cfg.Logger.Warn("store has gone back in time, and lacks changes that another site knows", "store", printable(c.theirs.Store))

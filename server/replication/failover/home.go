@@ -37,11 +37,10 @@ type peer struct{ site, store, bucket string }
 
 func (p peer) destination() string { return p.site + "/" + p.bucket }
 
-// directory contains the registered sites.
-type directory []site.Site
+type siteDirectory []site.Site
 
 // peers returns the peers of a bucket, including those of disabled rules.
-func (d directory) peers(b *metapb.SysBucket) (all []peer) {
+func (d siteDirectory) peers(b *metapb.SysBucket) (all []peer) {
 	for _, destination := range replication.Destinations(b.Replication) {
 		name, bucket := replication.Split(destination)
 		if store := d.store(name); store != "" {
@@ -52,7 +51,7 @@ func (d directory) peers(b *metapb.SysBucket) (all []peer) {
 }
 
 // store returns the ID of a site's store, or "" if it is not a cairn site.
-func (d directory) store(name string) string {
+func (d siteDirectory) store(name string) string {
 	if i := slices.IndexFunc(d, func(s site.Site) bool { return s.Name == name && s.Kind == site.Cairn }); i >= 0 {
 		return d[i].Store
 	}
@@ -60,23 +59,23 @@ func (d directory) store(name string) string {
 }
 
 // name returns the name of a store's site, or "" if it is not registered.
-func (d directory) name(store string) string {
+func (d siteDirectory) name(store string) string {
 	if i := slices.IndexFunc(d, func(s site.Site) bool { return s.Store == store && store != "" }); i >= 0 {
 		return d[i].Name
 	}
 	return ""
 }
 
-// title returns the name of a store's site, or its ID if it is not registered.
-func (d directory) title(store string) string { return cmp.Or(d.name(store), store) }
+// displayName returns the name of a store's site, or its ID if it is not registered.
+func (d siteDirectory) displayName(store string) string { return cmp.Or(d.name(store), store) }
 
-// closing reports whether a move of the bucket's home has begun on this store.
-func (s *Service) closing(b *metapb.SysBucket) bool {
+// isMoving reports whether a move of the bucket's home has begun on this store.
+func (s *Service) isMoving(b *metapb.SysBucket) bool {
 	return b.Home.GetClosed() && b.Home.Store == s.self()
 }
 
-// put stores a home and applies it to all ranges, unless the bucket has a higher one.
-func (s *Service) put(ctx context.Context, b *metapb.SysBucket, home *metapb.BucketHome) error {
+// putHome stores a home and applies it to all ranges, unless the bucket has a higher one.
+func (s *Service) putHome(ctx context.Context, b *metapb.SysBucket, home *metapb.BucketHome) error {
 	err := s.cfg.Objects.PutBucketHome(ctx, objects.Internal(b.Owner), b.Name, home)
 	if errs.Is(err, errs.Conflict) {
 		return nil
@@ -85,19 +84,19 @@ func (s *Service) put(ctx context.Context, b *metapb.SysBucket, home *metapb.Buc
 }
 
 // homeAt returns a home with its local fields.
-func (s *Service) homeAt(d directory, number uint64, store string) *metapb.BucketHome {
+func (s *Service) homeAt(d siteDirectory, number uint64, store string) *metapb.BucketHome {
 	if store == "" || store == s.self() {
 		return &metapb.BucketHome{Number: number, Store: store}
 	}
-	return &metapb.BucketHome{Number: number, Store: store, Closed: true, Name: d.title(store)}
+	return &metapb.BucketHome{Number: number, Store: store, Closed: true, Name: d.displayName(store)}
 }
 
-// raise replaces the home in b with a higher one, and returns the bucket as it is then. If a move has begun, its first
-// successor is stored before. So a move cannot complete after it was cancelled, or the other way around.
-func (s *Service) raise(ctx context.Context, d directory, b *metapb.SysBucket, number uint64, store string, forced bool) (*metapb.SysBucket, error) {
+// raiseHome replaces the home in b with a higher one, and returns the bucket as it is then. If a move has begun, its
+// first successor is stored before. So a move cannot complete after it was cancelled, or the other way around.
+func (s *Service) raiseHome(ctx context.Context, d siteDirectory, b *metapb.SysBucket, number uint64, store string, forced bool) (*metapb.SysBucket, error) {
 	home := s.homeAt(d, number, store)
-	if s.closing(b) {
-		first, err := s.decide(ctx, d, b, home)
+	if s.isMoving(b) {
+		first, err := s.recordSuccessor(ctx, d, b, home)
 		if err != nil {
 			return nil, err
 		}
@@ -105,15 +104,15 @@ func (s *Service) raise(ctx context.Context, d directory, b *metapb.SysBucket, n
 			home = first
 		}
 	}
-	if err := s.put(ctx, b, home); err != nil {
+	if err := s.putHome(ctx, b, home); err != nil {
 		return nil, err
 	}
-	return s.settled(ctx, d, b.Name)
+	return s.ensureHomeApplied(ctx, d, b.Name)
 }
 
-// decide records the successor of the closed home in b, unless it has one, and returns the recorded one.
-func (s *Service) decide(ctx context.Context, d directory, b *metapb.SysBucket, want *metapb.BucketHome) (first *metapb.BucketHome, err error) {
-	err = rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+// recordSuccessor records the successor of the closed home in b, unless it has one, and returns the recorded one.
+func (s *Service) recordSuccessor(ctx context.Context, d siteDirectory, b *metapb.SysBucket, want *metapb.BucketHome) (first *metapb.BucketHome, err error) {
+	err = rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
 		row, err := rows.GetOrNew[homeRow](t, homeKey(b.Id))
 		if err != nil {
 			return err
@@ -128,8 +127,9 @@ func (s *Service) decide(ctx context.Context, d directory, b *metapb.SysBucket, 
 	return first, err
 }
 
-// settled returns a bucket whose home is in force in all its ranges. It completes a change that was interrupted.
-func (s *Service) settled(ctx context.Context, d directory, name string) (*metapb.SysBucket, error) {
+// ensureHomeApplied returns a bucket whose home is in force in all its ranges. It completes a change that was
+// interrupted.
+func (s *Service) ensureHomeApplied(ctx context.Context, d siteDirectory, name string) (*metapb.SysBucket, error) {
 	for {
 		var b *metapb.SysBucket
 		var again *metapb.BucketHome
@@ -142,7 +142,7 @@ func (s *Service) settled(ctx context.Context, d directory, name string) (*metap
 			if len(pending) > 0 && pending[0].Id == b.Id {
 				again = b.Home
 			}
-			if err != nil || !s.closing(b) {
+			if err != nil || !s.isMoving(b) {
 				return err
 			}
 			row, err := rows.GetOrNew[homeRow](rows.New(r, operation), homeKey(b.Id))
@@ -154,7 +154,7 @@ func (s *Service) settled(ctx context.Context, d directory, name string) (*metap
 		if err != nil || again == nil {
 			return b, err
 		}
-		if err := s.put(ctx, b, again); err != nil {
+		if err := s.putHome(ctx, b, again); err != nil {
 			return nil, err
 		}
 		if sysstate.CompareHomes(again, b.Home) == 0 {
@@ -163,23 +163,23 @@ func (s *Service) settled(ctx context.Context, d directory, name string) (*metap
 	}
 }
 
-// adopt replaces a bucket's home with that of another site if that is higher, and returns the settled bucket.
-func (s *Service) adopt(ctx context.Context, d directory, name string, theirs *metapb.BucketHome) (*metapb.SysBucket, error) {
-	b, err := s.settled(ctx, d, name)
+// adoptHome replaces a bucket's home with that of another site if that is higher, and returns the settled bucket.
+func (s *Service) adoptHome(ctx context.Context, d siteDirectory, name string, theirs *metapb.BucketHome) (*metapb.SysBucket, error) {
+	b, err := s.ensureHomeApplied(ctx, d, name)
 	if err != nil || sysstate.CompareHomes(theirs, b.Home) <= 0 {
 		return b, err
 	}
 	if theirs.Number > numberMax || len(theirs.Store) > idBytesMax || printable(theirs.Store) != theirs.Store {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	if b.Home.GetStore() == s.self() && theirs.Store != s.self() {
-		s.cfg.Logger.Warn("another site has taken over as the bucket's home", "bucket", name, "site", d.title(theirs.Store))
+		s.cfg.Logger.Warn("another site has taken over as the bucket's home", "bucket", name, "site", d.displayName(theirs.Store))
 	}
-	return s.raise(ctx, d, b, theirs.Number, theirs.Store, true)
+	return s.raiseHome(ctx, d, b, theirs.Number, theirs.Store, true)
 }
 
-// arrived returns the time before which all writes of a bucket's home have arrived here, or the zero time.
-func (s *Service) arrived(ctx context.Context, b *metapb.SysBucket) (until time.Time, err error) {
+// replicatedUntil returns the time before which all writes of a bucket's home have arrived here, or the zero time.
+func (s *Service) replicatedUntil(ctx context.Context, b *metapb.SysBucket) (until time.Time, err error) {
 	err = s.cfg.Meta.System(ctx, func(r sysstate.Reader) error {
 		row, err := rows.GetOrNew[homeRow](rows.New(r, operation), homeKey(b.Id))
 		if err == nil && row.From == b.Home.GetStore() {

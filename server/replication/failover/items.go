@@ -56,10 +56,10 @@ func (s *Service) snapshot(ctx context.Context) (snap *snapshot, err error) {
 				if snap.buckets[key] = b; originOf(b) == "" {
 					continue
 				}
-				if snap.items[key], err = replicated(b).MarshalVT(); err != nil {
+				if snap.items[key], err = replicatedFields(b).MarshalVT(); err != nil {
 					return err
 				}
-				if role.follows(role.Peer) && (b.Home.GetStore() == "" || withRule(b, role.Site) != nil) {
+				if role.isSecondaryOf(role.Peer) && (b.Home.GetStore() == "" || withRule(b, role.Site) != nil) {
 					snap.items[key] = []byte("incomplete") // so that the primary sends it again
 				}
 			}
@@ -86,7 +86,7 @@ func (s *Service) summary(ctx context.Context) (summary, error) {
 		return summary{}, err
 	}
 	s.mu.Lock()
-	known := s.summed
+	known := s.cachedSummary
 	s.mu.Unlock()
 	if known.hash != nil && known.config == store.Config {
 		return known, nil
@@ -101,12 +101,12 @@ func (s *Service) summary(ctx context.Context) (summary, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.summed = summary{snap.config, sum.Sum(nil)}
-	return s.summed, nil
+	s.cachedSummary = summary{snap.config, sum.Sum(nil)}
+	return s.cachedSummary, nil
 }
 
-// replicated returns the part of a bucket's row that both stores have.
-func replicated(b *metapb.SysBucket) *metapb.SysBucket {
+// replicatedFields returns the part of a bucket's row that both stores have.
+func replicatedFields(b *metapb.SysBucket) *metapb.SysBucket {
 	out := &metapb.SysBucket{
 		Name: b.Name, Owner: b.Owner, ObjectLock: b.ObjectLock, Tags: b.Tags, PublicAccessBlock: b.PublicAccessBlock, NoOwnershipControls: b.NoOwnershipControls,
 		Ownership: b.Ownership, Acl: b.Acl, Lifecycle: b.Lifecycle, Tiering: b.Tiering,
@@ -130,8 +130,8 @@ func originOf(b *metapb.SysBucket) string {
 	return string(settingOf(b, objects.MirrorSetting).GetValue())
 }
 
-// mark makes a bucket replicate with the store.
-func (s *Service) mark(ctx context.Context, b *metapb.SysBucket, origin string) error {
+// markMirrored makes a bucket replicate with the store.
+func (s *Service) markMirrored(ctx context.Context, b *metapb.SysBucket, origin string) error {
 	return s.cfg.Objects.MirrorBucket(ctx, b, &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: objects.MirrorSetting, Value: []byte(origin)}})
 }
 
@@ -175,8 +175,8 @@ func (s *Service) addRule(ctx context.Context, b *metapb.SysBucket, at string) e
 	return nil
 }
 
-// release makes a bucket independent of the other store. It keeps its objects and settings.
-func (s *Service) release(ctx context.Context, b *metapb.SysBucket) error {
+// detachBucket makes a bucket independent of the other store. It keeps its objects and settings.
+func (s *Service) detachBucket(ctx context.Context, b *metapb.SysBucket) error {
 	if slices.ContainsFunc(b.Replication.GetRules(), isMirrorRule) {
 		cfg := b.Replication.CloneVT()
 		cfg.Rules = slices.DeleteFunc(cfg.Rules, isMirrorRule)
@@ -184,9 +184,9 @@ func (s *Service) release(ctx context.Context, b *metapb.SysBucket) error {
 			return err
 		}
 	}
-	b, err := s.settled(ctx, nil, b.Name)
+	b, err := s.ensureHomeApplied(ctx, nil, b.Name)
 	if err == nil && b.Home.GetStore() != "" {
-		_, err = s.raise(ctx, nil, b, b.Home.Number+forcedStep, "", true)
+		_, err = s.raiseHome(ctx, nil, b, b.Home.Number+forcedStep, "", true)
 	}
 	if err != nil {
 		return err
@@ -194,9 +194,9 @@ func (s *Service) release(ctx context.Context, b *metapb.SysBucket) error {
 	return s.cfg.Objects.MirrorBucket(ctx, b, &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: objects.MirrorSetting, Remove: true}})
 }
 
-// Vouch returns the account with which a call of another site acts on a bucket. The root account replicates the
+// CallerAccount returns the account with which a call of another site acts on a bucket. The root account replicates the
 // buckets of all accounts with the whole store, and their policies must not stop it.
-func (s *Service) Vouch(ctx context.Context, acct objects.Account, bucket string) (objects.Account, error) {
+func (s *Service) CallerAccount(ctx context.Context, acct objects.Account, bucket string) (objects.Account, error) {
 	if !acct.Is(s.cfg.Accounts[0].ID) {
 		return acct, nil
 	}

@@ -20,8 +20,8 @@ type Keys interface {
 
 const (
 	keysMax = 16 // of one call: a key's policy has up to 32 KiB
-	// keysAgainAfter is how often all keys are sent, because the other store may have lost them.
-	keysAgainAfter = time.Minute
+	// keysResendInterval is how often all keys are sent, because the other store may have lost them.
+	keysResendInterval = time.Minute
 )
 
 // sentKeys contains the hashes of the descriptions that the other store has acknowledged under a role.
@@ -40,7 +40,7 @@ type sentKeys struct {
 // An error does not fail the round: an earlier release does not know the call, and encrypts replicas with its default
 // key. A later one rejects the replicas of a key that it lacks, and status reports those.
 func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
-	if s.keys.role != *role || time.Since(s.keys.since) > keysAgainAfter {
+	if s.keys.role != *role || time.Since(s.keys.since) > keysResendInterval {
 		s.keys = sentKeys{*role, time.Now(), map[string]string{}, s.keys.stamped}
 	}
 	all, err := s.cfg.Keys.Descriptions(ctx)
@@ -49,7 +49,7 @@ func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
 		err = s.fenceKeys(ctx, role, all)
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(all)), keysMax) {
-		in, out := &sitepb.KeysRequest{Store: s.self(), Role: role.wire()}, &sitepb.ApplyResponse{}
+		in, out := &sitepb.KeysRequest{Store: s.self(), Role: role.toProto()}, &sitepb.ApplyResponse{}
 		for _, id := range ids {
 			in.Keys = append(in.Keys, &sitepb.Item{Key: id, Value: all[id]})
 		}
@@ -82,7 +82,7 @@ func (s *Service) fenceKeys(ctx context.Context, role *roleRow, descriptions map
 	for id, text := range descriptions {
 		stamped[id] = string(digest(text))
 	}
-	_, _, err := s.meet(ctx, contactWith{changes: !maps.Equal(stamped, s.keys.stamped)})
+	_, _, err := s.exchangeFences(ctx, fenceExchange{changes: !maps.Equal(stamped, s.keys.stamped)})
 	if err == nil {
 		s.keys.stamped = stamped
 	}
@@ -91,7 +91,7 @@ func (s *Service) fenceKeys(ctx context.Context, role *roleRow, descriptions map
 
 func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitepb.ApplyResponse, error) {
 	if len(in.Keys) > keysMax {
-		return nil, malformed()
+		return nil, malformedError()
 	}
 	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format4) {
 		return nil, errs.New(errs.NotImplemented, operation, "", "the store cannot take KMS keys until its upgrade is final: run 'cairn cluster finalize' there")
@@ -105,7 +105,7 @@ func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitep
 	}
 	out, all := &sitepb.ApplyResponse{Problems: make([]string, len(in.Keys))}, map[string][]byte{}
 	for i, key := range in.Keys {
-		switch err := s.cfg.Keys.Adopt(ctx, key.Key, key.Value, role.follows(in.Store)); {
+		switch err := s.cfg.Keys.Adopt(ctx, key.Key, key.Value, role.isSecondaryOf(in.Store)); {
 		case err == nil:
 			all[key.Key] = key.Value
 		case errs.Is(err, errs.InvalidArgument), errs.Is(err, errs.Corrupt): // it must not hold up the other keys
@@ -114,7 +114,7 @@ func (s *Service) serveKeys(ctx context.Context, in *sitepb.KeysRequest) (*sitep
 			return nil, err
 		}
 	}
-	if !role.follows(in.Store) {
+	if !role.isSecondaryOf(in.Store) {
 		return out, nil
 	}
 	return out, s.cfg.Keys.DropAliases(ctx, all)

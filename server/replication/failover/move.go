@@ -22,47 +22,48 @@ func (c *command) move(ctx context.Context, buckets []*metapb.SysBucket, to stri
 		return err
 	}
 	closed := make([]*metapb.SysBucket, len(buckets))
-	err := each(buckets, func(i int, b *metapb.SysBucket) (err error) {
-		closed[i], err = s.close(ctx, d, b.Name)
+	err := forEachParallel(buckets, func(i int, b *metapb.SysBucket) (err error) {
+		closed[i], err = s.beginMove(ctx, d, b.Name)
 		return err
 	})
 	if err == nil {
-		err = await(ctx, func() error { return c.drained(ctx, closed, to) })
+		err = await(ctx, func() error { return c.checkDrained(ctx, closed, to) })
 	}
 	if err == nil {
-		err = await(ctx, func() error { return c.confirm(ctx, closed) })
+		err = await(ctx, func() error { return c.confirmProofs(ctx, closed) })
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 		defer cancel()
-		if failed := s.reopen(ctx, d, buckets); failed != nil {
+		if failed := s.cancelMoves(ctx, d, buckets); failed != nil {
 			return fmt.Errorf("%w; the move could not be cancelled (%w): repeat the command, or add --cancel", err, failed)
 		}
 		return refuse("the move was cancelled: %v", err)
 	}
-	return each(closed, func(_ int, b *metapb.SysBucket) error { return s.succeed(context.WithoutCancel(ctx), d, b, to) })
+	return forEachParallel(closed, func(_ int, b *metapb.SysBucket) error { return s.completeMove(context.WithoutCancel(ctx), d, b, to) })
 }
 
-// close begins a move, unless one has begun. When it returns, the queues have every write that this site acknowledges.
-func (s *Service) close(ctx context.Context, d directory, name string) (*metapb.SysBucket, error) {
-	b, err := s.settled(ctx, d, name)
+// beginMove begins a move, unless one has begun. When it returns, the queues have every write that this site
+// acknowledges.
+func (s *Service) beginMove(ctx context.Context, d siteDirectory, name string) (*metapb.SysBucket, error) {
+	b, err := s.ensureHomeApplied(ctx, d, name)
 	if err == nil && !b.Home.GetClosed() {
-		if err = s.put(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 1, Store: s.self(), Closed: true}); err == nil {
-			b, err = s.settled(ctx, d, name)
+		if err = s.putHome(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 1, Store: s.self(), Closed: true}); err == nil {
+			b, err = s.ensureHomeApplied(ctx, d, name)
 		}
 	}
-	if err == nil && !s.closing(b) {
-		err = overtaken(name)
+	if err == nil && !s.isMoving(b) {
+		err = homeChangedError(name)
 	}
 	return b, err
 }
 
-func overtaken(bucket string) error {
+func homeChangedError(bucket string) error {
 	return refuse("another command has changed the home of bucket %s: see 'cairn replication home %s'", bucket, bucket)
 }
 
-// drained returns nil if all sites have closed the buckets, and the store to has all their writes.
-func (c *command) drained(ctx context.Context, closed []*metapb.SysBucket, to string) error {
+// checkDrained returns nil if all sites have closed the buckets, and the store to has all their writes.
+func (c *command) checkDrained(ctx context.Context, closed []*metapb.SysBucket, to string) error {
 	s, d := c.Service, c.sites
 	queues, err := s.queues(ctx, closed)
 	if err != nil {
@@ -73,83 +74,83 @@ func (c *command) drained(ctx context.Context, closed []*metapb.SysBucket, to st
 		switch {
 		case to == s.self():
 		case q == nil || q.Paused:
-			return refuse("bucket %s no longer has an enabled rule to site %s", b.Name, d.title(to))
+			return refuse("bucket %s no longer has an enabled rule to site %s", b.Name, d.displayName(to))
 		case b.Import != nil:
 			return importing(b)
 		case q.Pending > 0 || q.Walking || q.Failed > 0 && !c.AllowDifferences:
-			return notArrived(b, d.title(to))
+			return notReplicatedError(b, d.displayName(to))
 		}
 	}
-	for i, answers := range s.exchange(ctx, d, closed, to, "") {
+	for i, responses := range s.exchangeHomes(ctx, d, closed, to, "") {
 		b := closed[i]
-		for _, a := range answers {
+		for _, a := range responses {
 			switch {
 			case a.err != nil:
 				return a.err
 			case !a.Member:
 			case sysstate.CompareHomes(a.Home, b.Home) != 0:
-				return overtaken(b.Name)
+				return homeChangedError(b.Name)
 			case !a.Drained:
 				return fmt.Errorf("site %s has not sent all its changes of bucket %s: see 'cairn replication status' there, or allow more time with --wait", a.site, a.bucket)
 			}
 		}
-		if to != s.self() && !slices.ContainsFunc(answers, func(a *answer) bool { return a.store == to && a.Member }) {
-			return noMember(b.Name, d.title(to))
+		if to != s.self() && !slices.ContainsFunc(responses, func(a *peerResponse) bool { return a.store == to && a.Member }) {
+			return notMemberError(b.Name, d.displayName(to))
 		}
 	}
 	return nil
 }
 
-func notArrived(b *metapb.SysBucket, at string) error {
+func notReplicatedError(b *metapb.SysBucket, at string) error {
 	return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %[1]s', or allow more time with --wait", b.Name, at)
 }
 
-func noMember(bucket, at string) error {
+func notMemberError(bucket, at string) error {
 	return refuse("bucket %s cannot share a home with site %s: add a replication rule back to this bucket there, and allow s3:ReplicateObject on all keys", bucket, at)
 }
 
-// succeed ends the move that has closed b, with a home at the store to.
-func (s *Service) succeed(ctx context.Context, d directory, b *metapb.SysBucket, to string) error {
-	now, err := s.raise(ctx, d, b, b.Home.Number+1, to, false)
+// completeMove ends the move that has closed b, with a home at the store to.
+func (s *Service) completeMove(ctx context.Context, d siteDirectory, b *metapb.SysBucket, to string) error {
+	now, err := s.raiseHome(ctx, d, b, b.Home.Number+1, to, false)
 	if err == nil && now.Home.GetStore() != to {
-		err = overtaken(b.Name)
+		err = homeChangedError(b.Name)
 	}
 	return err
 }
 
-// reopen cancels the moves that have begun and have no successor yet.
-func (s *Service) reopen(ctx context.Context, d directory, buckets []*metapb.SysBucket) error {
-	return each(buckets, func(_ int, b *metapb.SysBucket) error {
-		b, err := s.settled(ctx, d, b.Name)
-		if err == nil && s.closing(b) {
-			_, err = s.raise(ctx, d, b, b.Home.Number+1, s.self(), false)
+// cancelMoves cancels the moves that have begun and have no successor yet.
+func (s *Service) cancelMoves(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket) error {
+	return forEachParallel(buckets, func(_ int, b *metapb.SysBucket) error {
+		b, err := s.ensureHomeApplied(ctx, d, b.Name)
+		if err == nil && s.isMoving(b) {
+			_, err = s.raiseHome(ctx, d, b, b.Home.Number+1, s.self(), false)
 		}
 		return err
 	})
 }
 
-// force makes this store the home of buckets, whatever other sites do.
-func (s *Service) force(ctx context.Context, d directory, buckets []*metapb.SysBucket) error {
-	return each(buckets, func(_ int, b *metapb.SysBucket) error {
-		b, err := s.settled(ctx, d, b.Name)
-		if err == nil && (b.Home.GetStore() != s.self() || s.closing(b)) {
-			_, err = s.raise(ctx, d, b, b.Home.GetNumber()+forcedStep, s.self(), true)
+// forceHomes makes this store the home of buckets, whatever other sites do.
+func (s *Service) forceHomes(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket) error {
+	return forEachParallel(buckets, func(_ int, b *metapb.SysBucket) error {
+		b, err := s.ensureHomeApplied(ctx, d, b.Name)
+		if err == nil && (b.Home.GetStore() != s.self() || s.isMoving(b)) {
+			_, err = s.raiseHome(ctx, d, b, b.Home.GetNumber()+forcedStep, s.self(), true)
 		}
 		return err
 	})
 }
 
 // announce sends the present homes of buckets to the site only, or to all sites for "". It returns the first error.
-func (s *Service) announce(ctx context.Context, d directory, buckets []*metapb.SysBucket, only string) error {
+func (s *Service) announce(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket, only string) error {
 	now := make([]*metapb.SysBucket, len(buckets))
-	if err := each(buckets, func(i int, b *metapb.SysBucket) (err error) {
-		now[i], err = s.settled(ctx, d, b.Name)
+	if err := forEachParallel(buckets, func(i int, b *metapb.SysBucket) (err error) {
+		now[i], err = s.ensureHomeApplied(ctx, d, b.Name)
 		return err
 	}); err != nil {
 		return err
 	}
-	for _, answers := range s.exchange(ctx, d, now, s.self(), only) {
-		for _, a := range answers {
+	for _, responses := range s.exchangeHomes(ctx, d, now, s.self(), only) {
+		for _, a := range responses {
 			if a.err != nil {
 				return a.err
 			}
@@ -162,7 +163,7 @@ func (s *Service) announce(ctx context.Context, d directory, buckets []*metapb.S
 }
 
 // handOver returns when a site has opened the buckets whose home it has become.
-func (s *Service) handOver(ctx context.Context, d directory, buckets []*metapb.SysBucket, at string) error {
+func (s *Service) handOver(ctx context.Context, d siteDirectory, buckets []*metapb.SysBucket, at string) error {
 	if err := await(ctx, func() error { return s.announce(ctx, d, buckets, at) }); err != nil {
 		return refuse("site %s has all writes and is the home now, but has not confirmed that (%v). It opens at the next contact: repeat the command to check, or run it there with --force", at, err)
 	}

@@ -19,33 +19,33 @@ import (
 const (
 	rowsMax       = (sysstate.IdentityKeysMax - 2) / 2
 	applyBytesMax = 1 << 20 // unless it has only one item
-	bucketsMax    = 2 * bucketsAtOnce
+	bucketsMax    = 2 * bucketConcurrency
 )
 
-// mirroring is the periodic work of a store that replicates as a whole.
-type mirroring struct {
+// mirrorTask is the periodic work of a store that replicates as a whole.
+type mirrorTask struct {
 	*Service
 	mark uint64    // of the configuration before the last round
 	next time.Time // of the next round, if the configuration does not change before
 }
 
-func (m *mirroring) step(ctx context.Context) error {
+func (m *mirrorTask) step(ctx context.Context) error {
 	mark, _ := m.cfg.Meta.ConfigMark()
 	if mark == m.mark && time.Now().Before(m.next) {
 		return nil
 	}
 	m.mark = mark
-	_, _, err := m.round(ctx)
-	m.next = time.Now().Add(contactEvery)
+	_, _, err := m.syncRound(ctx)
+	m.next = time.Now().Add(contactInterval)
 	return err
 }
 
-// round contacts the other store. On the primary, it also sends what differs. It records the result for the status,
+// syncRound contacts the other store. On the primary, it also sends what differs. It records the result for the status,
 // and returns whether the settings of both stores are equal, and why buckets or rows do not replicate.
-func (s *Service) round(ctx context.Context) (equal bool, problems []string, err error) {
+func (s *Service) syncRound(ctx context.Context) (equal bool, problems []string, err error) {
 	select {
-	case s.turn <- struct{}{}: // two rounds would take each other's tickets
-		defer func() { <-s.turn }()
+	case s.roundLock <- struct{}{}: // two rounds would take each other's tickets
+		defer func() { <-s.roundLock }()
 	case <-ctx.Done():
 		return false, nil, context.Cause(ctx)
 	}
@@ -57,25 +57,25 @@ func (s *Service) round(ctx context.Context) (equal bool, problems []string, err
 	keysMissing := false
 	if role.active() {
 		sent := s.sendKeys(ctx, role) // first, because the contact releases the objects that wait for this store's settings
-		var met meeting
-		met, err = s.meetPeer(ctx, role, push{})
+		var met contactResult
+		met, err = s.contactAfterPush(ctx, role, push{})
 		role, equal, keysMissing = cmp.Or(met.role, role), met.equal, !sent && met.remembers // older formats take no keys
 	}
 	if !role.active() {
-		return false, nil, s.releaseAll(ctx)
+		return false, nil, s.detachAllBuckets(ctx)
 	}
 	if err == nil && role.Primary == s.self() {
-		equal, problems, err = s.lead(ctx, role, equal)
+		equal, problems, err = s.syncAsPrimary(ctx, role, equal)
 		equal = equal && !keysMissing
 	}
 	if ctx.Err() != nil {
 		return false, nil, cmp.Or(err, context.Cause(ctx))
 	}
-	return equal, problems, cmp.Or(err, s.note(ctx, began, equal, problems, err))
+	return equal, problems, cmp.Or(err, s.recordRound(ctx, began, equal, problems, err))
 }
 
-// note records the result of a round that began at a time.
-func (s *Service) note(ctx context.Context, began time.Time, equal bool, problems []string, failed error) error {
+// recordRound records the result of a round that began at a time.
+func (s *Service) recordRound(ctx context.Context, began time.Time, equal bool, problems []string, failed error) error {
 	return s.changeState(ctx, func(_ *roleRow, state *stateRow) error {
 		if failed != nil {
 			if state.Error == "" {
@@ -95,16 +95,16 @@ func (s *Service) note(ctx context.Context, began time.Time, equal bool, problem
 	})
 }
 
-func (s *Service) releaseAll(ctx context.Context) error {
+func (s *Service) detachAllBuckets(ctx context.Context) error {
 	buckets, err := s.buckets(ctx)
 	if err != nil {
 		return err
 	}
-	return each(slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return originOf(b) == "" }), func(_ int, b *metapb.SysBucket) error { return s.release(ctx, b) })
+	return forEachParallel(slices.DeleteFunc(buckets, func(b *metapb.SysBucket) bool { return originOf(b) == "" }), func(_ int, b *metapb.SysBucket) error { return s.detachBucket(ctx, b) })
 }
 
-// lead is the primary's part of a round. equal is the result of its contact.
-func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
+// syncAsPrimary is the primary's part of a round. equal is the result of its contact.
+func (s *Service) syncAsPrimary(ctx context.Context, role *roleRow, equal bool) (_ bool, problems []string, err error) {
 	if err := s.mayLead(ctx); err != nil {
 		return false, nil, err
 	}
@@ -124,14 +124,14 @@ func (s *Service) lead(ctx context.Context, role *roleRow, equal bool) (_ bool, 
 	if equal && len(buckets) == 0 {
 		return true, problems, nil
 	}
-	if err := each(buckets, func(_ int, b *metapb.SysBucket) error { return unlessDeleted(s.enrol(ctx, b)) }); err != nil {
+	if err := forEachParallel(buckets, func(_ int, b *metapb.SysBucket) error { return unlessDeleted(s.enrollBucket(ctx, b)) }); err != nil {
 		return false, nil, err
 	}
 	sent, rejected, err := s.push(ctx, role)
 	if err != nil {
 		return false, nil, err
 	}
-	met, err := s.meetPeer(ctx, role, sent)
+	met, err := s.contactAfterPush(ctx, role, sent)
 	return met.equal, append(rejected, problems...), err
 }
 
@@ -147,23 +147,23 @@ func (s *Service) origin(b *metapb.SysBucket) string {
 	return cmp.Or(originOf(b), fmt.Sprintf("%s-%d-%d", s.self(), b.Id, b.CreatedMs))
 }
 
-// enrol prepares a bucket of the primary. It gets its rule only after the secondary has confirmed that its bucket of
-// this name is the same one.
-func (s *Service) enrol(ctx context.Context, b *metapb.SysBucket) (err error) {
+// enrollBucket prepares a bucket of the primary. It gets its rule only after the secondary has confirmed that its
+// bucket of this name is the same one.
+func (s *Service) enrollBucket(ctx context.Context, b *metapb.SysBucket) (err error) {
 	if b.Versioning != metapb.Versioning_VERSIONING_ENABLED {
 		err = s.cfg.Objects.MirrorBucket(ctx, b, &metapb.SetBucketConfigOp{Versioning: metapb.Versioning_VERSIONING_ENABLED})
 	}
 	if err == nil && b.Home.GetStore() == "" { // the next number would be that of a move
-		err = s.put(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 2, Store: s.self()})
+		err = s.putHome(ctx, b, &metapb.BucketHome{Number: b.Home.GetNumber() + 2, Store: s.self()})
 	}
 	if err == nil && originOf(b) == "" {
-		err = s.mark(ctx, b, s.origin(b))
+		err = s.markMirrored(ctx, b, s.origin(b))
 	}
 	return err
 }
 
-// listing returns the items of the other store by their keys, and a ticket.
-func (s *Service) listing(ctx context.Context, at string, plan bool) (all map[string]*sitepb.ItemDigest, ticket uint64, err error) {
+// listPeerItems returns the items of the other store by their keys, and a ticket.
+func (s *Service) listPeerItems(ctx context.Context, at string, plan bool) (all map[string]*sitepb.ItemDigest, ticket uint64, err error) {
 	all = map[string]*sitepb.ItemDigest{}
 	for in, more := (&sitepb.ItemsRequest{Store: s.self(), Plan: plan}), true; more; {
 		out := &sitepb.ItemsResponse{}
@@ -183,7 +183,7 @@ func (s *Service) listing(ctx context.Context, at string, plan bool) (all map[st
 
 // push makes the secondary's items equal to this store's, and returns why it has rejected some.
 func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems []string, err error) {
-	theirs, ticket, err := s.listing(ctx, role.Site, false)
+	theirs, ticket, err := s.listPeerItems(ctx, role.Site, false)
 	if err != nil {
 		return sent, nil, err
 	}
@@ -193,7 +193,7 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 	}
 	rejected := map[string]bool{}
 	for items := differences(snap, theirs); len(items) > 0; {
-		in, out := &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items[:batch(items)]}, &sitepb.ApplyResponse{}
+		in, out := &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items[:batchSize(items)]}, &sitepb.ApplyResponse{}
 		if err := s.call(ctx, role.Site, sitepb.CallApply, in, out); err != nil {
 			return sent, nil, err
 		}
@@ -213,7 +213,7 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 			confirmed = append(confirmed, b)
 		}
 	}
-	return push{ticket, snap.config}, problems, each(confirmed, func(_ int, b *metapb.SysBucket) error {
+	return push{ticket, snap.config}, problems, forEachParallel(confirmed, func(_ int, b *metapb.SysBucket) error {
 		if withRule(b, role.Site) == nil {
 			return nil
 		}
@@ -259,8 +259,8 @@ func differences(snap *snapshot, theirs map[string]*sitepb.ItemDigest) (items []
 
 func isBucket(item *sitepb.Item) bool { return strings.HasPrefix(item.Key, bucketPrefix) }
 
-// batch returns how many of the first items fit into one call. It has either rows or buckets.
-func batch(items []*sitepb.Item) int {
+// batchSize returns how many of the first items fit into one call. It has either rows or buckets.
+func batchSize(items []*sitepb.Item) int {
 	most, size := rowsMax, 0
 	if isBucket(items[0]) {
 		most = bucketsMax

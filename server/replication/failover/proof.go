@@ -43,11 +43,11 @@ func (c *command) differs(p *proof) error {
 	return refuse("bucket %s differs at site %s (%s): 'cairn replication verify %[1]s' shows what to do. To move anyway, add --allow-differences", p.bucket.Name, c.Site, p.Proof)
 }
 
-// stepProve adds the comparison to the plan, with warnings of what it will find and of third sites.
-func (c *command) stepProve(ctx context.Context, buckets []*metapb.SysBucket) {
+// addProofStep adds the comparison to the plan, with warnings of what it will find and of third sites.
+func (c *command) addProofStep(ctx context.Context, buckets []*metapb.SysBucket) {
 	var keys []status.ReplicationGap
 	if role, _, err := c.role(ctx); err == nil { // otherwise, a later step fails
-		keys = c.lastingKeyGaps(ctx, role, buckets)
+		keys = c.persistentKeyGaps(ctx, role, buckets)
 	}
 	for _, g := range keys {
 		c.warn("The %s.", g.Text)
@@ -64,7 +64,7 @@ func (c *command) stepProve(ctx context.Context, buckets []*metapb.SysBucket) {
 		c.warn("The sites are not compared. Clients of site %s may miss versions, and see deleted ones.", c.Site)
 		return
 	}
-	c.step("Compare all versions with site %s while writes continue, and end here if any differ.", c.Site)
+	c.addStep("Compare all versions with site %s while writes continue, and end here if any differ.", c.Site)
 	c.first = func(ctx context.Context) error {
 		if len(keys) > 0 {
 			return refuse("nothing was changed, because the %s. To move anyway, add --allow-differences", keys[0].Text)
@@ -94,7 +94,7 @@ func (c *command) thirdSites(buckets []*metapb.SysBucket) (all []thirdSite) {
 // compareThird adds the third cairn sites to the result that lack something. They are no reason to keep a home here.
 func (c *command) compareThird(ctx context.Context, third []thirdSite) {
 	lacking := make([]string, len(third))
-	_ = each(third, func(i int, t thirdSite) error { // errors are results
+	_ = forEachParallel(third, func(i int, t thirdSite) error { // errors are results
 		if at, _ := replication.Split(t.destination); c.sites.store(at) != "" {
 			if report, err := c.cfg.Replication().Compare(ctx, t.bucket, t.destination, nil); err != nil || report.Lacking > 0 && !report.Behind {
 				lacking[i] = t.destination
@@ -103,7 +103,7 @@ func (c *command) compareThird(ctx context.Context, third []thirdSite) {
 		return nil
 	})
 	if lacking = slices.DeleteFunc(lacking, func(name string) bool { return name == "" }); len(lacking) > 0 {
-		c.plan.Result += fmt.Sprintf(". These destinations lack versions or cannot be compared, see 'cairn replication verify': %s", listed(lacking))
+		c.plan.Result += fmt.Sprintf(". These destinations lack versions or cannot be compared, see 'cairn replication verify': %s", joinNames(lacking))
 	}
 }
 
@@ -117,7 +117,7 @@ func (c *command) prove(ctx context.Context, buckets []*metapb.SysBucket) error 
 	if len(buckets) == 0 {
 		return nil
 	}
-	queues, err := c.scanned(ctx, buckets)
+	queues, err := c.awaitScans(ctx, buckets)
 	if err != nil {
 		return err
 	}
@@ -129,10 +129,10 @@ func (c *command) prove(ctx context.Context, buckets []*metapb.SysBucket) error 
 			}
 		}
 	}
-	if proofs, err = c.ofMembers(ctx, proofs); err != nil {
+	if proofs, err = c.memberProofs(ctx, proofs); err != nil {
 		return err
 	}
-	if err := each(proofs, func(_ int, p *proof) (err error) {
+	if err := forEachParallel(proofs, func(_ int, p *proof) (err error) {
 		if p.Proof, err = c.cfg.Replication().Prove(ctx, p.bucket.Name, p.to.destination()); err != nil {
 			return refuse("cannot compare bucket %s with site %s: %s", p.bucket.Name, c.Site, printable(site.Explain(err)))
 		}
@@ -155,12 +155,12 @@ func (c *command) prove(ctx context.Context, buckets []*metapb.SysBucket) error 
 	for _, p := range proofs {
 		c.proofs[p.bucket.Id] = p
 	}
-	return c.narrow(ctx, proofs)
+	return c.recheckDifferences(ctx, proofs)
 }
 
-// ofMembers returns one proof for each bucket: that with the destination that shares its home. A bucket may have other
-// destinations at the same site.
-func (c *command) ofMembers(ctx context.Context, proofs []*proof) (members []*proof, err error) {
+// memberProofs returns one proof for each bucket: that with the destination that shares its home. A bucket may have
+// other destinations at the same site.
+func (c *command) memberProofs(ctx context.Context, proofs []*proof) (members []*proof, err error) {
 	for len(proofs) > 0 {
 		n := 1
 		for n < len(proofs) && proofs[n].bucket == proofs[0].bucket {
@@ -168,11 +168,11 @@ func (c *command) ofMembers(ctx context.Context, proofs []*proof) (members []*pr
 		}
 		pick := 0
 		if n > 1 {
-			answers := c.exchange(ctx, c.sites, []*metapb.SysBucket{proofs[0].bucket}, c.self(), c.Site)[0]
+			responses := c.exchangeHomes(ctx, c.sites, []*metapb.SysBucket{proofs[0].bucket}, c.self(), c.Site)[0]
 			if pick = slices.IndexFunc(proofs[:n], func(p *proof) bool {
-				return slices.ContainsFunc(answers, func(a *answer) bool { return a.peer == p.to && a.GetMember() })
+				return slices.ContainsFunc(responses, func(a *peerResponse) bool { return a.peer == p.to && a.GetMember() })
 			}); pick < 0 {
-				return nil, noMember(proofs[0].bucket.Name, c.Site)
+				return nil, notMemberError(proofs[0].bucket.Name, c.Site)
 			}
 		}
 		members, proofs = append(members, proofs[pick]), proofs[n:]
@@ -180,9 +180,10 @@ func (c *command) ofMembers(ctx context.Context, proofs []*proof) (members []*pr
 	return members, nil
 }
 
-// scanned returns the queues of buckets when none has a walk or failed changes. A comparison would only find the same.
-func (c *command) scanned(ctx context.Context, buckets []*metapb.SysBucket) (queues queueSet, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.wait())
+// awaitScans returns the queues of buckets when none has a walk or failed changes. A comparison would only find the
+// same.
+func (c *command) awaitScans(ctx context.Context, buckets []*metapb.SysBucket) (queues queueSet, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 	err = await(ctx, func() (err error) {
 		if queues, err = c.queues(ctx, buckets); err != nil {
@@ -202,12 +203,12 @@ func (c *command) scanned(ctx context.Context, buckets []*metapb.SysBucket) (que
 	return queues, err
 }
 
-// narrow compares the differences again until few enough are left, and returns an error if one is not a change on its
-// way.
-func (c *command) narrow(ctx context.Context, proofs []*proof) error {
+// recheckDifferences compares the differences again until few enough are left, and returns an error if one is not a
+// change on its way.
+func (c *command) recheckDifferences(ctx context.Context, proofs []*proof) error {
 	for round := 0; ; round++ {
 		proofs = slices.DeleteFunc(proofs, func(p *proof) bool { return p.Differences() == 0 })
-		left, patience := 0, min(catchUpTime, c.wait())
+		left, timeout := 0, min(catchUpTime, c.timeout())
 		for _, p := range proofs {
 			left += p.Differences()
 		}
@@ -218,14 +219,14 @@ func (c *command) narrow(ctx context.Context, proofs []*proof) error {
 		case round == openRechecks:
 			return c.differs(proofs[0])
 		case many:
-			patience = c.wait()
+			timeout = c.timeout()
 		}
-		if err := c.catchUp(ctx, proofs, patience); err != nil && many {
+		if err := c.catchUp(ctx, proofs, timeout); err != nil && many {
 			return err
 		} else if err != nil {
 			return nil // the queues get the time of --wait after writes have stopped
 		}
-		if err := each(proofs, func(_ int, p *proof) error {
+		if err := forEachParallel(proofs, func(_ int, p *proof) error {
 			lasting, err := p.Recheck(ctx)
 			if lasting {
 				return c.differs(p)
@@ -238,8 +239,8 @@ func (c *command) narrow(ctx context.Context, proofs []*proof) error {
 }
 
 // catchUp returns nil when the earlier changes of both sites have arrived.
-func (c *command) catchUp(ctx context.Context, proofs []*proof, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (c *command) catchUp(ctx context.Context, proofs []*proof, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	buckets, goal := make([]*metapb.SysBucket, len(proofs)), c.cfg.Now()
 	for i, p := range proofs {
@@ -252,23 +253,23 @@ func (c *command) catchUp(ctx context.Context, proofs []*proof, patience time.Du
 		}
 		for _, b := range buckets {
 			if q := queues.to(c.sites, b, c.sites.store(c.Site)); q != nil && !q.Drained() && !q.CompleteUntil.After(goal) {
-				return notArrived(b, c.Site)
+				return notReplicatedError(b, c.Site)
 			}
 		}
-		return c.received(ctx, buckets)
+		return c.checkReceived(ctx, buckets)
 	})
 }
 
-// received returns nil if the site of the move has sent its own writes.
-func (c *command) received(ctx context.Context, buckets []*metapb.SysBucket) error {
-	if gaps := c.backlogs(ctx, c.sites, buckets, c.Site); len(gaps) > 0 {
+// checkReceived returns nil if the site of the move has sent its own writes.
+func (c *command) checkReceived(ctx context.Context, buckets []*metapb.SysBucket) error {
+	if gaps := c.backlogGaps(ctx, c.sites, buckets, c.Site); len(gaps) > 0 {
 		return fmt.Errorf("%s, or allow more time with --wait", gaps[0].Text)
 	}
 	return nil
 }
 
-// confirm returns nil if the proofs of closed buckets hold. Their queues must be empty.
-func (c *command) confirm(ctx context.Context, closed []*metapb.SysBucket) error {
+// confirmProofs returns nil if the proofs of closed buckets hold. Their queues must be empty.
+func (c *command) confirmProofs(ctx context.Context, closed []*metapb.SysBucket) error {
 	if c.Action != status.FailoverMove || c.AllowDifferences {
 		return nil
 	}
@@ -276,7 +277,7 @@ func (c *command) confirm(ctx context.Context, closed []*metapb.SysBucket) error
 	if err != nil {
 		return err
 	}
-	return each(closed, func(_ int, b *metapb.SysBucket) error {
+	return forEachParallel(closed, func(_ int, b *metapb.SysBucket) error {
 		p := c.proofs[b.Id]
 		if p == nil || !b.Replication.EqualVT(p.bucket.Replication) {
 			return refuse("the rules of bucket %s have changed during the comparison: repeat the command", b.Name)
@@ -285,7 +286,7 @@ func (c *command) confirm(ctx context.Context, closed []*metapb.SysBucket) error
 			return refuse("bucket %s has changed during the comparison in a way that its rules do not replicate: run 'cairn replication verify %[1]s'", b.Name)
 		}
 		if p.Differences() > 0 {
-			unsent := c.received(ctx, []*metapb.SysBucket{b})
+			unsent := c.checkReceived(ctx, []*metapb.SysBucket{b})
 			switch _, err := p.Recheck(ctx); {
 			case err != nil:
 				return err

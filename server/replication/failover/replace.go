@@ -15,9 +15,9 @@ import (
 func (c *command) mayMirror(ctx context.Context, role *roleRow) error {
 	other := role.active() && role.Peer != c.sites.store(c.Site)
 	switch {
-	case role.follows(role.Peer) && other && role.Site == c.Site:
-		return c.replaced(ctx, role)
-	case role.follows(role.Peer):
+	case role.isSecondaryOf(role.Peer) && other && role.Site == c.Site:
+		return c.replacedPeerError(ctx, role)
+	case role.isSecondaryOf(role.Peer):
 		return refuse("this store is the secondary of site %s: run the command there, or see 'cairn replication failover --help'", role.Site)
 	case other && role.Site != c.Site:
 		return refuse("this store is the primary of site %s, and can have only one secondary: run 'cairn replication mirror --stop' first", role.Site)
@@ -30,7 +30,7 @@ func (c *command) mayMirror(ctx context.Context, role *roleRow) error {
 	if i := slices.IndexFunc(buckets, func(b *metapb.SysBucket) bool { return b.Home.GetStore() == role.Peer }); i >= 0 {
 		return refuse("the old store of site %s is the home of bucket %s: run 'cairn replication failover --force' first", role.Site, buckets[i].Name)
 	}
-	c.step("Stop replicating with the store that site %s was before.", c.Site)
+	c.addStep("Stop replicating with the store that site %s was before.", c.Site)
 	return err
 }
 

@@ -41,12 +41,12 @@ type stateRow struct {
 
 func (r *roleRow) active() bool { return r.Primary != "" }
 
-// follows reports whether this store is the secondary of a store.
-func (r *roleRow) follows(store string) bool {
+// isSecondaryOf reports whether this store is the secondary of a store.
+func (r *roleRow) isSecondaryOf(store string) bool {
 	return r.active() && r.Primary == r.Peer && r.Peer == store
 }
 
-func (r *roleRow) wire() *sitepb.Role {
+func (r *roleRow) toProto() *sitepb.Role {
 	return &sitepb.Role{Number: r.Number, Primary: r.Primary, Versioning: r.Versioning}
 }
 
@@ -57,7 +57,7 @@ func (r *roleRow) below(other *sitepb.Role) bool {
 // readOnly returns why this store rejects changes of what is replicated, or "".
 func (r *roleRow) readOnly() string {
 	switch {
-	case r.follows(r.Peer):
+	case r.isSecondaryOf(r.Peer):
 		return "this store is a secondary: change users, permissions and buckets at its primary, site " + r.Site
 	case r.Moving:
 		return "a failover to site " + r.Site + " is in progress: change users, permissions and buckets there when it is complete"
@@ -105,7 +105,7 @@ func (s *Service) changeRole(ctx context.Context, fn func(*roleRow) error) (role
 
 // changeState is like changeRole, for the state. fn must not change the role.
 func (s *Service) changeState(ctx context.Context, fn func(*roleRow, *stateRow) error) error {
-	return rows.Change(ctx, quiet{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+	return rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
 		role, state, err := readRole(t)
 		if err == nil {
 			err = fn(role, state)
@@ -125,7 +125,7 @@ func (s *Service) adoptRole(ctx context.Context, from string, theirs *sitepb.Rol
 			return nil
 		}
 		if p := theirs.Primary; theirs.Number > numberMax || p != "" && p != from && p != s.self() {
-			return malformed()
+			return malformedError()
 		}
 		stepsDown = r.Primary == s.self() && theirs.Primary == from
 		r.Number, r.Primary, r.Versioning, r.Moving = theirs.Number, theirs.Primary, theirs.Versioning, false
@@ -139,52 +139,52 @@ func (s *Service) adoptRole(ctx context.Context, from string, theirs *sitepb.Rol
 
 // contact exchanges roles with the other store, and reports whether both have the same settings.
 func (s *Service) contact(ctx context.Context, role *roleRow) (now *roleRow, equal bool, err error) {
-	met, err := s.meetPeer(ctx, role, push{})
+	met, err := s.contactAfterPush(ctx, role, push{})
 	return cmp.Or(met.role, role), met.equal, err
 }
 
 // push identifies the calls "apply" that have sent everything as of a count of configuration changes.
 type push struct{ ticket, config uint64 }
 
-// meeting is the result of a contact.
-type meeting struct {
+type contactResult struct {
 	role             *roleRow
 	equal, remembers bool // see sitepb.Fence for the second one
 }
 
-// meetPeer is contact after a push, which may be empty. If the other store has gone back in time, this one takes over.
-func (s *Service) meetPeer(ctx context.Context, role *roleRow, sent push) (meeting, error) {
+// contactAfterPush is contact after a push, which may be empty. If the other store has gone back in time, this one
+// takes over.
+func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push) (contactResult, error) {
 	sum, err := s.summary(ctx)
 	if err != nil {
-		return meeting{}, err
+		return contactResult{}, err
 	}
-	in, out := &sitepb.RoleRequest{Store: s.self(), Role: role.wire(), Hash: sum.hash, Config: cmp.Or(sent.config, sum.config), Ticket: sent.ticket}, &sitepb.RoleResponse{}
-	reply, err := s.ask(ctx, role.Site, sitepb.CallRole, in, out)
+	in, out := &sitepb.RoleRequest{Store: s.self(), Role: role.toProto(), Hash: sum.hash, Config: cmp.Or(sent.config, sum.config), Ticket: sent.ticket}, &sitepb.RoleResponse{}
+	reply, err := s.callWithFence(ctx, role.Site, sitepb.CallRole, in, out)
 	switch {
 	case err != nil:
-		return meeting{}, err
+		return contactResult{}, err
 	case out.Store != role.Peer:
-		return meeting{}, s.replaced(ctx, role)
+		return contactResult{}, s.replacedPeerError(ctx, role)
 	case out.Role == nil:
-		return meeting{}, refuse("site %s does not replicate with this store: run 'cairn replication mirror %s' on the primary, or 'cairn replication mirror --stop' here", role.Site, role.Site)
+		return contactResult{}, refuse("site %s does not replicate with this store: run 'cairn replication mirror %s' on the primary, or 'cairn replication mirror --stop' here", role.Site, role.Site)
 	}
 	now, err := s.adoptRole(ctx, out.Store, out.Role)
 	if err == nil && reply.GetYields() && now.active() {
 		now, err = s.takeOver(ctx, now)
 	}
 	if err != nil {
-		return meeting{}, err
+		return contactResult{}, err
 	}
-	return meeting{now, string(sum.hash) == string(out.Hash), reply.GetRemembers()}, nil
+	return contactResult{now, string(sum.hash) == string(out.Hash), reply.GetRemembers()}, nil
 }
 
-// replaced returns the error for a site whose endpoint leads to another store than the peer.
-func (s *Service) replaced(ctx context.Context, role *roleRow) error {
+// replacedPeerError returns the error for a site whose endpoint leads to another store than the peer.
+func (s *Service) replacedPeerError(ctx context.Context, role *roleRow) error {
 	next := "run 'cairn replication mirror " + role.Site + "' here"
 	if role.Primary != s.self() {
 		next = "run 'cairn replication failover --force' and then 'cairn replication mirror " + role.Site + "' here"
 	}
-	if d, err := s.cfg.Sites.List(ctx); err == nil && directory(d).store(role.Site) == role.Peer {
+	if d, err := s.cfg.Sites.List(ctx); err == nil && siteDirectory(d).store(role.Site) == role.Peer {
 		next = "register it with --replace, and " + next
 	}
 	return fmt.Errorf("site %s is another store now: to fill it with the data of this one, %s. If the old store still exists, correct the endpoint instead", role.Site, next)
@@ -197,7 +197,7 @@ func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitep
 		return out, err
 	}
 	sum, err := s.summary(ctx)
-	if out.Role, out.Hash = role.wire(), sum.hash; err != nil || !role.follows(in.Store) {
+	if out.Role, out.Hash = role.toProto(), sum.hash; err != nil || !role.isSecondaryOf(in.Store) {
 		return out, err
 	}
 	equal := string(out.Hash) == string(in.Hash)

@@ -29,7 +29,7 @@ func (s *Service) serveJoin(ctx context.Context, in *sitepb.JoinRequest) (*sitep
 	if err != nil {
 		return nil, err
 	}
-	at := directory(all).name(in.Store)
+	at := siteDirectory(all).name(in.Store)
 	if at == "" || in.Store == s.self() {
 		return nil, refuse("the primary is not registered there: register it with its root credentials, see 'cairn site add --help'")
 	}
@@ -48,11 +48,11 @@ func (s *Service) serveJoin(ctx context.Context, in *sitepb.JoinRequest) (*sitep
 	}
 	role, err := s.changeRole(ctx, func(r *roleRow) error {
 		switch {
-		case r.active() && !r.follows(in.Store):
+		case r.active() && !r.isSecondaryOf(in.Store):
 			return refuse("it already replicates as a whole with its site %s. To replace that site with this store, run 'cairn replication mirror %[1]s' there. To discard its users, run 'cairn replication mirror --stop' there first", r.Site)
 		case in.Role == nil:
 		case in.Role.Primary != in.Store || in.Role.Number > numberMax || !r.below(in.Role):
-			return malformed()
+			return malformedError()
 		default:
 			*r = roleRow{Site: at, Peer: in.Store, Number: in.Role.Number, Primary: in.Store, Versioning: in.Role.Versioning}
 		}
@@ -61,17 +61,17 @@ func (s *Service) serveJoin(ctx context.Context, in *sitepb.JoinRequest) (*sitep
 	if err != nil {
 		return nil, err
 	}
-	out.Role = role.wire()
+	out.Role = role.toProto()
 	for _, a := range s.cfg.Accounts {
 		out.Accounts = append(out.Accounts, a.ID)
 	}
 	if in.Role == nil {
 		return out, nil
 	}
-	return out, each(in.Merges, func(_ int, item *sitepb.Item) error {
+	return out, forEachParallel(in.Merges, func(_ int, item *sitepb.Item) error {
 		b, err := s.bucket(ctx, item.Key)
 		if err == nil {
-			err = s.mark(ctx, b, string(item.Value))
+			err = s.markMirrored(ctx, b, string(item.Value))
 		}
 		return unlessDeleted(err)
 	})
@@ -86,7 +86,7 @@ func (s *Service) join(ctx context.Context, at string, in *sitepb.JoinRequest) (
 	in.Store, in.AccessKey = s.self(), there.AccessKey
 	out := &sitepb.JoinResponse{}
 	if err = s.call(ctx, at, sitepb.CallJoin, in, out); err == nil && out.Store != there.Store {
-		err = otherStore(at)
+		err = wrongStoreError(at)
 	}
 	return out, err
 }
@@ -95,7 +95,7 @@ func (s *Service) serveItems(ctx context.Context, in *sitepb.ItemsRequest) (*sit
 	out := &sitepb.ItemsResponse{}
 	if !in.Plan && in.After == "" {
 		if err := s.changeState(ctx, func(role *roleRow, state *stateRow) error {
-			if !role.follows(in.Store) {
+			if !role.isSecondaryOf(in.Store) {
 				return notSecondary()
 			}
 			state.Ticket++
@@ -135,8 +135,8 @@ func (s *Service) serveItems(ctx context.Context, in *sitepb.ItemsRequest) (*sit
 }
 
 func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sitepb.ApplyResponse, error) {
-	if len(in.Items) == 0 || batch(in.Items) != len(in.Items) {
-		return nil, malformed()
+	if len(in.Items) == 0 || batchSize(in.Items) != len(in.Items) {
+		return nil, malformedError()
 	}
 	with, err := s.cfg.Identities.IdentityKey(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 		switch role, state, err = readRole(t); {
 		case err != nil:
 			return err
-		case !role.follows(in.Store):
+		case !role.isSecondaryOf(in.Store):
 			return notSecondary()
 		case state.Ticket != in.Ticket:
 			return refuse("a later comparison has begun")
@@ -172,7 +172,7 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 	if err != nil {
 		return nil, err
 	}
-	return out, each(in.Items, func(i int, item *sitepb.Item) error {
+	return out, forEachParallel(in.Items, func(i int, item *sitepb.Item) error {
 		name := strings.TrimPrefix(item.Key, bucketPrefix)
 		if err := s.applyBucket(ctx, d, role, name, item); err != nil {
 			out.Problems[i] = "bucket " + name + " does not replicate: " + err.Error()
@@ -182,14 +182,14 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 }
 
 // applyBucket creates, changes or deletes a bucket as the primary has it.
-func (s *Service) applyBucket(ctx context.Context, d directory, role *roleRow, name string, item *sitepb.Item) error {
+func (s *Service) applyBucket(ctx context.Context, d siteDirectory, role *roleRow, name string, item *sitepb.Item) error {
 	want := &metapb.SysBucket{}
 	if len(item.Value) > 0 && (want.UnmarshalVT(item.Value) != nil || want.Name != name || originOf(want) == "" || item.Home.GetStore() == "") {
-		return malformed()
+		return malformedError()
 	}
 	b, err := s.bucket(ctx, name)
 	if err == nil && originOf(b) != "" && originOf(b) != originOf(want) {
-		if err := s.drop(ctx, b); err != nil {
+		if err := s.dropBucket(ctx, b); err != nil {
 			return err
 		}
 		b, err = s.bucket(ctx, name)
@@ -210,20 +210,20 @@ func (s *Service) applyBucket(ctx context.Context, d directory, role *roleRow, n
 	case originOf(b) != originOf(want):
 		return refuse("the secondary has another bucket of this name, which may have the only copy of its objects: merge both by repeating 'cairn replication mirror'")
 	}
-	if err := mergeable(want, b); err != nil {
+	if err := checkMergeable(want, b); err != nil {
 		return err
 	}
-	if err := s.configure(ctx, b, want); err != nil {
+	if err := s.configureBucket(ctx, b, want); err != nil {
 		return err
 	}
-	if b, err = s.adopt(ctx, d, name, item.Home); err != nil {
+	if b, err = s.adoptHome(ctx, d, name, item.Home); err != nil {
 		return err
 	}
 	return s.addRule(ctx, b, role.Site)
 }
 
-// mergeable returns an error if a bucket of the secondary can never get the settings of the primary's.
-func mergeable(primary, secondary *metapb.SysBucket) error {
+// checkMergeable returns an error if a bucket of the secondary can never get the settings of the primary's.
+func checkMergeable(primary, secondary *metapb.SysBucket) error {
 	switch {
 	case primary.Owner != secondary.Owner:
 		return refuse("the secondary's bucket of this name belongs to another account, and may have the only copy of its objects: keep it until another bucket has all its versions, and only then free the name")
@@ -233,14 +233,14 @@ func mergeable(primary, secondary *metapb.SysBucket) error {
 	return nil
 }
 
-// drop deletes a bucket that the primary does not have. If it contains anything, it becomes a local bucket instead:
-// the primary may have lost it, or never have received it before a forced failover.
-func (s *Service) drop(ctx context.Context, b *metapb.SysBucket) error {
+// dropBucket deletes a bucket that the primary does not have. If it contains anything, it becomes a local bucket
+// instead: the primary may have lost it, or never have received it before a forced failover.
+func (s *Service) dropBucket(ctx context.Context, b *metapb.SysBucket) error {
 	err := s.cfg.Objects.DeleteBucket(ctx, objects.Internal(b.Owner), b.Name)
 	if !errs.Is(err, errs.BucketNotEmpty) {
 		return err
 	}
-	if err := s.release(ctx, b); err != nil {
+	if err := s.detachBucket(ctx, b); err != nil {
 		return err
 	}
 	// It may have had only queued deletes, which the primary no longer takes.
@@ -251,8 +251,8 @@ func (s *Service) drop(ctx context.Context, b *metapb.SysBucket) error {
 	return nil
 }
 
-// configure gives a bucket the replicated settings of want.
-func (s *Service) configure(ctx context.Context, b, want *metapb.SysBucket) error {
+// configureBucket gives a bucket the replicated settings of want.
+func (s *Service) configureBucket(ctx context.Context, b, want *metapb.SysBucket) error {
 	op := &metapb.SetBucketConfigOp{
 		Versioning: metapb.Versioning_VERSIONING_ENABLED, Tags: &metapb.Tags{Tags: want.Tags}, PublicAccessBlock: &metapb.SetPublicAccessBlock{Block: want.PublicAccessBlock},
 		OwnershipControls: &metapb.SetOwnershipControls{Deleted: want.NoOwnershipControls, Ownership: want.Ownership}, Acl: &metapb.SetACL{Acl: want.Acl},
@@ -264,12 +264,12 @@ func (s *Service) configure(ctx context.Context, b, want *metapb.SysBucket) erro
 		op.Lock = cmp.Or(want.DefaultLock, &metapb.BucketLock{})
 	}
 	ops := []*metapb.SetBucketConfigOp{op}
-	for _, have := range replicated(b).Settings {
+	for _, have := range replicatedFields(b).Settings {
 		if settingOf(want, have.Name) == nil {
 			ops = append(ops, &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: have.Name, Remove: true}})
 		}
 	}
-	for _, setting := range replicated(want).Settings {
+	for _, setting := range replicatedFields(want).Settings {
 		if !setting.EqualVT(settingOf(b, setting.Name)) {
 			ops = append(ops, &metapb.SetBucketConfigOp{Setting: &metapb.SetSetting{Name: setting.Name, Value: setting.Value}})
 		}

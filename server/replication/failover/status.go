@@ -31,10 +31,10 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 		if store == "" {
 			continue
 		}
-		h := status.Home{Bucket: b.Name, Here: store == s.self(), Moving: s.closing(b)}
+		h := status.Home{Bucket: b.Name, Here: store == s.self(), Moving: s.isMoving(b)}
 		if !h.Here {
-			h.Site = directory(d).title(store)
-			if h.CompleteUntil, err = s.arrived(ctx, b); err != nil {
+			h.Site = siteDirectory(d).displayName(store)
+			if h.CompleteUntil, err = s.replicatedUntil(ctx, b); err != nil {
 				return out, err
 			}
 		}
@@ -48,15 +48,15 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 	return out, err
 }
 
-// Troubles is like Status for all buckets, but cheap: it has only the homes that are moving, and no local buckets.
-func (s *Service) Troubles(ctx context.Context) (out status.Homes, err error) {
+// ProblemStatus is like Status for all buckets, but cheap: it has only the homes that are moving, and no local buckets.
+func (s *Service) ProblemStatus(ctx context.Context) (out status.Homes, err error) {
 	if d, err := s.cfg.Sites.List(ctx); err != nil || len(d) == 0 {
 		return out, err
 	}
 	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 		out.Homes = nil
 		return s.eachListed(r, func(b *metapb.SysBucket) error {
-			if s.closing(b) && len(out.Homes) < listedMax {
+			if s.isMoving(b) && len(out.Homes) < listedMax {
 				out.Homes = append(out.Homes, status.Home{Bucket: b.Name, Here: true, Moving: true})
 			}
 			return nil

@@ -16,8 +16,8 @@ import (
 	"cairn/storage/errs"
 )
 
-// test tests a destination of a bucket for its enabled rules.
-func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
+// testDestination tests a destination of a bucket for its enabled rules.
+func (s *Service) testDestination(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
 	to, err := s.open(ctx, b, destination)
 	if err != nil {
 		return nil, err
@@ -40,11 +40,12 @@ func (s *Service) test(ctx context.Context, b *metapb.SysBucket, destination str
 	case state.TimeMs != 0 && ahead > 0:
 		return nil, fmt.Errorf("a clock of this store was ahead, and its versions are dated in the future: check the clocks of all nodes. Replication continues by itself in %s", ahead.Truncate(time.Minute)+time.Minute)
 	}
-	return state, s.check(ctx, src, state)
+	return state, s.checkDestinationState(ctx, src, state)
 }
 
-// check returns an error if the state of a destination shows that its acknowledgements do not count. state may be nil.
-func (s *Service) check(ctx context.Context, src *Source, state *sitepb.BucketState) error {
+// checkDestinationState returns an error if the state of a destination shows that its acknowledgements do not count.
+// state may be nil.
+func (s *Service) checkDestinationState(ctx context.Context, src *Source, state *sitepb.BucketState) error {
 	if state.GetStore() == src.Store {
 		return errors.New("the site's endpoint leads to this same store: register the site again with the other store's endpoint")
 	}
@@ -70,7 +71,7 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 				continue
 			}
 		}
-		if _, err := s.test(ctx, b, destination, rules); err != nil {
+		if _, err := s.testDestination(ctx, b, destination, rules); err != nil {
 			return errs.Newf(errs.InvalidArgument, "replication", bucket, "destination %s: %s", destination, errorText(err))
 		}
 	}

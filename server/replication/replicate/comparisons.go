@@ -22,12 +22,12 @@ import (
 const comparisonsPrefix = "comparisons/"
 
 const (
-	compareEvery = 30 * 24 * time.Hour
-	// compareAgain is the pause after a comparison that failed or found something lacking, so that their condition ends by
-	// itself after a repair.
-	compareAgain    = 24 * time.Hour
-	compareLook     = 10 * time.Minute
-	comparisonsPage = 1000
+	compareInterval = 30 * 24 * time.Hour
+	// compareRetryInterval is the pause after a comparison that failed or found something lacking, so that their condition
+	// ends by itself after a repair.
+	compareRetryInterval = 24 * time.Hour
+	comparePollInterval  = 10 * time.Minute
+	comparisonsPage      = 1000
 )
 
 func comparisonKey(b *metapb.SysBucket, destination string) string {
@@ -105,14 +105,14 @@ func (s *Service) Compare(ctx context.Context, bucket, destination string, progr
 		if err != nil {
 			return report, err
 		}
-		report.Behind = explains(before, after, destination, report.Lacking)
+		report.Behind = queuesExplain(before, after, destination, report.Lacking)
 	}
 	result := &status.ReplicationComparison{At: s.cfg.Now().UTC().Truncate(time.Second), Compared: report.Compared, Differing: report.Differing, Lacking: report.Lacking, Behind: report.Behind}
 	return report, rows.Change(ctx, s.cfg.Meta, "replication", func(t *rows.Tx) error { return t.Put(comparisonKey(b, destination), result) })
 }
 
-// explains reports whether the queues, before and after a comparison, could account for its differences.
-func explains(before, after []status.Replication, destination string, differing uint64) bool {
+// queuesExplain reports whether the queues, before and after a comparison, could account for its differences.
+func queuesExplain(before, after []status.Replication, destination string, differing uint64) bool {
 	var queued uint64
 	for _, r := range slices.Concat(before, after) {
 		if r.Destination() != destination {
@@ -130,7 +130,7 @@ func explains(before, after []status.Replication, destination string, differing 
 // comparison only while here returns true, which it should on one node of the store.
 func (s *Service) CompareMonthly(ctx context.Context, here func() bool) {
 	failed := map[string]time.Time{} // by the keys of comparisons
-	for retry.Sleep(ctx, pulse.After(compareLook)) {
+	for retry.Sleep(ctx, pulse.After(comparePollInterval)) {
 		if !here() {
 			worker.Report(ctx, nil)
 			continue
@@ -152,7 +152,7 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 		return err
 	}
 	for key, at := range failed {
-		if time.Since(at) >= compareAgain {
+		if time.Since(at) >= compareRetryInterval {
 			delete(failed, key)
 		}
 	}
@@ -166,7 +166,7 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 		}
 		key := comparisonKey(b, r.Destination())
 		delete(gone, key)
-		if _, wait := failed[key]; wait || !due(&r, time.UnixMilli(b.CreatedMs), s.cfg.Now()) || !here() {
+		if _, wait := failed[key]; wait || !isComparisonDue(&r, time.UnixMilli(b.CreatedMs), s.cfg.Now()) || !here() {
 			continue
 		}
 		report, err := s.Compare(ctx, r.Bucket, r.Destination(), nil)
@@ -188,17 +188,17 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 	return nil
 }
 
-// due reports whether a destination is to be compared now. One that is known to be incomplete waits.
-func due(r *status.Replication, created, now time.Time) bool {
+// isComparisonDue reports whether a destination is to be compared now. One that is known to be incomplete waits.
+func isComparisonDue(r *status.Replication, created, now time.Time) bool {
 	switch c := r.Comparison; {
 	case r.Paused || r.WriteBack || r.Error != "" || r.Walking || r.Importing:
 		return false
 	case c == nil:
-		return now.Sub(created) >= compareEvery
+		return now.Sub(created) >= compareInterval
 	case c.Lacking > 0:
-		return now.Sub(c.At) >= compareAgain
+		return now.Sub(c.At) >= compareRetryInterval
 	default:
-		return now.Sub(c.At) >= compareEvery
+		return now.Sub(c.At) >= compareInterval
 	}
 }
 

@@ -37,7 +37,7 @@ type Planner interface {
 // Change is an entry of a queue.
 type Change struct {
 	*metapb.QueueEntry
-	// Quick means that the change is in the lane of small versions, where Send must not wait for a large one: see
+	// Quick means that the change is in the pool of small versions, where Send must not wait for a large one: see
 	// ErrLarge.
 	Quick bool
 	Err   error // the result
@@ -46,7 +46,7 @@ type Change struct {
 }
 
 // ErrLarge is the result of a quick change that depends on the transfer of a large version. The change is sent again
-// outside of its lane.
+// outside of its pool.
 var ErrLarge = errors.New("it waits for a large version of the same key")
 
 // Page contains all rows of a bucket after one position and through another one; nil is the bucket's start or end.

@@ -13,7 +13,7 @@ import (
 
 // CheckEndpoint returns InvalidState if the rules for some destinations would destroy objects at a site's new endpoint.
 func (s *Service) CheckEndpoint(ctx context.Context, at site.Site, destinations []status.Replication) error {
-	link, err := s.cfg.Sites.Try(at)
+	link, err := s.cfg.Sites.TemporaryLink(at)
 	if err != nil {
 		return err
 	}
@@ -35,9 +35,9 @@ func (s *Service) CheckEndpoint(ctx context.Context, at site.Site, destinations 
 	return nil
 }
 
-// Refill forgets the last comparison of a destination that has a new endpoint, and sends it the existing objects if its
-// rules include them.
-func (s *Service) Refill(ctx context.Context, r *status.Replication) error {
+// ResetDestination forgets the last comparison of a destination that has a new endpoint, and sends it the existing
+// objects if its rules include them.
+func (s *Service) ResetDestination(ctx context.Context, r *status.Replication) error {
 	b, err := s.bucket(ctx, 0, r.Bucket)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ type keyLocks struct {
 
 type lockedKey struct{ destination, key string }
 
-// KeyLock is the right to send one key to one destination, among all lanes and ranges of a node.
+// KeyLock is the right to send one key to one destination, among all pools and ranges of a node.
 type KeyLock struct {
 	locks *keyLocks
 	key   lockedKey
@@ -62,8 +62,8 @@ func (k *keyLocks) take(l *KeyLock) *KeyLock {
 	return k.held[l.key]
 }
 
-// Large announces a large transfer to those that wait for the key.
-func (l *KeyLock) Large() { l.once.Do(func() { close(l.large) }) }
+// MarkLarge announces a large transfer to those that wait for the key.
+func (l *KeyLock) MarkLarge() { l.once.Do(func() { close(l.large) }) }
 
 // Unlock releases the key.
 func (l *KeyLock) Unlock() {
@@ -73,8 +73,8 @@ func (l *KeyLock) Unlock() {
 	close(l.done)
 }
 
-// Large reports whether a version of this size is too large for the lane of small versions.
-func Large(size uint64) bool { return size > smallBytesMax }
+// IsLarge reports whether a version of this size is too large for the pool of small versions.
+func IsLarge(size uint64) bool { return size > smallBytesMax }
 
 // Rules returns the bucket's rules as the range of a key has them. They are read-only.
 func (s *Source) Rules(ctx context.Context, key []byte) (rules *metapb.ReplicationConfig, err error) {

@@ -55,7 +55,7 @@ func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket,
 	case first.Detail == sitepb.Detail_DETAIL_BASIC:
 		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The site of %s runs an older release, which reports no dates. The list assumes the worst for both sites.", destination))
 	}
-	m := &merge{plan: plan, both: both, undated: first.Detail == sitepb.Detail_DETAIL_BASIC}
+	m := &mergePlanner{plan: plan, both: both, undated: first.Detail == sitepb.Detail_DETAIL_BASIC}
 	m.sides[0].bucket = bucket
 	m.sides[1].site, m.sides[1].bucket = replication.Split(destination)
 	return m.run(ctx, s.source(b, destination), call)
@@ -88,24 +88,24 @@ func (s *Service) planCopiesAt(ctx context.Context, plan *status.MergePlan, b *m
 	})
 }
 
-// merge follows the versions of two buckets, one key after another.
-type merge struct {
+// mergePlanner follows the versions of two buckets, one key after another.
+type mergePlanner struct {
 	plan    *status.MergePlan
 	both    bool
 	undated bool
 	key     []byte
-	sides   [2]side // this store, and the other one
+	sides   [2]mergeSide // this store, and the other one
 }
 
-// side is what a site has of a key, and what it will get.
-type side struct {
+// mergeSide is what a site has of a key, and what it will get.
+type mergeSide struct {
 	site, bucket      string
 	current, null     *sitepb.Digest
 	newest, otherNull *sitepb.Digest // of the versions that it gets
 	lock, acl, tags   bool           // it gets a later change of these for a version that it has
 }
 
-func (m *merge) run(ctx context.Context, src *Source, call CompareCall) error {
+func (m *mergePlanner) run(ctx context.Context, src *Source, call CompareCall) error {
 	for after, more := (*metapb.VersionPos)(nil), true; more; {
 		rows, further, err := src.Rows(ctx, after, nil, pageRows)
 		if err != nil {
@@ -120,7 +120,7 @@ func (m *merge) run(ctx context.Context, src *Source, call CompareCall) error {
 			return nil
 		}
 		after = in.Through
-		pairs := &pairing{}
+		pairs := &digestMatcher{}
 		if pairs.mine, err = src.objects.Digests(ctx, src.Bucket, src.Name, rows, in.Detail); err != nil {
 			return err
 		}
@@ -146,7 +146,7 @@ func (m *merge) run(ctx context.Context, src *Source, call CompareCall) error {
 }
 
 // add takes the next position, at which one of the sites may have nothing. sent means that a rule selects mine.
-func (m *merge) add(mine, theirs *sitepb.Digest, sent bool) {
+func (m *mergePlanner) add(mine, theirs *sitepb.Digest, sent bool) {
 	if key := cmp.Or(mine, theirs).Key; !bytes.Equal(key, m.key) {
 		m.endKey()
 		m.key = key
@@ -166,7 +166,7 @@ func (m *merge) add(mine, theirs *sitepb.Digest, sent bool) {
 
 // update notes which properties of a version the other site has changed later. unknown means that it does not report
 // when.
-func (s *side) update(own, other *sitepb.Digest, unknown bool) {
+func (s *mergeSide) update(own, other *sitepb.Digest, unknown bool) {
 	// Equal hashes of ACLs prove nothing: a bucket that ignores ACLs has none, and a merge may change that setting.
 	s.acl = s.acl || unknown || other.AclAt > own.AclAt
 	if !bytes.Equal(own.Properties, other.Properties) {
@@ -176,7 +176,7 @@ func (s *side) update(own, other *sitepb.Digest, unknown bool) {
 	s.lock = s.lock || other.RetentionAt > own.RetentionAt // the hash does not cover a default retention
 }
 
-func (s *side) add(own, other *sitepb.Digest, gets bool) {
+func (s *mergeSide) add(own, other *sitepb.Digest, gets bool) {
 	if own != nil && !own.Removed {
 		if s.current = cmp.Or(s.current, own); own.NullVersion {
 			s.null = own
@@ -192,11 +192,11 @@ func (s *side) add(own, other *sitepb.Digest, gets bool) {
 	}
 }
 
-// counted reports whether a version is from before format 3, so that its date decides about its position.
-func counted(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storage.CounterLimit }
+// hasLegacyNumber reports whether a version is from before format 3, so that its date decides about its position.
+func hasLegacyNumber(d *sitepb.Digest) bool { return storage.Seq(d.Seq) < storage.CounterLimit }
 
-// later reports whether a version is above another one after the merge.
-func later(a, b *sitepb.Digest) bool {
+// isNewer reports whether a version is above another one after the merge.
+func isNewer(a, b *sitepb.Digest) bool {
 	return rangestate.Rank(a.Seq, a.ModifiedMs) > rangestate.Rank(b.Seq, b.ModifiedMs)
 }
 
@@ -206,56 +206,56 @@ func laterDate(a, b *sitepb.Digest) bool {
 }
 
 // endKey adds the effects on the present key to the plan.
-func (m *merge) endKey() {
+func (m *mergePlanner) endKey() {
 	for i := range m.sides {
 		s := &m.sides[i]
 		if s.current != nil {
-			m.judge(s)
+			m.classifyKey(s)
 		}
 		if s.lock {
-			m.list(s, status.MergeLock)
+			m.recordEffect(s, status.MergeLock)
 		}
 		if s.acl {
-			m.list(s, status.MergeACL)
+			m.recordEffect(s, status.MergeACL)
 		}
 		if s.tags {
-			m.list(s, status.MergeTags)
+			m.recordEffect(s, status.MergeTags)
 		}
-		*s = side{site: s.site, bucket: s.bucket}
+		*s = mergeSide{site: s.site, bucket: s.bucket}
 	}
 }
 
-func (m *merge) judge(s *side) {
+func (m *mergePlanner) classifyKey(s *mergeSide) {
 	same := func(a, b *sitepb.Digest) bool {
 		return !m.undated && a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
 	}
 	next := s.current
 	if null := s.otherNull; null != nil && (s.null == nil || m.undated || laterDate(null, s.null)) {
 		if s.null != nil && !s.null.DeleteMarker && !same(null, s.null) {
-			m.list(s, status.MergeLost)
+			m.recordEffect(s, status.MergeLost)
 			return
 		}
-		if s.null == next || m.undated || later(null, next) {
+		if s.null == next || m.undated || isNewer(null, next) {
 			next = null
 		}
 	}
-	if s.newest != nil && (later(s.newest, next) || m.undated && (counted(next) || counted(s.newest))) {
+	if s.newest != nil && (isNewer(s.newest, next) || m.undated && (hasLegacyNumber(next) || hasLegacyNumber(s.newest))) {
 		next = s.newest
 	}
 	switch {
 	case next == s.current || next.DeleteMarker && s.current.DeleteMarker:
 	case same(next, s.current):
-		m.list(s, status.MergeSame)
+		m.recordEffect(s, status.MergeSame)
 	case next.DeleteMarker:
-		m.list(s, status.MergeHidden)
+		m.recordEffect(s, status.MergeHidden)
 	case s.current.DeleteMarker:
-		m.list(s, status.MergeReturns)
+		m.recordEffect(s, status.MergeReturns)
 	default:
-		m.list(s, status.MergeReplaced)
+		m.recordEffect(s, status.MergeReplaced)
 	}
 }
 
-func (m *merge) list(s *side, effect string) {
+func (m *mergePlanner) recordEffect(s *mergeSide, effect string) {
 	addEffect(m.plan, status.MergedKey{Bucket: s.bucket, Key: string(m.key), Site: s.site, Effect: effect})
 }
 

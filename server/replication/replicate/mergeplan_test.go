@@ -25,7 +25,7 @@ func TestMergePlanOrdersOldVersionsByDate(t *testing.T) {
 		"same version":            {positions: [][2]*sitepb.Digest{{version(3, monday), version(3, monday)}}},
 		"site reports no dates":   {positions: [][2]*sitepb.Digest{{nil, version(31, 0)}, {version(3, tuesday), nil}}, undated: true, want: []string{"", "east"}},
 	} {
-		m := &merge{plan: &status.MergePlan{}, both: true, undated: c.undated}
+		m := &mergePlanner{plan: &status.MergePlan{}, both: true, undated: c.undated}
 		m.sides[1].site = "east"
 		for _, at := range c.positions {
 			m.add(at[0], at[1], true)

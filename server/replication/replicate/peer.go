@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	readsAtOnce = 8 // versions of a batch
-	readsMin    = 8 // versions that are read one after another
-	partsAtOnce = 4 // of one multipart object
+	readConcurrency = 8 // versions of a batch
+	readsMin        = 8 // versions that are read one after another
+	partConcurrency = 4 // of one multipart object
 )
 
 // peer is a bucket of another cairn store.
@@ -108,7 +108,7 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 	}
 	// A goroutine for each version would spend as much on growing its stack as on reading.
 	var reads sync.WaitGroup
-	for some := range slices.Chunk(all, max(readsMin, (len(all)+readsAtOnce-1)/readsAtOnce)) {
+	for some := range slices.Chunk(all, max(readsMin, (len(all)+readConcurrency-1)/readConcurrency)) {
 		reads.Go(func() {
 			for _, t := range some {
 				t.open(ctx, src)
@@ -231,7 +231,7 @@ func (p peer) sendParts(ctx context.Context, t *transfer) error {
 		there[n] = true
 	}
 	sends, sending := errgroup.WithContext(ctx)
-	sends.SetLimit(partsAtOnce)
+	sends.SetLimit(partConcurrency)
 	var next int64
 	for _, part := range parts {
 		off, size := next, int64(part.Size)

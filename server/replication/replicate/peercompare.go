@@ -30,8 +30,8 @@ func (p peer) compare(ctx context.Context, in *sitepb.CompareRequest) (*sitepb.C
 	return out, p.link.Call(ctx, &site.Call{Bucket: p.bucket, Name: sitepb.CallCompare, In: in, Out: out})
 }
 
-// pairing pairs a page of this site's digests with those of another site.
-type pairing struct {
+// digestMatcher pairs a page of this site's digests with those of another site.
+type digestMatcher struct {
 	mine []*sitepb.Digest
 	// pair is called for each position that one of the sites has, in their order. i is an index in mine, or -1. It returns
 	// whether it wants the positions after the last of mine.
@@ -40,7 +40,7 @@ type pairing struct {
 }
 
 // run calls pair, unless the other site's page has the hash in the request.
-func (p *pairing) run(ctx context.Context, call CompareCall, in *sitepb.CompareRequest) (equal bool, err error) {
+func (p *digestMatcher) run(ctx context.Context, call CompareCall, in *sitepb.CompareRequest) (equal bool, err error) {
 	next, wanted := 0, true
 	for more := true; more; {
 		if p.last, err = call(ctx, in); err != nil {
@@ -79,7 +79,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	if page.Exact {
 		in.Detail = sitepb.Detail_DETAIL_EXACT
 	}
-	pairs := &pairing{}
+	pairs := &digestMatcher{}
 	if pairs.mine, err = src.objects.Digests(ctx, src.Bucket, src.Name, page.Rows, in.Detail); err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 			page.otherKeys[i] = keyPair{mine.KmsKey, theirs.GetKmsKey()}
 		}
 		if theirs != nil {
-			excuse(mine, theirs, rule, pairs.last, page.Exact)
+			ignoreUnsentDetails(mine, theirs, rule, pairs.last, page.Exact)
 			if sync.GetReplica() { // only the other site knows whether its rule has named the key here
 				theirs.KmsKey = mine.KmsKey
 			}
@@ -130,8 +130,9 @@ func (p peer) Compare(ctx context.Context, src *Source, page *Page) (diffs []Dif
 	return diffs, nil
 }
 
-// excuse gives the destination's digest the details of mine that the destination need not have, or cannot report.
-func excuse(mine, theirs *sitepb.Digest, rule *metapb.ReplicationRule, from *sitepb.CompareResponse, exact bool) {
+// ignoreUnsentDetails gives the destination's digest the details of mine that the destination need not have, or cannot
+// report.
+func ignoreUnsentDetails(mine, theirs *sitepb.Digest, rule *metapb.ReplicationRule, from *sitepb.CompareResponse, exact bool) {
 	basic := from.Detail == sitepb.Detail_DETAIL_BASIC
 	if basic {
 		theirs.Parts, theirs.DefaultRetention = mine.Parts, mine.DefaultRetention

@@ -79,7 +79,7 @@ func (p *Proof) Recheck(ctx context.Context) (lasting bool, err error) {
 		*p = *next
 		return p.Differences() >= proofDifferencesMax, nil
 	}
-	now, err := p.v.again(ctx, p.kept)
+	now, err := p.v.compareAgain(ctx, p.kept)
 	if err != nil {
 		return false, err
 	}
@@ -112,10 +112,10 @@ func (p *Proof) String() string {
 
 // State asks a destination of a bucket for its state.
 func (s *Service) State(ctx context.Context, b *metapb.SysBucket, destination string) (*sitepb.BucketState, error) {
-	return s.ask(ctx, b, destination, replication.RulesTo(b.Replication, destination))
+	return s.requestState(ctx, b, destination, replication.RulesTo(b.Replication, destination))
 }
 
-func (s *Service) ask(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
+func (s *Service) requestState(ctx context.Context, b *metapb.SysBucket, destination string, rules []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
 	to, err := s.open(ctx, b, destination)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (s *Service) ask(ctx context.Context, b *metapb.SysBucket, destination stri
 
 // TestKey returns why a cairn destination cannot encrypt with a KMS key, or "" if it can.
 func (s *Service) TestKey(ctx context.Context, b *metapb.SysBucket, destination, key string) (why string, err error) {
-	_, err = s.ask(ctx, b, destination, []*metapb.ReplicationRule{{KmsKey: key}})
+	_, err = s.requestState(ctx, b, destination, []*metapb.ReplicationRule{{KmsKey: key}})
 	if e := (*site.Error)(nil); errors.As(err, &e) && strings.HasPrefix(e.Code, "KMS.") {
 		return errorText(errors.New(e.Code)), nil
 	}

@@ -4,7 +4,7 @@
 // sender reads the version's row when it sends it. So an entry that is repeated or late costs time, never data, and
 // entries need no order.
 //
-// The node that leads a range runs one sender for each of its queues that has work. A sender has three lanes, so that
+// The node that leads a range runs one sender for each of its queues that has work. A sender has three pools, so that
 // nothing waits behind what is slow or broken: small versions in batches, large versions one by one, and entries that
 // have failed. An entry is removed only after the destination has acknowledged it.
 //
@@ -56,17 +56,17 @@ type Config struct {
 
 // How often the queues of the ranges are read. A write through this node does not wait for that.
 const (
-	lookBusy   = 100 * time.Millisecond // while entries are being sent
-	lookQueues = 500 * time.Millisecond // while any bucket replicates
-	lookIdle   = 2 * time.Second
-	lookLinger = 20 * time.Millisecond // after a write, so that one batch takes several
-	// testEvery is how often a destination is tested while there is nothing to send. That reveals expired credentials and
-	// restored sites.
-	testEvery = time.Minute
-	// probeEvery is how often one destination at each cairn site is tested. If it has another mark, all are.
-	probeEvery = 10 * time.Second
-	shareEvery = 2 * time.Second
-	queuesPage = 1000
+	pollBusy   = 100 * time.Millisecond // while entries are being sent
+	pollQueues = 500 * time.Millisecond // while any bucket replicates
+	pollIdle   = 2 * time.Second
+	pollLinger = 20 * time.Millisecond // after a write, so that one batch takes several
+	// testInterval is how often a destination is tested while there is nothing to send. That reveals expired credentials
+	// and restored sites.
+	testInterval = time.Minute
+	// probeInterval is how often one destination at each cairn site is tested. If it has another mark, all are.
+	probeInterval = 10 * time.Second
+	shareInterval = 2 * time.Second
+	queuesPage    = 1000
 )
 
 // Transfers that a node runs at the same time. A batch holds up to twice batchBytesMax of memory.
@@ -79,8 +79,8 @@ const (
 type Service struct {
 	cfg     Config
 	poke    chan struct{}
-	batches turn
-	large   turn
+	batches slots
+	large   slots
 	queued  atomic.Bool // a range that this node leads has a queue
 	keys    keyLocks
 
@@ -110,7 +110,7 @@ type queueID struct {
 // New returns a Service. It sends nothing before Run.
 func New(cfg Config) *Service {
 	return &Service{
-		cfg: cfg, poke: make(chan struct{}, 1), batches: make(turn, nodeBatchesMax), large: make(turn, nodeLargeMax),
+		cfg: cfg, poke: make(chan struct{}, 1), batches: make(slots, nodeBatchesMax), large: make(slots, nodeLargeMax),
 		senders: map[queueID]*sender{}, tested: map[queueID]lastTest{}, probes: map[string]probe{},
 	}
 }
@@ -131,26 +131,26 @@ func (s *Service) Run(ctx context.Context) {
 	defer running.Wait()
 	for {
 		began := time.Now()
-		every := s.look(ctx, &running)
+		every := s.reconcileSenders(ctx, &running)
 		worker.Report(ctx, nil)
-		rest := lookLinger + min(4*time.Since(began), lookIdle) // thousands of queues take a limited part of the time
-		next := began.Add(lookBusy)                             // under load, large batches cost much less than many small ones
+		rest := pollLinger + min(4*time.Since(began), pollIdle) // thousands of queues take a limited part of the time
+		next := began.Add(pollBusy)                             // under load, large batches cost much less than many small ones
 		timer := time.NewTimer(pulse.After(every))
 		select {
 		case <-s.poke:
 		case <-timer.C:
 		case <-ctx.Done():
 		}
-		if timer.Stop(); every != lookIdle && !retry.Sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
+		if timer.Stop(); every != pollIdle && !retry.Sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
 			return
 		}
 	}
 }
 
-// look starts, wakes and stops senders according to the queues, and returns when to look again.
-func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Duration {
+// reconcileSenders starts, wakes and stops senders according to the queues, and returns when to look again.
+func (s *Service) reconcileSenders(ctx context.Context, running *sync.WaitGroup) time.Duration {
 	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format3) {
-		return lookIdle
+		return pollIdle
 	}
 	led, seen := s.cfg.Led(), map[queueID]bool{}
 	unread, busy := map[cluster.GroupID]bool{}, false
@@ -161,7 +161,7 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 		for _, q := range queues {
 			id := queueID{g, storage.BucketID(q.Bucket), q.Destination}
 			seen[id], busy = true, busy || q.Row.Error == "" && (q.Row.Waiting > 0 || q.Row.Walk != nil)
-			s.attend(ctx, running, id, q.Row)
+			s.ensureSender(ctx, running, id, q.Row)
 			if q.Row.Error != "" {
 				worker.Fail(ctx, errors.New(q.Destination+": "+q.Row.Error))
 			}
@@ -177,21 +177,21 @@ func (s *Service) look(ctx context.Context, running *sync.WaitGroup) time.Durati
 		delete(s.senders, id)
 		delete(s.tested, id)
 	}
-	if len(s.senders) > 0 && time.Since(s.shared) >= shareEvery {
+	if len(s.senders) > 0 && time.Since(s.shared) >= shareInterval {
 		s.shareBandwidth(ctx, led)
 	}
 	s.queued.Store(len(s.tested) > 0)
 	switch {
 	case busy:
-		return lookBusy
+		return pollBusy
 	case len(s.tested) > 0:
-		return lookQueues
+		return pollQueues
 	}
-	return lookIdle
+	return pollIdle
 }
 
-// attend makes sure that a queue has a sender as long as it needs one.
-func (s *Service) attend(ctx context.Context, running *sync.WaitGroup, id queueID, q *metapb.QueueRow) {
+// ensureSender makes sure that a queue has a sender as long as it needs one.
+func (s *Service) ensureSender(ctx context.Context, running *sync.WaitGroup, id queueID, q *metapb.QueueRow) {
 	d := s.senders[id]
 	if d != nil && d.ctx.Err() != nil {
 		d = nil
@@ -203,8 +203,8 @@ func (s *Service) attend(ctx context.Context, running *sync.WaitGroup, id queueI
 	if last.mark != "" && last.mark != q.Mark {
 		p.changed = time.Now()
 	}
-	suspect := q.Mark != "" && (last.at.Before(p.changed) || time.Since(p.at) >= probeEvery)
-	if d == nil && (work || suspect || time.Since(last.at) >= testEvery) {
+	suspect := q.Mark != "" && (last.at.Before(p.changed) || time.Since(p.at) >= probeInterval)
+	if d == nil && (work || suspect || time.Since(last.at) >= testInterval) {
 		d = newSender(ctx, s, id)
 		s.senders[id], last.at, p.at = d, time.Now(), time.Now()
 		running.Go(d.run)
@@ -244,7 +244,7 @@ func (s *Service) shareBandwidth(ctx context.Context, led []cluster.GroupID) {
 	if err != nil || len(sites) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, shareEvery/2)
+	ctx, cancel := context.WithTimeout(ctx, shareInterval/2)
 	defer cancel()
 	mine, all := map[string]int{}, map[string]int{}
 	for _, g := range s.cfg.Meta.AllRanges() {

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	retestTimeout = 3 * time.Second // of one destination
-	retestsAtOnce = 32
+	retestTimeout     = 3 * time.Second // of one destination
+	retestConcurrency = 32
 )
 
 // TestedStatus is like Status, but first asks the cairn sites whether they still have what they have acknowledged. An
@@ -56,7 +56,7 @@ func (s *Service) Retest(ctx context.Context, bucket string) (failed map[[2]stri
 	var mu sync.Mutex
 	failed, unreachable := map[[2]string]error{}, map[string]error{}
 	var tests errgroup.Group
-	tests.SetLimit(retestsAtOnce)
+	tests.SetLimit(retestConcurrency)
 	for id, queues := range idle {
 		tests.Go(func() error {
 			b, err := s.bucket(ctx, id.bucket, "")
@@ -74,7 +74,7 @@ func (s *Service) Retest(ctx context.Context, bucket string) (failed map[[2]stri
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if failed[[2]string{b.Name, id.destination}] = err; errors.Is(err, errSilent) {
+			if failed[[2]string{b.Name, id.destination}] = err; errors.Is(err, errNoResponse) {
 				unreachable[at] = err
 			}
 			return nil
@@ -83,7 +83,7 @@ func (s *Service) Retest(ctx context.Context, bucket string) (failed map[[2]stri
 	return failed, tests.Wait()
 }
 
-var errSilent = errors.New("the site is unreachable or slow, and has not confirmed that it still has everything: check that it is running, and the network")
+var errNoResponse = errors.New("the site is unreachable or slow, and has not confirmed that it still has everything: check that it is running, and the network")
 
 // idleQueues returns the rows of the queues to cairn sites that have no waiting entries.
 func (s *Service) idleQueues(ctx context.Context, bucket string) (map[queueID]map[cluster.GroupID]*metapb.QueueRow, error) {
@@ -124,10 +124,10 @@ func (s *Service) retest(ctx context.Context, b *metapb.SysBucket, destination s
 	}
 	testing, cancel := context.WithTimeout(ctx, retestTimeout)
 	defer cancel()
-	state, err := s.test(testing, b, destination, rules)
+	state, err := s.testDestination(testing, b, destination, rules)
 	switch {
 	case err != nil && testing.Err() != nil:
-		return errSilent
+		return errNoResponse
 	case err != nil || state.Mark == "" || len(state.Mark) > rangestate.ErrorBytesMax:
 		return err
 	}

@@ -27,7 +27,7 @@ func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, desti
 	if allowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 		mergeStore = at.Store
 	}
-	return s.changeRules(ctx, by, bucket, adding(bucket, destination, mergeStore, deletes))
+	return s.changeRules(ctx, by, bucket, addRuleChange(bucket, destination, mergeStore, deletes))
 }
 
 // PlanRule returns the errors of AddRule, or its effects on the keys that the destination has. It changes nothing.
@@ -37,7 +37,7 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 	if err != nil {
 		return plan, err
 	}
-	_, rules, err := s.changedRules(ctx, by, bucket, adding(bucket, destination, "", false))
+	_, rules, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, "", false))
 	switch {
 	case err != nil:
 	case at.Kind == site.Cairn:
@@ -48,8 +48,8 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 	return plan, err
 }
 
-// adding returns the change of AddRule.
-func adding(bucket, destination, mergeStore string, deletes bool) func(*metapb.ReplicationConfig) error {
+// addRuleChange returns the change of AddRule.
+func addRuleChange(bucket, destination, mergeStore string, deletes bool) func(*metapb.ReplicationConfig) error {
 	name, remote := replication.Split(destination)
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),

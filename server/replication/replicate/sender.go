@@ -36,10 +36,10 @@ type sender struct {
 	ctx  context.Context
 	stop context.CancelCauseFunc
 
-	rules  []*metapb.ReplicationRule // the enabled ones; set before the lanes start
-	leased atomic.Int64              // when the last read of the rules began, since made
-	made   time.Time
-	renew  turn
+	rules   []*metapb.ReplicationRule // the enabled ones; set before the pools start
+	leased  atomic.Int64              // when the last read of the rules began, since made
+	created time.Time
+	renew   slots
 
 	queue  atomic.Pointer[metapb.QueueRow] // as last observed; read-only
 	wakes  [5]chan struct{}                // one for each loop
@@ -47,16 +47,16 @@ type sender struct {
 	ready  atomic.Bool                     // the destination was tested
 	store  atomic.Pointer[string]          // with which the site was registered at the first connection
 
-	testing turn
+	testing slots
 	reached time.Time // when the last successful test began; guarded by testing
-	settler
+	resultBuffer
 }
 
-// turn is a lock that is held for long, so that waiting for it has to end with a context. Its capacity is the number of
-// holders.
-type turn chan struct{}
+// slots is a lock that is held for long, so that waiting for it has to end with a context. Its capacity is the number
+// of holders.
+type slots chan struct{}
 
-func (t turn) take(ctx context.Context) bool {
+func (t slots) acquire(ctx context.Context) bool {
 	select {
 	case t <- struct{}{}:
 		return true
@@ -65,15 +65,15 @@ func (t turn) take(ctx context.Context) bool {
 	}
 }
 
-func (t turn) end() { <-t }
+func (t slots) release() { <-t }
 
 func newSender(ctx context.Context, svc *Service, id queueID) *sender {
-	d := &sender{svc: svc, id: id, made: time.Now(), renew: make(turn, 1), testing: make(turn, 1)}
+	d := &sender{svc: svc, id: id, created: time.Now(), renew: make(slots, 1), testing: make(slots, 1)}
 	d.ctx, d.stop = context.WithCancelCause(ctx)
 	for i := range d.wakes {
 		d.wakes[i] = make(chan struct{}, 1)
 	}
-	d.settler.init()
+	d.resultBuffer.init()
 	return d
 }
 
@@ -81,7 +81,7 @@ func newSender(ctx context.Context, svc *Service, id queueID) *sender {
 func (d *sender) observe(q *metapb.QueueRow, work bool) {
 	d.queue.Store(q)
 	if !work {
-		if d.ready.Load() && d.settled() && time.Since(d.worked) > idleAfter {
+		if d.ready.Load() && d.isFlushed() && time.Since(d.worked) > idleAfter {
 			d.stop(nil)
 		}
 		return
@@ -101,28 +101,28 @@ func (d *sender) run() {
 		return
 	}
 	d.rules = replication.RulesTo(b.Replication, d.id.destination)
-	d.leased.Store(int64(began.Sub(d.made)))
+	d.leased.Store(int64(began.Sub(d.created)))
 	ctx := site.WithGuard(d.ctx, d.holdLease)
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	loops.Go(func() { d.settle(ctx) })
+	loops.Go(func() { d.flushResults(ctx) })
 	loops.Go(func() { // rules also change while nothing is sent
 		for retry.Sleep(ctx, objects.RulesLease) {
 			_ = d.holdLease(ctx) // it stops the sender itself
 		}
 	})
 	if len(d.rules) == 0 { // all are disabled: the entries wait
-		d.report(nil)
+		d.recordProblem(nil)
 		d.ready.Store(true)
 		return
 	}
 	loops.Go(func() { d.watchThreshold(ctx, d.wakes[0]) })
-	if !d.reach(ctx, time.Now()) {
+	if !d.awaitReachable(ctx, time.Now()) {
 		return
 	}
 	d.ready.Store(true)
-	loops.Go(func() { d.sendWaiting(ctx, d.wakes[1], smallLane(d.svc)) })
-	loops.Go(func() { d.sendWaiting(ctx, d.wakes[2], largeLane(d.svc)) })
+	loops.Go(func() { d.sendWaiting(ctx, d.wakes[1], smallPool(d.svc)) })
+	loops.Go(func() { d.sendWaiting(ctx, d.wakes[2], largePool(d.svc)) })
 	loops.Go(func() { d.sendFailed(ctx, d.wakes[3]) })
 	d.walk(ctx, d.wakes[4])
 }
@@ -152,14 +152,14 @@ func (d *sender) bucketRow(ctx context.Context) (b *metapb.BucketRow, err error)
 // holdLease returns nil if the sender's rules were in force less than objects.RulesLease ago. A change of the rules is
 // acknowledged only after that time, so a removed rule sends nothing afterwards, not even from a node that is cut off.
 func (d *sender) holdLease(ctx context.Context) error {
-	fresh := func() bool { return time.Since(d.made)-time.Duration(d.leased.Load()) < objects.RulesLease/2 }
+	fresh := func() bool { return time.Since(d.created)-time.Duration(d.leased.Load()) < objects.RulesLease/2 }
 	if fresh() {
 		return context.Cause(d.ctx)
 	}
-	if !d.renew.take(ctx) {
+	if !d.renew.acquire(ctx) {
 		return context.Cause(ctx)
 	}
-	defer d.renew.end()
+	defer d.renew.release()
 	for !fresh() {
 		began := time.Now()
 		b, err := d.bucketRow(ctx)
@@ -170,7 +170,7 @@ func (d *sender) holdLease(ctx context.Context) error {
 			d.stop(errRulesChanged)
 			break
 		}
-		d.leased.Store(int64(began.Sub(d.made)))
+		d.leased.Store(int64(began.Sub(d.created)))
 	}
 	return context.Cause(d.ctx)
 }
@@ -205,13 +205,13 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 	return src, to, err
 }
 
-// reach returns when a test of the destination has succeeded that began after since. It returns false if ctx ends
-// first. During an outage, all lanes wait here, and one small request at a time tries the site.
-func (d *sender) reach(ctx context.Context, since time.Time) bool {
-	if !d.testing.take(ctx) {
+// awaitReachable returns when a test of the destination has succeeded that began after since. It returns false if ctx
+// ends first. During an outage, all pools wait here, and one small request at a time tries the site.
+func (d *sender) awaitReachable(ctx context.Context, since time.Time) bool {
+	if !d.testing.acquire(ctx) {
 		return false
 	}
-	defer d.testing.end()
+	defer d.testing.release()
 	backoff := retry.Backoff{Min: retryMin, Max: retryMax}
 	for d.reached.Before(since) {
 		began := time.Now()
@@ -219,9 +219,9 @@ func (d *sender) reach(ctx context.Context, since time.Time) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		if d.report(err); err == nil {
+		if d.recordProblem(err); err == nil {
 			d.reached = began
-			d.heard(state)
+			d.recordDestinationState(state)
 			break
 		}
 		if !backoff.Wait(ctx) {
@@ -236,7 +236,7 @@ func (d *sender) test(ctx context.Context) (*sitepb.BucketState, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.svc.test(ctx, src.row, d.id.destination, d.rules)
+	return d.svc.testDestination(ctx, src.row, d.id.destination, d.rules)
 }
 
 // entries reads a page of the queue's entries.

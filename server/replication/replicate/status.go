@@ -40,7 +40,7 @@ func (s *Service) Status(ctx context.Context, bucket string) ([]status.Replicati
 	if err != nil || !importing {
 		return all, err
 	}
-	uncopied, err := s.uncopied(ctx) // before the queues, to which an import moves its versions
+	uncopied, err := s.uncopiedVersions(ctx) // before the queues, to which an import moves its versions
 	if err == nil {
 		all, _, err = s.status(ctx, query, uncopied)
 	}
@@ -67,7 +67,7 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 		if err != nil {
 			return nil, false, err
 		}
-		r := summary(b, id.destination, queues[id], nowMS, now)
+		r := summarizeQueues(b, id.destination, queues[id], nowMS, now)
 		back := b.Import.GetWriteBack()
 		if r.WriteBack = back != nil && replication.Destination(back) == id.destination; b.Import != nil && !r.WriteBack {
 			importing = true
@@ -85,8 +85,9 @@ func (s *Service) status(ctx context.Context, query *metapb.QueuesQuery, uncopie
 	return all, importing, nil
 }
 
-// uncopied returns how many versions of each bucket an import has listed and not copied yet. They are in no queue.
-func (s *Service) uncopied(ctx context.Context) (map[storage.BucketID]uint64, error) {
+// uncopiedVersions returns how many versions of each bucket an import has listed and not copied yet. They are in no
+// queue.
+func (s *Service) uncopiedVersions(ctx context.Context) (map[storage.BucketID]uint64, error) {
 	sums := map[storage.BucketID]uint64{}
 	// All ranges count: one that was split keeps the counts of the keys that it has handed on.
 	return sums, s.cfg.Meta.ReadAll(ctx, 0, func() { clear(sums) }, func(g cluster.GroupID) error {
@@ -127,8 +128,8 @@ func (s *Service) allQueues(ctx context.Context, query *metapb.QueuesQuery) (map
 // their texts in all releases.
 const lockedDelete = "a lock protects the version at the destination"
 
-// summary adds up the queues of one bucket and destination. nowMS is the range time at now.
-func summary(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
+// summarizeQueues adds up the queues of one bucket and destination. nowMS is the range time at now.
+func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.QueueState, nowMS int64, now time.Time) status.Replication {
 	rules := replication.RulesTo(replication.WithWriteBack(b), destination)
 	r := status.Replication{Bucket: b.Name, Paused: len(rules) == 0, ThresholdMinutes: lowestThreshold(rules), OmitsKMS: omitsDefault(b, rules)}
 	r.Site, r.RemoteBucket = replication.Split(destination)

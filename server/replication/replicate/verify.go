@@ -19,10 +19,10 @@ import (
 const (
 	differencesShown = 1000
 	// A difference may be a change that is on its way. So it counts only if it is still there after these pauses.
-	recheckPause   = time.Second
-	rechecks       = 3
-	rechecksAtOnce = 16
-	verifyTries    = 5 // of one page, before an error of the link ends the comparison
+	recheckPause       = time.Second
+	rechecks           = 3
+	recheckConcurrency = 16
+	verifyTries        = 5 // of one page, before an error of the link ends the comparison
 )
 
 // Verify compares every version of a bucket with a destination, and changes nothing. It compares the metadata of both
@@ -34,7 +34,7 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 		return status.ReplicationReport{}, err
 	}
 	// Versions that only the destination has are counted apart. A backup has many, which must not hide what it lacks.
-	var lacking, surplus suspects
+	var lacking, surplus differenceSample
 	if err := v.scan(ctx, func(diffs []Difference) {
 		for _, d := range diffs {
 			if d.Kind == status.DiffersExtra || d.Kind == status.DiffersNotDeleted && !d.Fixable {
@@ -49,7 +49,7 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 	}); err != nil {
 		return v.report, err
 	}
-	for _, kind := range []*suspects{&lacking, &surplus} {
+	for _, kind := range []*differenceSample{&lacking, &surplus} {
 		if err := v.recheck(ctx, kind); err != nil {
 			return v.report, err
 		}
@@ -63,13 +63,13 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 	return v.report, nil
 }
 
-// suspects counts differences, and keeps the first ones.
-type suspects struct {
+// differenceSample counts differences, and keeps the first ones.
+type differenceSample struct {
 	count uint64
 	first []Difference
 }
 
-func (s *suspects) add(d Difference) {
+func (s *differenceSample) add(d Difference) {
 	if s.count++; len(s.first) < differencesShown {
 		s.first = append(s.first, d)
 	}
@@ -159,14 +159,14 @@ func (v *verifier) compare(ctx context.Context, page *Page) ([]Difference, error
 			v.basic.Store(true)
 		}
 		if _, cairn := to.(peer); !cairn {
-			diffs = append(diffs, v.omitted(page)...)
+			diffs = append(diffs, v.omittedVersions(page)...)
 		}
 		return slices.DeleteFunc(diffs, func(d Difference) bool { return d.Kind == "" }), err
 	}
 }
 
-// omitted returns the current versions of a page that a site of kind s3 never gets because of their SSE-KMS.
-func (v *verifier) omitted(page *Page) (diffs []Difference) {
+// omittedVersions returns the current versions of a page that a site of kind s3 never gets because of their SSE-KMS.
+func (v *verifier) omittedVersions(page *Page) (diffs []Difference) {
 	for _, r := range page.Rows {
 		if r.Row.NoncurrentMs == 0 && replication.OmitsKMS(page.Rules, v.src.Destination, r.Key, r.Row) {
 			diffs = append(diffs, difference(replication.DigestOf(r.Key, r.Row), status.DiffersOmitted, false))
@@ -176,12 +176,12 @@ func (v *verifier) omitted(page *Page) (diffs []Difference) {
 }
 
 // recheck keeps only the differences that remain. It looks again only if it knows all of them.
-func (v *verifier) recheck(ctx context.Context, s *suspects) error {
+func (v *verifier) recheck(ctx context.Context, s *differenceSample) error {
 	for n := 0; n < rechecks && s.count > 0 && uint64(len(s.first)) == s.count; n++ {
 		if !retry.Sleep(ctx, recheckPause) {
 			return context.Cause(ctx)
 		}
-		now, err := v.again(ctx, s.first)
+		now, err := v.compareAgain(ctx, s.first)
 		if err != nil {
 			return err
 		}
@@ -191,11 +191,12 @@ func (v *verifier) recheck(ctx context.Context, s *suspects) error {
 	return nil
 }
 
-// again compares the versions of some differences again, and returns the result for each; no kind: it is equal now.
-func (v *verifier) again(ctx context.Context, before []Difference) ([]Difference, error) {
+// compareRetryInterval compares the versions of some differences again, and returns the result for each; no kind: it is
+// equal now.
+func (v *verifier) compareAgain(ctx context.Context, before []Difference) ([]Difference, error) {
 	now := make([]Difference, len(before))
 	calls, ctx := errgroup.WithContext(ctx)
-	calls.SetLimit(rechecksAtOnce)
+	calls.SetLimit(recheckConcurrency)
 	for i, d := range before {
 		calls.Go(func() (err error) {
 			page := v.page(rangestate.Before(d.Key), &metapb.VersionPos{Key: d.Key})

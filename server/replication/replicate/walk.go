@@ -23,14 +23,14 @@ func (d *sender) walk(ctx context.Context, wake chan struct{}) {
 		switch more, err = d.walkPage(ctx); {
 		case err == nil, errs.Is(err, errs.Conflict):
 			if failures = 0; stuck {
-				d.report(nil)
+				d.recordProblem(nil)
 			}
 			stuck = false
 			continue
 		case errs.Is(err, errs.Busy): // the queue is full
 			failures = 0
 		case ctx.Err() == nil:
-			d.report(err) // the destination may pass its tests, so only this says why the walk is stuck
+			d.recordProblem(err) // the destination may pass its tests, so only this says why the walk is stuck
 			failures, stuck = failures+1, true
 		}
 		if !retry.Sleep(ctx, retry.Delay(retryMin, retryMax, failures+1)) {
@@ -54,7 +54,7 @@ func (d *sender) walkPage(ctx context.Context) (more bool, err error) {
 	if !last {
 		op.To = page.Through
 	}
-	if op.Versions, err = d.lacking(ctx, q, page); err != nil {
+	if op.Versions, err = d.missingVersions(ctx, q, page); err != nil {
 		return true, err
 	}
 	_, err = d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_Walked{Walked: op}})
@@ -92,8 +92,8 @@ func (d *sender) readPage(v rangestate.Reader) (q *metapb.QueueRow, page *Page, 
 	return q, page, !rows.More, nil
 }
 
-// lacking returns the versions of a page that the walk selects and the destination does not have in this state.
-func (d *sender) lacking(ctx context.Context, q *metapb.QueueRow, page *Page) (all []*metapb.VersionPos, err error) {
+// missingVersions returns the versions of a page that the walk selects and the destination does not have in this state.
+func (d *sender) missingVersions(ctx context.Context, q *metapb.QueueRow, page *Page) (all []*metapb.VersionPos, err error) {
 	src, to, err := d.connect(ctx)
 	if err != nil {
 		return nil, err

@@ -37,18 +37,18 @@ func (b *bucket) Compare(ctx context.Context, src *replicate.Source, page *repli
 			}
 		}
 		var err error
-		if extras, err = b.extras(ctx, page, rules); err != nil {
+		if extras, err = b.extraKeys(ctx, page, rules); err != nil {
 			return nil, err
 		}
 	}
 	keys = slices.CompactFunc(slices.Clone(keys), func(x, y *metapb.VersionPos) bool { return bytes.Equal(x.Key, y.Key) })
 	diffs := make([]replicate.Difference, len(keys))
-	looks, looking := errgroup.WithContext(ctx)
-	looks.SetLimit(keysAtOnce)
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(keyConcurrency)
 	for i, at := range keys {
-		looks.Go(func() (err error) {
-			switch diffs[i], err = b.compareKey(looking, src, at.Key); {
-			case page.Only != nil && client.AsError(err) != nil && !temporary(err):
+		group.Go(func() (err error) {
+			switch diffs[i], err = b.compareKey(groupCtx, src, at.Key); {
+			case page.Only != nil && client.AsError(err) != nil && !isTemporary(err):
 				// One key must not stop a walk. Its entry will show the error.
 				diffs[i], err = replicate.Difference{Key: at.Key, Seq: at.Seq, Kind: status.DiffersMissing, Fixable: true}, nil
 			case err != nil:
@@ -61,10 +61,10 @@ func (b *bucket) Compare(ctx context.Context, src *replicate.Source, page *repli
 			return err
 		})
 	}
-	if err := looks.Wait(); err != nil {
+	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	if _, err := b.reach(ctx); err != nil { // otherwise the responses were not about single keys
+	if _, err := b.checkReachable(ctx); err != nil { // otherwise the responses were not about single keys
 		return nil, err
 	}
 	return append(slices.DeleteFunc(diffs, func(d replicate.Difference) bool { return d.Kind == "" }), extras...), nil
@@ -81,14 +81,14 @@ func covers(rules []*metapb.ReplicationRule, key string) bool {
 
 // compareKey returns how a key differs, with an empty kind if it does not. The difference names the row that decides.
 func (b *bucket) compareKey(ctx context.Context, src *replicate.Source, name []byte) (d replicate.Difference, err error) {
-	k, err := b.look(ctx, src, string(name))
+	k, err := b.readKeyState(ctx, src, string(name))
 	if err != nil {
 		return d, err
 	}
 	act, kind := b.decide(k)
-	if act == properties {
-		updates, err := b.updates(ctx, k)
-		if err != nil && !overtaken(err) {
+	if act == actionProperties {
+		updates, err := b.propertyUpdates(ctx, k)
+		if err != nil && !isWriteConflict(err) {
 			return d, err
 		}
 		if err != nil || len(updates) > 0 {
@@ -97,14 +97,14 @@ func (b *bucket) compareKey(ctx context.Context, src *replicate.Source, name []b
 	}
 	row := cmp.Or(k.newer, k.want, k.first, &metapb.ObjectRow{})
 	return replicate.Difference{
-		Key: name, Seq: row.Seq, VersionID: replicate.VersionID(row.Seq, row.Nonce, row.NullVersion), Kind: kind, Fixable: act != leave,
+		Key: name, Seq: row.Seq, VersionID: replicate.VersionID(row.Seq, row.Nonce, row.NullVersion), Kind: kind, Fixable: act != actionNone,
 	}, nil
 }
 
 // list calls visit for the keys that q selects, until it returns false.
 func (b *bucket) list(ctx context.Context, q client.ListQuery, visit func(key string) bool) error {
 	get := func(query string, out *client.ListResult) error {
-		_, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: query}, out)
+		_, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: query}, out)
 		if name := out.XMLName.Local; err == nil && name != "ListBucketResult" {
 			return fmt.Errorf("the site's response is not an S3 document: check its endpoint (the listing begins with <%s>)", name)
 		}
@@ -118,8 +118,8 @@ func (b *bucket) list(ctx context.Context, q client.ListQuery, visit func(key st
 	return nil
 }
 
-// extras returns the keys within a page and the rules' prefixes that only the destination has.
-func (b *bucket) extras(ctx context.Context, page *replicate.Page, rules []*metapb.ReplicationRule) (diffs []replicate.Difference, err error) {
+// extraKeys returns the keys within a page and the rules' prefixes that only the destination has.
+func (b *bucket) extraKeys(ctx context.Context, page *replicate.Page, rules []*metapb.ReplicationRule) (diffs []replicate.Difference, err error) {
 	known := map[string]bool{}
 	for _, r := range page.Rows {
 		known[string(r.Key)] = true
@@ -134,7 +134,7 @@ func (b *bucket) extras(ctx context.Context, page *replicate.Page, rules []*meta
 		}
 		return len(diffs) < extrasMax
 	}
-	if page.After.GetSeq() == math.MaxUint64 && !known[after] && b.represents(after) { // the page includes this key
+	if page.After.GetSeq() == math.MaxUint64 && !known[after] && b.supportsKey(after) { // the page includes this key
 		if r, err := b.head(ctx, after); err != nil {
 			return nil, err
 		} else if r != nil {

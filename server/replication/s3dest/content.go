@@ -39,8 +39,8 @@ func MarkedContent(header http.Header) (c Content, ok bool) {
 	return Content{size, fields[2]}, err == nil
 }
 
-// InParts reports whether a copy is known to be sent as a multipart upload.
-func (c Content) InParts() bool { return c.Size > singleBytesMax || strings.Contains(c.ETag, "-") }
+// IsMultipart reports whether a copy is known to be sent as a multipart upload.
+func (c Content) IsMultipart() bool { return c.Size > singleBytesMax || strings.Contains(c.ETag, "-") }
 
 func (c Content) suffix() string {
 	return contentSeparator + strconv.FormatUint(c.Size, 10) + contentSeparator + c.ETag

@@ -49,7 +49,7 @@ func OpenGuarded(link *site.Link, name string, guard Guard) replicate.Destinatio
 }
 
 // guarded returns a step that asks the guard first.
-func (t *transfer) guarded(ctx context.Context, k *key, step func() error) func() error {
+func (t *transfer) guarded(ctx context.Context, k *keyState, step func() error) func() error {
 	if t.guard == nil {
 		return step
 	}
@@ -71,7 +71,7 @@ func (t *transfer) guarded(ctx context.Context, k *key, step func() error) func(
 
 // isOrigin reports whether the wanted version was imported from the destination's object. They may differ in their
 // encryption, and in headers that cairn does not keep.
-func (b *bucket) isOrigin(k *key) bool {
+func (b *bucket) isOrigin(k *keyState) bool {
 	row, r := k.want, k.remote
 	return b.guard != nil && row.Origin != nil && r != nil && r.size == row.Size && strings.Trim(r.etag, `"`) == row.Etag &&
 		cmp.Or(r.version, "null") == cmp.Or(row.Origin.VersionId, "null")
@@ -79,7 +79,7 @@ func (b *bucket) isOrigin(k *key) bool {
 
 // ownProperties reports which properties of the wanted version the destination should get. An object from which it was
 // imported gets only what clients have changed here, because it may have later changes of its own.
-func (b *bucket) ownProperties(k *key) (tags, hold, retention bool) {
+func (b *bucket) ownProperties(k *keyState) (tags, hold, retention bool) {
 	if !b.isOrigin(k) {
 		return true, true, true
 	}
@@ -89,7 +89,7 @@ func (b *bucket) ownProperties(k *key) (tags, hold, retention bool) {
 }
 
 // guardProperties asks the guard which properties the destination keeps.
-func (b *bucket) guardProperties(ctx context.Context, k *key) (err error) {
+func (b *bucket) guardProperties(ctx context.Context, k *keyState) (err error) {
 	if b.isOrigin(k) {
 		k.kept, err = b.guard.GuardProperties(ctx, b.name, k.name, k.want)
 	}
@@ -97,7 +97,7 @@ func (b *bucket) guardProperties(ctx context.Context, k *key) (err error) {
 }
 
 // unsentProperties returns an error if the destination keeps a property, and so lacks a client's change.
-func (k *key) unsentProperties() error {
+func (k *keyState) unsentProperties() error {
 	for i, kept := range k.kept {
 		if kept && rangestate.PropertiesOf(k.want.Attributes)[i] != rangestate.Baseline(k.want)[i] {
 			return errors.New("its tags or locks were changed in both stores, and each keeps its own: make them equal")

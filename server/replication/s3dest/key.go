@@ -22,11 +22,11 @@ const (
 	moreRows  = 1000
 )
 
-// key is the state of a key on both sites.
-type key struct {
+// keyState is the state of a key on both sites.
+type keyState struct {
 	name   string
 	now    time.Time // at the destination, whose clock ends the copy's retention
-	remote *remote
+	remote *remoteObject
 
 	// want is the newest version or delete marker that a rule selects, and rule is that rule; nil: there is none.
 	want *metapb.ObjectRow
@@ -46,19 +46,19 @@ type key struct {
 
 var errSameBucket = errors.New("the destination is this same bucket: register the site again with the other store's endpoint")
 
-// look reads the copy of a key, and then its rows. In this order, the rows are never older than the copy.
-func (b *bucket) look(ctx context.Context, src *replicate.Source, name string) (*key, error) {
-	if !b.represents(name) {
+// readKeyState reads the copy of a key, and then its rows. In this order, the rows are never older than the copy.
+func (b *bucket) readKeyState(ctx context.Context, src *replicate.Source, name string) (*keyState, error) {
+	if !b.supportsKey(name) {
 		return readKey(ctx, src, name, nil, time.Time{})
 	}
 	r, now, err := b.headAt(ctx, name)
-	if unusable(err) {
+	if isKeyRejected(err) {
 		// The response to HEAD has no reason. The object may exist, and need a customer's key.
 		listed := false
 		if lerr := b.list(ctx, client.ListQuery{Prefix: name, MaxKeys: 1}, func(key string) bool {
 			listed = key == name
 			return false
-		}); !listed && (lerr == nil || unusable(lerr)) {
+		}); !listed && (lerr == nil || isKeyRejected(lerr)) {
 			now, err = dateOf(client.AsError(err).Header), nil
 		}
 	}
@@ -68,18 +68,18 @@ func (b *bucket) look(ctx context.Context, src *replicate.Source, name string) (
 	return readKey(ctx, src, name, r, now)
 }
 
-// unusable reports whether a store may have rejected the name of a key.
-func unusable(err error) bool {
+// isKeyRejected reports whether a store may have rejected the name of a key.
+func isKeyRejected(err error) bool {
 	s := statusOf(err)
 	return s == http.StatusBadRequest || s == http.StatusConflict || s == http.StatusRequestURITooLong
 }
 
-// represents reports whether the store can have a key. If not, it must get no request for it.
-func (b *bucket) represents(name string) bool { return b.has(featurePathKeys) || !pathLike(name) }
+// supportsKey reports whether the store can have a key. If not, it must get no request for it.
+func (b *bucket) supportsKey(name string) bool { return b.supports(featurePathKeys) || !pathLike(name) }
 
 // readKey reads the rows of a key whose copy is r.
-func readKey(ctx context.Context, src *replicate.Source, name string, r *remote, now time.Time) (*key, error) {
-	k, raw := &key{name: name, remote: r, now: now}, []byte(name)
+func readKey(ctx context.Context, src *replicate.Source, name string, r *remoteObject, now time.Time) (*keyState, error) {
+	k, raw := &keyState{name: name, remote: r, now: now}, []byte(name)
 	rules, err := src.Rules(ctx, raw)
 	if err != nil {
 		return nil, err
@@ -116,56 +116,56 @@ func readKey(ctx context.Context, src *replicate.Source, name string, r *remote,
 type action int
 
 const (
-	leave      action = iota
-	write             // the wanted version
-	remove            // the copy
-	properties        // compare tags and locks, and update them
-	conflict          // the copy is newer than anything that this store knows
+	actionNone       action = iota
+	actionWrite             // the wanted version
+	actionRemove            // the copy
+	actionProperties        // compare tags and locks, and update them
+	actionConflict          // the copy is newer than anything that this store knows
 )
 
 // decide returns what a key needs, and how the sites differ; "": in nothing except perhaps properties.
-func (b *bucket) decide(k *key) (action, string) {
+func (b *bucket) decide(k *keyState) (action, string) {
 	ahead := k.remote != nil && !k.remote.mark.IsNull() && uint64(k.remote.mark.Seq) > k.want.GetSeq()
 	switch {
 	case ahead && k.newer == nil && k.want != nil:
-		return conflict, status.DiffersContent
+		return actionConflict, status.DiffersContent
 	case ahead && k.newer == nil:
-		return leave, status.DiffersExtra
+		return actionNone, status.DiffersExtra
 	case ahead && k.newer.RemovedMs == 0: // a rule selected it when it was sent
-		return leave, ""
+		return actionNone, ""
 	case ahead && !k.revoked:
-		return leave, status.DiffersNotDeleted
+		return actionNone, status.DiffersNotDeleted
 	case k.remote == nil && (k.want == nil || k.want.DeleteMarker):
-		return leave, ""
+		return actionNone, ""
 	case k.want.GetDeleteMarker(), k.want == nil && ahead:
-		return remove, status.DiffersNotDeleted
+		return actionRemove, status.DiffersNotDeleted
 	case k.want == nil && k.live:
-		return leave, ""
+		return actionNone, ""
 	case k.want == nil: // nothing shows that the object came from here
-		return leave, status.DiffersExtra
+		return actionNone, status.DiffersExtra
 	case k.remote == nil:
-		return write, status.DiffersMissing
+		return actionWrite, status.DiffersMissing
 	case !b.sameContent(k) && !b.isOrigin(k):
-		return write, status.DiffersContent
+		return actionWrite, status.DiffersContent
 	}
-	return properties, ""
+	return actionProperties, ""
 }
 
 // encryptionOf returns how the copy of the wanted version must be encrypted.
-func (b *bucket) encryptionOf(k *key) metapb.Encryption_Mode {
-	if b.allowUnencrypted && !b.has(featureEncryption) {
+func (b *bucket) encryptionOf(k *keyState) metapb.Encryption_Mode {
+	if b.allowUnencrypted && !b.supports(featureEncryption) {
 		return metapb.Encryption_NONE
 	}
 	return k.want.GetAttributes().GetEncryption().GetMode()
 }
 
 // unencrypted reports whether the copy must be encrypted and is not.
-func (b *bucket) unencrypted(k *key) bool {
+func (b *bucket) unencrypted(k *keyState) bool {
 	return b.encryptionOf(k) != metapb.Encryption_NONE && k.remote.header.Get(encryptionHeader) == ""
 }
 
 // copyOfRemote reports whether the wanted version was itself replicated from the destination's object.
-func (k *key) copyOfRemote() bool {
+func (k *keyState) copyOfRemote() bool {
 	return k.remote.version != "" && slices.ContainsFunc(k.want.GetAttributes().GetUser(), func(kv *metapb.KV) bool {
 		return kv.Name == markName && strings.HasPrefix(kv.Value, k.remote.version+"-")
 	})

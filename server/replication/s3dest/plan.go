@@ -16,14 +16,14 @@ import (
 	"cairn/server/status"
 )
 
-// plannedAtOnce is the number of keys whose effects are kept in memory, so that they are reported in their order.
-const plannedAtOnce = 1000
+// planBatchSize is the number of keys whose effects are kept in memory, so that they are reported in their order.
+const planBatchSize = 1000
 
 // Plan implements replicate.Planner. Each key that both sites have costs a request.
 func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key, effect string)) error {
 	// A store that does not report its versioning counts as one without it.
 	var versioning Versioning
-	if _, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "versioning="}, &versioning); temporary(err) {
+	if _, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "versioning="}, &versioning); isTemporary(err) {
 		return err
 	}
 	for after := ""; ; {
@@ -32,18 +32,18 @@ func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key
 			return err
 		}
 		effects := make([]string, len(names))
-		looks, looking := errgroup.WithContext(ctx)
-		looks.SetLimit(keysAtOnce)
+		group, groupCtx := errgroup.WithContext(ctx)
+		group.SetLimit(keyConcurrency)
 		for i, name := range names {
-			looks.Go(func() (err error) {
+			group.Go(func() (err error) {
 				// Stores with directories have no versions of keys that end with a slash.
-				if effects[i], err = b.effect(looking, src, name, versioning.Covers(name) && !strings.HasSuffix(name, "/")); err != nil {
+				if effects[i], err = b.effect(groupCtx, src, name, versioning.Covers(name) && !strings.HasSuffix(name, "/")); err != nil {
 					return fmt.Errorf("key %q at the destination: %w", name, err)
 				}
 				return nil
 			})
 		}
-		if err := looks.Wait(); err != nil {
+		if err := group.Wait(); err != nil {
 			return err
 		}
 		for i, effect := range effects {
@@ -51,23 +51,23 @@ func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key
 				found(names[i], effect)
 			}
 		}
-		if len(names) < plannedAtOnce {
+		if len(names) < planBatchSize {
 			return nil
 		}
 		after = names[len(names)-1]
 	}
 }
 
-// keysAfter returns the next plannedAtOnce keys of the destination.
+// keysAfter returns the next planBatchSize keys of the destination.
 func (b *bucket) keysAfter(ctx context.Context, after string) (names []string, err error) {
 	query := client.ListQuery{After: client.Position{Key: after}}
-	err = insist(ctx, func() error {
+	err = retryOnDisconnect(ctx, func() error {
 		names = nil
 		return b.list(ctx, query, func(name string) bool {
 			if name > after {
 				names = append(names, name)
 			}
-			return len(names) < plannedAtOnce
+			return len(names) < planBatchSize
 		})
 	})
 	return names, err
@@ -78,8 +78,8 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 	if k, err := readKey(ctx, src, name, nil, time.Time{}); err != nil || k.want == nil {
 		return "", err
 	}
-	k, err := b.look(ctx, src, name)
-	if client.AsError(err) != nil && !temporary(err) { // Send replaces the object as soon as it can read it
+	k, err := b.readKeyState(ctx, src, name)
+	if client.AsError(err) != nil && !isTemporary(err) { // Send replaces the object as soon as it can read it
 		return status.MergeLost, nil
 	}
 	if err != nil || k.remote == nil {
@@ -87,10 +87,10 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 	}
 	act, _ := b.decide(k)
 	switch {
-	case act == leave, act == conflict:
+	case act == actionNone, act == actionConflict:
 		return "", nil
-	case act == properties:
-		updates, err := b.updates(ctx, k)
+	case act == actionProperties:
+		updates, err := b.propertyUpdates(ctx, k)
 		if err != nil || len(updates) == 0 {
 			return "", err
 		}
@@ -98,7 +98,7 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 			return status.MergeTags, nil
 		}
 		return status.MergeLock, nil
-	case act == write && strings.Trim(k.remote.etag, `"`) == k.want.Etag:
+	case act == actionWrite && strings.Trim(k.remote.etag, `"`) == k.want.Etag:
 		return status.MergeSame, nil
 	}
 	if !versioned {
@@ -106,7 +106,7 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 			return status.MergeLost, err
 		}
 	}
-	if act == remove {
+	if act == actionRemove {
 		return status.MergeHidden, nil
 	}
 	return status.MergeReplaced, nil
@@ -114,7 +114,7 @@ func (b *bucket) effect(ctx context.Context, src *replicate.Source, name string,
 
 // hasOriginal reports whether the destination's object is the copy of a version that this store still has.
 // Clients keep the mark when they edit an object, so only the ETag proves that.
-func hasOriginal(ctx context.Context, src *replicate.Source, k *key) (bool, error) {
+func hasOriginal(ctx context.Context, src *replicate.Source, k *keyState) (bool, error) {
 	if k.remote.mark.IsNull() {
 		return false, nil
 	}

@@ -42,15 +42,15 @@ var errIgnored = errors.New("the site has ignored a part of the request")
 type prober struct {
 	bucket
 	root   string // prefix of all its keys
-	prefix string // of the keys of the present trial
+	prefix string // of the keys of the present test
 	trials int
 	etag   string // of an upload
-	data   *piece
+	data   *payload
 	locked bool // the bucket has a default retention
 	// bare has the headers of an object that was given none.
 	bare http.Header
 
-	made    []object // to remove
+	created []object // to remove
 	uploads []*multipart
 	lost    bool // a response was lost, so made may lack something
 }
@@ -63,26 +63,26 @@ type object struct{ key, version string }
 // destination at all, or if the credentials lack a permission: that says nothing about a feature, unless the
 // link's site already lists it as rejected.
 func Probe(ctx context.Context, link *site.Link, name string) (rejects []string, err error) {
-	p := &prober{bucket: bucket{link: link, name: name}, root: probePrefix + strings.ToLower(rand.Text()) + "/", data: pieceOf([]byte("cairn tests this store"))}
-	if _, err := p.reach(ctx); err != nil {
+	p := &prober{bucket: bucket{link: link, name: name}, root: probePrefix + strings.ToLower(rand.Text()) + "/", data: payloadOf([]byte("cairn tests this store"))}
+	if _, err := p.checkReachable(ctx); err != nil {
 		return nil, fmt.Errorf("cannot list bucket %s: %w", name, err)
 	}
 	defer func() {
-		if left := p.clean(ctx); left != nil {
+		if left := p.cleanUp(ctx); left != nil {
 			rejects, err = nil, errors.Join(err, fmt.Errorf("cannot remove the test objects %s/%s*: allow s3:DeleteObject and s3:DeleteObjectVersion there, and delete them: %w", name, p.root, left))
 		}
 	}()
-	if err := p.try(ctx, featureLocks, p.locks); err != nil {
+	if err := p.try(ctx, featureLocks, p.testLocks); err != nil {
 		return nil, err
 	}
 	p.prefix = p.root
-	if err := p.basics(ctx); err != nil {
+	if err := p.testBasics(ctx); err != nil {
 		return nil, fmt.Errorf("cannot store an object with metadata in bucket %s: %w", name, err)
 	}
 	if err := p.tryUploads(ctx); err != nil {
 		return nil, err
 	}
-	for _, t := range p.others() {
+	for _, t := range p.remainingTests() {
 		if err := p.try(ctx, t.feature, t.run); err != nil {
 			return nil, err
 		}
@@ -90,8 +90,7 @@ func Probe(ctx context.Context, link *site.Link, name string) (rejects []string,
 	return p.rejects, nil
 }
 
-// trial tests a feature.
-type trial struct {
+type featureTest struct {
 	feature string
 	run     func(context.Context) error
 }
@@ -99,25 +98,25 @@ type trial struct {
 // Features returns the names of the features that Probe tries.
 func Features() []string {
 	names := []string{featureLocks, featureMultipart, featureUnlisted}
-	for _, t := range (&prober{}).others() {
+	for _, t := range (&prober{}).remainingTests() {
 		names = append(names, t.feature)
 	}
 	return names
 }
 
-// others returns the trials that follow those of locks and uploads.
-func (p *prober) others() []trial {
-	trials := []trial{
-		{featureChecksums, p.checksums}, {featureETags, p.etags}, {featureTags, p.tagging}, {featurePathKeys, p.pathKeys},
-		{featureIfPut, p.ifPut}, {featureIfComplete, p.ifComplete}, {featureIfDelete, p.ifDelete},
-		{featureEncryption, p.echo(encryptionHeader, "AES256")}, {featureRedirects, p.echo(redirectHeader, "/elsewhere")},
+// remainingTests returns the tests that follow those of locks and uploads.
+func (p *prober) remainingTests() []featureTest {
+	trials := []featureTest{
+		{featureChecksums, p.testChecksums}, {featureETags, p.testETags}, {featureTags, p.testTagging}, {featurePathKeys, p.testPathKeys},
+		{featureIfPut, p.testConditionalPut}, {featureIfComplete, p.testConditionalComplete}, {featureIfDelete, p.testConditionalDelete},
+		{featureEncryption, p.headerTest(encryptionHeader, "AES256")}, {featureRedirects, p.headerTest(redirectHeader, "/elsewhere")},
 	}
 	for _, class := range []string{"REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"} {
-		trials = append(trials, trial{featureClass + class, p.echo(classHeader, class)})
+		trials = append(trials, featureTest{featureClass + class, p.headerTest(classHeader, class)})
 	}
 	for _, h := range [][2]string{{"Cache-Control", "max-age=1"}, {"Content-Disposition", "inline"}, {"Content-Language", "en"}, {"Expires", "Tue, 01 Jan 2030 00:00:00 GMT"}} {
-		trials = append(trials, trial{featureHeader + h[0], p.echo(h[0], h[1])},
-			trial{featureNoHeader + h[0], func(context.Context) error { return expect(p.bare[h[0]] == nil, nil) }})
+		trials = append(trials, featureTest{featureHeader + h[0], p.headerTest(h[0], h[1])},
+			featureTest{featureNoHeader + h[0], func(context.Context) error { return expect(p.bare[h[0]] == nil, nil) }})
 	}
 	return trials
 }
@@ -125,12 +124,12 @@ func (p *prober) others() []trial {
 // tryUploads finds out whether the store accepts uploads, and where their label can be.
 func (p *prober) tryUploads(ctx context.Context) error {
 	before := slices.Clone(p.rejects)
-	if err := p.try(ctx, featureMultipart, p.multipart); err != nil || p.has(featureMultipart) {
+	if err := p.try(ctx, featureMultipart, p.testMultipart); err != nil || p.supports(featureMultipart) {
 		return err
 	}
 	p.rejects = append(slices.Clip(before), featureUnlisted)
-	err := p.try(ctx, featureMultipart, p.multipart)
-	if !p.has(featureMultipart) {
+	err := p.try(ctx, featureMultipart, p.testMultipart)
+	if !p.supports(featureMultipart) {
 		p.rejects = append(before, featureMultipart)
 	}
 	return err
@@ -138,7 +137,7 @@ func (p *prober) tryUploads(ctx context.Context) error {
 
 // try records whether the store has a feature. It returns an error if the response does not show that.
 func (p *prober) try(ctx context.Context, feature string, run func(context.Context) error) error {
-	err := p.insist(ctx, func() error {
+	err := p.retryOnDisconnect(ctx, func() error {
 		p.trials++
 		p.prefix = fmt.Sprint(p.root, p.trials, "-")
 		return run(ctx)
@@ -148,7 +147,7 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 	denied := e != nil && e.Status == http.StatusForbidden && feature != featurePathKeys
 	switch {
 	case err == nil:
-	case errors.Is(err, errIgnored), e != nil && !denied && !temporary(err), denied && slices.Contains(p.link.Site.Rejects, feature):
+	case errors.Is(err, errIgnored), e != nil && !denied && !isTemporary(err), denied && slices.Contains(p.link.Site.Rejects, feature):
 		p.rejects = append(p.rejects, feature)
 	case denied:
 		return fmt.Errorf("cannot test %s in bucket %s; to replicate without that feature, register the site with --without %[1]s: %[3]w", feature, p.name, err)
@@ -158,9 +157,9 @@ func (p *prober) try(ctx context.Context, feature string, run func(context.Conte
 	return nil
 }
 
-// insist is the function of that name, and notes whether a response was lost.
-func (p *prober) insist(ctx context.Context, run func() error) error {
-	return insist(ctx, func() error {
+// retryOnDisconnect is the function of that name, and notes whether a response was lost.
+func (p *prober) retryOnDisconnect(ctx context.Context, run func() error) error {
+	return retryOnDisconnect(ctx, func() error {
 		err := run()
 		p.lost = p.lost || errors.As(err, &linkError{})
 		return err
@@ -174,36 +173,36 @@ func expect(ok bool, err error) error {
 	return err
 }
 
-// refused returns nil if a write with a false condition has failed as it must.
-func refused(err error) error {
+// expectRefused returns nil if a write with a false condition has failed as it must.
+func expectRefused(err error) error {
 	if statusOf(err) == http.StatusPreconditionFailed {
 		return nil
 	}
 	return cmp.Or(err, errIgnored)
 }
 
-// creating returns the headers of a new object.
-func (p *prober) creating(ctx context.Context, header http.Header) (http.Header, error) {
+// createHeaders returns the headers of a new object.
+func (p *prober) createHeaders(ctx context.Context, header http.Header) (http.Header, error) {
 	h := http.Header{}
 	if maps.Copy(h, header); !p.locked {
 		return h, nil
 	}
-	now, err := p.reach(ctx)
+	now, err := p.checkReachable(ctx)
 	h.Set(modeHeader, governance)
 	h.Set(untilHeader, now.Add(probeRetention).UTC().Format(time.RFC3339))
 	return h, err
 }
 
-// note remembers what a successful write has created.
-func (p *prober) note(key string, response http.Header) {
-	if o := (object{key, response.Get("X-Amz-Version-Id")}); !slices.Contains(p.made, o) {
-		p.made = append(p.made, o)
+// recordCreated remembers what a successful write has created.
+func (p *prober) recordCreated(key string, response http.Header) {
+	if o := (object{key, response.Get("X-Amz-Version-Id")}); !slices.Contains(p.created, o) {
+		p.created = append(p.created, o)
 	}
 }
 
 // store writes an object of the probe and reads it back.
-func (p *prober) store(ctx context.Context, name string, header http.Header) (*remote, error) {
-	header, err := p.creating(ctx, header)
+func (p *prober) store(ctx context.Context, name string, header http.Header) (*remoteObject, error) {
+	header, err := p.createHeaders(ctx, header)
 	if err != nil {
 		return nil, err
 	}
@@ -211,18 +210,18 @@ func (p *prober) store(ctx context.Context, name string, header http.Header) (*r
 	if err != nil {
 		return nil, err
 	}
-	p.note(p.prefix+name, got)
+	p.recordCreated(p.prefix+name, got)
 	r, err := p.head(ctx, p.prefix+name)
 	return r, expect(r != nil, err)
 }
 
 // storeParts writes an object of the probe as an upload with one part, which it finds again as a sender would.
-func (p *prober) storeParts(ctx context.Context, name string, checksums bool, condition http.Header) (*remote, error) {
+func (p *prober) storeParts(ctx context.Context, name string, checksums bool, condition http.Header) (*remoteObject, error) {
 	b, key := p.bucket, p.prefix+name
 	if !checksums {
 		b.rejects = append(slices.Clip(b.rejects), featureChecksums)
 	}
-	header, err := p.creating(ctx, nil)
+	header, err := p.createHeaders(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -245,20 +244,20 @@ func (p *prober) storeParts(ctx context.Context, name string, checksums bool, co
 	}
 	r, err := p.head(ctx, key)
 	if r != nil {
-		p.note(key, r.header)
+		p.recordCreated(key, r.header)
 	}
 	return r, expect(r != nil && r.hasSize(uint64(p.data.size)), err)
 }
 
-// locks asks for the bucket's configuration instead of locking an object: this bucket may have none, and another one
-// may.
-func (p *prober) locks(ctx context.Context) error {
+// testLocks asks for the bucket's configuration instead of locking an object: this bucket may have none, and another
+// one may.
+func (p *prober) testLocks(ctx context.Context) error {
 	lock, err := p.lockConfig(ctx)
 	p.locked = lock.DefaultMode != ""
 	return err
 }
 
-func (p *prober) basics(ctx context.Context) error {
+func (p *prober) testBasics(ctx context.Context) error {
 	r, err := p.store(ctx, "basics", http.Header{markHeader: {"test"}})
 	if err != nil {
 		return err
@@ -267,15 +266,15 @@ func (p *prober) basics(ctx context.Context) error {
 	return expect(r.header.Get(markHeader) == "test", nil)
 }
 
-// echo returns a trial of a header that the store must keep.
-func (p *prober) echo(name, value string) func(context.Context) error {
+// headerTest returns a test of a header that the store must keep.
+func (p *prober) headerTest(name, value string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		r, err := p.store(ctx, strings.ToLower(name), http.Header{name: {value}})
 		return expect(r != nil && r.header.Get(name) == value, err)
 	}
 }
 
-func (p *prober) multipart(ctx context.Context) error {
+func (p *prober) testMultipart(ctx context.Context) error {
 	if _, err := p.findUpload(ctx, p.prefix+"parts", nil); err != nil {
 		return err
 	}
@@ -286,24 +285,24 @@ func (p *prober) multipart(ctx context.Context) error {
 	return err
 }
 
-func (p *prober) checksums(ctx context.Context) error {
+func (p *prober) testChecksums(ctx context.Context) error {
 	_, err := p.store(ctx, "checksum", http.Header{checksumHeader: {p.data.checksum()}})
-	if err == nil && p.has(featureMultipart) {
+	if err == nil && p.supports(featureMultipart) {
 		_, err = p.storeParts(ctx, "checksum-parts", true, nil)
 	}
 	return err
 }
 
-func (p *prober) etags(ctx context.Context) error {
+func (p *prober) testETags(ctx context.Context) error {
 	r, err := p.store(ctx, "etag", nil)
-	if err := expect(r != nil && strings.Trim(r.etag, `"`) == hex.EncodeToString(p.data.md5), err); err != nil || !p.has(featureMultipart) {
+	if err := expect(r != nil && strings.Trim(r.etag, `"`) == hex.EncodeToString(p.data.md5), err); err != nil || !p.supports(featureMultipart) {
 		return err
 	}
 	sum := md5.Sum(p.data.md5)
 	return expect(strings.Trim(p.etag, `"`) == hex.EncodeToString(sum[:])+"-1", nil)
 }
 
-func (p *prober) tagging(ctx context.Context) error {
+func (p *prober) testTagging(ctx context.Context) error {
 	want := encodeTags([]*metapb.KV{{Name: "cairn", Value: "a test"}})
 	r, err := p.store(ctx, "tags", http.Header{"X-Amz-Tagging": {want}})
 	if err != nil {
@@ -313,8 +312,8 @@ func (p *prober) tagging(ctx context.Context) error {
 	return expect(encodeTags(tags) == want, err)
 }
 
-// pathKeys tries keys that stay below the probe's prefix even if the store takes them for paths.
-func (p *prober) pathKeys(ctx context.Context) error {
+// testPathKeys tries keys that stay below the probe's prefix even if the store takes them for paths.
+func (p *prober) testPathKeys(ctx context.Context) error {
 	for _, name := range []string{"path//a", "path/./b", "path/x/../c"} {
 		if _, err := p.store(ctx, name, nil); err != nil {
 			return err
@@ -331,8 +330,8 @@ func (p *prober) pathKeys(ctx context.Context) error {
 	return nil
 }
 
-// conditions tries both conditions with a kind of write, each when it is true and when it is false.
-func (p *prober) conditions(ctx context.Context, name string, write func(http.Header) (*remote, error)) error {
+// testConditions tries both conditions with a kind of write, each when it is true and when it is false.
+func (p *prober) testConditions(ctx context.Context, name string, write func(http.Header) (*remoteObject, error)) error {
 	absent := http.Header{"If-None-Match": {"*"}}
 	r, err := write(absent)
 	if err == nil {
@@ -342,35 +341,35 @@ func (p *prober) conditions(ctx context.Context, name string, write func(http.He
 		return err
 	}
 	for _, condition := range []http.Header{absent, {"If-Match": {wrongETag}}} {
-		if err := p.insist(ctx, func() error {
+		if err := p.retryOnDisconnect(ctx, func() error {
 			_, err := write(condition)
-			return refused(err)
+			return expectRefused(err)
 		}); err != nil {
 			return err
 		}
 	}
-	if err := p.insist(ctx, func() error { return p.delete(ctx, name, nil) }); err != nil {
+	if err := p.retryOnDisconnect(ctx, func() error { return p.delete(ctx, name, nil) }); err != nil {
 		return err
 	}
 	_, err = write(absent) // a delete marker must count as no object
 	return err
 }
 
-func (p *prober) ifPut(ctx context.Context) error {
-	return p.conditions(ctx, "if-put", func(h http.Header) (*remote, error) { return p.store(ctx, "if-put", h) })
+func (p *prober) testConditionalPut(ctx context.Context) error {
+	return p.testConditions(ctx, "if-put", func(h http.Header) (*remoteObject, error) { return p.store(ctx, "if-put", h) })
 }
 
-func (p *prober) ifComplete(ctx context.Context) error {
-	if !p.has(featureMultipart) {
+func (p *prober) testConditionalComplete(ctx context.Context) error {
+	if !p.supports(featureMultipart) {
 		return errIgnored
 	}
-	return p.conditions(ctx, "if-parts", func(h http.Header) (*remote, error) { return p.storeParts(ctx, "if-parts", false, h) })
+	return p.testConditions(ctx, "if-parts", func(h http.Header) (*remoteObject, error) { return p.storeParts(ctx, "if-parts", false, h) })
 }
 
-func (p *prober) ifDelete(ctx context.Context) error {
+func (p *prober) testConditionalDelete(ctx context.Context) error {
 	r, err := p.store(ctx, "if-delete", nil)
 	if err == nil {
-		err = refused(p.delete(ctx, "if-delete", http.Header{"If-Match": {wrongETag}}))
+		err = expectRefused(p.delete(ctx, "if-delete", http.Header{"If-Match": {wrongETag}}))
 	}
 	if err != nil {
 		return err
@@ -381,7 +380,7 @@ func (p *prober) ifDelete(ctx context.Context) error {
 func (p *prober) delete(ctx context.Context, name string, condition http.Header) error {
 	got, _, err := p.do(ctx, &site.Request{Method: http.MethodDelete, Key: p.prefix + name, Header: condition})
 	if err == nil {
-		p.note(p.prefix+name, got)
+		p.recordCreated(p.prefix+name, got)
 	}
 	return err
 }
@@ -393,36 +392,36 @@ func (p *prober) findLost(ctx context.Context) {
 		ID  string `xml:"VersionId"`
 	}
 	var out struct{ Version, DeleteMarker []listed }
-	_, _ = p.document(ctx, &site.Request{Method: http.MethodGet, Query: "versions=&prefix=" + sigv4.EscapeQuery(p.root)}, &out)
+	_, _ = p.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "versions=&prefix=" + sigv4.EscapeQuery(p.root)}, &out)
 	for _, v := range append(out.Version, out.DeleteMarker...) {
 		if strings.HasPrefix(v.Key, p.root) {
-			p.note(v.Key, http.Header{"X-Amz-Version-Id": {v.ID}})
+			p.recordCreated(v.Key, http.Header{"X-Amz-Version-Id": {v.ID}})
 		}
 	}
 }
 
-// clean removes the probe's uploads, versions and delete markers, even if ctx has ended. It returns the first error.
-func (p *prober) clean(ctx context.Context) (first error) {
+// cleanUp removes the probe's uploads, versions and delete markers, even if ctx has ended. It returns the first error.
+func (p *prober) cleanUp(ctx context.Context) (first error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	failed := func(err error) bool { return err != nil && statusOf(err) != http.StatusNotFound }
 	for _, u := range p.uploads {
-		if err := insist(ctx, func() error { return p.abort(ctx, u) }); failed(err) {
+		if err := retryOnDisconnect(ctx, func() error { return p.abort(ctx, u) }); failed(err) {
 			first = cmp.Or(first, err)
 		}
 	}
 	if p.lost {
 		p.findLost(ctx)
 	}
-	if p.locked && len(p.made) > 0 {
+	if p.locked && len(p.created) > 0 {
 		time.Sleep(probeRetention + time.Second)
 	}
-	for _, o := range p.made {
+	for _, o := range p.created {
 		r := &site.Request{Method: http.MethodDelete, Key: o.key}
 		if o.version != "" {
 			r.Query = "versionId=" + sigv4.EscapeQuery(o.version)
 		}
-		if err := insist(ctx, func() (err error) {
+		if err := retryOnDisconnect(ctx, func() (err error) {
 			// Cloudflare R2 returns version IDs, but has no versions and accepts none.
 			if _, _, err = p.do(ctx, r); statusOf(err) == http.StatusNotImplemented && r.Query != "" {
 				_, _, err = p.do(ctx, &site.Request{Method: http.MethodDelete, Key: o.key})

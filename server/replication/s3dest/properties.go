@@ -23,11 +23,11 @@ const (
 	namespace    = `xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 )
 
-// updates returns the requests that give the copy the tags and locks of the wanted version.
-func (b *bucket) updates(ctx context.Context, k *key) (all []*site.Request, err error) {
+// propertyUpdates returns the requests that give the copy the tags and locks of the wanted version.
+func (b *bucket) propertyUpdates(ctx context.Context, k *keyState) (all []*site.Request, err error) {
 	update := func(subresource, root, content string, header http.Header) {
 		body := "<" + root + " " + namespace + ">" + content + "</" + root + ">"
-		all = append(all, pieceOf([]byte(body)).request(k.name, k.remote.query(subresource), header))
+		all = append(all, payloadOf([]byte(body)).request(k.name, k.remote.query(subresource), header))
 	}
 	a, got := k.want.GetAttributes(), k.remote.header
 	ownTags, ownHold, ownRetention := b.ownProperties(k)
@@ -47,7 +47,7 @@ func (b *bucket) updates(ctx context.Context, k *key) (all []*site.Request, err 
 		update("retention", "Retention", content, header)
 	}
 	// Not every store counts the tags in the response to HEAD.
-	if count := got.Get("X-Amz-Tagging-Count"); !ownTags || !b.has(featureTags) || len(a.GetTags()) == 0 && k.want.GetSync().GetTagsAt() == 0 && (count == "" || count == "0") {
+	if count := got.Get("X-Amz-Tagging-Count"); !ownTags || !b.supports(featureTags) || len(a.GetTags()) == 0 && k.want.GetSync().GetTagsAt() == 0 && (count == "" || count == "0") {
 		return all, nil
 	}
 	tags, err := b.tags(ctx, k.name, k.remote)
@@ -72,11 +72,11 @@ func escapeXML(text string) string {
 }
 
 // tags returns the tags of a copy.
-func (b *bucket) tags(ctx context.Context, key string, r *remote) (tags []*metapb.KV, err error) {
+func (b *bucket) tags(ctx context.Context, key string, r *remoteObject) (tags []*metapb.KV, err error) {
 	var out struct {
 		Tags []struct{ Key, Value string } `xml:"TagSet>Tag"`
 	}
-	_, err = b.document(ctx, &site.Request{Method: http.MethodGet, Key: key, Query: r.query("tagging")}, &out)
+	_, err = b.doXML(ctx, &site.Request{Method: http.MethodGet, Key: key, Query: r.query("tagging")}, &out)
 	if e := client.AsError(err); e != nil && e.Code == "NoSuchTagSet" {
 		return nil, nil
 	}
@@ -98,7 +98,7 @@ func encodeTags(tags []*metapb.KV) string {
 
 // retention returns the retention of the wanted version, rounded up to seconds; "": it has none, or that has ended.
 // Stores reject dates in the past.
-func (k *key) retention() (mode string, until time.Time) {
+func (k *keyState) retention() (mode string, until time.Time) {
 	a := k.want.GetAttributes()
 	if until = time.Unix((a.GetLockUntilMs()+999)/1000, 0).UTC(); until.After(k.now) {
 		mode = a.GetLockMode()
@@ -109,7 +109,7 @@ func (k *key) retention() (mode string, until time.Time) {
 // retentionDiffers reports whether the copy needs the retention of the wanted version, and whether that is a change
 // which GOVERNANCE mode allows only with a bypass. The copy keeps a stronger retention, such as its bucket's default,
 // unless a client has changed the version's own.
-func (k *key) retentionDiffers() (differs, bypass bool) {
+func (k *keyState) retentionDiffers() (differs, bypass bool) {
 	mode, until := k.retention()
 	gotMode := k.remote.header.Get(modeHeader)
 	gotUntil, _ := time.Parse(time.RFC3339, k.remote.header.Get(untilHeader))
@@ -127,10 +127,10 @@ func (k *key) retentionDiffers() (differs, bypass bool) {
 }
 
 // addLock adds the retention and the legal hold of the wanted version to the headers of its copy.
-func (b *bucket) addLock(h http.Header, k *key) error {
+func (b *bucket) addLock(h http.Header, k *keyState) error {
 	mode, until := k.retention()
 	hold := k.want.GetAttributes().GetLegalHold()
-	if (mode != "" || hold) && !b.has(featureLocks) {
+	if (mode != "" || hold) && !b.supports(featureLocks) {
 		return unsupported("it is locked, and the site does not support object lock")
 	}
 	if mode != "" {

@@ -32,8 +32,8 @@ const (
 	metaBytesMax     = 2 << 10 // of the names and values of user metadata; some stores count metaPrefix
 )
 
-// remote is the current object of a key at the destination. nil means that there is none.
-type remote struct {
+// remoteObject is the current object of a key at the destination. nil means that there is none.
+type remoteObject struct {
 	header  http.Header
 	etag    string // with quotes
 	version string // the store's ID; may be empty
@@ -42,18 +42,18 @@ type remote struct {
 }
 
 // hasSize reports whether the object can have this size. Some stores do not report the size of every object.
-func (r *remote) hasSize(size uint64) bool {
+func (r *remoteObject) hasSize(size uint64) bool {
 	return r.size == size || r.header["Content-Length"] == nil
 }
 
 // head returns the current object of a key, or nil.
-func (b *bucket) head(ctx context.Context, key string) (*remote, error) {
+func (b *bucket) head(ctx context.Context, key string) (*remoteObject, error) {
 	r, _, err := b.headAt(ctx, key)
 	return r, err
 }
 
 // headAt is head, and also returns the store's time.
-func (b *bucket) headAt(ctx context.Context, key string) (r *remote, now time.Time, err error) {
+func (b *bucket) headAt(ctx context.Context, key string) (r *remoteObject, now time.Time, err error) {
 	header, _, err := b.do(ctx, &site.Request{Method: http.MethodHead, Key: key})
 	if statusOf(err) == http.StatusNotFound {
 		return nil, dateOf(client.AsError(err).Header), nil
@@ -61,7 +61,7 @@ func (b *bucket) headAt(ctx context.Context, key string) (r *remote, now time.Ti
 	if err != nil {
 		return nil, now, err
 	}
-	r = &remote{header: header, etag: header.Get("ETag"), version: header.Get("X-Amz-Version-Id"), mark: parseMark(key, header.Get(markHeader))}
+	r = &remoteObject{header: header, etag: header.Get("ETag"), version: header.Get("X-Amz-Version-Id"), mark: parseMark(key, header.Get(markHeader))}
 	if r.size, err = strconv.ParseUint(cmp.Or(header.Get("Content-Length"), "0"), 10, 64); err != nil {
 		return nil, now, fmt.Errorf("the site reports a malformed size: %w", err)
 	}
@@ -75,7 +75,7 @@ func dateOf(header http.Header) time.Time {
 }
 
 // same reports whether two reads have found the same object.
-func (r *remote) same(o *remote) bool {
+func (r *remoteObject) same(o *remoteObject) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
@@ -83,18 +83,18 @@ func (r *remote) same(o *remote) bool {
 }
 
 // query returns the query for a subresource of exactly this object.
-func (r *remote) query(subresource string) string {
+func (r *remoteObject) query(subresource string) string {
 	if r.version == "" || r.version == "null" {
 		return subresource + "="
 	}
 	return subresource + "=&versionId=" + sigv4.EscapeQuery(r.version)
 }
 
-// condition returns the headers that make a write fail unless r is still the current object, if the store has the
+// preconditions returns the headers that make a write fail unless r is still the current object, if the store has the
 // feature.
-func (b *bucket) condition(feature string, r *remote) http.Header {
+func (b *bucket) preconditions(feature string, r *remoteObject) http.Header {
 	switch {
-	case !b.has(feature):
+	case !b.supports(feature):
 	case r == nil:
 		return http.Header{"If-None-Match": {"*"}}
 	case r.etag != "":
@@ -138,7 +138,7 @@ func (b *bucket) contentHeaders(row *metapb.ObjectRow) http.Header {
 	for _, kv := range a.GetUser() {
 		h.Set(metaPrefix+kv.Name, cmp.Or(string(kv.Raw), kv.Value))
 	}
-	if h.Del(markHeader); !b.has(featureRedirects) {
+	if h.Del(markHeader); !b.supports(featureRedirects) {
 		h.Del(redirectHeader)
 	}
 	for _, feature := range b.rejects {
@@ -150,7 +150,7 @@ func (b *bucket) contentHeaders(row *metapb.ObjectRow) http.Header {
 }
 
 // objectHeaders returns the headers that create a version's copy. The error says why the store cannot have it.
-func (b *bucket) objectHeaders(k *key) (http.Header, error) {
+func (b *bucket) objectHeaders(k *keyState) (http.Header, error) {
 	a, h := k.want.GetAttributes(), b.contentHeaders(k.want)
 	mark := markOf(k.name, idOf(k.want))
 	size := len(markHeader) + len(mark)
@@ -168,15 +168,15 @@ func (b *bucket) objectHeaders(k *key) (http.Header, error) {
 	if size <= metaBytesMax { // otherwise the copy is recognized by its ETag
 		h.Set(markHeader, mark)
 	}
-	if class := cmp.Or(k.rule.StorageClass, a.GetStorageClass()); class != "" && b.has(featureClass+class) {
+	if class := cmp.Or(k.rule.StorageClass, a.GetStorageClass()); class != "" && b.supports(featureClass+class) {
 		h.Set(classHeader, class)
 	}
-	if len(a.GetTags()) > 0 && b.has(featureTags) {
+	if len(a.GetTags()) > 0 && b.supports(featureTags) {
 		h.Set("X-Amz-Tagging", encodeTags(a.Tags))
 	}
 	switch mode := b.encryptionOf(k); {
 	case mode == metapb.Encryption_NONE:
-	case !b.has(featureEncryption):
+	case !b.supports(featureEncryption):
 		return nil, unsupported("it is encrypted, and the site does not encrypt objects: register the site again with --replace, after enabling that there or with --allow-unencrypted")
 	case mode == metapb.Encryption_SSE_KMS:
 		if h.Set(encryptionHeader, "aws:kms"); k.rule.KmsKey != "" {
@@ -201,7 +201,7 @@ func pathLike(key string) bool {
 }
 
 // sameContent reports whether the copy has the data and the headers of the wanted version.
-func (b *bucket) sameContent(k *key) bool {
+func (b *bucket) sameContent(k *keyState) bool {
 	row, r := k.want, k.remote
 	if r == nil || !r.hasSize(row.Size) || b.unencrypted(k) || !b.sameHeaders(k) {
 		return false
@@ -219,27 +219,27 @@ func (b *bucket) sameContent(k *key) bool {
 
 // keepsETag reports whether a copy of the wanted version must have its ETag. Stores differ in the ETags of encrypted
 // objects.
-func (b *bucket) keepsETag(k *key) bool {
+func (b *bucket) keepsETag(k *keyState) bool {
 	mode, parts := k.want.GetAttributes().GetEncryption().GetMode(), k.want.GetData().GetParts()
 	switch {
-	case !b.has(featureETags), mode == metapb.Encryption_SSE_KMS, strings.HasPrefix(k.remote.header.Get(encryptionHeader), "aws:kms"),
+	case !b.supports(featureETags), mode == metapb.Encryption_SSE_KMS, strings.HasPrefix(k.remote.header.Get(encryptionHeader), "aws:kms"),
 		strings.Contains(k.remote.header.Get(markHeader), otherParts):
 		return false
 	case k.want.Size == 0: // it says nothing, and MinIO has another one for an encrypted folder
 		return false
 	case parts == 0:
-		return !b.inParts(k.want)
+		return !b.isMultipart(k.want)
 	}
-	return mode == metapb.Encryption_NONE && b.inParts(k.want) && parts < labelPart
+	return mode == metapb.Encryption_NONE && b.isMultipart(k.want) && parts < labelPart
 }
 
 // sameHeaders reports whether the copy has the headers and the user metadata of the wanted version, and no others.
-func (b *bucket) sameHeaders(k *key) bool {
+func (b *bucket) sameHeaders(k *keyState) bool {
 	want, got := b.contentHeaders(k.want), k.remote.header
 	for name := range got {
-		stored := strings.HasPrefix(name, metaPrefix) && name != markHeader || name == redirectHeader && b.has(featureRedirects) ||
+		stored := strings.HasPrefix(name, metaPrefix) && name != markHeader || name == redirectHeader && b.supports(featureRedirects) ||
 			name == "Content-Disposition" || name == "Content-Encoding" || name == "Content-Language" || name == "Cache-Control" || name == "Expires"
-		if stored && want[name] == nil && b.has(featureNoHeader+name) {
+		if stored && want[name] == nil && b.supports(featureNoHeader+name) {
 			return false
 		}
 	}

@@ -34,18 +34,18 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 	}
 	var doubt atomic.Bool // an error, or the absence of a copy, may be that of the whole bucket
 	sends, sending := errgroup.WithContext(ctx)
-	sends.SetLimit(keysAtOnce)
+	sends.SetLimit(keyConcurrency)
 	for _, name := range names {
 		sends.Go(func() error {
 			t := &transfer{bucket: b, src: src, key: name}
-			err := insist(sending, func() error { return t.run(sending, byKey[name]) })
+			err := retryOnDisconnect(sending, func() error { return t.run(sending, byKey[name]) })
 			if e := client.AsError(err); errors.As(err, &linkError{}) || e != nil && e.Overloaded() {
 				return err
 			}
 			if t.absent || client.AsError(err) != nil {
 				doubt.Store(true)
 			}
-			if temporary(err) {
+			if isTemporary(err) {
 				err = errs.Wrap(errs.Unavailable, "replicate", "", err)
 			}
 			for _, c := range byKey[name] {
@@ -58,7 +58,7 @@ func (b *bucket) Send(ctx context.Context, src *replicate.Source, changes []*rep
 	}
 	err := sends.Wait()
 	if err == nil && doubt.Load() {
-		_, err = b.reach(ctx)
+		_, err = b.checkReachable(ctx)
 	}
 	return nil, err
 }
@@ -87,7 +87,7 @@ func (t *transfer) run(ctx context.Context, changes []*replicate.Change) (err er
 			v.Close()
 		}
 		due, t.quick = due || c.Err == nil, c.Quick
-		t.uploads = t.uploads || v == nil || v.Row.RemovedMs != 0 || t.inParts(v.Row)
+		t.uploads = t.uploads || v == nil || v.Row.RemovedMs != 0 || t.isMultipart(v.Row)
 	}
 	if !due {
 		return nil
@@ -96,10 +96,10 @@ func (t *transfer) run(ctx context.Context, changes []*replicate.Change) (err er
 		return err
 	}
 	defer t.lock.Unlock()
-	if err := t.converge(ctx); err != nil || !t.uploads || !t.has(featureMultipart) || !t.represents(t.key) {
+	if err := t.converge(ctx); err != nil || !t.uploads || !t.supports(featureMultipart) || !t.supportsKey(t.key) {
 		return err
 	}
-	if _, err = t.findUpload(ctx, t.key, nil); t.absent && unusable(err) {
+	if _, err = t.findUpload(ctx, t.key, nil); t.absent && isKeyRejected(err) {
 		return nil
 	}
 	return err
@@ -109,7 +109,7 @@ func (t *transfer) run(ctx context.Context, changes []*replicate.Change) (err er
 // write that was overtaken by a newer one of another node.
 func (t *transfer) converge(ctx context.Context) error {
 	for writes := 0; ; writes++ {
-		k, err := t.look(ctx, t.src, t.key)
+		k, err := t.readKeyState(ctx, t.src, t.key)
 		if err != nil {
 			return err
 		}
@@ -126,43 +126,43 @@ func (t *transfer) converge(ctx context.Context) error {
 		}
 		if err := step(); errors.Is(err, ErrLeave) {
 			return nil
-		} else if err != nil && !overtaken(err) {
+		} else if err != nil && !isWriteConflict(err) {
 			return err
 		}
 	}
 }
 
 // holdsWritten reports whether the copy is the one that this attempt has written last.
-func (t *transfer) holdsWritten(k *key) bool {
+func (t *transfer) holdsWritten(k *keyState) bool {
 	return k.remote != nil && !t.written.IsNull() && (k.remote.mark == t.written || k.remote.mark.IsNull() && k.remote.etag == t.etag)
 }
 
 // next returns the write that a key needs next, or nil.
-func (t *transfer) next(ctx context.Context, k *key) (step func() error, err error) {
+func (t *transfer) next(ctx context.Context, k *keyState) (step func() error, err error) {
 	act, _ := t.decide(k)
 	switch {
-	case act == leave:
+	case act == actionNone:
 		return nil, nil
-	case act == conflict:
+	case act == actionConflict:
 		return nil, fmt.Errorf("the destination may have the only copy of version %s, which is newer and does not exist here: download it from there, and then write the key again here", k.remote.mark)
 	case k.remote != nil && k.want != nil && k.remote.version == idOf(k.want).String() && t.name == t.src.Name:
 		return nil, errSameBucket
-	case act == remove:
+	case act == actionRemove:
 		return t.guarded(ctx, k, func() error {
-			_, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.condition(featureIfDelete, k.remote)})
+			_, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.preconditions(featureIfDelete, k.remote)})
 			t.fenced = false
 			return err
 		}), nil
-	case act == write && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
+	case act == actionWrite && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):
 		return nil, errors.New("the site has stored the copy without encryption, and this store has the original: delete the copy there, and register the site again with --replace")
-	case act == write && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
+	case act == actionWrite && !(t.written == idOf(k.want) && t.holdsWritten(k) && k.remote.size == k.want.Size):
 		// A copy that was just written may differ because the store changes a header. Writing it again would not help.
 		return t.guarded(ctx, k, func() error { return t.write(ctx, k) }), nil
 	}
 	if err := t.guardProperties(ctx, k); err != nil {
 		return nil, err
 	}
-	updates, err := t.updates(ctx, k)
+	updates, err := t.propertyUpdates(ctx, k)
 	if err != nil || len(updates) == 0 {
 		return nil, cmp.Or(err, k.unsentProperties())
 	}
@@ -176,15 +176,15 @@ func (t *transfer) next(ctx context.Context, k *key) (step func() error, err err
 }
 
 // write sends the wanted version with its data.
-func (t *transfer) write(ctx context.Context, k *key) error {
-	if !t.represents(t.key) {
+func (t *transfer) write(ctx context.Context, k *keyState) error {
+	if !t.supportsKey(t.key) {
 		return unsupported(`the site cannot store keys with "//", "." or ".." as a path segment, or with a leading "/"`)
 	}
-	if replicate.Large(k.want.Size) {
+	if replicate.IsLarge(k.want.Size) {
 		if t.quick {
 			return replicate.ErrLarge
 		}
-		t.lock.Large()
+		t.lock.MarkLarge()
 	}
 	v, err := t.src.Open(ctx, []byte(t.key), k.want.Seq)
 	if v == nil {
@@ -203,12 +203,12 @@ func (t *transfer) write(ctx context.Context, k *key) error {
 		return err
 	}
 	send, feature := t.put, featureIfPut
-	if t.inParts(v.Row) {
+	if t.isMultipart(v.Row) {
 		send, feature, t.uploads = t.upload, featureIfComplete, true
 	}
 	etag, err := send(ctx, k, v, header)
 	if err == nil {
-		t.written, t.etag, t.fenced = idOf(v.Row), etag, t.has(feature) && k.remote != nil
+		t.written, t.etag, t.fenced = idOf(v.Row), etag, t.supports(feature) && k.remote != nil
 	}
 	return err
 }

@@ -7,9 +7,9 @@ import (
 	"cairn/storage"
 )
 
-// Untested returns site.Site.Rejects for a store that must not get the objects of Probe. It leaves the features that
-// all stores have, or that only a version which needs them uses.
-func Untested(encrypts, conditions bool) []string {
+// AssumedRejects returns site.Site.Rejects for a store that must not get the objects of Probe. It leaves the features
+// that all stores have, or that only a version which needs them uses.
+func AssumedRejects(encrypts, conditions bool) []string {
 	rejects := []string{featureRedirects, featureChecksums, featureETags, featurePathKeys, featureIfDelete, featureUnlisted}
 	if !conditions {
 		rejects = append(rejects, featureIfPut, featureIfComplete)
@@ -23,9 +23,9 @@ func Untested(encrypts, conditions bool) []string {
 	return rejects
 }
 
-// Marked returns the version of which an object of an S3 store, with these headers, is marked as a copy, or zero. If
-// sure is false, its metadata leaves no room for the mark.
-func Marked(key string, header http.Header) (of storage.VersionID, sure bool) {
+// MarkedVersion returns the version of which an object of an S3 store, with these headers, is marked as a copy, or
+// zero. If sure is false, its metadata leaves no room for the mark.
+func MarkedVersion(key string, header http.Header) (of storage.VersionID, certain bool) {
 	if of = parseMark(key, header.Get(markHeader)); !of.IsNull() {
 		return of, true
 	}

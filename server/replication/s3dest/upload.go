@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	singleBytesMax = 64 << 20 // of a version that is sent in one request, and so starts again after an interruption
-	partBytes      = 16 << 20 // of versions whose own parts are not used, unless that makes too many
-	partsAtOnce    = 4
+	singleBytesMax  = 64 << 20 // of a version that is sent in one request, and so starts again after an interruption
+	partBytes       = 16 << 20 // of versions whose own parts are not used, unless that makes too many
+	partConcurrency = 4
 
 	// S3 does not show the metadata of an upload in progress. So the first part that is sent is a label, a hash of the
 	// upload's headers, by which any node recognizes the upload. The completed object does not include it. Where all
@@ -36,9 +36,9 @@ const (
 	labelBytes  = len(labelPrefix) + 2*sha256.Size
 )
 
-// inParts reports whether a version is sent as a multipart upload.
-func (b *bucket) inParts(row *metapb.ObjectRow) bool {
-	return b.has(featureMultipart) && (row.GetData().GetParts() > 0 || row.Size > singleBytesMax)
+// isMultipart reports whether a version is sent as a multipart upload.
+func (b *bucket) isMultipart(row *metapb.ObjectRow) bool {
+	return b.supports(featureMultipart) && (row.GetData().GetParts() > 0 || row.Size > singleBytesMax)
 }
 
 // partSizes returns the sizes of the parts of a version's copy: its own, which keeps its ETag, if it has any and they
@@ -61,10 +61,10 @@ func evenParts(size int64) (sizes []int64) {
 	return sizes
 }
 
-func labelOf(header http.Header) *piece {
+func labelOf(header http.Header) *payload {
 	h := sha256.New()
 	_ = header.Write(h) // never fails, and sorts the names
-	return pieceOf([]byte(labelPrefix + hex.EncodeToString(h.Sum(nil))))
+	return payloadOf([]byte(labelPrefix + hex.EncodeToString(h.Sum(nil))))
 }
 
 // part is a part of an upload at the destination.
@@ -75,8 +75,8 @@ type part struct {
 	Size           int64  `xml:",omitempty"`
 }
 
-// holds reports whether the part has the bytes of a piece.
-func (p part) holds(want *piece) bool {
+// matches reports whether the part has the bytes of a payload.
+func (p part) matches(want *payload) bool {
 	return p.Size == want.size && (p.ChecksumSHA256 == want.checksum() || strings.Trim(p.ETag, `"`) == hex.EncodeToString(want.md5))
 }
 
@@ -89,7 +89,7 @@ type multipart struct {
 func (u *multipart) query() string { return "uploadId=" + sigv4.EscapeQuery(u.id) }
 
 // upload sends the parts of a version that an earlier attempt has not sent, and returns the ETag of its copy.
-func (b *bucket) upload(ctx context.Context, k *key, v *replicate.Version, header http.Header) (string, error) {
+func (b *bucket) upload(ctx context.Context, k *keyState, v *replicate.Version, header http.Header) (string, error) {
 	sizes, err := partSizes(ctx, v)
 	if err != nil {
 		return "", err
@@ -100,11 +100,11 @@ func (b *bucket) upload(ctx context.Context, k *key, v *replicate.Version, heade
 		evenHeader.Set(markHeader, strings.Replace(mark, "-", otherParts, 1))
 	}
 	label, evenLabel := labelOf(header), labelOf(evenHeader)
-	u, err := b.findUpload(ctx, k.name, []*piece{label, evenLabel})
+	u, err := b.findUpload(ctx, k.name, []*payload{label, evenLabel})
 	if err != nil {
 		return "", err
 	}
-	if u == nil || b.labelIn(u).holds(label) {
+	if u == nil || b.labelIn(u).matches(label) {
 		if u == nil {
 			if u, err = b.beginUpload(ctx, k.name, header, len(sizes)); err != nil {
 				return "", err
@@ -131,17 +131,17 @@ func isEven(sizes []int64) bool {
 }
 
 // sendParts sends the parts that an upload lacks, and completes it.
-func (b *bucket) sendParts(ctx context.Context, k *key, v *replicate.Version, u *multipart, sizes []int64, label *piece) (etag string, err error) {
+func (b *bucket) sendParts(ctx context.Context, k *keyState, v *replicate.Version, u *multipart, sizes []int64, label *payload) (etag string, err error) {
 	parts := make([]part, len(sizes))
 	send := func(ctx context.Context, i int, off int64) error {
-		p, err := readPiece(ctx, v, off, sizes[i])
+		p, err := readPayload(ctx, v, off, sizes[i])
 		if err == nil {
 			parts[i], err = b.putPart(ctx, u, i+1, p)
 		}
 		return err
 	}
 	sends, sending := errgroup.WithContext(ctx)
-	sends.SetLimit(partsAtOnce)
+	sends.SetLimit(partConcurrency)
 	var next int64
 	free := min(len(sizes), b.labelNumber(len(sizes))-1)
 	for i := 0; i < free && sending.Err() == nil; i++ {
@@ -168,12 +168,12 @@ func (b *bucket) sendParts(ctx context.Context, k *key, v *replicate.Version, u 
 	} else if !now.same(k.remote) {
 		return "", &site.Error{Status: http.StatusPreconditionFailed}
 	}
-	return b.complete(ctx, u, parts, b.condition(featureIfComplete, k.remote))
+	return b.complete(ctx, u, parts, b.preconditions(featureIfComplete, k.remote))
 }
 
 // labelNumber returns the number of the label in an upload with that many parts.
 func (b *bucket) labelNumber(parts int) int {
-	if b.has(featureUnlisted) {
+	if b.supports(featureUnlisted) {
 		return labelPart
 	}
 	return parts
@@ -195,13 +195,13 @@ func (b *bucket) beginUpload(ctx context.Context, key string, header http.Header
 	if header != nil {
 		r.Header = header.Clone()
 	}
-	if b.has(featureChecksums) {
+	if b.supports(featureChecksums) {
 		r.Header.Set("X-Amz-Checksum-Algorithm", "SHA256")
 	}
 	var out struct {
 		ID string `xml:"UploadId"`
 	}
-	if _, err := b.document(ctx, r, &out); err != nil {
+	if _, err := b.doXML(ctx, r, &out); err != nil {
 		return nil, err
 	}
 	if out.ID == "" {
@@ -213,15 +213,15 @@ func (b *bucket) beginUpload(ctx context.Context, key string, header http.Header
 }
 
 // putPart sends a part unless the upload has it, and returns it as the list for completion needs it.
-func (b *bucket) putPart(ctx context.Context, u *multipart, number int, p *piece) (part, error) {
+func (b *bucket) putPart(ctx context.Context, u *multipart, number int, p *payload) (part, error) {
 	done := part{PartNumber: number, ETag: u.parts[number].ETag}
-	if b.has(featureChecksums) {
+	if b.supports(featureChecksums) {
 		done.ChecksumSHA256 = p.checksum()
 	}
-	if there, ok := u.parts[number]; ok && there.holds(p) {
+	if there, ok := u.parts[number]; ok && there.matches(p) {
 		return done, nil
 	}
-	header, err := b.putPiece(ctx, p, u.key, "partNumber="+strconv.Itoa(number)+"&"+u.query(), nil)
+	header, err := b.putPayload(ctx, p, u.key, "partNumber="+strconv.Itoa(number)+"&"+u.query(), nil)
 	done.ETag = header.Get("ETag")
 	return done, err
 }
@@ -236,7 +236,7 @@ func (b *bucket) complete(ctx context.Context, u *multipart, parts []part, heade
 		return "", err
 	}
 	var out struct{ ETag, Code, Message string }
-	if _, err := b.document(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out); err != nil {
+	if _, err := b.doXML(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out); err != nil {
 		return "", err
 	}
 	switch out.Code { // S3 sends its status before it knows the result
@@ -250,7 +250,7 @@ func (b *bucket) complete(ctx context.Context, u *multipart, parts []part, heade
 
 // findUpload returns the upload of a key that has one of these labels, or nil. It aborts the key's other uploads that
 // have a label, or no part at all. Those of other clients stay.
-func (b *bucket) findUpload(ctx context.Context, key string, labels []*piece) (found *multipart, err error) {
+func (b *bucket) findUpload(ctx context.Context, key string, labels []*payload) (found *multipart, err error) {
 	var out struct {
 		EncodingType string
 		Upload       []struct {
@@ -259,7 +259,7 @@ func (b *bucket) findUpload(ctx context.Context, key string, labels []*piece) (f
 		}
 	}
 	// The key itself sorts before all others with this prefix, so one page is enough.
-	if _, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "uploads=&encoding-type=url&prefix=" + sigv4.EscapeQuery(key)}, &out); err != nil {
+	if _, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "uploads=&encoding-type=url&prefix=" + sigv4.EscapeQuery(key)}, &out); err != nil {
 		return nil, err
 	}
 	for _, listed := range out.Upload {
@@ -269,7 +269,7 @@ func (b *bucket) findUpload(ctx context.Context, key string, labels []*piece) (f
 		u := &multipart{key: key, id: listed.ID}
 		switch err = b.listParts(ctx, u); {
 		case err != nil:
-		case found == nil && slices.ContainsFunc(labels, b.labelIn(u).holds):
+		case found == nil && slices.ContainsFunc(labels, b.labelIn(u).matches):
 			found = u
 		case len(u.parts) == 0 || b.labelIn(u).Size == int64(labelBytes):
 			err = b.abort(ctx, u)
@@ -288,7 +288,7 @@ func (b *bucket) listParts(ctx context.Context, u *multipart) error {
 			IsTruncated bool
 			Part        []part
 		}
-		if _, err := b.document(ctx, &site.Request{Method: http.MethodGet, Key: u.key, Query: "part-number-marker=" + strconv.Itoa(after) + "&" + u.query()}, &out); err != nil {
+		if _, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Key: u.key, Query: "part-number-marker=" + strconv.Itoa(after) + "&" + u.query()}, &out); err != nil {
 			return err
 		}
 		before := after

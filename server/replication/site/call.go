@@ -62,9 +62,9 @@ func (l *Link) encode(ctx context.Context, c *Call) ([]byte, error) {
 	return sitepb.WithFence(message, fence)
 }
 
-// doAfresh repeats a request that has failed on an idle connection, because a site that was reset has forgotten all of
-// them. Every call may be repeated. A stream is left to its sender.
-func (l *Link) doAfresh(ctx context.Context, r *Request) (http.Header, []byte, error) {
+// doWithReconnect repeats a request that has failed on an idle connection, because a site that was reset has forgotten
+// all of them. Every call may be repeated. A stream is left to its sender.
+func (l *Link) doWithReconnect(ctx context.Context, r *Request) (http.Header, []byte, error) {
 	var idle atomic.Bool
 	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { idle.Store(c.WasIdle) }})
 	header, out, err := l.Do(traced, r, sitepb.BatchBytesMax)
@@ -98,7 +98,7 @@ func (l *Link) Call(ctx context.Context, c *Call) error {
 			return c.Stream(w)
 		}
 	}
-	header, out, err := l.doAfresh(ctx, r)
+	header, out, err := l.doWithReconnect(ctx, r)
 	var e *Error
 	switch {
 	case errors.As(err, &e) && (e.Status == http.StatusPreconditionFailed || e.Status == http.StatusMethodNotAllowed || e.Code == "MalformedPOSTRequest" || e.Code == "RequestIsNotMultiPartContent"):

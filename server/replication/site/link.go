@@ -36,7 +36,7 @@ type Link struct {
 
 	client    client.Client // without a transport, see clientFor
 	transport *http.Transport
-	pace      *pace
+	limit     *rateLimit
 	sender    string // the value of sitepb.SenderHeader; "": none
 	fencer    Fencer // nil: calls have no fence
 }
@@ -69,7 +69,7 @@ func NewLink(s Site, dial Dial, now func() time.Time) (*Link, error) {
 	}
 	c := client.New(endpoint, s.Region, sigv4.Keys{AccessKey: s.AccessKey, SecretKey: s.SecretKey}, nil, now)
 	c.VirtualHost = s.VirtualHost
-	return &Link{Site: s, client: *c, transport: t, pace: newPace(s.BytesPerSecond)}, nil
+	return &Link{Site: s, client: *c, transport: t, limit: newRateLimit(s.BytesPerSecond)}, nil
 }
 
 // checkTunnel returns an error if a proxy refuses to connect.
@@ -121,7 +121,7 @@ func WithGuard(ctx context.Context, guard func(context.Context) error) context.C
 	return context.WithValue(ctx, guardKey{}, guard)
 }
 
-func guarded(ctx context.Context) error {
+func checkGuard(ctx context.Context) error {
 	if guard, ok := ctx.Value(guardKey{}).(func(context.Context) error); ok {
 		return guard(ctx)
 	}
@@ -130,7 +130,7 @@ func guarded(ctx context.Context) error {
 
 // Do is client.Client.Do within the guard of ctx. Only the body of the request counts against the bandwidth limit.
 func (l *Link) Do(ctx context.Context, r *Request, bytesMax int64) (http.Header, []byte, error) {
-	if err := guarded(ctx); err != nil {
+	if err := checkGuard(ctx); err != nil {
 		return nil, nil, err
 	}
 	return l.clientFor(r, false).Do(ctx, r, bytesMax)
@@ -154,7 +154,7 @@ func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 			req.Header.Set(sitepb.SenderHeader, l.sender)
 		}
 		if req.Body != nil {
-			req.Body = &pacedBody{ctx: ctx, ReadCloser: req.Body, pace: l.pace, stall: stall}
+			req.Body = &requestBody{ctx: ctx, ReadCloser: req.Body, limit: l.limit, stall: stall}
 			req.GetBody = nil // a repetition by net/http would bypass the limit and the guard
 		}
 		resp, err := l.roundTrip(req, r)
@@ -162,9 +162,9 @@ func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 			defer cancel(nil)
 			return nil, cmp.Or(context.Cause(ctx), err)
 		}
-		body := &openBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, stall: stall}
+		body := &responseBody{ReadCloser: resp.Body, ctx: ctx, cancel: cancel, stall: stall}
 		if limitResponse && resp.StatusCode < http.StatusMultipleChoices {
-			body.pace = l.pace
+			body.limit = l.limit
 		}
 		resp.Body = body
 		return resp, nil
@@ -172,52 +172,52 @@ func (l *Link) clientFor(r *Request, limitResponse bool) *client.Client {
 	return &c
 }
 
-// openBody ends a response that stalls. If pace is not nil, it also limits its rate.
-type openBody struct {
+// responseBody ends a response that stalls. If pace is not nil, it also limits its rate.
+type responseBody struct {
 	io.ReadCloser
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	pace   *pace
+	limit  *rateLimit
 	stall  *time.Timer
 }
 
-func (b *openBody) Read(p []byte) (int, error) {
+func (b *responseBody) Read(p []byte) (int, error) {
 	b.stall.Reset(stallTimeout)
 	n, err := b.ReadCloser.Read(p)
 	b.stall.Stop() // waiting for the reader is no fault of the site
 	if err != nil && err != io.EOF {
 		return n, cmp.Or(context.Cause(b.ctx), err)
 	}
-	for left := n; left > 0 && b.pace != nil; left -= pieceBytes {
-		if stop := b.pace.wait(b.ctx, min(left, pieceBytes)); stop != nil {
+	for left := n; left > 0 && b.limit != nil; left -= pieceBytes {
+		if stop := b.limit.wait(b.ctx, min(left, pieceBytes)); stop != nil {
 			return n, stop
 		}
 	}
 	return n, err
 }
 
-func (b *openBody) Close() error {
+func (b *responseBody) Close() error {
 	defer b.cancel(nil)
 	b.stall.Stop()
 	return b.ReadCloser.Close()
 }
 
-// pacedBody is the body of a request, within the bandwidth limit and the guard of its context.
-type pacedBody struct {
+// requestBody is the body of a request, within the bandwidth limit and the guard of its context.
+type requestBody struct {
 	io.ReadCloser
 	ctx   context.Context
-	pace  *pace
+	limit *rateLimit
 	stall *time.Timer
 }
 
-func (b *pacedBody) Read(p []byte) (int, error) {
+func (b *requestBody) Read(p []byte) (int, error) {
 	b.stall.Stop() // waiting for this store is no fault of the site
 	defer b.stall.Reset(stallTimeout)
 	n, err := b.ReadCloser.Read(p[:min(len(p), pieceBytes)])
 	if n == 0 {
 		return 0, err
 	}
-	if stop := cmp.Or(b.pace.wait(b.ctx, n), guarded(b.ctx)); stop != nil {
+	if stop := cmp.Or(b.limit.wait(b.ctx, n), checkGuard(b.ctx)); stop != nil {
 		return 0, stop
 	}
 	return n, err

@@ -168,13 +168,13 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := r.Try(s)
+	l, err := r.TemporaryLink(s)
 	if err != nil {
 		return nil, err
 	}
 	if old != nil { // transfers in progress stay within the limit as well
-		l.pace = old.pace
-		l.pace.setLimit(s.BytesPerSecond)
+		l.limit = old.limit
+		l.limit.setLimit(s.BytesPerSecond)
 	}
 	if name == OldStore && s.Kind == S3 && r.cfg.StoreID != nil { // a rule may lead to another bucket of this store
 		l.sender = r.cfg.StoreID()
@@ -183,8 +183,8 @@ func (r *Registry) Link(ctx context.Context, name string) (*Link, error) {
 	return l, nil
 }
 
-// Try returns a link to a site that need not be registered. The caller must close it.
-func (r *Registry) Try(s Site) (*Link, error) { return NewLink(s, r.cfg.Dial, r.cfg.Now) }
+// TemporaryLink returns a link to a site that need not be registered. The caller must close it.
+func (r *Registry) TemporaryLink(s Site) (*Link, error) { return NewLink(s, r.cfg.Dial, r.cfg.Now) }
 
 // Close closes the idle connections of all links.
 func (r *Registry) Close() {

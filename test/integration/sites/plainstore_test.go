@@ -33,7 +33,7 @@ type mirror struct {
 // newMirror returns a client of a store. It registers nothing.
 func newMirror(from *place, store site.Site) *mirror {
 	store.Kind, store.Plaintext, store.Region = site.S3, true, "us-east-1"
-	link, err := from.core().Sites.Try(store)
+	link, err := from.core().Sites.TemporaryLink(store)
 	from.must(err)
 	from.Cleanup(link.Close)
 	return &mirror{place: from, store: store, link: link, patience: 5 * time.Minute}

@@ -19,27 +19,27 @@ const (
 	batchBytesMax   = 2 << 20
 	batchChangesMax = 256
 	// attemptsMax is how often a transfer is tried while the destination passes its tests. Then its entries count as
-	// failed, and no longer hold up their lane.
+	// failed, and no longer hold up their pool.
 	attemptsMax = 4
-	// rewindEvery is how often a lane that has reached the end of its queue reads it from the start. It may have skipped
-	// an entry that a walk added again while its last result was being recorded.
-	rewindEvery = 30 * time.Second
-	// movedMax is how many batches can leave the lane of small versions because of ErrLarge. Then the lane waits.
+	// rewindInterval is how often a pool that has reached the end of its queue reads it from the start. It may have
+	// skipped an entry that a walk added again while its last result was being recorded.
+	rewindInterval = 30 * time.Second
+	// movedMax is how many batches can leave the pool of small versions because of ErrLarge. Then the pool waits.
 	movedMax = 64
 )
 
-// lane is a part of a queue's entries, which is sent independently of the others.
-type lane struct {
+// sendPool is a part of a queue's entries, which is sent independently of the others.
+type sendPool struct {
 	large     bool
-	transfers int  // at the same time
-	slots     turn // of the node
+	transfers int   // at the same time
+	slots     slots // of the node
 }
 
-func smallLane(s *Service) lane { return lane{transfers: 4, slots: s.batches} }
-func largeLane(s *Service) lane { return lane{large: true, transfers: 3, slots: s.large} }
+func smallPool(s *Service) sendPool { return sendPool{transfers: 4, slots: s.batches} }
+func largePool(s *Service) sendPool { return sendPool{large: true, transfers: 3, slots: s.large} }
 
-// batches divides entries into transfers.
-func batches(changes []*Change) (all [][]*Change) {
+// splitBatches divides entries into transfers.
+func splitBatches(changes []*Change) (all [][]*Change) {
 	var bytes uint64
 	for _, c := range changes {
 		if bytes += c.Size; len(all) == 0 || bytes > batchBytesMax || len(all[len(all)-1]) == batchChangesMax || c.Size > smallBytesMax {
@@ -53,8 +53,8 @@ func batches(changes []*Change) (all [][]*Change) {
 	return all
 }
 
-// claimed returns the entries of a page that belong to a lane and are not being sent.
-func (d *sender) claimed(page *metapb.EntriesPage, large bool) (changes []*Change) {
+// claimEntries returns the entries of a page that belong to a pool and are not being sent.
+func (d *sender) claimEntries(page *metapb.EntriesPage, large bool) (changes []*Change) {
 	for i, e := range page.Entries {
 		if e.Size > smallBytesMax == large && d.claim(page.Seqs[i]) {
 			changes = append(changes, &Change{QueueEntry: e, seq: page.Seqs[i]})
@@ -63,11 +63,11 @@ func (d *sender) claimed(page *metapb.EntriesPage, large bool) (changes []*Chang
 	return changes
 }
 
-// sendWaiting sends the waiting entries of a lane, oldest first.
-func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
+// sendWaiting sends the waiting entries of a pool, oldest first.
+func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l sendPool) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	free, moved := make(turn, l.transfers), make(turn, movedMax)
+	free, moved := make(slots, l.transfers), make(slots, movedMax)
 	var versions syncx.KeyedMutex[uint64] // keeps two entries of a large version from sending its data twice
 	var after, rewinds uint64
 	var rewound time.Time
@@ -78,26 +78,26 @@ func (d *sender) sendWaiting(ctx context.Context, wake chan struct{}, l lane) {
 			continue
 		}
 		more = len(page.Seqs) > 0
-		if now := page.GetQueue().GetRewinds(); after == 0 || !more && (now != rewinds || time.Since(rewound) > rewindEvery) {
+		if now := page.GetQueue().GetRewinds(); after == 0 || !more && (now != rewinds || time.Since(rewound) > rewindInterval) {
 			// A walk has added entries before the position. Those after it came first, so that new writes do not wait.
 			if rewinds, rewound = now, time.Now(); after != 0 {
 				after, more = 0, true
 				continue
 			}
 		}
-		for _, batch := range batches(d.claimed(page, l.large)) {
-			if !free.take(ctx) {
+		for _, batch := range splitBatches(d.claimEntries(page, l.large)) {
+			if !free.acquire(ctx) {
 				return
 			}
 			running.Go(func() {
-				defer free.end()
+				defer free.release()
 				if l.large {
 					defer versions.Lock(batch[0].VersionSeq)()
 				}
 				setQuick(batch, !l.large)
-				if rest := d.deliver(ctx, l.slots, batch, attemptsMax); len(rest) > 0 && moved.take(ctx) {
+				if rest := d.deliver(ctx, l.slots, batch, attemptsMax); len(rest) > 0 && moved.acquire(ctx) {
 					running.Go(func() {
-						defer moved.end()
+						defer moved.release()
 						setQuick(rest, false)
 						d.deliver(ctx, d.svc.large, rest, attemptsMax)
 					})
@@ -120,7 +120,7 @@ func setQuick(changes []*Change, quick bool) {
 func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
 	backoff := retry.Backoff{Min: failedMin, Max: failedMax}
 	for d.await(ctx, wake, func(q *metapb.QueueRow) bool { return q.Failed > 0 }) && backoff.Wait(ctx) {
-		if !d.reach(ctx, time.Now()) { // a withdrawn permission fails each version, but concerns the whole destination
+		if !d.awaitReachable(ctx, time.Now()) { // a withdrawn permission fails each version, but concerns the whole destination
 			return
 		}
 		for after := uint64(0); ; {
@@ -129,7 +129,7 @@ func (d *sender) sendFailed(ctx context.Context, wake chan struct{}) {
 				break
 			}
 			after = page.Seqs[len(page.Seqs)-1]
-			for _, batch := range batches(append(d.claimed(page, false), d.claimed(page, true)...)) {
+			for _, batch := range splitBatches(append(d.claimEntries(page, false), d.claimEntries(page, true)...)) {
 				if d.retry(ctx, batch); slices.ContainsFunc(batch, func(c *Change) bool { return c.Err == nil }) {
 					backoff.Reset()
 				}
@@ -155,18 +155,18 @@ func (d *sender) retry(ctx context.Context, batch []*Change) {
 
 // deliver sends a batch and records the results. It waits out any outage of the destination. It returns the changes
 // whose result is ErrLarge, without recording that.
-func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attempts int) (large []*Change) {
+func (d *sender) deliver(ctx context.Context, slots slots, batch []*Change, attempts int) (large []*Change) {
 	refused := false
 	backoff := retry.Backoff{Min: retryMin, Max: retryMax}
 	for n := 1; ctx.Err() == nil; n++ {
 		err := d.attempt(ctx, slots, batch)
-		if crowded(err) { // no fault of the batch, however long it lasts
-			d.report(err)
+		if isOverloaded(err) { // no fault of the batch, however long it lasts
+			d.recordProblem(err)
 			n, refused = n-1, true
 			backoff.Wait(ctx)
 			continue
 		}
-		if (err != nil || refused) && !d.reach(ctx, time.Now()) {
+		if (err != nil || refused) && !d.awaitReachable(ctx, time.Now()) {
 			return nil
 		}
 		refused = false
@@ -178,7 +178,7 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 			switch {
 			case errors.Is(c.Err, ErrLarge):
 				large = append(large, c)
-			case n < attempts && (err != nil || passing(c.Err)):
+			case n < attempts && (err != nil || isTransient(c.Err)):
 				again = append(again, c)
 			default:
 				over = append(over, c)
@@ -192,14 +192,14 @@ func (d *sender) deliver(ctx context.Context, slots turn, batch []*Change, attem
 	return large
 }
 
-// crowded reports whether a site has rejected a request because it is too busy or full.
-func crowded(err error) bool {
+// isOverloaded reports whether a site has rejected a request because it is too busy or full.
+func isOverloaded(err error) bool {
 	var e *site.Error
 	return errors.As(err, &e) && e.Overloaded()
 }
 
-// passing reports whether an error of this store usually ends by itself.
-func passing(err error) bool {
+// isTransient reports whether an error of this store usually ends by itself.
+func isTransient(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.Busy, errs.Timeout, errs.NotFound, errs.Gone, errs.Closed:
 		return true
@@ -208,11 +208,11 @@ func passing(err error) bool {
 }
 
 // attempt sends a batch once.
-func (d *sender) attempt(ctx context.Context, slots turn, batch []*Change) error {
-	if !slots.take(ctx) {
+func (d *sender) attempt(ctx context.Context, slots slots, batch []*Change) error {
+	if !slots.acquire(ctx) {
 		return context.Cause(ctx)
 	}
-	defer slots.end()
+	defer slots.release()
 	src, to, err := d.connect(ctx)
 	if err != nil {
 		return err
@@ -222,10 +222,10 @@ func (d *sender) attempt(ctx context.Context, slots turn, batch []*Change) error
 	}
 	state, err := to.Send(ctx, src, batch)
 	if err == nil {
-		err = d.svc.check(ctx, src, state)
+		err = d.svc.checkDestinationState(ctx, src, state)
 	}
 	if err == nil {
-		d.heard(state)
+		d.recordDestinationState(state)
 	}
 	return err
 }

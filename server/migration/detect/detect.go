@@ -11,11 +11,11 @@ import (
 // subdirectoriesMax limits the entries of a directory in which cairn looks for another store's drives.
 const subdirectoriesMax = 256
 
-// sign is a product, and a file or directory that only its data directories contain.
-type sign struct{ product, mark string }
+// signature is a product, and a file or directory that only its data directories contain.
+type signature struct{ product, mark string }
 
-func signs() []sign {
-	return []sign{
+func signatures() []signature {
+	return []signature{
 		{"MinIO", ".minio.sys"}, {"RustFS", ".rustfs.sys"}, {"Garage", "garage-marker"}, {"Garage", "cluster_layout"},
 		{"SeaweedFS", "vol_dir.uuid"}, {"SeaweedFS", "filerldb2"}, {"Ceph", "ceph_fsid"},
 	}
@@ -45,7 +45,7 @@ func find(dir string) (product, mark string) {
 		places = append(places, names...)
 	}
 	for _, place := range places {
-		for _, s := range signs() {
+		for _, s := range signatures() {
 			mark := filepath.Join(place, s.mark)
 			if _, err := os.Lstat(filepath.Join(dir, mark)); err == nil {
 				return s.product, mark

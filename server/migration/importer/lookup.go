@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	// lookTimeout is how long a request waits for the old store if it can do without it.
-	lookTimeout = 10 * time.Second
+	// lookupTimeout is how long a request waits for the old store if it can do without it.
+	lookupTimeout = 10 * time.Second
 	// failureAge is how long such requests do not ask again after the old store has failed.
-	failureAge     = 30 * time.Second
-	firstPage      = 16 // entries of the first page for a key or a common prefix
-	prefixesAtOnce = 8
+	failureAge        = 30 * time.Second
+	firstPage         = 16 // entries of the first page for a key or a common prefix
+	prefixConcurrency = 8
 )
 
-// ask runs a look. Once a bucket has been listed completely, an outage of the old store must not stop cairn: its
-// clients cannot write there either. So the request then continues with the rows as they are, unless it must be
+// runLookup runs a lookup. Once a bucket has been listed completely, an outage of the old store must not stop cairn:
+// its clients cannot write there either. So the request then continues with the rows as they are, unless it must be
 // certain.
-func (s *Service) ask(ctx context.Context, b *objects.Bucket, certain bool, look func(context.Context, *source) error) error {
+func (s *Service) runLookup(ctx context.Context, b *objects.Bucket, certain bool, look func(context.Context, *source) error) error {
 	src, err := s.source(ctx)
 	optional := b.Import.GetIndexed() && !certain
 	switch {
@@ -41,38 +41,38 @@ func (s *Service) ask(ctx context.Context, b *objects.Bucket, certain bool, look
 	case err != nil:
 		return err
 	case !optional:
-		return forClient(look(ctx, src))
+		return toClientError(look(ctx, src))
 	}
 	if f := src.failed.Load(); f != nil && time.Since(*f) < failureAge {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, lookTimeout)
+	limited, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	err = look(limited, src)
-	if ctx.Err() != nil || !fromSource(err) && !errs.Is(err, errs.DriveFull) {
-		return forClient(err)
+	if ctx.Err() != nil || !isSourceError(err) && !errs.Is(err, errs.DriveFull) {
+		return toClientError(err)
 	}
-	again, stop := context.WithTimeout(ctx, lookTimeout/4)
+	again, stop := context.WithTimeout(ctx, lookupTimeout/4)
 	defer stop()
-	switch failure := src.reach(again, b.Name); {
-	case temporary(failure): // other failures may concern only this bucket
+	switch failure := src.checkReachable(again, b.Name); {
+	case isTemporary(failure): // other failures may concern only this bucket
 		src.failed.Store(new(time.Now()))
-	case failure == nil && temporary(err): // one request that it keeps rejecting is no outage
-		return forClient(err)
+	case failure == nil && isTemporary(err): // one request that it keeps rejecting is no outage
+		return toClientError(err)
 	}
 	return nil
 }
 
-// reach checks that a bucket can be listed.
-func (src *source) reach(ctx context.Context, bucket string) error {
+// checkReachable checks that a bucket can be listed.
+func (src *source) checkReachable(ctx context.Context, bucket string) error {
 	_, err := src.list(ctx, query{bucket: bucket, max: 1})
 	return err
 }
 
-// forClient turns an error into a response that makes a client repeat its request.
-func forClient(err error) error {
+// toClientError turns an error into a response that makes a client repeat its request.
+func toClientError(err error) error {
 	switch {
-	case fromSource(err):
+	case isSourceError(err):
 		return errs.New(errs.Unavailable, "import", "", "the bucket is being imported, and the old store does not respond as needed: see 'cairn import status'")
 	case errs.Is(err, errs.InvalidState): // the import has just ended
 		return nil
@@ -83,7 +83,7 @@ func forClient(err error) error {
 // RefreshKey implements objects.OldStore.
 func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage.Key, version string, need objects.RefreshNeed) error {
 	if shared(b) {
-		if err := s.ask(ctx, b, need.Certain, func(ctx context.Context, src *source) error { return s.refresh(ctx, src, b, key, version) }); err != nil {
+		if err := s.runLookup(ctx, b, need.Certain, func(ctx context.Context, src *source) error { return s.refresh(ctx, src, b, key, version) }); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage
 	if err != nil || !rangestate.LacksAttributes(row) {
 		return err
 	}
-	return s.ask(ctx, b, true, func(ctx context.Context, src *source) error {
+	return s.runLookup(ctx, b, true, func(ctx context.Context, src *source) error {
 		a, err := s.open(ctx, src, b, key, row, objects.FetchRequest{})
 		if errs.Is(err, errs.Conflict) || client.HasStatus(err, http.StatusBadRequest) {
 			return nil // the row stays without attributes, which the request reports
@@ -103,7 +103,7 @@ func (s *Service) RefreshKey(ctx context.Context, b *objects.Bucket, key storage
 			return err
 		}
 		a.close()
-		return s.describe(ctx, src, b, row, a)
+		return s.storeAttributes(ctx, src, b, row, a)
 	})
 }
 
@@ -128,13 +128,13 @@ func (s *Service) row(ctx context.Context, b *objects.Bucket, key storage.Key, v
 	return row, err
 }
 
-// describe stores the attributes of an answer in a version's row, if that lacks them.
-func (s *Service) describe(ctx context.Context, src *source, b *objects.Bucket, row *metapb.ObjectRow, a *answer) error {
-	said, err := src.attributes(ctx, a)
-	if err != nil || row.Origin.Described && !outdated(row, said) {
+// storeAttributes stores the attributes of a response in a version's row, if that lacks them.
+func (s *Service) storeAttributes(ctx context.Context, src *source, b *objects.Bucket, row *metapb.ObjectRow, a *objectResponse) error {
+	reported, err := src.attributes(ctx, a)
+	if err != nil || row.Origin.Described && !propertiesOutdated(row, reported) {
 		return err
 	}
-	return s.amend(ctx, b, a.key, row, &metapb.AmendImportOp{Describe: said})
+	return s.amend(ctx, b, a.key, row, &metapb.AmendImportOp{Describe: reported})
 }
 
 // refresh imports what a request for a version may find. A listing of one key can cost the old store as much as one of
@@ -146,23 +146,23 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 		return err
 	}
 	askedMS := src.nowMS()
-	a, err := src.head(ctx, ref{b.Name, string(key), version})
+	a, err := src.head(ctx, versionRef{b.Name, string(key), version})
 	switch e := client.AsError(err); {
 	case err == nil && native:
 		// A doubt is left to the merge, which remembers its result.
-		if echo, ifMD5, err := s.echoByHeaders(ctx, src, b, a); echo != noEcho && ifMD5 == "" || err != nil {
+		if echo, ifMD5, err := s.matchWriteBackByHeaders(ctx, src, b, a); echo != notWrittenBack && ifMD5 == "" || err != nil {
 			return err
 		}
-	case err == nil && row != nil && a.is(row):
+	case err == nil && row != nil && a.matches(row):
 		if cutoff := src.cutoffMS.Load(); !row.Origin.Described || cutoff != 0 && askedMS >= cutoff { // changes of tags have no date
 			return nil
 		}
-		return s.describe(ctx, src, b, row, a)
+		return s.storeAttributes(ctx, src, b, row, a)
 	case err == nil, e != nil && (e.Status == http.StatusBadRequest || e.Status == http.StatusMethodNotAllowed):
 	case e == nil || e.Status != http.StatusNotFound:
 		return err
 	case e.Header.Get("X-Amz-Delete-Marker") == "true":
-		if row.GetDeleteMarker() && (native || row.Origin.VersionId == plainID(e.Header.Get("X-Amz-Version-Id"))) {
+		if row.GetDeleteMarker() && (native || row.Origin.VersionId == normalizeVersionID(e.Header.Get("X-Amz-Version-Id"))) {
 			return nil
 		}
 	case row == nil || native || !row.DeleteMarker && !rangestate.Remote(row):
@@ -189,7 +189,7 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 
 // RefreshListing implements objects.OldStore.
 func (s *Service) RefreshListing(ctx context.Context, b *objects.Bucket, l objects.Listing, enough func(string) (bool, error)) error {
-	return s.ask(ctx, b, false, func(ctx context.Context, src *source) error {
+	return s.runLookup(ctx, b, false, func(ctx context.Context, src *source) error {
 		err := s.walk(ctx, src, b, l, enough)
 		if client.HasStatus(err, http.StatusBadRequest) { // it cannot have keys with this prefix
 			return nil
@@ -277,14 +277,14 @@ func (s *Service) mergePage(ctx context.Context, src *source, b *objects.Bucket,
 			rows = append(rows, &metapb.KeyedRow{Key: []byte(r.Key), Row: r.Row})
 		}
 	}
-	if err := m.see(ctx, rows); err != nil {
+	if err := m.matchRows(ctx, rows); err != nil {
 		return 0, err
 	}
 	if err := m.add(ctx); err != nil {
 		return 0, err
 	}
 	walks, ctx := errgroup.WithContext(ctx)
-	walks.SetLimit(prefixesAtOnce)
+	walks.SetLimit(prefixConcurrency)
 	for _, prefix := range p.prefixes {
 		if _, known := slices.BinarySearch(prefixes, prefix); !known {
 			walks.Go(func() error { return s.coverPrefix(ctx, src, b, prefix, l.Versions) })
@@ -309,7 +309,7 @@ func (s *Service) coverPrefix(ctx context.Context, src *source, b *objects.Bucke
 }
 
 // open reads a version in the old store. Conflict: that no longer has it, or it is not the current one as requested.
-func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) (*answer, error) {
+func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key storage.Key, row *metapb.ObjectRow, f objects.FetchRequest) (*objectResponse, error) {
 	r := src.refOf(b.Name, string(key), row)
 	if f.Current {
 		r.id = ""
@@ -321,11 +321,11 @@ func (s *Service) open(ctx context.Context, src *source, b *objects.Bucket, key 
 		return nil, changed
 	case err != nil:
 		return nil, err
-	case !a.mayBe(row):
+	case !a.mayMatch(row):
 		err = changed
 	case f.Data && f.Part == 0 && (a.offset != f.Offset || a.length != f.Length):
 		err = sourceError{errors.New("the site has returned other bytes than the requested ones")}
-	case !a.is(row):
+	case !a.matches(row):
 		// Either the object was replaced within a second, or the store lists other ETags than it returns. If the listing
 		// still shows the version, it was there all the time.
 		var p *page
@@ -355,7 +355,7 @@ func (s *Service) Fetch(ctx context.Context, b *objects.Bucket, key storage.Key,
 	if !row.Origin.Described {
 		if out.Attributes.Tags, err = src.tags(ctx, a); err != nil {
 			a.close()
-			return nil, forClient(err)
+			return nil, toClientError(err)
 		}
 	}
 	if f.Part > 0 {
@@ -389,5 +389,5 @@ func fetchError(err error, key storage.Key, row *metapb.ObjectRow, f objects.Fet
 	case e.Status == http.StatusForbidden && f.Customer != nil:
 		return errs.New(errs.AccessDenied, "get", string(key), "the old store rejects this encryption key")
 	}
-	return forClient(err)
+	return toClientError(err)
 }

@@ -18,8 +18,9 @@ import (
 // host is the host of signed requests. The handlers are in this process, and no bucket has this name.
 const host = "localhost"
 
-// ask sends a request to S3 with the credentials of a user and writes the response to w. query is S3's, still encoded.
-func (c *console) ask(w http.ResponseWriter, from *http.Request, p *Person, method, bucket, key, query string, header http.Header, body io.ReadCloser, length int64) {
+// callS3 sends a request to S3 with the credentials of a user and writes the response to w. query is S3's, still
+// encoded.
+func (c *console) callS3(w http.ResponseWriter, from *http.Request, p *Person, method, bucket, key, query string, header http.Header, body io.ReadCloser, length int64) {
 	if strings.Contains(bucket, "/") || bucket == "" && key != "" { // S3 would split the path elsewhere, and see another operation
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(http.StatusBadRequest)
@@ -56,8 +57,8 @@ func (c *console) deliver(w http.ResponseWriter, from *http.Request, ask *sigv4.
 	c.cfg.S3.ServeHTTP(w, r)
 }
 
-// passed lists the headers, besides x-amz-*, that S3 uses.
-var passed = [...]string{"Content-Type", "Content-Md5", "Content-Encoding", "Content-Disposition", "Content-Language", "Range", "If-Match", "If-None-Match", "User-Agent"}
+// forwardedHeaders lists the headers, besides x-amz-*, that S3 uses.
+var forwardedHeaders = [...]string{"Content-Type", "Content-Md5", "Content-Encoding", "Content-Disposition", "Content-Language", "Range", "If-Match", "If-None-Match", "User-Agent"}
 
 // cacheHeader is the Cache-Control of an object. Browsers add a Cache-Control of their own to requests, which S3 would
 // store with the object.
@@ -68,7 +69,7 @@ func headersOf(r *http.Request) http.Header {
 	if v := r.Header.Get(cacheHeader); v != "" {
 		h.Set("Cache-Control", v)
 	}
-	for _, name := range passed {
+	for _, name := range forwardedHeaders {
 		if v := r.Header[name]; len(v) > 0 {
 			h[name] = v
 		}
@@ -86,7 +87,7 @@ func headersOf(r *http.Request) http.Header {
 
 func (c *console) s3(w http.ResponseWriter, r *http.Request, p *Person) {
 	q := r.URL.Query()
-	c.ask(&answerOnly{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, r, p, r.Method, q.Get("bucket"), q.Get("key"), q.Get("ask"), headersOf(r), r.Body, r.ContentLength)
+	c.callS3(&scriptResponseWriter{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, r, p, r.Method, q.Get("bucket"), q.Get("key"), q.Get("ask"), headersOf(r), r.Body, r.ContentLength)
 }
 
 func (c *console) iam(w http.ResponseWriter, r *http.Request, p *Person) {
@@ -100,7 +101,7 @@ func (c *console) iam(w http.ResponseWriter, r *http.Request, p *Person) {
 	if r.URL.Query().Get("service") == "sts" {
 		service = "sts"
 	}
-	c.send(&answerOnly{ResponseWriter: w}, r, p, service, &sigv4.Request{Method: http.MethodPost, Path: "/", Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, Host: host,
+	c.send(&scriptResponseWriter{ResponseWriter: w}, r, p, service, &sigv4.Request{Method: http.MethodPost, Path: "/", Header: http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, Host: host,
 		ContentLength: int64(len(form)), BodySHA256: hex.EncodeToString(sum[:])}, io.NopCloser(bytes.NewReader(form)))
 }
 
@@ -119,24 +120,24 @@ func (c *console) admin(w http.ResponseWriter, r *http.Request, p *Person) {
 	}
 	to.SetBasicAuth(p.Keys.AccessKey, p.Keys.SecretKey)
 	to.Header.Set("X-Amz-Security-Token", p.Keys.Token)
-	c.cfg.Admin.ServeHTTP(&answerOnly{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, to)
+	c.cfg.Admin.ServeHTTP(&scriptResponseWriter{ResponseWriter: w, none: r.Header.Get(noneHeader) != ""}, to)
 }
 
 // noneHeader requests a 204 with the same header instead of a 404 or 501. A bucket without a website is no error, but
 // browsers log one for each 404.
 const noneHeader = "X-Cairn-None"
 
-// answerOnly is a response for the console's scripts. Whatever its headers are, a browser neither shows nor runs it,
-// and does not ask for a password.
-type answerOnly struct {
+// scriptResponseWriter is a response for the console's scripts. Whatever its headers are, a browser neither shows nor
+// runs it, and does not ask for a password.
+type scriptResponseWriter struct {
 	http.ResponseWriter
 	none, silent bool
 }
 
 // Unwrap implements the interface that http.ResponseController needs.
-func (a *answerOnly) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *scriptResponseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-func (a *answerOnly) WriteHeader(status int) {
+func (a *scriptResponseWriter) WriteHeader(status int) {
 	h := a.Header()
 	h.Del("Www-Authenticate")
 	h.Del("Set-Cookie")
@@ -152,21 +153,21 @@ func (a *answerOnly) WriteHeader(status int) {
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answerOnly) Write(p []byte) (int, error) {
+func (a *scriptResponseWriter) Write(p []byte) (int, error) {
 	if a.silent {
 		return len(p), nil
 	}
 	return a.ResponseWriter.Write(p)
 }
 
-// framed lets the page read why a form was rejected. The browser loads the response into a hidden frame of the page,
-// unless it is a download.
-type framed struct{ http.ResponseWriter }
+// frameResponseWriter lets the page read why a form was rejected. The browser loads the response into a hidden frame of
+// the page, unless it is a download.
+type frameResponseWriter struct{ http.ResponseWriter }
 
 // Unwrap implements the interface that http.ResponseController needs.
-func (f *framed) Unwrap() http.ResponseWriter { return f.ResponseWriter }
+func (f *frameResponseWriter) Unwrap() http.ResponseWriter { return f.ResponseWriter }
 
-func (f *framed) WriteHeader(status int) {
+func (f *frameResponseWriter) WriteHeader(status int) {
 	if status >= http.StatusBadRequest {
 		f.Header().Set("Content-Type", "text/plain; charset=utf-8") // some browsers show JSON in a page of their own
 		f.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'self'")
@@ -176,5 +177,5 @@ func (f *framed) WriteHeader(status int) {
 
 // get sends a GET request whose response is recorded. ctx cancels it.
 func (c *console) get(ctx context.Context, from *http.Request, p *Person, k *client.Recorder, bucket, key, query string) {
-	c.ask(k, from.WithContext(ctx), p, http.MethodGet, bucket, key, query, http.Header{}, nil, 0)
+	c.callS3(k, from.WithContext(ctx), p, http.MethodGet, bucket, key, query, http.Header{}, nil, 0)
 }

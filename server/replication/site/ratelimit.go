@@ -11,8 +11,8 @@ import (
 // does not hold up small ones.
 const pieceBytes = 16 << 10
 
-// pace is a node's part of a site's bandwidth limit.
-type pace struct {
+// rateLimit is a node's part of a site's bandwidth limit.
+type rateLimit struct {
 	limiter *rate.Limiter
 
 	mu    sync.Mutex
@@ -20,15 +20,15 @@ type pace struct {
 	share float64
 }
 
-func newPace(limit int64) *pace {
-	p := &pace{limiter: rate.NewLimiter(rate.Inf, pieceBytes), share: 1}
+func newRateLimit(limit int64) *rateLimit {
+	p := &rateLimit{limiter: rate.NewLimiter(rate.Inf, pieceBytes), share: 1}
 	p.setLimit(limit)
 	return p
 }
 
-func (p *pace) setLimit(limit int64) { p.set(func() { p.limit = limit }) }
+func (p *rateLimit) setLimit(limit int64) { p.set(func() { p.limit = limit }) }
 
-func (p *pace) set(change func()) {
+func (p *rateLimit) set(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if change(); p.limit == 0 {
@@ -41,7 +41,7 @@ func (p *pace) set(change func()) {
 }
 
 // wait returns when n bytes, at most pieceBytes, may be sent.
-func (p *pace) wait(ctx context.Context, n int) error { return p.limiter.WaitN(ctx, n) }
+func (p *rateLimit) wait(ctx context.Context, n int) error { return p.limiter.WaitN(ctx, n) }
 
 // SetShare sets the part of the site's bandwidth limit that this node may use, above 0 and up to 1.
-func (l *Link) SetShare(share float64) { l.pace.set(func() { l.pace.share = share }) }
+func (l *Link) SetShare(share float64) { l.limit.set(func() { l.limit.share = share }) }

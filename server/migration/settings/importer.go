@@ -46,8 +46,8 @@ type Item struct {
 // KindBucket is the kind of the item for a bucket itself.
 const KindBucket = "bucket"
 
-// arrived returns the item for something that is imported, with these differences.
-func arrived(kind, name string, differences ...string) Item {
+// importedItem returns the item for something that is imported, with these differences.
+func importedItem(kind, name string, differences ...string) Item {
 	if len(differences) == 0 {
 		return Item{Kind: kind, Name: name, Outcome: Imported}
 	}
@@ -58,7 +58,7 @@ func arrived(kind, name string, differences ...string) Item {
 // *site.Error.
 type S3 func(ctx context.Context, r *site.Request) ([]byte, error)
 
-// Config of a Carrier. All fields are required.
+// Config of an Importer. All fields are required.
 type Config struct {
 	Identities *iam.Service
 	Account    string // canonical user ID of the account that gets the users, and as which Do acts
@@ -70,8 +70,8 @@ type Config struct {
 	HasTarget func(ctx context.Context, name string) (bool, error)
 }
 
-// Carrier imports users and bucket settings. It is safe for concurrent use. After an error, repeat the call.
-type Carrier struct {
+// Importer imports users and bucket settings. It is safe for concurrent use. After an error, repeat the call.
+type Importer struct {
 	cfg Config
 
 	mu      sync.Mutex
@@ -79,11 +79,11 @@ type Carrier struct {
 	product string // the last result of Detect, for link
 }
 
-// New returns a Carrier.
-func New(cfg Config) *Carrier { return &Carrier{cfg: cfg} }
+// New returns an Importer.
+func New(cfg Config) *Importer { return &Importer{cfg: cfg} }
 
 // detect is Detect. Without again, it reuses the last result for a link, because Detect lists all buckets.
-func (c *Carrier) detect(ctx context.Context, link *site.Link, again bool) (product string, err error) {
+func (c *Importer) detect(ctx context.Context, link *site.Link, again bool) (product string, err error) {
 	c.mu.Lock()
 	last, product := c.link, c.product
 	c.mu.Unlock()

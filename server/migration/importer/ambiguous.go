@@ -9,17 +9,17 @@ import (
 	"cairn/storage"
 )
 
-// compareDoubtful accounts for an entry that may be the copy of a write in cairn. It is a problem if nothing in cairn
+// compareAmbiguous accounts for an entry that may be the copy of a write in cairn. It is a problem if nothing in cairn
 // explains its data, or if clients of the two stores see different states of its key.
-func (c *comparison) compareDoubtful(ctx context.Context, src *source, e *entry, found *findings) (kind, why string, err error) {
+func (c *comparison) compareAmbiguous(ctx context.Context, src *source, e *entry, found *findings) (kind, why string, err error) {
 	if !e.marker && (e.id != "" || !e.latest) { // a write in cairn may have replaced a current null version
-		if explained, err := c.explained(ctx, src, e); err != nil {
+		if explained, err := c.isAccountedFor(ctx, src, e); err != nil {
 			return "", "", err
 		} else if !explained {
 			return ProblemDiffers, "cairn lacks this version, and does not import it because it may be the copy of a write in cairn: copy it yourself if you need it", nil
 		}
 	}
-	switch agrees, err := c.agrees(ctx, src, e); {
+	switch agrees, err := c.isConsistent(ctx, src, e); {
 	case agrees || err != nil:
 		found.Changed++
 		return "", "", err
@@ -37,7 +37,7 @@ func (c *comparison) compareEarlierCopy(ctx context.Context, src *source, e *ent
 		return "", "", nil
 	}
 	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, &metapb.ObjectRow{NullVersion: e.id == "", Origin: &metapb.Origin{VersionId: e.id}}))
-	if temporary(err) {
+	if isTemporary(err) {
 		return "", "", err
 	} else if err != nil || a.markedSeq() == 0 {
 		return "", "", nil
@@ -46,26 +46,26 @@ func (c *comparison) compareEarlierCopy(ctx context.Context, src *source, e *ent
 	if err != nil || row == nil || row.RemovedMs != 0 || row.Origin != nil || row.ModifiedMs >= c.job.StartedMS {
 		return "", "", err
 	}
-	said, err := src.attributes(ctx, a)
-	if temporary(err) {
+	reported, err := src.attributes(ctx, a)
+	if isTemporary(err) {
 		return "", "", err
 	} else if err != nil {
 		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
 	}
 	own := row.GetAttributes()
-	longer := said.LockUntilMs >= own.GetLockUntilMs()+1000 // the write-back rounds up to seconds
-	retained := said.LockUntilMs > src.nowMS() && (longer || said.LockMode == "COMPLIANCE" && own.GetLockMode() != said.LockMode)
-	tagged := slices.ContainsFunc(said.Tags, func(tag *metapb.KV) bool { return !slices.ContainsFunc(own.GetTags(), tag.EqualVT) })
-	if retained || tagged || said.LegalHold && !own.GetLegalHold() {
+	longer := reported.LockUntilMs >= own.GetLockUntilMs()+1000 // the write-back rounds up to seconds
+	retained := reported.LockUntilMs > src.nowMS() && (longer || reported.LockMode == "COMPLIANCE" && own.GetLockMode() != reported.LockMode)
+	tagged := slices.ContainsFunc(reported.Tags, func(tag *metapb.KV) bool { return !slices.ContainsFunc(own.GetTags(), tag.EqualVT) })
+	if retained || tagged || reported.LegalHold && !own.GetLegalHold() {
 		return ProblemDiffers, "it was written in cairn before this import, and its copy in the old store has further tags or locks: set them in cairn", nil
 	}
 	return "", "", nil
 }
 
-// explained reports whether cairn has an entry's data, or a client has removed its original during this import.
-func (c *comparison) explained(ctx context.Context, src *source, e *entry) (bool, error) {
+// isAccountedFor reports whether cairn has an entry's data, or a client has removed its original during this import.
+func (c *comparison) isAccountedFor(ctx context.Context, src *source, e *entry) (bool, error) {
 	a, err := src.head(ctx, src.refOf(c.row.Name, e.key, &metapb.ObjectRow{NullVersion: e.id == "", Origin: &metapb.Origin{VersionId: e.id}}))
-	if temporary(err) {
+	if isTemporary(err) {
 		return false, err
 	}
 	var marked uint64
@@ -94,8 +94,8 @@ func (c *comparison) removedOriginal(src *source, e *entry, row *metapb.ObjectRo
 	return row.RemovedMs > c.job.StartedMS && row.DeleteMarker == e.marker && row.ModifiedMs-skewMinMS <= at && at <= row.RemovedMs+skewMinMS
 }
 
-// agrees reports whether an entry is consistent with the current state of its key in cairn.
-func (c *comparison) agrees(ctx context.Context, src *source, e *entry) (bool, error) {
+// isConsistent reports whether an entry is consistent with the current state of its key in cairn.
+func (c *comparison) isConsistent(ctx context.Context, src *source, e *entry) (bool, error) {
 	if !e.latest {
 		return true, nil
 	}
@@ -106,7 +106,7 @@ func (c *comparison) agrees(ctx context.Context, src *source, e *entry) (bool, e
 	if row == nil || row.RemovedMs != 0 || e.marker && row.DeleteMarker || !e.marker && row.Etag == e.etag {
 		return true, err
 	}
-	return c.behind(ctx, src, e, row)
+	return c.isSourceBehind(ctx, src, e, row)
 }
 
 // newestRow returns the newest version, delete marker or tombstone of a key that matches, or nil.
@@ -125,9 +125,9 @@ func (c *comparison) newestRow(ctx context.Context, key string, matches func(*me
 	}
 }
 
-// behind reports whether the old store's latest version of a key comes before cairn's newest row: that is dated later,
-// is still on its way there, or has arrived since the listing.
-func (c *comparison) behind(ctx context.Context, src *source, e *entry, newest *metapb.ObjectRow) (bool, error) {
+// isSourceBehind reports whether the old store's latest version of a key comes before cairn's newest row: that is dated
+// later, is still on its way there, or has arrived since the listing.
+func (c *comparison) isSourceBehind(ctx context.Context, src *source, e *entry, newest *metapb.ObjectRow) (bool, error) {
 	if newest.ModifiedMs >= e.modifiedMS-src.skewMS.Load() {
 		return true, nil
 	}
@@ -135,9 +135,9 @@ func (c *comparison) behind(ctx context.Context, src *source, e *entry, newest *
 	if err != nil || row.GetSeq() != newest.Seq {
 		return true, err
 	}
-	a, err := src.head(ctx, ref{bucket: c.row.Name, key: e.key})
+	a, err := src.head(ctx, versionRef{bucket: c.row.Name, key: e.key})
 	switch status := row.GetSync().GetStatus(); {
-	case temporary(err):
+	case isTemporary(err):
 		return false, err
 	case err == nil && a.markedSeq() > row.Seq: // a restore has lost that write, or a client has made it just now
 		now, err := c.s.row(ctx, c.bucket, storage.Key(e.key), "")

@@ -13,16 +13,16 @@ import (
 // searchTextMax limits the text of a search, in characters, because each name is compared with all of it.
 const searchTextMax = 255
 
-// word is a part of the text of a search, between spaces.
-type word struct {
+// searchTerm is a part of the text of a search, between spaces.
+type searchTerm struct {
 	in   func(folded string) bool
 	path bool // it has a slash
 }
 
-type words []word
+type searchTerms []searchTerm
 
-// parseWords splits the text of a search. * stands for any characters, and ? for one.
-func parseWords(text string) (all words) {
+// parseSearchTerms splits the text of a search. * stands for any characters, and ? for one.
+func parseSearchTerms(text string) (all searchTerms) {
 	for w := range strings.FieldsSeq(fold(text)) {
 		in := func(s string) bool { return strings.Contains(s, w) }
 		if strings.ContainsAny(w, "*?") {
@@ -32,14 +32,14 @@ func parseWords(text string) (all words) {
 			}
 			in = regexp.MustCompile(pattern).MatchString // it is quoted, and fold returns valid UTF-8
 		}
-		all = append(all, word{in, strings.Contains(w, "/")})
+		all = append(all, searchTerm{in, strings.Contains(w, "/")})
 	}
 	return all
 }
 
 // match reports whether a path has all words. One of them must be in the last name or have a slash: otherwise, the
 // files of a folder that matches would bury the other results.
-func (all words) match(key string) bool {
+func (all searchTerms) match(key string) bool {
 	if len(all) == 0 {
 		return true
 	}

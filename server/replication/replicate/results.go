@@ -14,11 +14,11 @@ import (
 	"cairn/storage/retry"
 )
 
-// settleLinger is how long results are collected for one command, unless they already fill a good part of it.
-const settleLinger = 50 * time.Millisecond
+// flushDelay is how long results are collected for one command, unless they already fill a good part of it.
+const flushDelay = 50 * time.Millisecond
 
-// settler collects what a sender has to record in its queue.
-type settler struct {
+// resultBuffer collects what a sender has to record in its queue.
+type resultBuffer struct {
 	mu       sync.Mutex
 	op       *metapb.SettleEntriesOp // the next command
 	dirty    bool                    // op has something to record
@@ -28,16 +28,16 @@ type settler struct {
 	state    *sitepb.BucketState
 	busy     map[uint64]bool // entries that are being sent, or whose result is not recorded yet
 	wake     chan struct{}
-	room     turn // one holder for each entry in op
+	capacity slots // one holder for each entry in op
 }
 
-func (s *settler) init() {
+func (s *resultBuffer) init() {
 	s.op, s.busy = &metapb.SettleEntriesOp{}, map[uint64]bool{}
-	s.wake, s.room = make(chan struct{}, 1), make(turn, rangestate.EntriesMax)
+	s.wake, s.capacity = make(chan struct{}, 1), make(slots, rangestate.EntriesMax)
 }
 
 // claim reports whether an entry is free to be sent, and marks it as busy until its result is recorded.
-func (s *settler) claim(seq uint64) bool {
+func (s *resultBuffer) claim(seq uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	was := s.busy[seq]
@@ -45,16 +45,16 @@ func (s *settler) claim(seq uint64) bool {
 	return !was
 }
 
-// settled reports whether everything is recorded.
-func (s *settler) settled() bool {
+// isFlushed reports whether everything is recorded.
+func (s *resultBuffer) isFlushed() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.dirty && !s.writing
 }
 
 // add adds one entry to the next command. It waits while that is full, and returns false if ctx ends first.
-func (s *settler) add(ctx context.Context, one func(*metapb.SettleEntriesOp)) bool {
-	if !s.room.take(ctx) {
+func (s *resultBuffer) add(ctx context.Context, one func(*metapb.SettleEntriesOp)) bool {
+	if !s.capacity.acquire(ctx) {
 		return false
 	}
 	s.mu.Lock()
@@ -66,7 +66,7 @@ func (s *settler) add(ctx context.Context, one func(*metapb.SettleEntriesOp)) bo
 }
 
 // finish records the results of changes.
-func (s *settler) finish(ctx context.Context, changes []*Change) {
+func (s *resultBuffer) finish(ctx context.Context, changes []*Change) {
 	for _, c := range changes {
 		s.add(ctx, func(op *metapb.SettleEntriesOp) {
 			if c.Err == nil {
@@ -92,8 +92,8 @@ func errorText(err error) string {
 	}, strings.ToValidUTF8(text[:min(len(text), rangestate.ErrorBytesMax/2)], "?"))
 }
 
-// report records why nothing can be sent, or with nil that the destination works.
-func (d *sender) report(err error) {
+// recordProblem records why nothing can be sent, or with nil that the destination works.
+func (d *sender) recordProblem(err error) {
 	text := errorText(err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -114,8 +114,8 @@ func (d *sender) report(err error) {
 	signal(d.wake)
 }
 
-// heard records the state of the destination, before any result that came with it.
-func (d *sender) heard(state *sitepb.BucketState) {
+// recordDestinationState records the state of the destination, before any result that came with it.
+func (d *sender) recordDestinationState(state *sitepb.BucketState) {
 	if state.GetMark() == "" || len(state.Mark) > rangestate.ErrorBytesMax {
 		return
 	}
@@ -131,23 +131,23 @@ func (d *sender) heard(state *sitepb.BucketState) {
 	}
 }
 
-// settle writes the collected results to the queue until ctx ends. Results that are lost then are sent again.
-func (d *sender) settle(ctx context.Context) {
+// flushResults writes the collected results to the queue until ctx ends. Results that are lost then are sent again.
+func (d *sender) flushResults(ctx context.Context) {
 	for {
 		select {
 		case <-d.wake:
 		case <-ctx.Done():
 			return
 		}
-		if len(d.room) < cap(d.room)/4 && !retry.Sleep(ctx, settleLinger) {
+		if len(d.capacity) < cap(d.capacity)/4 && !retry.Sleep(ctx, flushDelay) {
 			return
 		}
-		op := d.take()
+		op := d.nextCommand()
 		if op == nil {
 			continue
 		}
 		for range len(op.Done) + len(op.Failed) + len(op.Late) {
-			d.room.end()
+			d.capacity.release()
 		}
 		for {
 			if _, err := d.svc.cfg.Meta.DoGroup(ctx, d.id.group, &metapb.RangeCommand{Op: &metapb.RangeCommand_SettleEntries{SettleEntries: op}}); err == nil {
@@ -161,8 +161,8 @@ func (d *sender) settle(ctx context.Context) {
 	}
 }
 
-// take returns the next command, or nil if there is nothing to record.
-func (d *sender) take() *metapb.SettleEntriesOp {
+// nextCommand returns the next command, or nil if there is nothing to record.
+func (d *sender) nextCommand() *metapb.SettleEntriesOp {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.dirty {
@@ -180,7 +180,7 @@ func (d *sender) take() *metapb.SettleEntriesOp {
 	return op
 }
 
-func (s *settler) recorded(op *metapb.SettleEntriesOp) {
+func (s *resultBuffer) recorded(op *metapb.SettleEntriesOp) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.writing = false

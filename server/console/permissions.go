@@ -9,11 +9,11 @@ import (
 	"cairn/s3api/iam"
 )
 
-// Rights knows what users are allowed to do. The pages ask it what to offer. The store still decides about every
+// Permissions knows what users are allowed to do. The pages ask it what to offer. The store still decides about every
 // request.
-type Rights interface {
+type Permissions interface {
 	// Allowed reports for each question whether the caller is allowed to do that.
-	Allowed(ctx context.Context, by Caller, questions []Question) ([]bool, error)
+	Allowed(ctx context.Context, by Caller, questions []PermissionQuery) ([]bool, error)
 	// Access returns what the caller can open or, if as is not "", another user. AccessDenied: the caller can't view the
 	// permissions of others. NotFound: there is no such user.
 	Access(ctx context.Context, by Caller, as string) (Access, error)
@@ -27,8 +27,8 @@ type Caller struct {
 	UserAgent string
 }
 
-// Question asks whether an action is allowed.
-type Question struct {
+// PermissionQuery asks whether an action is allowed.
+type PermissionQuery struct {
 	Action string `json:"action"`           // s3:GetObject, cairn:GetStatus
 	Bucket string `json:"bucket,omitempty"` // "": the whole store
 	Key    string `json:"key,omitempty"`
@@ -40,13 +40,13 @@ type Question struct {
 
 // Access describes what a user can open.
 type Access struct {
-	All    bool    `json:"all"` // the user gets the list of all buckets of the account; Places is empty then
-	Places []Place `json:"places"`
-	More   bool    `json:"more,omitempty"` // there are more places than the list has
+	All    bool       `json:"all"` // the user gets the list of all buckets of the account; Places is empty then
+	Places []Location `json:"places"`
+	More   bool       `json:"more,omitempty"` // there are more places than the list has
 }
 
-// Place is a bucket or a folder that a user can list, and what is allowed there.
-type Place struct {
+// Location is a bucket or a folder that a user can list, and what is allowed there.
+type Location struct {
 	Bucket string `json:"bucket"`
 	Prefix string `json:"prefix,omitempty"`
 	Read   bool   `json:"read"`
@@ -55,8 +55,8 @@ type Place struct {
 }
 
 const (
-	questionsMax     = 200
-	questionBytesMax = 512 << 10
+	queriesMax    = 200
+	queryBytesMax = 512 << 10
 )
 
 func (c *console) caller(r *http.Request, p *Person) Caller {
@@ -64,8 +64,8 @@ func (c *console) caller(r *http.Request, p *Person) Caller {
 }
 
 func (c *console) allowed(w http.ResponseWriter, r *http.Request, p *Person) {
-	var questions []Question
-	if err := json.NewDecoder(r.Body).Decode(&questions); err != nil || len(questions) > questionsMax {
+	var questions []PermissionQuery
+	if err := json.NewDecoder(r.Body).Decode(&questions); err != nil || len(questions) > queriesMax {
 		refuse(w, http.StatusBadRequest, "Send a JSON list of up to 200 questions.")
 		return
 	}
@@ -93,7 +93,7 @@ func (c *console) access(w http.ResponseWriter, r *http.Request, p *Person) {
 		}
 	}
 	if out.Places == nil {
-		out.Places = []Place{} // a list in JSON, too
+		out.Places = []Location{} // a list in JSON, too
 	}
 	answer(w, http.StatusOK, out)
 }

@@ -12,65 +12,65 @@ import (
 	s3client "cairn/s3api/client"
 )
 
-// place is an argument that names a server, a bucket, a key or prefix, or a local path.
-type place struct {
+// location is an argument that names a server, a bucket, a key or prefix, or a local path.
+type location struct {
 	server             *client.Client // nil: key is a local path
 	alias, bucket, key string
 }
 
-func (p place) local() bool { return p.server == nil }
+func (p location) local() bool { return p.server == nil }
 
 // path is the path of requests.
-func (p place) path() string {
+func (p location) path() string {
 	if p.key == "" {
 		return p.bucket
 	}
 	return p.bucket + "/" + p.key
 }
 
-func (p place) String() string {
+func (p location) String() string {
 	if p.local() {
 		return p.key
 	}
 	return p.alias + "/" + p.path()
 }
 
-// place takes an argument for a local path if it does not begin with an alias. A relative path whose first directory
-// does not exist is an error: writing there would hide a failed "alias set".
-func (c *call) place(arg string) (place, error) {
+// parseLocation takes an argument for a local path if it does not begin with an alias. A relative path whose first
+// directory does not exist is an error: writing there would hide a failed "alias set".
+func (c *call) parseLocation(arg string) (location, error) {
 	name, rest, nested := strings.Cut(arg, "/")
 	if arg == "" {
-		return place{}, errors.New("empty argument: is a variable not set?")
+		return location{}, errors.New("empty argument: is a variable not set?")
 	}
 	if name == "" || name == "." || name == ".." {
-		return place{key: arg}, nil
+		return location{key: arg}, nil
 	}
 	server := c.clients[name]
 	if server == nil {
-		a, err := c.lookup(name)
+		a, err := c.lookupAlias(name)
 		if err != nil {
-			return place{}, err
+			return location{}, err
 		}
 		if a.URL == "" {
 			if _, err := os.Stat(name); nested && rest != "" && err != nil {
-				return place{}, unknownAlias(name)
+				return location{}, unknownAlias(name)
 			}
-			return place{key: arg}, nil
+			return location{key: arg}, nil
 		}
 		if server, err = c.connect(name, a); err != nil {
-			return place{}, err
+			return location{}, err
 		}
 	}
 	bucket, key, _ := strings.Cut(rest, "/")
 	if bucket == "" && key != "" {
-		return place{}, errors.New("the bucket's name is empty: is a variable not set?")
+		return location{}, errors.New("the bucket's name is empty: is a variable not set?")
 	}
-	return place{server, name, bucket, key}, nil
+	return location{server, name, bucket, key}, nil
 }
 
-// remote is like place, but requires an alias.
-func (c *call) remote(arg string) (place, error) {
-	p, err := c.place(arg)
+// parseRemote is like parseLocation, but requires an alias.
+func (c *call) parseRemote(arg string) (location, error) {
+	p, err := c.parseLocation(arg)
 	if err == nil && p.local() {
 		name, _, _ := strings.Cut(arg, "/")
 		err = unknownAlias(name)
@@ -78,44 +78,44 @@ func (c *call) remote(arg string) (place, error) {
 	return p, err
 }
 
-// inBucket is like remote, but requires a bucket.
-func (c *call) inBucket(arg string) (place, error) {
-	p, err := c.remote(arg)
+// parseInBucket is like parseRemote, but requires a bucket.
+func (c *call) parseInBucket(arg string) (location, error) {
+	p, err := c.parseRemote(arg)
 	if err == nil && p.bucket == "" {
 		err = errors.New("specify a bucket, as in ALIAS/BUCKET")
 	}
 	return p, err
 }
 
-// bucket is like inBucket, but rejects a key.
-func (c *call) bucket(arg string) (place, error) {
-	p, err := c.inBucket(arg)
+// parseBucket is like parseInBucket, but rejects a key.
+func (c *call) parseBucket(arg string) (location, error) {
+	p, err := c.parseInBucket(arg)
 	if err == nil && p.key != "" {
 		err = errors.New("specify a bucket without a key, as in ALIAS/BUCKET")
 	}
 	return p, err
 }
 
-// asDir returns the place with a trailing slash.
-func (p place) asDir() place {
+// asDir returns the location with a trailing slash.
+func (p location) asDir() location {
 	if p.key != "" && !strings.HasSuffix(p.key, "/") {
 		p.key += "/"
 	}
 	return p
 }
 
-// child returns the place of a relative name in a directory. Keys come from a server, so they may not leave a local
+// child returns the location of a relative name in a directory. Keys come from a server, so they may not leave a local
 // directory.
-func (p place) child(name string) (place, error) {
+func (p location) child(name string) (location, error) {
 	if p.local() && !filepath.IsLocal(name) {
-		return place{}, fmt.Errorf("key %q would be outside directory %s", name, p)
+		return location{}, fmt.Errorf("key %q would be outside directory %s", name, p)
 	}
 	p.key = p.asDir().key + name
 	return p, nil
 }
 
-// isDir reports whether the place is a bucket, a directory, or a prefix of keys up to a slash.
-func (c *call) isDir(p place) (bool, error) {
+// isDir reports whether the location is a bucket, a directory, or a prefix of keys up to a slash.
+func (c *call) isDir(p location) (bool, error) {
 	if p.local() {
 		info, err := os.Stat(p.key)
 		return err == nil && info.IsDir(), nil
@@ -134,7 +134,7 @@ func (c *call) isDir(p place) (bool, error) {
 }
 
 // walk visits all files or objects below a directory, with keys relative to it.
-func (c *call) walk(dir place, visit func(client.Entry) error) error {
+func (c *call) walk(dir location, visit func(client.Entry) error) error {
 	dir = dir.asDir()
 	if !dir.local() {
 		return dir.server.List(c.ctx, client.Listing{Bucket: dir.bucket, Prefix: dir.key, Recursive: true}, func(e client.Entry) error {

@@ -17,14 +17,14 @@ import (
 const (
 	// DefaultRegion is tried first if the operator names no region. A site in another region says so.
 	DefaultRegion = "us-east-1"
-	// trialTimeout limits each request of a trial.
-	trialTimeout  = 20 * time.Second
+	// testTimeout limits each request of a test.
+	testTimeout   = 20 * time.Second
 	helloBytesMax = 64 << 10
-	apartMax      = rangestate.AheadMaxMS * time.Millisecond
+	clockSkewMax  = rangestate.AheadMaxMS * time.Millisecond
 )
 
-// Trial is the result of a successful test of a site.
-type Trial struct {
+// TestResult is the result of a successful test of a site.
+type TestResult struct {
 	Store     string // ID of a cairn store; empty for others
 	Region    string // that the site accepts
 	Ahead     time.Duration
@@ -33,39 +33,39 @@ type Trial struct {
 
 // Test checks that a site is reachable, accepts its keys, is another store than own, and has about the same time. It
 // changes nothing. A site of kind S3 is asked about a bucket. Explain turns an error into advice.
-func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (Trial, error) {
-	t, err := r.trial(ctx, s, bucket)
+func (r *Registry) Test(ctx context.Context, s Site, own, bucket string) (TestResult, error) {
+	t, err := r.testOnce(ctx, s, bucket)
 	if e := (*Error)(nil); errors.As(err, &e) && wrongRegion(e) && e.Region != s.Region {
 		s.Region = e.Region
-		t, err = r.trial(ctx, s, bucket)
+		t, err = r.testOnce(ctx, s, bucket)
 	}
 	switch {
 	case err != nil:
 		return t, err
 	case t.Store == own:
 		return t, errors.New("the endpoint leads to this same store: specify the S3 address of the other store")
-	case t.Ahead.Abs() > apartMax:
+	case t.Ahead.Abs() > clockSkewMax:
 		return t, fmt.Errorf("the clocks of the two sites differ by %s, and at most 10 minutes are allowed: correct the wrong one", t.Ahead.Abs().Round(time.Second))
 	}
 	return t, nil
 }
 
-func (r *Registry) trial(ctx context.Context, s Site, bucket string) (Trial, error) {
-	l, err := r.Try(s)
+func (r *Registry) testOnce(ctx context.Context, s Site, bucket string) (TestResult, error) {
+	l, err := r.TemporaryLink(s)
 	if err != nil {
-		return Trial{}, err
+		return TestResult{}, err
 	}
 	defer l.Close()
-	t := Trial{Region: s.Region}
+	t := TestResult{Region: s.Region}
 	if s.Kind == S3 {
-		return t, l.tryS3(ctx, bucket, &t)
+		return t, l.testS3(ctx, bucket, &t)
 	}
-	return t, l.tryCairn(ctx, &t)
+	return t, l.testCairn(ctx, &t)
 }
 
-// timed sends a request without a body, and records how long it took.
-func (l *Link) timed(ctx context.Context, r *Request, t *Trial) (http.Header, []byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, trialTimeout, fmt.Errorf("the site is unreachable: it did not respond within %s. Check its endpoint and the network", trialTimeout))
+// doTimed sends a request without a body, and records how long it took.
+func (l *Link) doTimed(ctx context.Context, r *Request, t *TestResult) (http.Header, []byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, testTimeout, fmt.Errorf("the site is unreachable: it did not respond within %s. Check its endpoint and the network", testTimeout))
 	defer cancel()
 	began := time.Now()
 	header, body, err := l.Do(ctx, r, helloBytesMax)
@@ -80,8 +80,8 @@ const helloQuery = "max-buckets=1&replica=" + sitepb.CallHello
 
 var errNotCairn = errors.New("the endpoint is not the S3 address of a cairn store: correct it, or register another S3 store with --kind s3")
 
-func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
-	header, body, err := l.timed(ctx, &Request{Method: http.MethodGet, Query: helloQuery}, t)
+func (l *Link) testCairn(ctx context.Context, t *TestResult) error {
+	header, body, err := l.doTimed(ctx, &Request{Method: http.MethodGet, Query: helloQuery}, t)
 	e, responded := err.(*Error) // not one that timed has explained
 	if responded {
 		header = e.Header
@@ -107,8 +107,8 @@ func (l *Link) tryCairn(ctx context.Context, t *Trial) error {
 	return nil
 }
 
-func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
-	header, _, err := l.timed(ctx, &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}, t)
+func (l *Link) testS3(ctx context.Context, bucket string, t *TestResult) error {
+	header, _, err := l.doTimed(ctx, &Request{Method: http.MethodGet, Bucket: bucket, Query: "list-type=2&max-keys=1"}, t)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
 		t.Ahead = date.Sub(l.client.Now()).Truncate(time.Second)
 	}
 	// A cairn store can be registered as a plain one, but this store must not be its own destination.
-	if hello := (Trial{}); strings.HasPrefix(header.Get("Server"), "cairn") && l.tryCairn(ctx, &hello) == nil {
+	if hello := (TestResult{}); strings.HasPrefix(header.Get("Server"), "cairn") && l.testCairn(ctx, &hello) == nil {
 		t.Store = hello.Store
 	}
 	return nil
@@ -124,7 +124,7 @@ func (l *Link) tryS3(ctx context.Context, bucket string, t *Trial) error {
 
 // StoreID returns the ID of the cairn store at the link, or "" if there is another store or none.
 func (l *Link) StoreID(ctx context.Context) string {
-	var hello Trial
-	_ = l.tryCairn(ctx, &hello) // other stores reject the call
+	var hello TestResult
+	_ = l.testCairn(ctx, &hello) // other stores reject the call
 	return hello.Store
 }

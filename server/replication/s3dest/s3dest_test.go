@@ -26,7 +26,7 @@ func TestEvenPartsCoverTheObject(t *testing.T) {
 }
 
 func TestKMSKeyOfTheRuleIsSentIfTheStoreEncrypts(t *testing.T) {
-	k := &key{
+	k := &keyState{
 		name: "key", rule: &metapb.ReplicationRule{KmsKey: "theirs", StorageClass: "GLACIER"},
 		want: &metapb.ObjectRow{Seq: 1, Attributes: &metapb.Attributes{StorageClass: "STANDARD_IA", Encryption: &metapb.Encryption{Mode: metapb.Encryption_SSE_KMS, Master: "ours"}}},
 	}
@@ -82,7 +82,7 @@ func TestRetentionNeedsBypassOnlyToBeWeakened(t *testing.T) {
 		if c.changed {
 			row.Sync = &metapb.VersionSync{RetentionAt: 1}
 		}
-		k := &key{now: now, want: row, remote: &remote{header: http.Header{modeHeader: {c.theirMode}, untilHeader: {now.Add(c.theirHours * time.Hour).Format(time.RFC3339)}}}}
+		k := &keyState{now: now, want: row, remote: &remoteObject{header: http.Header{modeHeader: {c.theirMode}, untilHeader: {now.Add(c.theirHours * time.Hour).Format(time.RFC3339)}}}}
 		if differs, bypass := k.retentionDiffers(); differs != c.differs || differs && bypass != c.bypass {
 			t.Errorf("got differs %v and bypass %v, want those of %+v", differs, bypass, c)
 		}

@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	keysAtOnce       = 8       // of one batch or page
+	keyConcurrency   = 8       // of one batch or page
 	documentBytesMax = 8 << 20 // a page of 1,000 encoded keys has up to half of this
-	insistTries      = 3
-	insistWithin     = 5 * time.Second
+	reconnectTries   = 3
+	reconnectWindow  = 5 * time.Second
 )
 
 // Features that a store may reject. The names are stored in site.Site.Rejects.
@@ -63,12 +63,12 @@ func Open(link *site.Link, name string) replicate.Destination {
 	return &bucket{link, name, link.Site.Rejects, link.Site.AllowUnencrypted, nil}
 }
 
-func (b *bucket) has(feature string) bool { return !slices.Contains(b.rejects, feature) }
+func (b *bucket) supports(feature string) bool { return !slices.Contains(b.rejects, feature) }
 
 // Test implements replicate.Destination. It writes nothing, so a missing permission to write shows only in the results
 // of changes.
 func (b *bucket) Test(ctx context.Context, src *replicate.Source, _ []*metapb.ReplicationRule) (*sitepb.BucketState, error) {
-	now, err := b.reach(ctx)
+	now, err := b.checkReachable(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (b *bucket) Test(ctx context.Context, src *replicate.Source, _ []*metapb.Re
 	if !now.IsZero() {
 		state.TimeMs = now.UnixMilli()
 	}
-	if src.ObjectLock && b.has(featureLocks) {
+	if src.ObjectLock && b.supports(featureLocks) {
 		lock, err := b.lockConfig(ctx)
 		if err != nil {
 			return nil, err
@@ -86,12 +86,13 @@ func (b *bucket) Test(ctx context.Context, src *replicate.Source, _ []*metapb.Re
 	return state, nil
 }
 
-// reach checks that the bucket can be listed. It returns the store's time, or zero if the store does not report it.
-func (b *bucket) reach(ctx context.Context) (time.Time, error) {
+// checkReachable checks that the bucket can be listed. It returns the store's time, or zero if the store does not
+// report it.
+func (b *bucket) checkReachable(ctx context.Context) (time.Time, error) {
 	var listing struct {
 		XMLName xml.Name `xml:"ListBucketResult"`
 	}
-	header, err := b.document(ctx, &site.Request{Method: http.MethodGet, Query: "list-type=2&max-keys=1&encoding-type=url"}, &listing)
+	header, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "list-type=2&max-keys=1&encoding-type=url"}, &listing)
 	return dateOf(header), err
 }
 
@@ -102,7 +103,7 @@ type lockConfig struct {
 }
 
 func (b *bucket) lockConfig(ctx context.Context) (lock lockConfig, err error) {
-	_, err = b.document(ctx, &site.Request{Method: http.MethodGet, Query: "object-lock="}, &lock)
+	_, err = b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "object-lock="}, &lock)
 	if e := client.AsError(err); e != nil && e.Code == "ObjectLockConfigurationNotFoundError" {
 		err = nil
 	}
@@ -114,11 +115,11 @@ type linkError struct{ error }
 
 func (e linkError) Unwrap() error { return e.error }
 
-// insist repeats an operation that has lost its connection at an early stage. Some stores close a connection without
-// notice after they have rejected a request, and that hits the next one.
-func insist(ctx context.Context, run func() error) error {
+// retryOnDisconnect repeats an operation that has lost its connection at an early stage. Some stores close a connection
+// without notice after they have rejected a request, and that hits the next one.
+func retryOnDisconnect(ctx context.Context, run func() error) error {
 	for try, began := 1, time.Now(); ; try++ {
-		if err := run(); !errors.As(err, &linkError{}) || try == insistTries || time.Since(began) > insistWithin || ctx.Err() != nil {
+		if err := run(); !errors.As(err, &linkError{}) || try == reconnectTries || time.Since(began) > reconnectWindow || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -134,8 +135,8 @@ func (b *bucket) do(ctx context.Context, r *site.Request) (http.Header, []byte, 
 	return header, body, err
 }
 
-// document sends a request and decodes the response into out.
-func (b *bucket) document(ctx context.Context, r *site.Request, out any) (http.Header, error) {
+// doXML sends a request and decodes the response into out.
+func (b *bucket) doXML(ctx context.Context, r *site.Request, out any) (http.Header, error) {
 	header, body, err := b.do(ctx, r)
 	if err != nil {
 		return nil, err
@@ -154,14 +155,14 @@ func statusOf(err error) int {
 	return 0
 }
 
-// temporary reports whether the store has responded with an error that usually ends by itself.
-func temporary(err error) bool {
+// isTemporary reports whether the store has responded with an error that usually ends by itself.
+func isTemporary(err error) bool {
 	e := client.AsError(err)
 	return e != nil && (e.Temporary() || e.Code == "RequestTimeout")
 }
 
-// overtaken reports whether a write has failed because another one came first.
-func overtaken(err error) bool {
+// isWriteConflict reports whether a write has failed because another one came first.
+func isWriteConflict(err error) bool {
 	e := client.AsError(err)
 	return e != nil && (e.Status == http.StatusPreconditionFailed ||
 		slices.Contains([]string{"ConditionalRequestConflict", "NoSuchKey", "NoSuchVersion", "NoSuchUpload"}, e.Code))
