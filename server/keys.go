@@ -14,6 +14,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // keysShownMax limits the number of listed keys.
@@ -227,12 +228,10 @@ func (s *Server) ExportKeys(ctx context.Context, names []string) ([]byte, error)
 	s.env.Logger.Warn("exporting encryption keys", "keys", len(names), "all", len(names) == 0)
 	began := s.env.Now()
 	if len(ids) == 0 { // The store keeps times in whole seconds. A key from the current second would count as newer than the export.
-		select {
-		case <-time.After(began.Truncate(time.Second).Add(time.Second).Sub(began)):
-			began = s.env.Now()
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, began.Truncate(time.Second).Add(time.Second).Sub(began)) {
 			return nil, ctx.Err()
 		}
+		began = s.env.Now()
 	}
 	text, err := s.core.Keys.Export(ctx, ids...)
 	if err == nil && len(ids) == 0 {

@@ -64,26 +64,17 @@ func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
 
 // sessionLoop keeps this node's session with the system group's leader, wherever that is.
 func (ss *sessions) sessionLoop(ctx context.Context) {
-	pause := min(ss.cfg.Cluster.SessionEvery, 250*time.Millisecond)
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	announced := time.Time{}
-	for ; ; worker.Report(ctx, nil) {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		ok := ss.renew(ctx)
-		if ok {
-			timer.Reset(pulse.Within(ss.cfg.Cluster.SessionEvery))
+	for pause := time.Duration(0); retry.Sleep(ctx, pause); worker.Report(ctx, nil) {
+		if ss.renew(ctx) {
+			pause = pulse.Within(ss.cfg.Cluster.SessionEvery)
 			continue
 		}
 		if !ss.lease.connected() && time.Since(announced) >= ss.cfg.Cluster.SessionEvery {
 			ss.announce(ctx)
 			announced = time.Now()
 		}
-		timer.Reset(pause)
+		pause = min(ss.cfg.Cluster.SessionEvery, 250*time.Millisecond)
 	}
 }
 

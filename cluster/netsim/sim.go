@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/storage/retry"
 	"cairn/storage/textfile"
 )
 
@@ -110,11 +111,7 @@ func (s *Sim) reach(ctx context.Context, from, to Place, addr string) error {
 		}
 		if !t.blackHole && !b.blackHole {
 			if wait := t.latency + b.latency; wait > 0 {
-				timer := time.NewTimer(wait)
-				defer timer.Stop()
-				select {
-				case <-timer.C:
-				case <-ctx.Done():
+				if !retry.Sleep(ctx, wait) {
 					return fail(ctx.Err())
 				}
 			}

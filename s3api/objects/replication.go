@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // RulesLease is how long a sender may act on replication rules after it began to read them from their range.
@@ -40,12 +41,10 @@ func (s *Store) PutBucketReplication(ctx context.Context, acct Account, bucket s
 	if cfg != nil && !slices.ContainsFunc(b.Replication.GetRules(), func(r *metapb.ReplicationRule) bool { return !slices.ContainsFunc(cfg.Rules, r.EqualVT) }) {
 		return nil
 	}
-	select {
-	case <-time.After(RulesLease + RulesLease/4): // clocks do not run at exactly the same rate
-		return nil
-	case <-ctx.Done():
+	if !retry.Sleep(ctx, RulesLease+RulesLease/4) { // clocks do not run at exactly the same rate
 		return errs.Wrap(errs.OutcomeUnknown, "replication", bucket, context.Cause(ctx))
 	}
+	return nil
 }
 
 // PutBucketHome sets the bucket's home site. When it returns, all ranges of the bucket accept or reject writes

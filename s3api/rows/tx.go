@@ -9,6 +9,7 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Meta is the metadata plane: *metaclient.Client.
@@ -210,9 +211,7 @@ func Change(ctx context.Context, m Meta, what string, fn func(*Tx) error) error 
 		if !errs.Is(err, errs.Conflict) || try == changeTries {
 			return err
 		}
-		select { // random, so that the changes that lost do not collide again
-		case <-time.After(rand.N(changePause)):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, rand.N(changePause)) { // random, so that the changes that lost do not collide again
 			return errs.Wrap(errs.Unavailable, what, "", ctx.Err())
 		}
 	}

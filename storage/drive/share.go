@@ -7,6 +7,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 const (
@@ -52,11 +53,7 @@ func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 		return nil, d.Failed()
 	}
 	if left := time.Until(s.rest); left > 0 && d.clients() {
-		timer := time.NewTimer(left)
-		defer timer.Stop()
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, left) {
 			<-s.turn
 			return nil, d.ctxError(ctx)
 		}

@@ -366,11 +366,7 @@ func (h *Handle) idle(ctx context.Context) {
 	case <-ctx.Done():
 	case <-h.wake:
 		if h.opts.Linger > 0 {
-			timer.Reset(h.opts.Linger)
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-			}
+			retry.Sleep(ctx, h.opts.Linger)
 			select { // the next step also handles wakes that arrived during Linger
 			case <-h.wake:
 			default:
