@@ -19,7 +19,8 @@ import (
 //
 //   - Before the merge is proposed, the drive of every replica of the left range confirms that it durably has the
 //     frozen right range (ConfirmMerge). No crash rolls that back.
-//   - The frozen rows are not destroyed while the left range's replica on the drive may still merge them (pendingAbsorber).
+//   - The frozen rows are not destroyed while the left range's replica on the drive may still merge them
+//     (pendingAbsorber).
 //   - The right range's replica is stopped before its rows are read, so that it applies and installs nothing more. The
 //     batch that takes them over marks it as gone. It is destroyed only after that batch is durable. After an earlier
 //     crash, it runs again, still frozen, until the merge is replayed.
