@@ -13,6 +13,9 @@ import (
 // retiredWords maps words that readers cannot guess or search for to their standard replacements.
 var retiredWords = map[string]string{
 	"answering": "timeout, responsive",
+	"cramped":   "lacks a drive, full",
+	"crowd":     "admission, load",
+	"leaver":    "removal",
 	"lifted":    "reencoded",
 	"lifting":   "reencoding",
 	"mended":    "repaired",
@@ -20,6 +23,8 @@ var retiredWords = map[string]string{
 	"roomiest":  "emptiest",
 	"rotten":    "corrupt",
 	"seat":      "ticket, slot",
+	"situation": "state",
+	"wish":      "options",
 }
 
 var wordInName = regexp.MustCompile(`[A-Z]?[a-z]+`)
