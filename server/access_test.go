@@ -67,7 +67,7 @@ func newLab(t *testing.T, change ...func(*config.Config)) *lab {
 	free.Close()
 	l.running = run(t, append(change, func(c *config.Config) { c.ConsoleListen = strings.TrimPrefix(l.console, "http://") })...)
 	l.root = l.as("ROOTKEY", "root-secret-key")
-	if err := l.admin.SetTrail(t.Context(), &status.Trail{File: true}); err != nil {
+	if err := admin.EnableAudit.Call(t.Context(), l.admin, &status.Trail{File: true}); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"team", "copies"} {
@@ -147,7 +147,7 @@ func (l *lab) wants(code int, as, method, path string, header map[string]string)
 		l.Errorf("%s %s %v as %q: %d, want %d: %s", method, path, header, as, got, code, text)
 	}
 	if id := regexp.MustCompile("<RequestId>(.*?)<").FindStringSubmatch(text); got == http.StatusForbidden && id != nil {
-		if why, err := l.admin.Explain(l.Context(), admin.ExplainQuery{Request: id[1]}); err != nil || len(why.Why) < 10 {
+		if why, err := admin.ExplainAccess.Call(l.Context(), l.admin, admin.ExplainQuery{Request: id[1]}); err != nil || len(why.Why) < 10 {
 			l.Errorf("%s %s as %q: no reason: %+v, %v", method, path, as, why, err)
 		}
 	}
@@ -283,7 +283,7 @@ func TestAccessCases(t *testing.T) {
 
 // reasons checks that the audit record of each denial contains its reason.
 func (l *lab) reasons() {
-	found, err := l.admin.FindRecords(l.Context(), &status.AuditQuery{Denied: true, Limit: 1000})
+	found, err := admin.FindRecords.Call(l.Context(), l.admin, &status.AuditQuery{Denied: true, Limit: 1000})
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -314,10 +314,10 @@ func (l *lab) keysOfAdministrators() {
 	l.iam("AttachUserPolicy", "UserName", "boss", "PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess")
 	l.user("power", `{"Effect":"Allow","NotAction":"iam:*","Resource":"*"}`)
 	power := &admin.Client{Base: l.admin.Base, AccessKey: l.keys["power"][0], SecretKey: l.keys["power"][1]}
-	if _, err := power.NewUserKey(l.Context(), "boss"); err == nil || !strings.Contains(err.Error(), "iam:CreateAccessKey") {
+	if _, err := admin.CreateUserKey.Call(l.Context(), power, "boss"); err == nil || !strings.Contains(err.Error(), "iam:CreateAccessKey") {
 		l.Errorf("a key of the administrator: %v", err)
 	}
-	if u, err := l.admin.User(l.Context(), "boss"); err != nil || len(u.Keys) != 0 {
+	if u, err := admin.GetUser.Call(l.Context(), l.admin, "boss"); err != nil || len(u.Keys) != 0 {
 		l.Errorf("%+v, %v", u, err)
 	}
 }
@@ -332,7 +332,7 @@ func (l *lab) notPrincipalInTrust() {
 // keysOfKMS: a Deny for KMS applies to objects that are encrypted with the key, even if it uses the encryption context
 // of S3 or the key's aliases and tags.
 func (l *lab) keysOfKMS() {
-	if _, err := l.admin.AddKey(l.Context(), &admin.KeySpec{Alias: "payments"}); err != nil {
+	if _, err := admin.CreateKey.Call(l.Context(), l.admin, &admin.KeySpec{Alias: "payments"}); err != nil {
 		l.Fatal(err)
 	}
 	sealed := map[string]string{"X-Amz-Server-Side-Encryption": "aws:kms", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id": "alias/payments"}
@@ -437,7 +437,7 @@ func (l *lab) accountItself() {
 // prefix.
 func (l *lab) oneBucket() {
 	for _, u := range []admin.UserSpec{{Name: "viewer", Bucket: "team"}, {Name: "part", Bucket: "team", Prefix: "pub/"}} {
-		k, err := l.admin.AddUser(l.Context(), &u)
+		k, err := admin.AddUser.Call(l.Context(), l.admin, &u)
 		if err != nil {
 			l.Fatal(err)
 		}
@@ -632,7 +632,7 @@ func (l *lab) messages() {
 		}
 	}
 	l.user("zoe", `{"Effect":"Deny","Action":"s3:DeleteObjects","Resource":"*"}`)
-	out, err := l.admin.Explain(l.Context(), admin.ExplainQuery{As: "zoe", Action: "s3:DeleteObject", Resource: "team/a"})
+	out, err := admin.ExplainAccess.Call(l.Context(), l.admin, admin.ExplainQuery{As: "zoe", Action: "s3:DeleteObject", Resource: "team/a"})
 	if err != nil || !strings.Contains(out.Why, "names the unknown action s3:DeleteObjects. The operation DeleteObjects needs s3:DeleteObject") {
 		l.Errorf("%+v, %v", out, err)
 	}

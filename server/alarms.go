@@ -23,8 +23,11 @@ type recent struct {
 
 func newRecent() recent { return recent{turn: semaphore.NewWeighted(1)} }
 
-// RecentStatus implements admin.Backend.
+// RecentStatus returns a status that is no older than age, so frequent calls cost little.
 func (s *Server) RecentStatus(ctx context.Context, age time.Duration) (status.Status, error) {
+	if age == 0 {
+		return s.Status(ctx)
+	}
 	if err := s.recent.turn.Acquire(ctx, 1); err != nil {
 		return status.Status{}, err
 	}
@@ -50,11 +53,7 @@ func (s *Server) makeAlarms() *alarms.Alarms {
 	})
 }
 
-// Alarms implements admin.Backend.
-func (s *Server) Alarms(ctx context.Context) (status.Alarms, error) { return s.alarms.Alarms(ctx) }
-
-// ConfigureAlarms implements admin.Backend.
-func (s *Server) ConfigureAlarms(ctx context.Context, in status.Alarms) error {
+func (s *Server) configureAlarms(ctx context.Context, in status.Alarms) error {
 	known, err := s.core.Events.ListTargets(ctx)
 	if err != nil {
 		return err
@@ -69,16 +68,6 @@ func (s *Server) ConfigureAlarms(ctx context.Context, in status.Alarms) error {
 		}
 	}
 	return s.alarms.Configure(ctx, in)
-}
-
-// AcknowledgeAlarm implements admin.Backend.
-func (s *Server) AcknowledgeAlarm(ctx context.Context, id, who string) error {
-	return s.alarms.Acknowledge(ctx, id, who)
-}
-
-// SilenceAlarm implements admin.Backend.
-func (s *Server) SilenceAlarm(ctx context.Context, id string, lasts time.Duration) error {
-	return s.alarms.Silence(ctx, id, lasts)
 }
 
 // alarmRow stores the alarms in a row of the system group. The row is next to those of package iam, whose keys have

@@ -11,28 +11,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/s3api/objects"
-	"cairn/server/admin"
-	"cairn/server/status"
 )
-
-// AuditStatus implements admin.Backend.
-func (s *Server) AuditStatus(ctx context.Context) (status.Audit, error) {
-	return s.core.AuditStatus(ctx)
-}
-
-// SetTrail implements admin.Backend.
-func (s *Server) SetTrail(ctx context.Context, t status.Trail) error {
-	return s.core.Audit.SetTrail(ctx, t)
-}
-
-// EndTrail implements admin.Backend.
-func (s *Server) EndTrail(ctx context.Context) error { return s.core.Audit.EndTrail(ctx) }
-
-// FindRecords implements admin.Backend.
-func (s *Server) FindRecords(ctx context.Context, q *status.AuditQuery) (out admin.AuditAnswer, err error) {
-	out.Records, out.Missing, err = s.core.Audit.Find(ctx, q)
-	return out, err
-}
 
 // audited records calls of the admin API. It never prevents a call, because some calls fix the problems that prevent
 // recording.

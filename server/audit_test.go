@@ -25,7 +25,7 @@ func (r *running) ask(service, key, secret, query string, form ...string) string
 // records returns the records of calls with a name, newest first.
 func (r *running) records(name string) (all []string) {
 	r.Helper()
-	found, err := r.admin.FindRecords(r.Context(), &status.AuditQuery{Action: name, Limit: 100})
+	found, err := admin.FindRecords.Call(r.Context(), r.admin, &status.AuditQuery{Action: name, Limit: 100})
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func (r *running) records(name string) (all []string) {
 // TestRecordsOfSecrets: no record contains a password, a secret key or a session token, wherever it was in a call.
 func TestRecordsOfSecrets(t *testing.T) {
 	r := run(t)
-	if err := r.admin.SetTrail(t.Context(), &status.Trail{File: true}); err != nil {
+	if err := admin.EnableAudit.Call(t.Context(), r.admin, &status.Trail{File: true}); err != nil {
 		t.Fatal(err)
 	}
 	const iam = "2010-05-08"
@@ -89,7 +89,7 @@ func TestRecordsOfSecrets(t *testing.T) {
 // TestRecordsOfAdmins: records of admin API calls name the caller, even if that was not root or the call was denied.
 func TestRecordsOfAdmins(t *testing.T) {
 	r := run(t)
-	if err := r.admin.SetTrail(t.Context(), &status.Trail{File: true}); err != nil {
+	if err := admin.EnableAudit.Call(t.Context(), r.admin, &status.Trail{File: true}); err != nil {
 		t.Fatal(err)
 	}
 	const iam = "2010-05-08"
@@ -100,19 +100,19 @@ func TestRecordsOfAdmins(t *testing.T) {
 		t.Fatal(keys)
 	}
 	olga := &admin.Client{Base: r.admin.Base, AccessKey: m[1], SecretKey: m[2]}
-	if _, err := olga.AuditStatus(t.Context()); err == nil {
+	if _, err := admin.GetAudit.Call(t.Context(), olga, admin.None{}); err == nil {
 		t.Error("no policy lets her in")
 	}
 	r.ask("iam", "ROOTKEY", "root-secret-key", "", "Version", iam, "Action", "PutUserPolicy", "UserName", "olga", "PolicyName", "all", "PolicyDocument",
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"cairn:*","Resource":"*"}}`)
-	if _, err := olga.AuditStatus(t.Context()); err != nil {
+	if _, err := admin.GetAudit.Call(t.Context(), olga, admin.None{}); err != nil {
 		t.Error(err)
 	}
-	if _, err := r.admin.AuditStatus(t.Context()); err != nil {
+	if _, err := admin.GetAudit.Call(t.Context(), r.admin, admin.None{}); err != nil {
 		t.Error(err)
 	}
 	olga.SecretKey = "wrong"
-	if _, err := olga.AuditStatus(t.Context()); err == nil {
+	if _, err := admin.GetAudit.Call(t.Context(), olga, admin.None{}); err == nil {
 		t.Error("a wrong secret is taken")
 	}
 	got := map[string]int{}

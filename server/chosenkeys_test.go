@@ -19,7 +19,7 @@ func TestChosenKeysWorkEverywhereAndShadowNoOthers(t *testing.T) {
 	l := newLab(t)
 	for i, key := range []string{"abc", "ABC", "ann@example.com", "a/b+c", "jörg", "ASIAPACIFIC"} {
 		secret := "secret +/=" + key
-		if _, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: fmt.Sprint("user", i), Bucket: "team", Write: true, AccessKey: key, SecretKey: secret}); err != nil {
+		if _, err := admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: fmt.Sprint("user", i), Bucket: "team", Write: true, AccessKey: key, SecretKey: secret}); err != nil {
 			t.Fatalf("cannot add a user with the key %q: %v", key, err)
 		}
 		for _, presigned := range []bool{false, true} {
@@ -50,10 +50,10 @@ func TestChosenKeysWorkEverywhereAndShadowNoOthers(t *testing.T) {
 	l.iam("CreateLoginProfile", "UserName", "abc", "Password", "A password, not a key")
 	l.signIn("abc", "A password, not a key")
 	for _, taken := range []string{"ROOTKEY", "ANNKEY", "abc", ""} {
-		if _, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: "late", Bucket: "team", AccessKey: taken, SecretKey: "12345678"}); err == nil {
+		if _, err := admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "late", Bucket: "team", AccessKey: taken, SecretKey: "12345678"}); err == nil {
 			t.Fatalf("%q was accepted", taken)
 		}
-		if _, err := l.admin.User(t.Context(), "late"); err == nil {
+		if _, err := admin.GetUser.Call(t.Context(), l.admin, "late"); err == nil {
 			t.Fatalf("%q: the user remains without a key", taken)
 		}
 	}

@@ -23,7 +23,7 @@ func TestDenyHoldsInEveryAPI(t *testing.T) {
 		l.user(name, `{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"*","Resource":"*","Condition":`+condition+`}`)
 		l.wants(403, name, "GET", "/team", nil)
 		c := &admin.Client{Base: l.admin.Base, AccessKey: l.keys[name][0], SecretKey: l.keys[name][1]}
-		if _, err := c.AddUser(t.Context(), &admin.UserSpec{Name: name + "new", Bucket: "team"}); err == nil {
+		if _, err := admin.AddUser.Call(t.Context(), c, &admin.UserSpec{Name: name + "new", Bucket: "team"}); err == nil {
 			t.Errorf("%s: the admin API created a user with a key", condition)
 		}
 		if text := l.ask("iam", l.keys[name][0], l.keys[name][1], "", "Action", "DeleteUserPolicy", "Version", "2010-05-08", "UserName", name, "PolicyName", "p"); !strings.Contains(text, "<Error>") {

@@ -24,9 +24,9 @@ func TestEventStreamEndsWithItsUser(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
 	defer cancel()
 	zoe, lines := &admin.Client{Base: l.admin.Base, AccessKey: l.keys["zoe"][0], SecretKey: l.keys["zoe"][1]}, 0
-	err := zoe.StreamEvents(ctx, admin.StreamQuery{Bucket: "team", Follow: true}, func(e *status.EventLine) error {
+	err := admin.StreamEvents.Call(ctx, zoe, admin.StreamQuery{Bucket: "team", Follow: true}, func(e *status.EventLine) error {
 		if lines++; lines == 1 {
-			l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", false))
+			l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
 		}
 		return nil
 	})
@@ -41,19 +41,19 @@ func TestLeakedKeyStaysInactiveAfterFailover(t *testing.T) {
 	ctx := t.Context()
 	l.user("zoe", allOwn)
 	l.secondKey("leaked", "zoe")
-	l.must(nil, l.admin.SetUserKeys(ctx, "zoe", l.keys["leaked"][0], false))
-	l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", false))
-	east.must(east.admin.PutSite(ctx, "west", &admin.SiteSpec{Endpoint: l.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}))
+	l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["leaked"][0]}))
+	l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
+	east.must(admin.PutSite.Call(ctx, east.admin, admin.PutSiteRequest{Name: "west", Spec: &admin.SiteSpec{Endpoint: l.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}))
 	l.must(l.admin.Failover(ctx, status.Failover{Action: "mirror", Site: "east", Versioning: true, Force: true}))
 	wait.Until(t, time.Minute, "zoe at east", func() bool {
-		u, err := east.admin.User(ctx, "zoe")
+		u, err := admin.GetUser.Call(ctx, east.admin, "zoe")
 		return err == nil && u.Disabled && len(u.Keys) == 2
 	})
 	wait.Until(t, time.Minute, "the failover", func() bool {
 		_, err := l.admin.Failover(ctx, status.Failover{Action: "move", Site: "east"})
 		return err == nil
 	})
-	l.must(nil, east.admin.SetUserKeys(ctx, "zoe", "", true))
+	l.must(nil, admin.EnableUser.Call(ctx, east.admin, admin.UserSelector{Name: "zoe"}))
 	east.keys["leaked"] = l.keys["leaked"]
 	east.wants(403, "leaked", "GET", "/team", nil)
 }
@@ -63,12 +63,12 @@ func TestTurningDeletesOffRevivesNoRule(t *testing.T) {
 	l, _ := twoLabs(t)
 	l.user("zoe", `{"Effect":"Allow","Action":"*","Resource":"*"}`)
 	zoe := &admin.Client{Base: l.admin.Base, AccessKey: l.keys["zoe"][0], SecretKey: l.keys["zoe"][1]}
-	l.must(nil, zoe.AddReplication(t.Context(), "team", "east", true, false))
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
+	l.must(nil, admin.AddReplication.Call(t.Context(), zoe, admin.RuleRequest{Bucket: "team", To: "east", Deletes: true}))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	if got := l.sends("a"); got != "FAILED" {
 		t.Fatal("control: ", got)
 	}
-	l.must(nil, l.admin.ReplicateDeletes(t.Context(), "team", false))
+	l.must(nil, admin.ReplicateDeletes.Call(t.Context(), l.admin, admin.DeletesRequest{Bucket: "team"}))
 	if got := l.sends("b"); got != "FAILED" {
 		t.Errorf("got %s, want FAILED", got)
 	}
@@ -85,9 +85,9 @@ func TestDenyOfReplicationReadsHolds(t *testing.T) {
 func TestEnablingRestoresServiceAccounts(t *testing.T) {
 	l, _ := serviceLab(t, "")
 	l.iam("CreateLoginProfile", "UserName", "zoe", "Password", "Correct-horse 1")
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
-	l.must(nil, l.admin.RemoveUser(t.Context(), "zoe", l.keys["zoe"][0]))
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
+	l.must(nil, admin.RemoveUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]}))
+	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	l.signIn("zoe", "Correct-horse 1")
 	l.wants(200, "svc", "GET", "/team/a", nil)
 }
@@ -119,8 +119,8 @@ func TestRuleSendsNoDeniedTags(t *testing.T) {
 func TestSiteNamesThePermissionThatIsMissing(t *testing.T) {
 	l, east := twoLabs(t)
 	east.user("west", `{"Effect":"Allow","Action":["s3:Replicate*","s3:ListBucketVersions"],"Resource":"*"}`)
-	l.must(l.admin.PutSite(t.Context(), "east", &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, Replace: true, AccessKey: east.keys["west"][0], SecretKey: east.keys["west"][1]}))
-	if err := l.admin.AddReplication(t.Context(), "team", "east", true, false); !strings.Contains(fmt.Sprint(err), "s3:DeleteObjectVersion") {
+	l.must(admin.PutSite.Call(t.Context(), l.admin, admin.PutSiteRequest{Name: "east", Spec: &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, Replace: true, AccessKey: east.keys["west"][0], SecretKey: east.keys["west"][1]}}))
+	if err := admin.AddReplication.Call(t.Context(), l.admin, admin.RuleRequest{Bucket: "team", To: "east", Deletes: true}); !strings.Contains(fmt.Sprint(err), "s3:DeleteObjectVersion") {
 		t.Errorf("got %v, want an error that names s3:DeleteObjectVersion", err)
 	}
 }

@@ -11,13 +11,32 @@ import (
 	"cairn/storage/errs"
 )
 
-// EventTargets implements admin.Backend.
-func (s *Server) EventTargets(ctx context.Context) ([]status.EventTarget, error) {
-	return s.core.Events.ListTargets(ctx)
+func (s *Server) eventHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.ListEventTargets.Handle(admin.NoRequest(s.core.Events.ListTargets)),
+		admin.PutEventTarget.Handle(s.putEventTarget),
+		admin.RemoveEventTarget.Handle(func(ctx context.Context, in admin.RemoveTargetRequest) error {
+			return s.core.Events.RemoveTarget(ctx, in.Name, in.Force)
+		}),
+		admin.TestEventTarget.Handle(s.core.Events.TestTarget),
+		admin.GetEventsStatus.Handle(admin.NoRequest(s.core.Events.Status)),
+		admin.StreamEvents.Handle(func(ctx context.Context, q admin.StreamQuery, send func(*status.EventLine) error) error {
+			err := s.core.Events.Tail(ctx, events.TailQuery(q), send)
+			if cause := context.Cause(ctx); errs.Is(cause, errs.AccessDenied) { // the caller has lost the permission
+				return cause
+			}
+			return err
+		}),
+		admin.ListDeadEvents.Handle(func(ctx context.Context, q admin.DeadEventsQuery, send func(*status.DeadEvent) error) error {
+			return s.core.Events.DeadEvents(ctx, q.Target, q.Limit, send)
+		}),
+		admin.ReplayEvents.Handle(func(ctx context.Context, q admin.ReplayQuery, fn func(status.ReplayProgress)) (status.ReplayProgress, error) {
+			return s.core.Events.Replay(ctx, events.ReplayQuery(q), fn)
+		}),
+	}
 }
 
-// PutEventTarget implements admin.Backend.
-func (s *Server) PutEventTarget(ctx context.Context, spec *admin.TargetSpec) error {
+func (s *Server) putEventTarget(ctx context.Context, spec *admin.TargetSpec) error {
 	t := &metapb.SysTarget{Name: spec.Name, Kind: spec.Kind, QueueMax: spec.QueueMax, CloudEvents: spec.CloudEvents}
 	bad := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "events", spec.Name, format, args...)
@@ -40,34 +59,4 @@ func (s *Server) PutEventTarget(ctx context.Context, spec *admin.TargetSpec) err
 		t.Settings = append(t.Settings, &metapb.KV{Name: name, Value: value})
 	}
 	return s.core.Events.AddTarget(ctx, t, spec.Secrets, spec.Replace)
-}
-
-// RemoveEventTarget implements admin.Backend.
-func (s *Server) RemoveEventTarget(ctx context.Context, name string, force bool) error {
-	return s.core.Events.RemoveTarget(ctx, name, force)
-}
-
-// TestEventTarget implements admin.Backend.
-func (s *Server) TestEventTarget(ctx context.Context, name string) error {
-	return s.core.Events.TestTarget(ctx, name)
-}
-
-// EventsStatus implements admin.Backend.
-func (s *Server) EventsStatus(ctx context.Context) (status.Events, error) {
-	return s.core.Events.Status(ctx)
-}
-
-// StreamEvents implements admin.Backend.
-func (s *Server) StreamEvents(ctx context.Context, q admin.StreamQuery, fn func(*status.EventLine) error) error {
-	return s.core.Events.Tail(ctx, events.TailQuery(q), fn)
-}
-
-// ReplayEvents implements admin.Backend.
-func (s *Server) ReplayEvents(ctx context.Context, q admin.ReplayQuery, progress func(status.ReplayProgress)) (status.ReplayProgress, error) {
-	return s.core.Events.Replay(ctx, events.ReplayQuery(q), progress)
-}
-
-// DeadEvents implements admin.Backend.
-func (s *Server) DeadEvents(ctx context.Context, target string, max int, fn func(*status.DeadEvent) error) error {
-	return s.core.Events.DeadEvents(ctx, target, max, fn)
 }

@@ -18,8 +18,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// Explain implements admin.Backend.
-func (s *Server) Explain(ctx context.Context, q admin.ExplainQuery) (status.Explanation, error) {
+func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (status.Explanation, error) {
 	if q.Request != "" {
 		return s.explainRefusal(q.Request)
 	}

@@ -19,7 +19,7 @@ func TestExplain(t *testing.T) {
 	if _, err := root.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("photos")}); err != nil {
 		t.Fatal(err)
 	}
-	viewer, err := r.admin.AddUser(t.Context(), &admin.UserSpec{Name: "viewer", Bucket: "photos", Prefix: "2027/"})
+	viewer, err := admin.AddUser.Call(t.Context(), r.admin, &admin.UserSpec{Name: "viewer", Bucket: "photos", Prefix: "2027/"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestExplain(t *testing.T) {
 		{admin.ExplainQuery{As: "viewer", Action: "s3:GetObject", Resource: "photos/a", Context: []string{"x"}}, false, "!KEY=VALUE"},
 		{admin.ExplainQuery{Request: "0123456789ABCDEF"}, false, "!ask the node that handled"},
 	} {
-		out, err := r.admin.Explain(t.Context(), c.q)
+		out, err := admin.ExplainAccess.Call(t.Context(), r.admin, c.q)
 		if want, is := strings.CutPrefix(c.why, "!"); is {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%+v: %v", c.q, err)
@@ -53,7 +53,7 @@ func TestExplain(t *testing.T) {
 	if !errors.As(err, &refused) {
 		t.Fatal(err)
 	}
-	out, err := r.admin.Explain(t.Context(), admin.ExplainQuery{Request: refused.ServiceRequestID()})
+	out, err := admin.ExplainAccess.Call(t.Context(), r.admin, admin.ExplainQuery{Request: refused.ServiceRequestID()})
 	if err != nil || out.Allowed || !strings.HasSuffix(out.Who, ":user/viewer") || out.Action != "s3:PutObject" || out.Resource != "photos/2027/a" || !strings.Contains(out.Why, "no statement allows") || out.Request.Operation != "PutObject" {
 		t.Errorf("%+v %v", out, err)
 	}

@@ -202,3 +202,13 @@ func (k userKeys) Condition(name string) []string {
 	}
 	return k.Keys.Condition(name)
 }
+
+// ruleChanger returns the account that changes a bucket's rules. Users need the same permissions as for
+// PutBucketReplication, or the admin API would bypass a Deny. Root manages the buckets of all accounts, and acts as
+// their owner.
+func ruleChanger(ctx context.Context) objects.Account {
+	if who := asker(ctx); who.Identity != nil {
+		return who
+	}
+	return objects.Account{}
+}

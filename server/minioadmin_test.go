@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/s3api/miniocrypt"
+	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"
 )
@@ -238,7 +239,7 @@ func TestMinIOAdminCallsNeedTheirIAMActions(t *testing.T) {
 // Records name the caller and what was changed or denied, but no secret.
 func TestMinIOAdminRecordsNameTheCallerButNoSecret(t *testing.T) {
 	m := prepared(t)
-	m.must(nil, m.admin.SetTrail(t.Context(), &status.Trail{File: true}))
+	m.must(nil, admin.EnableAudit.Call(t.Context(), m.admin, &status.Trail{File: true}))
 	m.call(200, "PUT add-user?accessKey=new&secretKey=hush-query", `!{"secretKey":"hush-user"}`)
 	m.mc("ROOTKEY", "hush-wrong").call(403, "PUT add-user?accessKey=new&secretKey=hush-query", "")
 	m.call(200, "PUT add-service-account", `!{"targetUser":"new","accessKey":"svc","secretKey":"hush-service"}`)

@@ -25,11 +25,11 @@ func TestRulesNeedTheSamePermissions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	st, err := east.admin.Status(t.Context())
+	st, err := admin.GetStatus.Call(t.Context(), east.admin, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := west.admin.PutSite(t.Context(), "east", &admin.SiteSpec{Endpoint: st.S3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}); err != nil {
+	if _, err := admin.PutSite.Call(t.Context(), west.admin, admin.PutSiteRequest{Name: "east", Spec: &admin.SiteSpec{Endpoint: st.S3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}); err != nil {
 		t.Fatal(err)
 	}
 	iam := func(action string, form ...string) string {
@@ -42,8 +42,12 @@ func TestRulesNeedTheSamePermissions(t *testing.T) {
 		iam("PutUserPolicy", "PolicyName", "p", "PolicyDocument", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"*","Resource":"*"},{"Effect":"Deny","Action":"`+action+`","Resource":"*"}]}`)
 	}
 	for _, change := range []func() error{
-		func() error { return ann.AddReplication(t.Context(), "photos", "east", false, false) },
-		func() error { return ann.ReplicateDeletes(t.Context(), "photos", true) },
+		func() error {
+			return admin.AddReplication.Call(t.Context(), ann, admin.RuleRequest{Bucket: "photos", To: "east"})
+		},
+		func() error {
+			return admin.ReplicateDeletes.Call(t.Context(), ann, admin.DeletesRequest{Bucket: "photos", On: true})
+		},
 	} {
 		for _, action := range []string{"cairn:ChangeReplication", "cairn:UseSite", "s3:PutReplicationConfiguration", "s3:GetObjectVersion"} {
 			deny(action)

@@ -26,7 +26,7 @@ func serviceLab(t *testing.T, more string) (*lab, mc) {
 func TestDeletingAnInactiveKeyRevivesNothing(t *testing.T) {
 	l, _ := serviceLab(t, "")
 	link := l.browserOf("zoe").shares(200, "team", "")
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", l.keys["zoe"][0], false)) // as earlier releases disabled a user
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]})) // as earlier releases disabled a user
 	l.visits(403, link, "a")
 	l.wants(403, "svc", "GET", "/team/a", nil)
 	l.iam("DeleteAccessKey", "UserName", "zoe", "AccessKeyId", l.keys["zoe"][0])
@@ -58,11 +58,11 @@ func TestServiceAccountCannotGetKeysOfItsParent(t *testing.T) {
 func TestEnablingAUserLeavesALeakedKeyInactive(t *testing.T) {
 	l, _ := serviceLab(t, "")
 	l.secondKey("leaked", "zoe")
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", l.keys["leaked"][0], false))
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["leaked"][0]}))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
+	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	l.wants(403, "leaked", "GET", "/team/a", nil)
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true)) // a retry
+	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"})) // a retry
 	l.wants(403, "leaked", "GET", "/team/a", nil)
 }
 
@@ -73,14 +73,16 @@ func TestEnablingAUserWithOneKeyRevokesTheOther(t *testing.T) {
 		enable func()
 	}{
 		{"svc", func() { m.call(204, "POST update-service-account?accessKey=svc", `!{"newStatus":"on"}`) }},
-		{"zoe", func() { l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", l.keys["zoe"][0], true)) }},
+		{"zoe", func() {
+			l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]}))
+		}},
 	} {
 		l.secondKey("replaced", c.user)
-		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", false))
+		l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
 		c.enable()
 		l.wants(403, "replaced", "GET", "/team/a", nil)
-		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", false))
-		l.must(nil, l.admin.SetUserKeys(t.Context(), c.user, "", true))
+		l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
+		l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
 		l.wants(403, "replaced", "GET", "/team/a", nil)
 		l.wants(200, c.user, "GET", "/team/a", nil)
 	}
@@ -104,7 +106,7 @@ func TestWhoeverTurnsOnDeletesIsTheAuthor(t *testing.T) {
 	if status, text := l.browserOf("bob").do("POST", "/api/admin/v1/replication/deletes?bucket=team&on=true", "", ""); status >= 300 {
 		t.Fatalf("turning on deletes returned %d %s, want success", status, text)
 	}
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "bob", "", false))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "bob"}))
 	if got := l.sends("a"); got != "FAILED" {
 		t.Errorf("the version is %s, want FAILED", got)
 	}
@@ -131,18 +133,18 @@ func TestServiceAccountIsListedAsSuspendedWithItsParent(t *testing.T) {
 	check := func(status int) {
 		t.Helper()
 		l.wants(status, "svc", "GET", "/team/a", nil)
-		shown, err := l.admin.User(t.Context(), "svc")
+		shown, err := admin.GetUser.Call(t.Context(), l.admin, "svc")
 		l.must(nil, err)
-		l.must(nil, l.admin.Users(t.Context(), func(u *admin.User) error {
+		l.must(nil, admin.ListUsers.Call(t.Context(), l.admin, admin.None{}, func(u *admin.User) error {
 			if want := status == 403; u.Name == "svc" && (u.Suspended != want || shown.Suspended != want) {
 				t.Errorf("got %+v and %+v, want suspended to be %v", u, shown, want)
 			}
 			return nil
 		}))
 	}
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", false))
+	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	check(403)
-	l.must(nil, l.admin.SetUserKeys(t.Context(), "zoe", "", true))
+	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	check(200)
 	l.iam("DeleteAccessKey", "UserName", "zoe", "AccessKeyId", l.keys["zoe"][0])
 	l.iam("DeleteUserPolicy", "UserName", "zoe", "PolicyName", element(t, l.iam("ListUserPolicies", "UserName", "zoe"), "member"))

@@ -22,7 +22,8 @@ import (
 // Routes returns the table of all entry points for clients. Its rows are the ones by which the APIs dispatch requests.
 func Routes() []routing.Route {
 	asked, spoken := services(&core.Core{}, nil, nil)
-	return slices.Concat(s3api.Routes(), asked.Routes(), spoken.Routes(), minioapi.New(minioapi.Config{}).Routes(), admin.Routes(), console.Routes())
+	return slices.Concat(s3api.Routes(), asked.Routes(), spoken.Routes(), minioapi.New(minioapi.Config{}).Routes(),
+		admin.Routes(AdminOperations()), console.Routes())
 }
 
 // services returns the handlers of AWS's other services at the S3 address.

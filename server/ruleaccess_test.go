@@ -23,7 +23,7 @@ func twoLabs(t *testing.T) (west, east *lab) {
 			l.must(l.root.PutBucketVersioning(t.Context(), &s3.PutBucketVersioningInput{Bucket: &name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}))
 		}
 	}
-	west.must(west.admin.PutSite(t.Context(), "east", &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}))
+	west.must(admin.PutSite.Call(t.Context(), west.admin, admin.PutSiteRequest{Name: "east", Spec: &admin.SiteSpec{Endpoint: east.s3, NoTLS: true, AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}))
 	return west, east
 }
 
@@ -104,19 +104,19 @@ func TestRuleSendsOnlyWhatItsAuthorMayReadNow(t *testing.T) {
 	l.user("zoe", rights+denySecret+`,{"Effect":"Deny","Action":"kms:*","Resource":"*"}`)
 	stays("in/secret/a", nil)
 	stays("in/kms", map[string]string{"X-Amz-Server-Side-Encryption": "aws:kms"})
-	l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", false))
+	l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
 	stays("in/disabled", nil)
-	l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", true))
+	l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
 	arrives("in/disabled")
 
-	l.must(nil, l.admin.RemoveUser(ctx, "zoe", ""))
+	l.must(nil, admin.RemoveUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
 	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/")))                    // another change does not revive it
 	l.must(l.root.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: new("team"), // nor does the retry of a change
 		ReplicationConfiguration: &types.ReplicationConfiguration{Role: new(""), Rules: []types.ReplicationRule{rule, ruleTo("copies", "off/")}}},
 		func(o *s3.Options) { o.RetryMaxAttempts, o.HTTPClient = 2, &losesFirstResponse{} }))
 	l.must(nil, l.putRules("root", "team", rule, ruleTo("copies", "out/")))
 	stays("in/deleted", nil)
-	all, err := l.admin.Replication(ctx, "team")
+	all, err := admin.GetReplication.Call(ctx, l.admin, "team")
 	if text := fmt.Sprintf("%+v", all); err != nil || !strings.Contains(text, "user/zoe") {
 		t.Errorf("%s, %v, want a status that names the author", text, err)
 	}

@@ -227,7 +227,10 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
 	}
-	adminAPI := s.audited(admin.New(s, admin.Config{AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey, Metrics: s.metrics.Handler(), Guard: s.guard(), Imports: s.core.Imports, Logger: s.env.Logger}))
+	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
+		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
+		Ready: s.Ready, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
+	}))
 	face.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}
@@ -376,34 +379,6 @@ func (s *Server) Ready() error {
 	return s.core.Ready()
 }
 
-// Verify checks everything, see package verify, and changes nothing.
-func (s *Server) Verify(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return s.core.Checker.Verify(ctx, false, progress)
-}
-
-// VerifyAndMend is like Verify, but also repairs missing and corrupt shards.
-func (s *Server) VerifyAndMend(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return s.core.Checker.Verify(ctx, true, progress)
-}
-
-// NewToken creates a token that lets one node join the cluster.
-func (s *Server) NewToken(ctx context.Context, valid time.Duration) (string, error) {
-	return s.core.NewToken(ctx, valid)
-}
-
-// EncryptAll implements admin.Backend.
-func (s *Server) EncryptAll(ctx context.Context, bucket string, off bool) (int, error) {
-	return s.core.EncryptAll(ctx, bucket, off)
-}
-
-// Encrypting implements admin.Backend.
-func (s *Server) Encrypting(ctx context.Context) []status.Encrypting { return s.core.Encrypting(ctx) }
-
-// LifecycleStatus returns the status of the lifecycle workers of all nodes.
-func (s *Server) LifecycleStatus(ctx context.Context) []status.Lifecycle {
-	return s.core.LifecycleStatus(ctx)
-}
-
 // Env contains the environment of a process, see core.Env.
 type Env = core.Env
 
@@ -415,16 +390,4 @@ func (s *Server) Status(ctx context.Context) (status.Status, error) {
 		st.Warnings = append(st.Warnings, fmt.Sprintf("this process may open only %d files and connections, so it takes %d connections of clients: %s", s.files.Limit, s.files.Clients, moreFiles))
 	}
 	return st, nil
-}
-
-// VerifyOffline opens a stopped store without network access and background workers, verifies it and closes it. It
-// changes nothing except what the start of the metadata plane changes. If there is no store, it does not create one. It
-// rejects the node of a cluster.
-func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.Progress)) (report status.Report, err error) {
-	c, err := core.Open(ctx, cfg, core.Env{MustExist: true, Tune: func(t *core.Tuning) { t.Workers = false }})
-	if err != nil {
-		return report, err
-	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	return c.Checker.Verify(ctx, false, progress)
 }

@@ -84,7 +84,7 @@ func TestAdministratorsManageAllShareLinks(t *testing.T) {
 	l.user("zoe", allOwn)
 	l.user("boss", `{"Effect":"Allow","Action":"*","Resource":"*"}`)
 	l.user("watcher", `{"Effect":"Allow","Action":"cairn:Get*","Resource":"*"}`)
-	k, err := l.admin.AddUser(t.Context(), &admin.UserSpec{Name: "guest", Bucket: "theirs"})
+	k, err := admin.AddUser.Call(t.Context(), l.admin, &admin.UserSpec{Name: "guest", Bucket: "theirs"})
 	l.must(nil, err)
 	l.keys["guest"] = [2]string{k.AccessKey, k.SecretKey}
 	own, foreign := l.browserOf("zoe").shares(200, "team", ""), l.browserOf("guest").shares(200, "theirs", "")
@@ -117,7 +117,7 @@ func TestDisablingAUserEndsEverything(t *testing.T) {
 		})
 	}
 	for _, disable := range []func(){
-		func() { l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", false)) },
+		func() { l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"})) },
 		func() {
 			l.mc("ROOTKEY", "root-secret-key").call(200, "PUT set-user-status?accessKey=zoe&status=disabled", "")
 		},
@@ -142,17 +142,17 @@ func TestDisablingAUserEndsEverything(t *testing.T) {
 		check(401, 403, "InvalidToken")
 		l.wants(403, "zoe", "GET", "/team/a", nil)
 		zoe.expects(401, "POST", "/api/session", `{"name":"zoe","secret":"`+password+`"}`)
-		if u, err := l.admin.User(ctx, "zoe"); err != nil || !u.Disabled || !u.Password {
+		if u, err := admin.GetUser.Call(ctx, l.admin, "zoe"); err != nil || !u.Disabled || !u.Password {
 			t.Errorf("%+v, %v, want a disabled user with a password", u, err)
 		}
-		l.must(nil, l.admin.SetUserKeys(ctx, "zoe", "", true))
+		l.must(nil, admin.EnableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe"}))
 		check(401, 403, "InvalidToken")
 		l.wants(200, "zoe", "GET", "/team/a", nil)
 	}
 
 	// Earlier versions disabled only the keys.
 	link := l.browserOf("zoe").shares(200, "team", "")
-	l.must(nil, l.admin.SetUserKeys(ctx, "zoe", l.keys["zoe"][0], false))
+	l.must(nil, admin.DisableUser.Call(ctx, l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]}))
 	l.visits(200, link, "a")
 	l.iam("DeleteLoginProfile", "UserName", "zoe")
 	l.visits(403, link, "a")
@@ -222,7 +222,7 @@ func TestExplainAgreesWithShareLinks(t *testing.T) {
 	l := newLab(t)
 	l.user("zoe", allOwn+`,{"Effect":"Deny","Action":"cairn:CreateShareLink","Resource":"arn:aws:s3:::team/private/*"}`)
 	for resource, want := range map[string]bool{"team": true, "team/a": true, "team/private/a": false} {
-		got, err := l.admin.Explain(t.Context(), admin.ExplainQuery{As: "zoe", Action: "cairn:CreateShareLink", Resource: resource})
+		got, err := admin.ExplainAccess.Call(t.Context(), l.admin, admin.ExplainQuery{As: "zoe", Action: "cairn:CreateShareLink", Resource: resource})
 		if err != nil || got.Allowed != want {
 			t.Errorf("sharing %s: got %+v and %v, want allowed to be %v", resource, got, err, want)
 		}

@@ -18,14 +18,14 @@ func TestNewKeysOfASiteKeepItsAuthority(t *testing.T) {
 	defer endpoint.Close()
 	defer other.Close()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: endpoint.Certificate().Raw})
-	west.must(west.admin.PutSite(t.Context(), "east", &admin.SiteSpec{Endpoint: endpoint.URL, CA: string(ca), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}))
+	west.must(admin.PutSite.Call(t.Context(), west.admin, admin.PutSiteRequest{Name: "east", Spec: &admin.SiteSpec{Endpoint: endpoint.URL, CA: string(ca), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}))
 	east.user("zoe", allOwn)
 	rotated := &admin.SiteSpec{Endpoint: endpoint.URL, Replace: true, AccessKey: east.keys["zoe"][0], SecretKey: east.keys["zoe"][1]}
 	for range 2 { // the second time shows that the first has stored the authority
-		west.must(west.admin.PutSite(t.Context(), "east", rotated))
+		west.must(admin.PutSite.Call(t.Context(), west.admin, admin.PutSiteRequest{Name: "east", Spec: rotated}))
 	}
 	rotated.Endpoint = other.URL
-	if _, err := west.admin.PutSite(t.Context(), "east", rotated); err == nil {
+	if _, err := admin.PutSite.Call(t.Context(), west.admin, admin.PutSiteRequest{Name: "east", Spec: rotated}); err == nil {
 		t.Error("another endpoint inherited the authority, want an error")
 	}
 }

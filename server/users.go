@@ -12,12 +12,26 @@ import (
 	"cairn/storage/errs"
 )
 
+func (s *Server) userHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.ListUsers.Handle(s.listUsers),
+		admin.AddUser.Handle(s.addUser),
+		admin.GetUser.Handle(s.getUser),
+		admin.RemoveUser.Handle(s.removeUser),
+		admin.CreateUserKey.Handle(s.createUserKey),
+		admin.ResetUserPassword.Handle(s.resetUserPassword),
+		admin.EnableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, true) }),
+		admin.DisableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, false) }),
+		admin.ExplainAccess.Handle(s.explainAccess),
+	}
+}
+
 // usersPage is how many users are read in one step for a list.
 const usersPage = 1000
 
-// AddUser implements admin.Backend. The user belongs to the account of the bucket, because it would have no
+// addUser serves admin.AddUser. The user belongs to the account of the bucket, because it would have no
 // permissions in buckets of other accounts.
-func (s *Server) AddUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKey, err error) {
+func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKey, err error) {
 	if _, _, err := s.findUser(ctx, u.Name); !errs.Is(err, errs.NotFound) {
 		if err == nil {
 			err = errs.New(errs.InvalidState, "", u.Name, "there is a user of this name already: 'cairn user rotate "+u.Name+"' gives it another key")
@@ -135,8 +149,8 @@ func parentName(ctx context.Context, d *iam.Directory, id, account string) (stri
 	return e.Name, nil
 }
 
-// User implements admin.Backend. It reveals no secret, so that cairn:GetUsers is enough.
-func (s *Server) User(ctx context.Context, name string) (*admin.User, error) {
+// getUser serves admin.GetUser. It reveals no secret, so that cairn:GetUsers is enough.
+func (s *Server) getUser(ctx context.Context, name string) (*admin.User, error) {
 	d, u, err := s.findUser(ctx, name)
 	if err != nil {
 		return nil, err
@@ -181,8 +195,7 @@ func keysOf(ctx context.Context, d *iam.Directory, user string) (out []admin.Use
 	return out, nil
 }
 
-// Users implements admin.Backend.
-func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
+func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.User) error) error {
 	all, names, err := s.directories()
 	if err != nil {
 		return err
@@ -213,8 +226,7 @@ func (s *Server) Users(ctx context.Context, fn func(*admin.User) error) error {
 	return nil
 }
 
-// NewUserKey implements admin.Backend.
-func (s *Server) NewUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {
+func (s *Server) createUserKey(ctx context.Context, name string) (k admin.UserKey, err error) {
 	d, _, err := s.findUser(ctx, name, "iam:CreateAccessKey")
 	if err != nil {
 		return k, err
@@ -227,11 +239,10 @@ func (s *Server) NewUserKey(ctx context.Context, name string) (k admin.UserKey, 
 	return k, err
 }
 
-// NewUserPassword implements admin.Backend.
-func (s *Server) NewUserPassword(ctx context.Context, name string) (string, error) {
+func (s *Server) resetUserPassword(ctx context.Context, name string) (admin.UserPassword, error) {
 	d, _, err := s.findUser(ctx, name, "iam:CreateLoginProfile", "iam:UpdateLoginProfile")
 	if err != nil {
-		return "", err
+		return admin.UserPassword{}, err
 	}
 	password, renew := iam.DrawPassword(), true
 	_, err = d.CreateLogin(ctx, name, password, renew)
@@ -239,7 +250,7 @@ func (s *Server) NewUserPassword(ctx context.Context, name string) (string, erro
 	if errors.As(err, &refusal) && refusal.Code == iam.EntityAlreadyExists {
 		err = d.UpdateLogin(ctx, name, password, &renew)
 	}
-	return password, err
+	return admin.UserPassword{User: name, Password: password}, err
 }
 
 // ownKeys returns the selected keys of a user, one or all of them, for calls that do the given IAM actions.
@@ -265,30 +276,28 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 	return d, []string{accessKey}, nil
 }
 
-// SetUserKeys implements admin.Backend.
-func (s *Server) SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error {
-	d, keys, err := s.ownKeys(ctx, name, accessKey, "iam:UpdateAccessKey")
+func (s *Server) setUserKeys(ctx context.Context, in admin.UserSelector, enabled bool) error {
+	d, keys, err := s.ownKeys(ctx, in.Name, in.AccessKey, "iam:UpdateAccessKey")
 	switch {
 	case err != nil:
 		return err
-	case accessKey == "":
-		return d.SetUserDisabled(ctx, name, !enabled)
+	case in.AccessKey == "":
+		return d.SetUserDisabled(ctx, in.Name, !enabled)
 	}
-	return d.SetKey(ctx, name, keys[0], enabled)
+	return d.SetKey(ctx, in.Name, keys[0], enabled)
 }
 
-// RemoveUser implements admin.Backend.
-func (s *Server) RemoveUser(ctx context.Context, name, accessKey string) error {
+func (s *Server) removeUser(ctx context.Context, in admin.UserSelector) error {
 	actions := []string{"iam:DeleteAccessKey"}
-	if accessKey == "" {
+	if in.AccessKey == "" {
 		actions = append(actions, "iam:DeleteLoginProfile", "iam:DeleteUserPolicy", "iam:DetachUserPolicy", "iam:DeleteUser")
 	}
-	d, keys, err := s.ownKeys(ctx, name, accessKey, actions...)
+	d, keys, err := s.ownKeys(ctx, in.Name, in.AccessKey, actions...)
 	switch {
 	case err != nil:
 		return err
-	case accessKey == "":
-		return d.Erase(ctx, name)
+	case in.AccessKey == "":
+		return d.Erase(ctx, in.Name)
 	}
-	return d.DeleteKey(ctx, name, keys[0])
+	return d.DeleteKey(ctx, in.Name, keys[0])
 }

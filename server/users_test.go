@@ -91,7 +91,7 @@ func TestUsers(t *testing.T) {
 			t.Errorf("%v, want %d with %q", err, status, text)
 		}
 	}
-	k, err := r.admin.AddUser(ctx, &admin.UserSpec{Name: "backup", Bucket: "photos", Prefix: "in/", Write: true})
+	k, err := admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "backup", Bucket: "photos", Prefix: "in/", Write: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestUsers(t *testing.T) {
 	want("elsewhere", put(ctx, backup, "notes", "in/a"), "AccessDenied")
 
 	// The bucket belongs to another account, and so does the user who is allowed to read it.
-	v, err := r.admin.AddUser(ctx, &admin.UserSpec{Name: "viewer", Bucket: "notes"})
+	v, err := admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "viewer", Bucket: "notes"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,49 +111,49 @@ func TestUsers(t *testing.T) {
 	want("view", get(ctx, viewer, "notes", "a"), "")
 	want("only view", put(ctx, viewer, "notes", "a"), "AccessDenied")
 
-	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "Viewer", Bucket: "photos"})
+	_, err = admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "Viewer", Bucket: "photos"})
 	refused(err, 409, "there is a user of this name already")
-	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "x", Bucket: "none"})
+	_, err = admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "x", Bucket: "none"})
 	refused(err, 404, "does not exist: create it first")
-	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "a b", Bucket: "photos"})
+	_, err = admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "a b", Bucket: "photos"})
 	refused(err, 400, "alphanumeric")
-	_, err = r.admin.AddUser(ctx, &admin.UserSpec{Name: "x", Bucket: "photos", Prefix: "a\nb"})
+	_, err = admin.AddUser.Call(ctx, r.admin, &admin.UserSpec{Name: "x", Bucket: "photos", Prefix: "a\nb"})
 	refused(err, 400, "control")
 
 	for range 2 { // the second one replaces the first
-		if p, err := r.admin.NewUserPassword(ctx, "backup"); err != nil || len(p.Password) < 16 {
+		if p, err := admin.ResetUserPassword.Call(ctx, r.admin, "backup"); err != nil || len(p.Password) < 16 {
 			t.Error(p, err)
 		}
 	}
-	_, err = r.admin.NewUserPassword(ctx, "nobody")
+	_, err = admin.ResetUserPassword.Call(ctx, r.admin, "nobody")
 	refused(err, 404, "no such user")
-	second, err := r.admin.NewUserKey(ctx, "backup")
+	second, err := admin.CreateUserKey.Call(ctx, r.admin, "backup")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = r.admin.NewUserKey(ctx, "backup")
+	_, err = admin.CreateUserKey.Call(ctx, r.admin, "backup")
 	refused(err, 409, "remove the old one")
-	if err := r.admin.SetUserKeys(ctx, "backup", k.AccessKey, false); err != nil {
+	if err := admin.DisableUser.Call(ctx, r.admin, admin.UserSelector{Name: "backup", AccessKey: k.AccessKey}); err != nil {
 		t.Fatal(err)
 	}
 	want("the disabled key", get(ctx, backup, "photos", "in/a"), "InvalidAccessKeyId")
 	want("the other", get(ctx, r.as(second.AccessKey, second.SecretKey), "photos", "in/a"), "")
-	refused(r.admin.SetUserKeys(ctx, "viewer", k.AccessKey, false), 404, "has no key")
+	refused(admin.DisableUser.Call(ctx, r.admin, admin.UserSelector{Name: "viewer", AccessKey: k.AccessKey}), 404, "has no key")
 
 	var names []string
-	if err := r.admin.Users(ctx, func(u *admin.User) error { names = append(names, u.Account+"/"+u.Name); return nil }); err != nil {
+	if err := admin.ListUsers.Call(ctx, r.admin, admin.None{}, func(u *admin.User) error { names = append(names, u.Account+"/"+u.Name); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	want("list", strings.Join(names, " "), "root/backup ann/viewer")
-	u, err := r.admin.User(ctx, "backup")
+	u, err := admin.GetUser.Call(ctx, r.admin, "backup")
 	if err != nil || len(u.Keys) != 2 || u.Keys[0].Enabled || !u.Keys[1].Enabled || u.Keys[1].Used == nil || u.Policies["bucket-photos"] != k.Policy {
 		t.Errorf("%+v, %v", u, err)
 	}
 	for _, name := range []string{"backup", "viewer"} {
-		if err := r.admin.RemoveUser(ctx, name, ""); err != nil {
+		if err := admin.RemoveUser.Call(ctx, r.admin, admin.UserSelector{Name: name}); err != nil {
 			t.Error(err)
 		}
-		refused(r.admin.RemoveUser(ctx, name, ""), 404, "no such user")
+		refused(admin.RemoveUser.Call(ctx, r.admin, admin.UserSelector{Name: name}), 404, "no such user")
 	}
 	want("after the end", get(ctx, viewer, "notes", "a"), "InvalidAccessKeyId")
 }

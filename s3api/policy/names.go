@@ -53,11 +53,8 @@ func identityOnlyActions(service string) (names string, known bool) {
 			ImportKeyMaterial ListAliases ListGrants ListKeyPolicies ListKeyRotations ListKeys ListResourceTags ListRetirableGrants PutKeyPolicy ReEncryptFrom ReEncryptTo ReplicateKey
 			RetireGrant RevokeGrant RotateKeyOnDemand ScheduleKeyDeletion Sign SynchronizeMultiRegionKey TagResource UntagResource UpdateAlias UpdateCustomKeyStore UpdateKeyDescription
 			UpdatePrimaryRegion Verify VerifyMac`, true
-	case "cairn": // test/integration/routes compares them with the routes
-		return `AcknowledgeAlarms BackupMetadata ChangeAlarms ChangeAudit ChangeDrives ChangeEventTargets ChangeKeys ChangeNodes ChangeProtection ChangeReplication ChangeSites
-			ChangeUsers CreateJoinToken CreateShareLink EncryptBucket ExplainAccess ExportKeys Failover Finalize FindRecords FreeSetAside GetAlarms GetAudit GetEncryption GetEvents
-			GetImport GetInventory GetKeys GetLifecycle GetReplication GetShareLinks GetSites GetStatus GetUsage GetUsers Import PauseMoves Profile ReadDeadEvents ReadEvents Recover
-			ReplayEvents RevokeShareLinks RotateAuthority SimulateLifecycle SplitRange TestEventTarget TestSite UseSite Verify VerifyReplication`, true
+	case "cairn":
+		return adminActions + "CreateShareLink GetShareLinks RevokeShareLinks UseSite", true
 	case "sts":
 		return `AssumeRole AssumeRoleWithSAML AssumeRoleWithWebIdentity AssumeRoot DecodeAuthorizationMessage GetAccessKeyInfo GetCallerIdentity GetDelegatedAccessToken GetFederationToken
 			GetServiceBearerToken GetSessionToken GetWebIdentityToken SetContext SetSourceIdentity TagGetWebIdentityToken TagSession`, true

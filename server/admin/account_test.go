@@ -25,6 +25,14 @@ type accounting struct {
 	simulated SimulateQuery
 }
 
+func (a *accounting) handlers() []Handler {
+	return []Handler{
+		GetUsage.Handle(a.Usage),
+		GetInventory.Handle(a.Inventory),
+		SimulateLifecycle.Handle(a.Simulate),
+	}
+}
+
 func (a *accounting) Usage(_ context.Context, bucket string, fn func(*status.BucketUsage) error) (status.UsageTotal, error) {
 	if bucket == "none" {
 		return status.UsageTotal{}, errs.New(errs.NoSuchBucket, "usage", bucket, "")
@@ -61,7 +69,7 @@ func (a *accounting) Simulate(_ context.Context, q SimulateQuery, progress func(
 
 func accountant(t *testing.T) (*accounting, *Client) {
 	a := &accounting{fake: &fake{}}
-	s := httptest.NewServer(New(a, Config{AccessKey: "AK", SecretKey: "SK"}))
+	s := httptest.NewServer(newAPI(a, Config{AccessKey: "AK", SecretKey: "SK"}))
 	t.Cleanup(s.Close)
 	return a, &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}
 }
@@ -86,20 +94,22 @@ func TestUsageStreams(t *testing.T) {
 		n++
 		return nil
 	}
-	if total, err := c.Usage(t.Context(), "", count); err != nil || n != 3000 || total.Buckets != 3000 {
+	if total, err := GetUsage.Call(t.Context(), c, "", count); err != nil || n != 3000 || total.Buckets != 3000 {
 		t.Fatal(total, n, err)
 	}
 	n, a.fail = 0, errors.New("range 7 has no leader")
-	_, err := c.Usage(t.Context(), "", count)
-	refusal(t, err, 200, "range 7")
+	_, err := GetUsage.Call(t.Context(), c, "", count)
+	if failed, ok := errors.AsType[*StreamError](err); !ok || !strings.Contains(failed.Text, "range 7") {
+		t.Errorf("want the error in the last line, got %v", err)
+	}
 	a.buckets = 0
-	_, err = c.Usage(t.Context(), "", count)
+	_, err = GetUsage.Call(t.Context(), c, "", count)
 	refusal(t, err, http.StatusServiceUnavailable, "range 7")
-	_, err = c.Usage(t.Context(), "none", count)
+	_, err = GetUsage.Call(t.Context(), c, "none", count)
 	refusal(t, err, http.StatusNotFound, `bucket "none" does not exist`)
 	a.buckets, n = 10, 0
 	stop := errors.New("full")
-	if _, err = c.Usage(t.Context(), "", func(*status.BucketUsage) error { return stop }); !errors.Is(err, stop) {
+	if _, err = GetUsage.Call(t.Context(), c, "", func(*status.BucketUsage) error { return stop }); !errors.Is(err, stop) {
 		t.Error(err)
 	}
 }
@@ -109,7 +119,7 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 	for _, n := range []int{0, 1, 100_000} {
 		a.buckets = n
 		var out bytes.Buffer
-		rows, err := c.Inventory(t.Context(), InventoryQuery{Bucket: "b", Prefix: "a&b=c/", All: true, Fields: []string{"Size", "ETag"}, Header: true}, &out)
+		rows, err := GetInventory.Call(t.Context(), c, InventoryQuery{Bucket: "b", Prefix: "a&b=c/", All: true, Fields: []string{"Size", "ETag"}, Header: true}, &out)
 		if err != nil || rows != int64(n) || strings.Count(out.String(), "\n") != n {
 			t.Fatal(rows, out.Len(), err)
 		}
@@ -119,15 +129,15 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 	}
 	for _, n := range []int{0, 100_000} { // after the response has begun, only the trailer can show this
 		a.buckets, a.fail = n, errors.New("no quorum\nin time")
-		_, err := c.Inventory(t.Context(), InventoryQuery{Bucket: "b"}, io.Discard)
+		_, err := GetInventory.Call(t.Context(), c, InventoryQuery{Bucket: "b"}, io.Discard)
 		refusal(t, err, 200, "no quorum\nin time")
 	}
-	_, err := c.Inventory(t.Context(), InventoryQuery{Bucket: "none"}, io.Discard)
+	_, err := GetInventory.Call(t.Context(), c, InventoryQuery{Bucket: "none"}, io.Discard)
 	refusal(t, err, http.StatusNotFound, `bucket "none" does not exist`)
 	if a.inventory.All || a.inventory.Fields != nil {
 		t.Errorf("%+v", a.inventory)
 	}
-	resp, err := c.call(t.Context(), http.MethodGet, "/v1/inventory?bucket=b&versions=some")
+	resp, err := c.send(t.Context(), http.MethodGet, "/v1/inventory?bucket=b&versions=some", nil)
 	if err == nil {
 		resp.Body.Close()
 	}
@@ -135,7 +145,7 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 	// A response that ends early has no trailer.
 	cut := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "\"a\"\n") }))
 	t.Cleanup(cut.Close)
-	if _, err := (&Client{Base: cut.URL}).Inventory(t.Context(), InventoryQuery{Bucket: "b"}, io.Discard); err == nil || !strings.Contains(err.Error(), "ended early") {
+	if _, err := GetInventory.Call(t.Context(), &Client{Base: cut.URL}, InventoryQuery{Bucket: "b"}, io.Discard); err == nil || !strings.Contains(err.Error(), "ended early") {
 		t.Error(err)
 	}
 }
@@ -144,7 +154,7 @@ func TestSimulate(t *testing.T) {
 	a, c := accountant(t)
 	at := time.Date(2027, 1, 2, 3, 4, 5, 6000, time.UTC)
 	none := func(status.SimulationProgress) {}
-	out, err := c.Simulate(t.Context(), SimulateQuery{Bucket: "b", At: at, Examples: 7, Rules: []byte("<x/>"), MinimumSize: "m"}, none)
+	out, err := SimulateLifecycle.Call(t.Context(), c, SimulateQuery{Bucket: "b", At: at, Examples: 7, Rules: []byte("<x/>"), MinimumSize: "m"}, none)
 	if err != nil || out.Rows != 9 || !a.simulated.At.Equal(at) || a.simulated.Examples != 7 || string(a.simulated.Rules) != "<x/>" || a.simulated.MinimumSize != "m" {
 		t.Fatalf("%+v %+v %v", out, a.simulated, err)
 	}
@@ -156,10 +166,10 @@ func TestSimulate(t *testing.T) {
 		{SimulateQuery{Bucket: "b", At: at, Examples: ExamplesMax + 1}, http.StatusBadRequest}, {SimulateQuery{Bucket: "b", At: at, Examples: -1}, http.StatusBadRequest},
 		{SimulateQuery{Bucket: "b", At: at, Rules: make([]byte, RulesBytesMax+1)}, http.StatusBadRequest},
 	} {
-		_, err := c.Simulate(t.Context(), q.q, none)
+		_, err := SimulateLifecycle.Call(t.Context(), c, q.q, none)
 		refusal(t, err, q.code, "")
 	}
 	a.fail = errors.New("no leader")
-	_, err = c.Simulate(t.Context(), SimulateQuery{Bucket: "b", At: at}, none)
+	_, err = SimulateLifecycle.Call(t.Context(), c, SimulateQuery{Bucket: "b", At: at}, none)
 	refusal(t, err, http.StatusServiceUnavailable, "no leader")
 }

@@ -56,7 +56,7 @@ func TestOtherAddresses(t *testing.T) {
 		other.URL:                        "does not know this request",
 		"http://" + mute.Addr().String(): "not the admin API",
 	} {
-		_, err := (&Client{Base: at, SecretKey: "SK"}).Status(t.Context())
+		_, err := GetStatus.Call(t.Context(), &Client{Base: at, SecretKey: "SK"}, 0)
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), at) {
 			t.Errorf("%s: %v, want %q", at, err, want)
 		}
@@ -77,7 +77,7 @@ func TestFace(t *testing.T) {
 	if resp, err := http.Get(s.URL + "/health/live"); err != nil || resp.StatusCode != http.StatusOK {
 		t.Error(resp, err)
 	}
-	f.Open(New(&fake{}, Config{AccessKey: "AK", SecretKey: "SK"}))
+	f.Open(newAPI(&fake{}, Config{AccessKey: "AK", SecretKey: "SK"}))
 	if err := c.Ready(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -13,23 +13,39 @@ import (
 	"cairn/server/status"
 )
 
-// fake is a Backend that panics in the methods that a test does not define.
+type fakeServer interface {
+	Ready() error
+	handlers() []Handler
+}
+
+func newAPI(s fakeServer, cfg Config) http.Handler {
+	cfg.Ready = s.Ready
+	return New(s.handlers(), cfg)
+}
+
+// fake is a server with a status and verifications.
 type fake struct {
-	Backend
 	ready  error
 	verify func(ctx context.Context, progress func(status.Progress)) (status.Report, error)
 }
 
+func (f *fake) handlers() []Handler {
+	return []Handler{
+		GetStatus.Handle(f.Status),
+		Verify.Handle(f.Verify),
+	}
+}
+
 func (f *fake) Ready() error { return f.ready }
-func (f *fake) Status(context.Context) (status.Status, error) {
+func (f *fake) Status(context.Context, time.Duration) (status.Status, error) {
 	return status.Status{StoreID: "store", Drives: []status.Drive{{ID: "d", State: "active"}}}, nil
 }
-func (f *fake) Verify(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
+func (f *fake) Verify(ctx context.Context, _ bool, progress func(status.Progress)) (status.Report, error) {
 	return f.verify(ctx, progress)
 }
 
 func start(t *testing.T, f *fake) (*httptest.Server, *Client) {
-	s := httptest.NewServer(New(f, Config{AccessKey: "AK", SecretKey: "SK",
+	s := httptest.NewServer(newAPI(f, Config{AccessKey: "AK", SecretKey: "SK",
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "a_metric 1\n") })}))
 	t.Cleanup(s.Close)
 	return s, &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}
@@ -82,7 +98,7 @@ func TestTheRestNeedsRoot(t *testing.T) {
 		}
 	}
 	// A process without credentials rejects everyone.
-	open := httptest.NewServer(New(&fake{}, Config{}))
+	open := httptest.NewServer(newAPI(&fake{}, Config{}))
 	defer open.Close()
 	if code, _ := get(t, strings.Replace(open.URL, "http://", "http://:@", 1)+"/v1/status"); code != 401 {
 		t.Errorf("without keys set: %d", code)
@@ -94,13 +110,13 @@ func TestTheRestNeedsRoot(t *testing.T) {
 
 func TestStatus(t *testing.T) {
 	_, c := start(t, &fake{})
-	s, err := c.Status(t.Context())
+	s, err := GetStatus.Call(t.Context(), c, 0)
 	if err != nil || s.StoreID != "store" || len(s.Drives) != 1 {
 		t.Fatalf("%+v %v", s, err)
 	}
 	c.SecretKey = "other"
 	var refused *RefusedError
-	if _, err := c.Status(t.Context()); !errors.As(err, &refused) || refused.Status != 401 {
+	if _, err := GetStatus.Call(t.Context(), c, 0); !errors.As(err, &refused) || refused.Status != 401 {
 		t.Fatalf("wrong key: %v", err)
 	}
 }
@@ -116,14 +132,14 @@ func TestVerifyStreams(t *testing.T) {
 		}
 		return status.Report{Found: 1, Problems: []status.Problem{{Kind: "shard corrupt", Key: "k"}}}, nil
 	}
-	r, err := c.Verify(t.Context(), func(p status.Progress) { seen <- p })
+	r, err := Verify.Call(t.Context(), c, false, func(p status.Progress) { seen <- p })
 	if err != nil || r.Found != 1 || r.Problems[0].Key != "k" {
 		t.Fatalf("%+v %v", r, err)
 	}
 	f.verify = func(context.Context, func(status.Progress)) (status.Report, error) {
 		return status.Report{}, errors.New("no quorum")
 	}
-	if _, err := c.Verify(t.Context(), nil); err == nil || err.Error() != "no quorum" {
+	if _, err := Verify.Call(t.Context(), c, false, nil); err == nil || err.Error() != "no quorum" {
 		t.Fatalf("error: %v", err)
 	}
 }
@@ -140,10 +156,10 @@ func TestVerifyOneAtATimeAndEndsWithTheClient(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
-	go func() { _, err := c.Verify(ctx, nil); done <- err }()
+	go func() { _, err := Verify.Call(ctx, c, false, nil); done <- err }()
 	<-running
 	var refused *RefusedError
-	if _, err := c.Verify(t.Context(), nil); !errors.As(err, &refused) || refused.Status != 409 {
+	if _, err := Verify.Call(t.Context(), c, false, nil); !errors.As(err, &refused) || refused.Status != 409 {
 		t.Errorf("second verification: %v", err)
 	}
 	cancel()
@@ -161,30 +177,36 @@ type member struct {
 	asked time.Duration
 }
 
-func (m *member) NewToken(_ context.Context, valid time.Duration) (string, error) {
+func (m *member) handlers() []Handler {
+	return []Handler{
+		CreateJoinToken.Handle(m.NewToken),
+	}
+}
+
+func (m *member) NewToken(_ context.Context, valid time.Duration) (TokenResponse, error) {
 	m.asked = valid
 	if valid == time.Minute {
-		return "", errors.New("no majority")
+		return TokenResponse{}, errors.New("no majority")
 	}
-	return "a-token", nil
+	return TokenResponse{Token: "a-token"}, nil
 }
 
 func TestJoinToken(t *testing.T) {
 	m := &member{fake: &fake{}}
-	s := httptest.NewServer(New(m, Config{AccessKey: "AK", SecretKey: "SK"}))
+	s := httptest.NewServer(newAPI(m, Config{AccessKey: "AK", SecretKey: "SK"}))
 	t.Cleanup(s.Close)
 	c := &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}
-	if token, err := c.NewToken(t.Context(), 5*time.Minute); token != "a-token" || err != nil || m.asked != 5*time.Minute {
+	if token, err := CreateJoinToken.Call(t.Context(), c, 5*time.Minute); token.Token != "a-token" || err != nil || m.asked != 5*time.Minute {
 		t.Errorf("%q %v, asked for %v", token, err, m.asked)
 	}
 	for valid, want := range map[time.Duration]string{time.Minute: "no majority", -time.Second: "want a duration", 10000 * time.Hour: "want a duration"} {
-		if _, err := c.NewToken(t.Context(), valid); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := CreateJoinToken.Call(t.Context(), c, valid); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("valid %v: %v", valid, err)
 		}
 	}
 	c.SecretKey = "wrong"
 	var refused *RefusedError
-	if _, err := c.NewToken(t.Context(), time.Hour); !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
+	if _, err := CreateJoinToken.Call(t.Context(), c, time.Hour); !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
 		t.Errorf("wrong keys: %v", err)
 	}
 	if err := c.Ready(t.Context()); err != nil {
@@ -204,7 +226,7 @@ func TestPortOfS3(t *testing.T) {
 		io.WriteString(w, "<Error><Code>InvalidArgument</Code></Error>")
 	}))
 	t.Cleanup(s.Close)
-	if _, err := (&Client{Base: s.URL}).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "--admin-listen") || strings.Contains(err.Error(), "<Error>") {
+	if _, err := GetStatus.Call(t.Context(), &Client{Base: s.URL}, 0); err == nil || !strings.Contains(err.Error(), "--admin-listen") || strings.Contains(err.Error(), "<Error>") {
 		t.Error(err)
 	}
 }

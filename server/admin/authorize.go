@@ -41,12 +41,15 @@ func (*KeysError) Error() string {
 	return "the root access key and secret key are needed, or those of a user whose policies allow it (HTTP Basic)"
 }
 
+// authorizer checks the credentials and permissions of requests.
+type authorizer struct{ cfg Config }
+
 // authorize admits root, and callers that are allowed to do the route's action.
-func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Caller) {
+func (a *authorizer) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Caller) {
 	if route.Access == routing.Public {
 		return r, routing.Caller{}
 	}
-	who, err := h.allow(r, route)
+	who, err := a.allow(r, route)
 	var keys *KeysError
 	switch {
 	case err == nil:
@@ -55,17 +58,17 @@ func (h *handler) authorize(w http.ResponseWriter, r *http.Request, route *routi
 		w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
 		http.Error(w, errs.Message(err), http.StatusUnauthorized)
 	default:
-		codes{errs.AccessDenied: http.StatusForbidden, errs.Busy: http.StatusTooManyRequests}.refuse(w, err)
+		statuses{errs.AccessDenied: http.StatusForbidden, errs.Busy: http.StatusTooManyRequests}.refuse(w, err)
 	}
 	return nil, who
 }
 
 // recheck returns an error if the caller of a running request would now be rejected. An outage ends no request.
-func (h *handler) recheck(r *http.Request, route *routing.Route) error {
+func (a *authorizer) recheck(r *http.Request, route *routing.Route) error {
 	ctx, cancel := context.WithCancel(context.Background()) // without the request's values, in which the guard notes the caller
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
-	_, err := h.allow(r.WithContext(ctx), route)
+	_, err := a.allow(r.WithContext(ctx), route)
 	if keys := (*KeysError)(nil); errors.As(err, &keys) || errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.Busy) { // Busy hides whether the key is valid
 		return errs.New(errs.AccessDenied, "", "", "the credentials are no longer accepted for this request")
 	}
@@ -74,38 +77,39 @@ func (h *handler) recheck(r *http.Request, route *routing.Route) error {
 
 // allow returns the caller, with the errors of Guard.Allow. It compares digests, so the response time reveals neither
 // the length nor the content of a secret.
-func (h *handler) allow(r *http.Request, route *routing.Route) (routing.Caller, error) {
+func (a *authorizer) allow(r *http.Request, route *routing.Route) (routing.Caller, error) {
 	user, password, ok := r.BasicAuth()
 	token := r.Header.Get("X-Amz-Security-Token")
 	var throttled error
-	if ok && token == "" && user == h.cfg.AccessKey && h.cfg.Guard != nil {
-		if throttled = h.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
+	if ok && token == "" && user == a.cfg.AccessKey && a.cfg.Guard != nil {
+		if throttled = a.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
 			return routing.Caller{}, throttled
 		}
 	}
-	got, want := digest(user, password), digest(h.cfg.AccessKey, h.cfg.SecretKey)
-	if ok && token == "" && h.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
-		if h.cfg.Guard != nil {
-			h.cfg.Guard.Root(r.Context())
+	got, want := digest(user, password), digest(a.cfg.AccessKey, a.cfg.SecretKey)
+	if ok && token == "" && a.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
+		if a.cfg.Guard != nil {
+			a.cfg.Guard.Root(r.Context())
 		}
 		return routing.Caller{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
 	}
-	if !ok || user == "" || h.cfg.Guard == nil {
+	if !ok || user == "" || a.cfg.Guard == nil {
 		return routing.Caller{}, &KeysError{}
 	}
 	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
 	if route.Resource == routing.Bucket {
 		c.Bucket = r.URL.Query().Get("bucket")
 	}
-	who, err := h.cfg.Guard.Allow(r.Context(), c) // counts a wrong secret
+	who, err := a.cfg.Guard.Allow(r.Context(), c) // counts a wrong secret
 	return who, cmp.Or(throttled, err)
 }
 
 // nameKey is the key of the caller's name in a request's context.
 type nameKey struct{}
 
-func nameOf(r *http.Request) string {
-	name, _ := r.Context().Value(nameKey{}).(string)
+// CallerName returns the name of the user whose request a handler serves.
+func CallerName(ctx context.Context) string {
+	name, _ := ctx.Value(nameKey{}).(string)
 	return name
 }
 

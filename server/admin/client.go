@@ -1,18 +1,12 @@
 package admin
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
-	"time"
-
-	"cairn/server/status"
 )
 
 // Client calls the admin API of a process.
@@ -24,90 +18,16 @@ type Client struct {
 	HTTP      *http.Client // nil is http.DefaultClient
 }
 
-// reportBytesMax limits one line of a verification: a report with its list of problems.
-const reportBytesMax = 64 << 20
-
-// Status requests the status.
-func (c *Client) Status(ctx context.Context) (s status.Status, err error) {
-	resp, err := c.call(ctx, http.MethodGet, "/v1/status")
-	if err != nil {
-		return s, err
-	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, reportBytesMax)).Decode(&s); err != nil {
-		return s, fmt.Errorf("status from %s: %w", c.Base, err)
-	}
-	return s, nil
-}
-
-// NewToken requests a token that lets one node join within valid.
-func (c *Client) NewToken(ctx context.Context, valid time.Duration) (string, error) {
-	resp, err := c.call(ctx, http.MethodPost, "/v1/cluster/token?valid="+valid.String())
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	var a TokenAnswer
-	if err := json.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&a); err != nil || a.Token == "" {
-		return "", fmt.Errorf("join token from %s: %w", c.Base, cmp.Or(err, errors.New("the response has none")))
-	}
-	return a.Token, nil
-}
+// responseBytesMax limits a response, or one line of a stream, such as a report with its list of problems.
+const responseBytesMax = 64 << 20
 
 // Ready returns nil if the process serves reads and writes, and otherwise the reason why it does not. It needs no
 // credentials.
 func (c *Client) Ready(ctx context.Context) error {
-	resp, err := c.call(ctx, http.MethodGet, "/health/ready")
-	if err != nil {
-		return err
-	}
-	return resp.Body.Close()
+	return Command[None]{pattern: "GET /health/ready"}.Call(ctx, c, None{})
 }
 
-// Verify starts a verification on the server and waits for its report.
-func (c *Client) Verify(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return c.verify(ctx, "/v1/verify", progress)
-}
-
-// VerifyAndMend is like Verify, but also repairs missing and corrupt shards.
-func (c *Client) VerifyAndMend(ctx context.Context, progress func(status.Progress)) (status.Report, error) {
-	return c.verify(ctx, "/v1/verify?repair=true", progress)
-}
-
-func (c *Client) verify(ctx context.Context, path string, progress func(status.Progress)) (status.Report, error) {
-	resp, err := c.call(ctx, http.MethodPost, path)
-	if err != nil {
-		return status.Report{}, err
-	}
-	defer resp.Body.Close()
-	lines := bufio.NewScanner(resp.Body)
-	lines.Buffer(nil, reportBytesMax)
-	for lines.Scan() {
-		var l Line
-		if err := json.Unmarshal(lines.Bytes(), &l); err != nil {
-			return status.Report{}, fmt.Errorf("verify at %s: %w", c.Base, err)
-		}
-		switch {
-		case l.Report != nil:
-			return *l.Report, nil
-		case l.Error != "":
-			return status.Report{}, errors.New(l.Error)
-		case l.Progress != nil && progress != nil:
-			progress(*l.Progress)
-		}
-	}
-	if err := lines.Err(); err != nil {
-		return status.Report{}, fmt.Errorf("verify at %s: %w", c.Base, err)
-	}
-	return status.Report{}, fmt.Errorf("verify at %s: the connection ended before the report: check that the server is still running", c.Base)
-}
-
-// call returns an error unless the status is 200.
-func (c *Client) call(ctx context.Context, method, path string) (*http.Response, error) {
-	return c.send(ctx, method, path, nil)
-}
-
-// send is like call, but with a body.
+// send returns an error unless the status is 200.
 func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, c.Base+path, body)
 	if err != nil {
@@ -147,4 +67,10 @@ func (e *RefusedError) Error() string {
 		return fmt.Sprintf("the server responded with %d %s", e.Status, http.StatusText(e.Status))
 	}
 	return e.Text
+}
+
+// isUnknownRoute reports whether a request has failed because the server's release does not have its route.
+func isUnknownRoute(err error) bool {
+	refused, ok := errors.AsType[*RefusedError](err)
+	return ok && refused.unknown
 }

@@ -19,7 +19,7 @@ func (delayingGuard) Root(context.Context)                          {}
 
 func TestRootSecretIsComparedOnlyAfterTheDelay(t *testing.T) {
 	for result, admitted := range map[error]bool{nil: true, errs.New(errs.Busy, "", "", ""): true, context.Canceled: false} {
-		h := &handler{cfg: Config{AccessKey: "root", SecretKey: "secret", Guard: delayingGuard{result: result}}}
+		h := &authorizer{cfg: Config{AccessKey: "root", SecretKey: "secret", Guard: delayingGuard{result: result}}}
 		r := httptest.NewRequest("GET", "/", nil)
 		r.SetBasicAuth("root", "secret")
 		if _, err := h.allow(r, &routing.Route{}); (err == nil) != admitted {

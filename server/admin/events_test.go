@@ -28,20 +28,33 @@ type sender struct {
 	sent    status.ReplayProgress
 }
 
-func (s *sender) EventTargets(context.Context) ([]status.EventTarget, error) {
+func (s *sender) handlers() []Handler {
+	return []Handler{
+		ListEventTargets.Handle(s.EventTargets),
+		PutEventTarget.Handle(s.PutEventTarget),
+		RemoveEventTarget.Handle(s.RemoveEventTarget),
+		TestEventTarget.Handle(s.TestEventTarget),
+		GetEventsStatus.Handle(s.EventsStatus),
+		StreamEvents.Handle(s.StreamEvents),
+		ReplayEvents.Handle(s.ReplayEvents),
+		ListDeadEvents.Handle(s.DeadEvents),
+	}
+}
+
+func (s *sender) EventTargets(context.Context, None) ([]status.EventTarget, error) {
 	return []status.EventTarget{{Name: "t", Kind: "webhook", Secrets: []string{"secret"}}}, s.fail
 }
 
 func (s *sender) PutEventTarget(_ context.Context, t *TargetSpec) error { s.spec = t; return s.fail }
 
-func (s *sender) RemoveEventTarget(_ context.Context, name string, force bool) error {
-	s.removed = append(s.removed, fmt.Sprint(name, force))
+func (s *sender) RemoveEventTarget(_ context.Context, in RemoveTargetRequest) error {
+	s.removed = append(s.removed, fmt.Sprint(in.Name, in.Force))
 	return s.fail
 }
 
 func (s *sender) TestEventTarget(context.Context, string) error { return s.fail }
 
-func (s *sender) EventsStatus(context.Context) (status.Events, error) {
+func (s *sender) EventsStatus(context.Context, None) (status.Events, error) {
 	return status.Events{Targets: []status.EventLoad{{Target: "t", Queued: 3}}}, s.fail
 }
 
@@ -66,9 +79,9 @@ func (s *sender) ReplayEvents(_ context.Context, q ReplayQuery, progress func(st
 	return s.sent, s.fail
 }
 
-func (s *sender) DeadEvents(_ context.Context, target string, max int, fn func(*status.DeadEvent) error) error {
-	for range min(s.events, max) {
-		if err := fn(&status.DeadEvent{Target: target, Error: "why", Event: json.RawMessage("{}")}); err != nil {
+func (s *sender) DeadEvents(_ context.Context, in DeadEventsQuery, fn func(*status.DeadEvent) error) error {
+	for range min(s.events, in.Limit) {
+		if err := fn(&status.DeadEvent{Target: in.Target, Error: "why", Event: json.RawMessage("{}")}); err != nil {
 			return err
 		}
 	}
@@ -77,7 +90,7 @@ func (s *sender) DeadEvents(_ context.Context, target string, max int, fn func(*
 
 func startSender(t *testing.T) (*sender, *Client) {
 	b := &sender{gone: make(chan struct{})}
-	s := httptest.NewServer(New(b, Config{AccessKey: "AK", SecretKey: "SK"}))
+	s := httptest.NewServer(newAPI(b, Config{AccessKey: "AK", SecretKey: "SK"}))
 	t.Cleanup(s.Close)
 	return b, &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}
 }
@@ -85,23 +98,23 @@ func startSender(t *testing.T) (*sender, *Client) {
 func TestEventTargets(t *testing.T) {
 	b, c := startSender(t)
 	ctx := t.Context()
-	if all, err := c.EventTargets(ctx); err != nil || len(all) != 1 || all[0].Secrets[0] != "secret" {
+	if all, err := ListEventTargets.Call(ctx, c, None{}); err != nil || len(all) != 1 || all[0].Secrets[0] != "secret" {
 		t.Errorf("%+v %v", all, err)
 	}
 	spec := &TargetSpec{
 		Name: "t", Kind: "webhook", Settings: map[string]string{"url": "http://h/"}, Secrets: map[string]string{"secret": "s"},
 		WhenFull: "hold", QueueMax: 5, MaxAge: "1h0m0s", CloudEvents: true, Replace: true,
 	}
-	if err := c.PutEventTarget(ctx, spec); err != nil || !reflect.DeepEqual(b.spec, spec) {
+	if err := PutEventTarget.Call(ctx, c, spec); err != nil || !reflect.DeepEqual(b.spec, spec) {
 		t.Errorf("%+v %v", b.spec, err)
 	}
-	if err := c.RemoveEventTarget(ctx, "a.b-c", true); err != nil || b.removed[0] != "a.b-ctrue" {
+	if err := RemoveEventTarget.Call(ctx, c, RemoveTargetRequest{Name: "a.b-c", Force: true}); err != nil || b.removed[0] != "a.b-ctrue" {
 		t.Errorf("%v %v", b.removed, err)
 	}
-	if err := c.TestEventTarget(ctx, "t"); err != nil {
+	if err := TestEventTarget.Call(ctx, c, "t"); err != nil {
 		t.Error(err)
 	}
-	if st, err := c.EventsStatus(ctx); err != nil || st.Targets[0].Queued != 3 {
+	if st, err := GetEventsStatus.Call(ctx, c, None{}); err != nil || st.Targets[0].Queued != 3 {
 		t.Errorf("%+v %v", st, err)
 	}
 	for kind, code := range map[errs.Kind]int{
@@ -109,8 +122,8 @@ func TestEventTargets(t *testing.T) {
 	} {
 		b.fail = errs.New(kind, "events", "t", "because")
 		for what, err := range map[string]error{
-			"put": c.PutEventTarget(ctx, spec), "remove": c.RemoveEventTarget(ctx, "t", false), "test": c.TestEventTarget(ctx, "t"),
-			"stream": c.StreamEvents(ctx, StreamQuery{}, nil), "dead": c.DeadEvents(ctx, "t", 1, nil),
+			"put": PutEventTarget.Call(ctx, c, spec), "remove": RemoveEventTarget.Call(ctx, c, RemoveTargetRequest{Name: "t"}), "test": TestEventTarget.Call(ctx, c, "t"),
+			"stream": StreamEvents.Call(ctx, c, StreamQuery{}, nil), "dead": ListDeadEvents.Call(ctx, c, DeadEventsQuery{Target: "t", Limit: 1}, nil),
 		} {
 			var refused *RefusedError
 			if !errors.As(err, &refused) || refused.Status != code || !strings.Contains(refused.Text, "because") {
@@ -128,7 +141,7 @@ func TestEventsNeedRoot(t *testing.T) {
 		"GET /v1/events/stream", "GET /v1/events/dead", "POST /v1/events/replay",
 	} {
 		method, path, _ := strings.Cut(way, " ")
-		_, err := (&Client{Base: c.Base, AccessKey: "AK", SecretKey: "no"}).call(t.Context(), method, path)
+		_, err := (&Client{Base: c.Base, AccessKey: "AK", SecretKey: "no"}).send(t.Context(), method, path, nil)
 		var refused *RefusedError
 		if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
 			t.Errorf("%s: %v, want 401", way, err)
@@ -136,7 +149,7 @@ func TestEventsNeedRoot(t *testing.T) {
 	}
 	for _, way := range []string{"GET /v1/events/stream?follow=perhaps", "POST /v1/events/replay?dead=x", "POST /v1/events/replay?dead=true&from=begin", "GET /v1/events/dead?limit=0", "DELETE /v1/events/targets/t?force=2"} {
 		method, path, _ := strings.Cut(way, " ")
-		_, err := c.call(t.Context(), method, path)
+		_, err := c.send(t.Context(), method, path, nil)
 		var refused *RefusedError
 		if !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
 			t.Errorf("%s: %v", way, err)
@@ -154,14 +167,14 @@ func TestEventStream(t *testing.T) {
 	b.events = 1000
 	var got []string
 	note := func(l *status.EventLine) error { got = append(got, l.Position+string(l.Event)); return nil }
-	if err := c.StreamEvents(t.Context(), StreamQuery{Bucket: "b", From: "begin"}, note); err != nil || len(got) != 1000 || got[999] != `p999{"n":999}` {
+	if err := StreamEvents.Call(t.Context(), c, StreamQuery{Bucket: "b", From: "begin"}, note); err != nil || len(got) != 1000 || got[999] != `p999{"n":999}` {
 		t.Errorf("%d lines, %v", len(got), err)
 	}
 	if b.stream != (StreamQuery{Bucket: "b", From: "begin"}) {
 		t.Errorf("%+v", b.stream)
 	}
 	b.fail = errors.New("no leader") // after some events
-	if err := c.StreamEvents(t.Context(), StreamQuery{}, note); err == nil || err.Error() != "no leader" {
+	if err := StreamEvents.Call(t.Context(), c, StreamQuery{}, note); err == nil || err.Error() != "no leader" {
 		t.Error(err)
 	}
 	b.fail = nil
@@ -171,7 +184,7 @@ func TestEventStream(t *testing.T) {
 	seen := make(chan string, 1)
 	done := make(chan error)
 	go func() {
-		done <- c.StreamEvents(ctx, StreamQuery{Follow: true}, func(l *status.EventLine) error { seen <- l.Position; return nil })
+		done <- StreamEvents.Call(ctx, c, StreamQuery{Follow: true}, func(l *status.EventLine) error { seen <- l.Position; return nil })
 	}()
 	if p := <-seen; p != "p0" {
 		t.Error(p)
@@ -187,7 +200,7 @@ func TestDeadEvents(t *testing.T) {
 	b, c := startSender(t)
 	b.events = 5
 	n := 0
-	if err := c.DeadEvents(t.Context(), "t", 3, func(d *status.DeadEvent) error {
+	if err := ListDeadEvents.Call(t.Context(), c, DeadEventsQuery{Target: "t", Limit: 3}, func(d *status.DeadEvent) error {
 		if n++; d.Target != "t" || d.Error != "why" || string(d.Event) != "{}" {
 			t.Errorf("%+v", d)
 		}
@@ -201,17 +214,17 @@ func TestReplay(t *testing.T) {
 	b, c := startSender(t)
 	b.sent = status.ReplayProgress{Sent: 7, Refused: 1, Position: "p", Lost: true}
 	q := ReplayQuery{Target: "t", From: "begin", Bucket: "b"}
-	p, err := c.ReplayEvents(t.Context(), q, nil)
+	p, err := ReplayEvents.Call(t.Context(), c, q, nil)
 	if err != nil || p != b.sent || b.replay != q {
 		t.Errorf("%+v %v, asked %+v", p, err, b.replay)
 	}
 	b.fail = errors.New("the target is away")
-	if p, err := c.ReplayEvents(t.Context(), q, nil); err == nil || err.Error() != "the target is away" || p.Position != "p" {
+	if p, err := ReplayEvents.Call(t.Context(), c, q, nil); err == nil || err.Error() != "the target is away" || p.Position != "p" {
 		t.Errorf("%+v %v", p, err)
 	}
 	b.sent, b.fail = status.ReplayProgress{}, errs.New(errs.NotFound, "events", "t", "")
 	var refused *RefusedError
-	if _, err := c.ReplayEvents(t.Context(), q, nil); !errors.As(err, &refused) || refused.Status != 404 {
+	if _, err := ReplayEvents.Call(t.Context(), c, q, nil); !errors.As(err, &refused) || refused.Status != 404 {
 		t.Error(err)
 	}
 }
@@ -225,10 +238,10 @@ func TestStreamCutOff(t *testing.T) {
 	c := &Client{Base: s.URL}
 	var cut *StreamCutError
 	n := 0
-	if err := c.StreamEvents(t.Context(), StreamQuery{}, func(*status.EventLine) error { n++; return nil }); !errors.As(err, &cut) || n != 1 {
+	if err := StreamEvents.Call(t.Context(), c, StreamQuery{}, func(*status.EventLine) error { n++; return nil }); !errors.As(err, &cut) || n != 1 {
 		t.Errorf("%d lines, %v", n, err)
 	}
-	if _, err := c.ReplayEvents(t.Context(), ReplayQuery{}, nil); !errors.As(err, &cut) {
+	if _, err := ReplayEvents.Call(t.Context(), c, ReplayQuery{}, nil); !errors.As(err, &cut) {
 		t.Error(err)
 	}
 }

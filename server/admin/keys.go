@@ -1,19 +1,79 @@
 package admin
 
 import (
-	"bytes"
-	"context"
-	"crypto/ecdh"
-	"crypto/hpke"
-	"encoding/json"
-	"net/http"
-	"net/url"
-	"strconv"
 	"time"
 
-	"cairn/s3api/routing"
+	"cairn/server/status"
 	"cairn/storage/errs"
 )
+
+// Operations for encryption. A key is named by its ID, its ARN or an alias of the root account. "store" names the
+// store's own key.
+var (
+	ListKeys = Endpoint[None, *KeyList]{
+		pattern: "GET /v1/keys", action: "cairn:GetKeys", errors: userErrors,
+		doc: "Lists the encryption keys and key services.",
+	}
+	CreateKey = Endpoint[*KeySpec, *KeyState]{
+		pattern: "POST /v1/keys", action: "cairn:ChangeKeys", errors: userErrors, body: serviceBody, request: jsonBody[KeySpec]("the key"),
+		doc: "Creates an encryption key.",
+	}
+	GetKey = Endpoint[string, *KeyState]{
+		pattern: "GET /v1/keys/{name}", action: "cairn:GetKeys", errors: userErrors, request: nameInPath,
+		doc: "Shows a key with the buckets that depend on it.",
+	}
+	ChangeKey = Endpoint[KeyChange, *KeyChanged]{
+		pattern: "POST /v1/keys/{name}/{change}", action: "cairn:ChangeKeys", errors: userErrors,
+		doc: "Changes a key. `CHANGE` is `rotate`, `enable`, `disable`, `delete` (after `days`) or `keep`.",
+		request: func(c *codec, in *KeyChange) {
+			c.segment("name", &in.Name)
+			c.segment("change", &in.Change)
+			c.integer("days", &in.Days)
+		},
+	}
+	PutKeyService = Command[*KeyServiceSpec]{
+		pattern: "PUT /v1/keyservices", action: "cairn:ChangeKeys", errors: userErrors, body: serviceBody,
+		doc:     "Adds or replaces an external key service.",
+		request: jsonBody[KeyServiceSpec]("the key service"),
+	}
+	RemoveKeyService = Command[string]{
+		pattern: "DELETE /v1/keyservices/{name}", action: "cairn:ChangeKeys", errors: userErrors, request: nameInPath,
+		doc: "Removes an external key service.",
+	}
+	GetEncryption = Endpoint[None, []status.Encrypting]{
+		pattern: "GET /v1/encrypt", action: "cairn:GetEncryption", options: compactJSON,
+		doc: "`cairn encrypt status --json`.",
+	}
+	EncryptBuckets = Endpoint[EncryptRequest, EncryptResponse]{
+		pattern: "POST /v1/encrypt", action: "cairn:EncryptBucket", options: formBody | compactJSON,
+		doc:    "`cairn encrypt start`. `all=true` selects all buckets, and `off=true` stops.",
+		errors: statuses{errs.NoSuchBucket: 404, errs.NotImplemented: 409},
+		request: func(c *codec, in *EncryptRequest) {
+			c.text("bucket", &in.Bucket)
+			all := in.Bucket == ""
+			c.flag("all", &all)
+			c.flag("off", &in.Off)
+			c.require(all == (in.Bucket == ""), "specify a bucket, or all=true")
+		},
+	}
+)
+
+// EncryptRequest starts or stops the encryption of existing objects.
+type EncryptRequest struct {
+	Bucket string // empty: all
+	Off    bool
+}
+
+// EncryptResponse is the response to POST /v1/encrypt.
+type EncryptResponse struct {
+	Buckets int `json:"buckets"`
+}
+
+// KeyChange names a key and one of the changes below.
+type KeyChange struct {
+	Name, Change string
+	Days         int // after which the key is deleted
+}
 
 // Changes to a key.
 const (
@@ -107,154 +167,4 @@ type KeyServiceSpec struct {
 	KeyServiceRow
 	Secrets map[string]string `json:"secrets"`
 	Probe   string            `json:"probe,omitempty"` // a key of the service that is tried first
-}
-
-// sealedDocument carries keys over a connection that others may be able to read. It uses HPKE with a key that the
-// receiver generated.
-type sealedDocument struct {
-	Keys   []string `json:"keys,omitempty"` // requested keys
-	To     []byte   `json:"to,omitempty"`   // public key of the receiver of the response
-	Sealed []byte   `json:"sealed,omitempty"`
-}
-
-func sealTo(to, text []byte) ([]byte, error) {
-	public, err := hpke.DHKEM(ecdh.X25519()).NewPublicKey(to)
-	if err != nil {
-		return nil, errs.Wrap(errs.InvalidArgument, "", "the key to seal to", err)
-	}
-	return hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte("cairn keys"), text)
-}
-
-func openFrom(own hpke.PrivateKey, sealed []byte) ([]byte, error) {
-	text, err := hpke.Open(own, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte("cairn keys"), sealed)
-	return text, errs.Wrap(errs.InvalidArgument, "", "the sealed keys", err)
-}
-
-func (h *handler) handleKeys(mux *routing.Mux) {
-	with := h.jsonRoutes(userCodes())
-	mux.HandleFunc("GET /v1/keys", with(func(r *http.Request) (any, error) { return h.backend.Keys(r.Context()) }))
-	mux.HandleFunc("POST /v1/keys", with(func(r *http.Request) (any, error) {
-		return decoded(r, "the key", func(spec *KeySpec) (any, error) { return h.backend.AddKey(r.Context(), spec) })
-	}))
-	mux.HandleFunc("GET /v1/keys/{name}", with(func(r *http.Request) (any, error) { return h.backend.Key(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("POST /v1/keys/{name}/{change}", with(func(r *http.Request) (any, error) {
-		days, _ := strconv.Atoi(r.URL.Query().Get("days"))
-		return h.backend.ChangeKey(r.Context(), r.PathValue("name"), r.PathValue("change"), days)
-	}))
-	mux.HandleFunc("PUT /v1/keyservices", with(func(r *http.Request) (any, error) {
-		return decoded(r, "the key service", func(spec *KeyServiceSpec) (any, error) { return struct{}{}, h.backend.PutKeyService(r.Context(), spec) })
-	}))
-	mux.HandleFunc("DELETE /v1/keyservices/{name}", with(func(r *http.Request) (any, error) {
-		return struct{}{}, h.backend.RemoveKeyService(r.Context(), r.PathValue("name"))
-	}))
-	mux.HandleFunc("POST /v1/keysbackup", with(func(r *http.Request) (any, error) {
-		return decoded(r, "the request", func(in *sealedDocument) (any, error) {
-			text, err := h.backend.ExportKeys(r.Context(), in.Keys)
-			if err != nil {
-				return nil, err
-			}
-			sealed, err := sealTo(in.To, text)
-			return sealedDocument{Sealed: sealed}, err
-		})
-	}))
-	own, drawn := hpke.DHKEM(ecdh.X25519()).GenerateKey()
-	mux.HandleFunc("GET /v1/keysbackup", with(func(*http.Request) (any, error) {
-		if drawn != nil {
-			return nil, drawn
-		}
-		return sealedDocument{To: own.PublicKey().Bytes()}, nil
-	}))
-	mux.HandleFunc("PUT /v1/keysbackup", with(func(r *http.Request) (any, error) {
-		return decoded(r, "the backup", func(in *sealedDocument) (any, error) {
-			if drawn != nil {
-				return nil, drawn
-			}
-			text, err := openFrom(own, in.Sealed)
-			if err != nil {
-				return nil, err
-			}
-			return h.backend.ImportKeys(r.Context(), text)
-		})
-	}))
-}
-
-// decoded decodes a request's JSON and passes it to fn.
-func decoded[T any](r *http.Request, what string, fn func(*T) (any, error)) (any, error) {
-	in := new(T)
-	dec := json.NewDecoder(r.Body)
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(in); err != nil {
-		return nil, errs.Wrap(errs.InvalidArgument, "", what, err)
-	}
-	return fn(in)
-}
-
-// ---- the client ----
-
-// sendJSON sends a document and decodes the response into out, or ignores its body if out is nil.
-func (c *Client) sendJSON(ctx context.Context, method, path string, in, out any) error {
-	b, err := json.Marshal(in)
-	if err != nil {
-		return err
-	}
-	return c.askJSON(ctx, method, path, bytes.NewReader(b), out)
-}
-
-func keyPath(name string) string { return "/v1/keys/" + url.PathEscape(name) }
-
-// Keys requests all keys.
-func (c *Client) Keys(ctx context.Context) (l KeyList, err error) {
-	return l, c.askJSON(ctx, http.MethodGet, "/v1/keys", nil, &l)
-}
-
-// Key requests one key.
-func (c *Client) Key(ctx context.Context, name string) (k KeyState, err error) {
-	return k, c.askJSON(ctx, http.MethodGet, keyPath(name), nil, &k)
-}
-
-// AddKey creates a key.
-func (c *Client) AddKey(ctx context.Context, spec *KeySpec) (k KeyState, err error) {
-	return k, c.sendJSON(ctx, http.MethodPost, "/v1/keys", spec, &k)
-}
-
-// ChangeKey applies one of the changes to a key.
-func (c *Client) ChangeKey(ctx context.Context, name, change string, days int) (d KeyChanged, err error) {
-	return d, c.askJSON(ctx, http.MethodPost, keyPath(name)+"/"+change+"?days="+strconv.Itoa(days), nil, &d)
-}
-
-// PutKeyService adds a key service or replaces it.
-func (c *Client) PutKeyService(ctx context.Context, spec *KeyServiceSpec) error {
-	return c.sendJSON(ctx, http.MethodPut, "/v1/keyservices", spec, nil)
-}
-
-// RemoveKeyService removes a key service.
-func (c *Client) RemoveKeyService(ctx context.Context, name string) error {
-	return c.askJSON(ctx, http.MethodDelete, "/v1/keyservices/"+url.PathEscape(name), nil, nil)
-}
-
-// ExportKeys requests some keys, or all of them. The result is unencrypted, and the caller encrypts it. On the network,
-// the keys are encrypted.
-func (c *Client) ExportKeys(ctx context.Context, names []string) ([]byte, error) {
-	own, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
-	if err != nil {
-		return nil, err
-	}
-	var out sealedDocument
-	if err := c.sendJSON(ctx, http.MethodPost, "/v1/keysbackup", sealedDocument{Keys: names, To: own.PublicKey().Bytes()}, &out); err != nil {
-		return nil, err
-	}
-	return openFrom(own, out.Sealed)
-}
-
-// ImportKeys restores the keys of a result of ExportKeys.
-func (c *Client) ImportKeys(ctx context.Context, backup []byte) (out KeysImported, err error) {
-	var server sealedDocument
-	if err := c.askJSON(ctx, http.MethodGet, "/v1/keysbackup", nil, &server); err != nil {
-		return out, err
-	}
-	sealed, err := sealTo(server.To, backup)
-	if err != nil {
-		return out, err
-	}
-	return out, c.sendJSON(ctx, http.MethodPut, "/v1/keysbackup", sealedDocument{Sealed: sealed}, &out)
 }

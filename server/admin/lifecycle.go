@@ -1,33 +1,96 @@
 package admin
 
 import (
-	"context"
-	"encoding/json"
-	"fmt"
 	"io"
-	"net/http"
+	"strings"
+	"time"
 
+	"cairn/s3api/routing"
 	"cairn/server/status"
 )
 
-func (h *handler) lifecycle(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
-	if err := enc.Encode(h.backend.LifecycleStatus(r.Context())); err != nil {
-		h.cfg.Logger.Debug("lifecycle status not sent", "error", err)
+// Limits of a simulation.
+const (
+	ExamplesMax   = 1000
+	RulesBytesMax = 2 << 20
+)
+
+var bucketScans = routing.Pool{Of: "scans of buckets", Max: 64}
+
+// Operations for lifecycle rules, usage and inventories.
+var (
+	GetLifecycle = Endpoint[None, []status.Lifecycle]{
+		pattern: "GET /v1/lifecycle", action: "cairn:GetLifecycle",
+		doc: "`cairn lifecycle status --json`.",
+	}
+	SimulateLifecycle = Job[SimulateQuery, status.SimulationProgress, status.Simulation]{
+		pattern: "POST /v1/lifecycle/simulate", action: "cairn:SimulateLifecycle", resource: routing.Bucket, pool: bucketScans,
+		errors: lookupErrors, result: "report", request: simulateParams,
+		doc:  "`cairn lifecycle simulate`. `at` and `examples` are required. The body has the rules, or is empty for the bucket's own.",
+		body: routing.Body{Format: routing.JSON, BytesMax: RulesBytesMax, ItemsMax: 100_000}, // or XML, whose parser counts
+	}
+	GetUsage = Stream[string, *status.BucketUsage, status.UsageTotal]{
+		pattern: "GET /v1/usage", action: "cairn:GetUsage", resource: routing.Bucket, pool: bucketScans,
+		errors: lookupErrors, item: "bucket", result: "total", request: bucketParam, options: formBody,
+		doc: "`cairn usage --json`.",
+	}
+	GetInventory = Download[InventoryQuery, int64]{
+		pattern: "GET /v1/inventory", action: "cairn:GetInventory", resource: routing.Bucket, pool: bucketScans,
+		errors: lookupErrors, contentType: "text/csv; charset=utf-8", result: "X-Cairn-Rows", request: inventoryParams,
+		doc: "`cairn inventory`, as CSV. `versions` is `current` or `all`, and `fields` a list like `Size,ETag`.",
+	}
+)
+
+// SimulateQuery selects the rules, the bucket and the time of a simulation.
+type SimulateQuery struct {
+	Bucket      string
+	At          time.Time
+	Examples    int
+	Rules       []byte // a lifecycle configuration as XML or JSON; empty: the bucket's own
+	MinimumSize string // with Rules: the value for x-amz-transition-default-minimum-object-size
+}
+
+func simulateParams(c *codec, q *SimulateQuery) {
+	c.text("bucket", &q.Bucket)
+	c.text("minimum-size", &q.MinimumSize)
+	var err error
+	q.At, err = time.Parse(time.RFC3339, c.param("at", q.At.Format(time.RFC3339Nano)))
+	c.require(err == nil, "at is %s: want a time like 2027-01-01T00:00:00Z", c.query.Get("at"))
+	c.require(c.integer("examples", &q.Examples) && q.Examples >= 0 && q.Examples <= ExamplesMax,
+		"examples is %s: want a number up to %d", c.query.Get("examples"), ExamplesMax)
+	if c.body = q.Rules; c.decoding() {
+		q.Rules, err = io.ReadAll(c.received.Body)
+		c.require(err == nil, "the rules: %w", err)
 	}
 }
 
-// Lifecycle requests the status of the lifecycle workers of all nodes.
-func (c *Client) Lifecycle(ctx context.Context) (out []status.Lifecycle, err error) {
-	resp, err := c.call(ctx, http.MethodGet, "/v1/lifecycle")
-	if err != nil {
-		return nil, err
+// RulesError reports that the rules to simulate are invalid.
+type RulesError struct{ Err error }
+
+func (e *RulesError) Error() string { return e.Err.Error() }
+func (e *RulesError) Unwrap() error { return e.Err }
+
+// InventoryQuery selects the contents of an inventory, see reports.InventoryQuery.
+type InventoryQuery struct {
+	Bucket string
+	Prefix string
+	All    bool // all versions, not only the current ones
+	Fields []string
+	Header bool
+}
+
+func inventoryParams(c *codec, q *InventoryQuery) {
+	c.text("bucket", &q.Bucket)
+	c.text("prefix", &q.Prefix)
+	c.flag("header", &q.Header)
+	versions := "current"
+	if q.All {
+		versions = "all"
 	}
-	defer resp.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(resp.Body, reportBytesMax)).Decode(&out); err != nil {
-		return nil, fmt.Errorf("lifecycle status from %s: %w", c.Base, err)
+	c.text("versions", &versions)
+	q.All = versions == "all"
+	c.require(q.All || versions == "" || versions == "current", "versions is %s: want current or all", versions)
+	if text := c.param("fields", strings.Join(q.Fields, ",")); text != "" {
+		q.Fields = strings.Split(text, ",")
 	}
-	return out, nil
 }

@@ -1,16 +1,68 @@
 package admin
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"net/http"
-	"net/url"
 	"time"
 
-	"cairn/s3api/routing"
-	"cairn/storage/errs"
+	"cairn/server/status"
 )
+
+// Operations for the users of all accounts.
+var (
+	ListUsers = List[None, *User]{
+		pattern: "GET /v1/users", action: "cairn:GetUsers", errors: userErrors, item: "user", options: batchLines,
+		doc: "`cairn user list --json`.",
+	}
+	AddUser = Endpoint[*UserSpec, UserKey]{
+		pattern: "POST /v1/users", action: "cairn:ChangeUsers", errors: userErrors, request: jsonBody[UserSpec]("the user"),
+		doc: "Creates a user for one bucket, with a first key.",
+	}
+	GetUser = Endpoint[string, *User]{
+		pattern: "GET /v1/users/{name}", action: "cairn:GetUsers", errors: userErrors, request: nameInPath,
+		doc: "`cairn user show --json`.",
+	}
+	RemoveUser = Command[UserSelector]{
+		pattern: "DELETE /v1/users/{name}", action: "cairn:ChangeUsers", errors: userErrors, request: userParams,
+		doc: "Removes the user, or only one of the keys.",
+	}
+	CreateUserKey = Endpoint[string, UserKey]{
+		pattern: "POST /v1/users/{name}/keys", action: "cairn:ChangeUsers", errors: userErrors, request: nameInPath,
+		doc: "Creates another key. The existing one remains valid.",
+	}
+	ResetUserPassword = Endpoint[string, UserPassword]{
+		pattern: "POST /v1/users/{name}/password", action: "cairn:ChangeUsers", errors: userErrors, request: nameInPath,
+		doc: "Creates a password for one sign-in, which replaces any existing one.",
+	}
+	EnableUser = Command[UserSelector]{
+		pattern: "POST /v1/users/{name}/enable", action: "cairn:ChangeUsers", errors: userErrors, request: userParams,
+		doc: "Enables the user, or only one of the keys.",
+	}
+	DisableUser = Command[UserSelector]{
+		pattern: "POST /v1/users/{name}/disable", action: "cairn:ChangeUsers", errors: userErrors, request: userParams,
+		doc: "Disables the user, or only one of the keys.",
+	}
+	ExplainAccess = Endpoint[ExplainQuery, status.Explanation]{
+		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: lookupErrors, options: compactJSON,
+		doc: "`cairn auth explain --json`. `context=KEY=VALUE` can be repeated. `request=ID` explains a denial by this node.",
+		request: func(c *codec, q *ExplainQuery) {
+			c.text("request", &q.Request)
+			c.text("as", &q.As)
+			c.text("action", &q.Action)
+			c.text("resource", &q.Resource)
+			if c.param("context", ""); c.decoding() {
+				q.Context = c.query["context"]
+			}
+			c.query["context"] = q.Context
+		},
+	}
+)
+
+// UserSelector selects one key of a user or, if AccessKey is empty, the user with all keys.
+type UserSelector struct{ Name, AccessKey string }
+
+func userParams(c *codec, in *UserSelector) {
+	c.segment("name", &in.Name)
+	c.text("key", &in.AccessKey)
+}
 
 // UserSpec describes the user to create.
 type UserSpec struct {
@@ -67,129 +119,12 @@ type UserKeyState struct {
 	Expires   time.Time  `json:"expires,omitzero"`
 }
 
-// UserLine is one line of the response to /v1/users. Exactly one field is set: End or Error in the last line.
-type UserLine struct {
-	User  *User  `json:"user,omitempty"`
-	End   bool   `json:"end,omitempty"`
-	Error string `json:"error,omitempty"`
-}
+// ExplainQuery asks about a request that this node denied, or about the permissions of a principal.
+type ExplainQuery struct {
+	Request string // its ID; the other fields are empty then
 
-func (h *handler) handleUsers(mux *routing.Mux) {
-	with := h.jsonRoutes(userCodes())
-	mux.HandleFunc("GET /v1/users", h.users)
-	mux.HandleFunc("POST /v1/users", with(h.addUser))
-	mux.HandleFunc("GET /v1/users/{name}", with(func(r *http.Request) (any, error) { return h.backend.User(r.Context(), r.PathValue("name")) }))
-	mux.HandleFunc("DELETE /v1/users/{name}", with(func(r *http.Request) (any, error) {
-		return struct{}{}, h.backend.RemoveUser(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"))
-	}))
-	mux.HandleFunc("POST /v1/users/{name}/keys", with(func(r *http.Request) (any, error) {
-		return h.backend.NewUserKey(r.Context(), r.PathValue("name"))
-	}))
-	mux.HandleFunc("POST /v1/users/{name}/password", with(func(r *http.Request) (any, error) {
-		password, err := h.backend.NewUserPassword(r.Context(), r.PathValue("name"))
-		return UserPassword{r.PathValue("name"), password}, err
-	}))
-	for what, enabled := range map[string]bool{"enable": true, "disable": false} {
-		mux.HandleFunc("POST /v1/users/{name}/"+what, with(func(r *http.Request) (any, error) {
-			return struct{}{}, h.backend.SetUserKeys(r.Context(), r.PathValue("name"), r.URL.Query().Get("key"), enabled)
-		}))
-	}
-}
-
-func (h *handler) addUser(r *http.Request) (any, error) {
-	spec := &UserSpec{}
-	dec := json.NewDecoder(r.Body)
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(spec); err != nil {
-		return nil, errs.Wrap(errs.InvalidArgument, "", "the user", err)
-	}
-	return h.backend.AddUser(r.Context(), spec)
-}
-
-func (h *handler) users(w http.ResponseWriter, r *http.Request) {
-	out := lines{w: w}
-	err := h.backend.Users(r.Context(), func(u *User) error { return out.write(UserLine{User: u}) })
-	switch {
-	case err != nil && !out.begun:
-		userCodes().refuse(w, err)
-		return
-	case err != nil:
-		err = out.send(UserLine{Error: errs.Message(err)})
-	default:
-		err = out.send(UserLine{End: true})
-	}
-	if err != nil {
-		h.cfg.Logger.Debug("users not sent", "error", err)
-	}
-}
-
-// ---- the client ----
-
-func userPath(name string) string { return "/v1/users/" + url.PathEscape(name) }
-
-// withKey adds the access key that selects one of a user's keys. An empty one selects all.
-func withKey(path, accessKey string) string {
-	if accessKey == "" {
-		return path
-	}
-	return path + "?" + url.Values{"key": {accessKey}}.Encode()
-}
-
-// AddUser creates a user.
-func (c *Client) AddUser(ctx context.Context, u *UserSpec) (k UserKey, err error) {
-	b, err := json.Marshal(u)
-	if err != nil {
-		return k, err
-	}
-	return k, c.askJSON(ctx, http.MethodPost, "/v1/users", bytes.NewReader(b), &k)
-}
-
-// User requests one user.
-func (c *Client) User(ctx context.Context, name string) (u User, err error) {
-	return u, c.askJSON(ctx, http.MethodGet, userPath(name), nil, &u)
-}
-
-// NewUserKey creates another key.
-func (c *Client) NewUserKey(ctx context.Context, name string) (k UserKey, err error) {
-	return k, c.askJSON(ctx, http.MethodPost, userPath(name)+"/keys", nil, &k)
-}
-
-// NewUserPassword sets a password for one sign-in.
-func (c *Client) NewUserPassword(ctx context.Context, name string) (p UserPassword, err error) {
-	return p, c.askJSON(ctx, http.MethodPost, userPath(name)+"/password", nil, &p)
-}
-
-// SetUserKeys enables or disables a key of a user, or the user.
-func (c *Client) SetUserKeys(ctx context.Context, name, accessKey string, enabled bool) error {
-	what := "/disable"
-	if enabled {
-		what = "/enable"
-	}
-	return c.askJSON(ctx, http.MethodPost, withKey(userPath(name)+what, accessKey), nil, nil)
-}
-
-// RemoveUser removes a key of a user, or the user.
-func (c *Client) RemoveUser(ctx context.Context, name, accessKey string) error {
-	return c.askJSON(ctx, http.MethodDelete, withKey(userPath(name), accessKey), nil, nil)
-}
-
-// Users calls fn with every user.
-func (c *Client) Users(ctx context.Context, fn func(*User) error) error {
-	resp, err := c.call(ctx, http.MethodGet, "/v1/users")
-	if err != nil {
-		return err
-	}
-	return c.eachLine(resp, "users", func(line []byte) (bool, error) {
-		var l UserLine
-		if err := json.Unmarshal(line, &l); err != nil {
-			return true, err
-		}
-		switch {
-		case l.Error != "":
-			return true, &RefusedError{Status: resp.StatusCode, Text: l.Error}
-		case l.User != nil:
-			return false, fn(l.User)
-		}
-		return l.End, nil
-	})
+	As       string   // user, account or ARN; "anonymous" means no credentials
+	Action   string   // s3:GetObject
+	Resource string   // bucket, bucket/key or ARN
+	Context  []string // condition keys of the request: aws:SourceIp=10.0.0.1
 }

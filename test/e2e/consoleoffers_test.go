@@ -16,7 +16,7 @@ import (
 func (p *process) addUser(name, bucket, prefix string, write bool) (access, secret string) {
 	p.t.Helper()
 	c := &admin.Client{Base: "http://" + p.admin, AccessKey: p.access, SecretKey: p.secret}
-	k, err := c.AddUser(p.t.Context(), &admin.UserSpec{Name: name, Bucket: bucket, Prefix: prefix, Write: write})
+	k, err := admin.AddUser.Call(p.t.Context(), c, &admin.UserSpec{Name: name, Bucket: bucket, Prefix: prefix, Write: write})
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -124,7 +124,7 @@ func TestSiteOfAnOlderReleaseIsRecognized(t *testing.T) {
 	for _, bin := range []func() (string, error){released, releasedLater} {
 		old := prepare(t).runs(bin)
 		old.start()
-		_, err := client.PutSite(t.Context(), "old", &admin.SiteSpec{Endpoint: old.url(), NoTLS: true, AccessKey: old.access, SecretKey: old.secret})
+		_, err := admin.PutSite.Call(t.Context(), client, admin.PutSiteRequest{Name: "old", Spec: &admin.SiteSpec{Endpoint: old.url(), NoTLS: true, AccessKey: old.access, SecretKey: old.secret}})
 		if err == nil || !strings.Contains(err.Error(), "older release") {
 			t.Error(err)
 		}

@@ -29,36 +29,36 @@ func bodies() map[string]body {
 	return map[string]body{
 		"GET /v1/status":              {nil, status.Status{}},
 		"GET /v1/traffic":             {nil, status.Traffic{}},
-		"POST /v1/verify":             {nil, admin.Line{}},
+		"POST /v1/verify":             {nil, verifyLine{}},
 		"GET /v1/alarms":              {nil, status.Alarms{}},
 		"PUT /v1/alarms":              {status.Alarms{}, nil},
 		"POST /v1/alarms/silence":     {admin.Silence{}, nil},
-		"POST /v1/cluster/token":      {nil, admin.TokenAnswer{}},
+		"POST /v1/cluster/token":      {nil, admin.TokenResponse{}},
 		"POST /v1/cluster/leave":      {nil, status.RemovalPlan{}},
-		"POST /v1/cluster/finalize":   {nil, admin.FinalizeAnswer{}},
+		"POST /v1/cluster/finalize":   {nil, admin.FinalizeResponse{}},
 		"POST /v1/recover":            {nil, status.RecoverPlan{}},
-		"POST /v1/drives/replace":     {nil, admin.ReplaceAnswer{}},
+		"POST /v1/drives/replace":     {nil, admin.ReplaceResponse{}},
 		"POST /v1/drives/retire":      {nil, status.RemovalPlan{}},
 		"GET /v1/cluster/zone":        {nil, status.ZonePlan{}},
 		"POST /v1/cluster/zone":       {nil, status.ZonePlan{}},
 		"GET /v1/drives/zone":         {nil, status.ZonePlan{}},
 		"POST /v1/drives/zone":        {nil, status.ZonePlan{}},
-		"POST /v1/ranges/split":       {nil, admin.SplitAnswer{}},
+		"POST /v1/ranges/split":       {nil, admin.SplitResponse{}},
 		"GET /v1/lifecycle":           {nil, []status.Lifecycle{}},
-		"POST /v1/lifecycle/simulate": {nil, admin.SimulateLine{}},
-		"GET /v1/usage":               {nil, admin.UsageLine{}},
+		"POST /v1/lifecycle/simulate": {nil, simulateLine{}},
+		"GET /v1/usage":               {nil, usageLine{}},
 		"GET /v1/auth/explain":        {nil, status.Explanation{}},
 		"GET /v1/encrypt":             {nil, []status.Encrypting{}},
-		"POST /v1/encrypt":            {nil, admin.EncryptAnswer{}},
+		"POST /v1/encrypt":            {nil, admin.EncryptResponse{}},
 		"POST /v1/backup/relink":      {nil, status.RelinkResult{}},
-		"POST /v1/backup/release":     {nil, admin.ReleaseAnswer{}},
+		"POST /v1/backup/release":     {nil, admin.ReleaseResponse{}},
 
 		"GET /v1/events/targets": {nil, []status.EventTarget{}},
 		"PUT /v1/events/targets": {admin.TargetSpec{}, nil},
 		"GET /v1/events/status":  {nil, status.Events{}},
-		"GET /v1/events/stream":  {nil, admin.StreamLine{}},
-		"GET /v1/events/dead":    {nil, admin.StreamLine{}},
-		"POST /v1/events/replay": {nil, admin.ReplayLine{}},
+		"GET /v1/events/stream":  {nil, streamLine{}},
+		"GET /v1/events/dead":    {nil, streamLine{}},
+		"POST /v1/events/replay": {nil, replayLine{}},
 
 		"GET /v1/sites":               {nil, []status.Site{}},
 		"PUT /v1/sites/*":             {admin.SiteSpec{}, status.SiteTest{}},
@@ -66,8 +66,8 @@ func bodies() map[string]body {
 		"GET /v1/replication":         {nil, []status.Replication{}},
 		"GET /v1/replication/gaps":    {nil, []status.ReplicationGap{}},
 		"GET /v1/replication/plan":    {nil, status.MergePlan{}},
-		"POST /v1/replication/resync": {nil, admin.ResyncAnswer{}},
-		"POST /v1/replication/verify": {nil, admin.ComparisonLine{}},
+		"POST /v1/replication/resync": {nil, admin.ResyncResponse{}},
+		"POST /v1/replication/verify": {nil, comparisonLine{}},
 		"GET /v1/homes":               {nil, status.Homes{}},
 		"GET /v1/failover":            {nil, status.FailoverPlan{}},
 		"POST /v1/failover":           {nil, status.FailoverPlan{}},
@@ -76,10 +76,10 @@ func bodies() map[string]body {
 
 		"GET /v1/import":        {nil, importer.Status{}},
 		"GET /v1/import/report": {nil, importer.Report{}},
-		"POST /v1/import/plan":  {importer.Options{}, admin.PlanLine{}},
+		"POST /v1/import/plan":  {importer.Options{}, planLine{}},
 		"POST /v1/import/start": {importer.Options{}, nil},
 
-		"GET /v1/users":             {nil, admin.UserLine{}},
+		"GET /v1/users":             {nil, userLine{}},
 		"POST /v1/users":            {admin.UserSpec{}, admin.UserKey{}},
 		"GET /v1/users/*":           {nil, admin.User{}},
 		"POST /v1/users/*/keys":     {nil, admin.UserKey{}},
@@ -87,7 +87,7 @@ func bodies() map[string]body {
 
 		"GET /v1/audit":          {nil, status.Audit{}},
 		"PUT /v1/audit":          {status.Trail{}, nil},
-		"POST /v1/audit/records": {status.AuditQuery{}, admin.AuditAnswer{}},
+		"POST /v1/audit/records": {status.AuditQuery{}, admin.AuditResponse{}},
 
 		"GET /v1/keys":        {nil, admin.KeyList{}},
 		"POST /v1/keys":       {admin.KeySpec{}, admin.KeyState{}},
@@ -96,4 +96,56 @@ func bodies() map[string]body {
 		"PUT /v1/keyservices": {admin.KeyServiceSpec{}, nil},
 		"PUT /v1/keysbackup":  {nil, admin.KeysImported{}},
 	}
+}
+
+// The lines of streams. The scenario compares them with what servers send.
+
+type verifyLine struct {
+	Progress *status.Progress `json:"progress,omitempty"`
+	Report   *status.Report   `json:"report,omitempty"`
+	Error    string           `json:"error,omitempty"`
+}
+
+type simulateLine struct {
+	Progress *status.SimulationProgress `json:"progress,omitempty"`
+	Report   *status.Simulation         `json:"report,omitempty"`
+	Error    string                     `json:"error,omitempty"`
+}
+
+type usageLine struct {
+	Bucket *status.BucketUsage `json:"bucket,omitempty"`
+	Total  *status.UsageTotal  `json:"total,omitempty"`
+	Error  string              `json:"error,omitempty"`
+}
+
+type streamLine struct {
+	*status.EventLine
+	Dead  *status.DeadEvent `json:"dead,omitempty"`
+	End   bool              `json:"end,omitempty"` // the last line of a complete stream
+	Error string            `json:"error,omitempty"`
+}
+
+type replayLine struct {
+	Progress *status.ReplayProgress `json:"progress,omitempty"`
+	Done     *status.ReplayProgress `json:"done,omitempty"` // the final progress, even with an error
+	Error    string                 `json:"error,omitempty"`
+}
+
+type comparisonLine struct {
+	Progress *status.ReplicationReport `json:"progress,omitempty"`
+	Report   *status.ReplicationReport `json:"report,omitempty"` // one for each destination that could be compared
+	End      bool                      `json:"end,omitempty"`    // the last line, if all could be compared
+	Error    string                    `json:"error,omitempty"`  // otherwise
+}
+
+type planLine struct {
+	Progress *importer.Count `json:"progress,omitempty"`
+	Plan     *importer.Plan  `json:"plan,omitempty"` // the last line
+	Error    string          `json:"error,omitempty"`
+}
+
+type userLine struct {
+	User  *admin.User `json:"user,omitempty"`
+	End   bool        `json:"end,omitempty"`
+	Error string      `json:"error,omitempty"`
 }

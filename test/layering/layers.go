@@ -143,7 +143,9 @@ func layers() map[string]string {
 		"server/recovery/checker":      "8b",
 		"server/recovery":              "8c",
 		"server/core":                  "8d",
-		"server":                       "8e",
+		"server/keys":                  "8e",
+		"server/replication":           "8e",
+		"server":                       "8f",
 		// 9: the binary.
 		"cmd/cairn/cli": "9a",
 		"cmd/cairn":     "9b",
@@ -203,8 +205,7 @@ const functionLinesMax = 90
 // longFunctions may be longer, each for a reason.
 func longFunctions() map[string]string {
 	return map[string]string{
-		"s3api.operations":    "a table: one line for each operation of S3",
-		"server/admin.Routes": "a table: one line for each route",
+		"s3api.operations": "a table: one line for each operation of S3",
 	}
 }
 

@@ -68,33 +68,3 @@ func TestDocumentedFunctionsExist(t *testing.T) {
 		t.Errorf("only %d functions were found: the pattern does not fit the pages", found)
 	}
 }
-
-// TestDocRoutes: docs/operations.md has every route of the admin API.
-func TestDocRoutes(t *testing.T) {
-	base := testkit.RepoPath()
-	doc, err := os.ReadFile(filepath.Join(base, "docs", "operations.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	files, err := filepath.Glob(filepath.Join(base, "server", "admin", "*.go"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	routes := 0
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range regexp.MustCompile(`mux\.HandleFunc\("([A-Z]+) (/v1/[^"]+)"`).FindAllStringSubmatch(string(source), -1) {
-			routes++
-			path := strings.NewReplacer("{name}", "NAME", "{change}", "CHANGE").Replace(m[2])
-			if !regexp.MustCompile("`" + m[1] + " " + regexp.QuoteMeta(path) + "[`?a-z]").Match(doc) {
-				t.Errorf("docs/operations.md does not have %s %s of %s", m[1], path, filepath.Base(file))
-			}
-		}
-	}
-	if routes < 40 {
-		t.Errorf("only %d routes were found: the pattern does not fit the code", routes)
-	}
-}

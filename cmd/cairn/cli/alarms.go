@@ -12,10 +12,10 @@ import (
 )
 
 type alarmsCmd struct {
-	List        alarmListCmd    `cmd:"" default:"withargs" help:"List the alarms that need attention."`
-	Acknowledge alarmAckCmd     `cmd:"" help:"Take responsibility for an alarm and stop its reminders."`
-	Silence     alarmSilenceCmd `cmd:"" help:"Stop notifications about an alarm for some time."`
-	Tell        alarmTellCmd    `cmd:"" help:"Choose the event targets that are notified of alarms."`
+	List        alarmListCmd    `cmd:"" effect:"reads" default:"withargs" help:"List the alarms that need attention."`
+	Acknowledge alarmAckCmd     `cmd:"" effect:"changes" help:"Take responsibility for an alarm and stop its reminders."`
+	Silence     alarmSilenceCmd `cmd:"" effect:"changes" help:"Stop notifications about an alarm for some time."`
+	Tell        alarmTellCmd    `cmd:"" effect:"removes" help:"Choose the event targets that are notified of alarms."`
 }
 
 type alarmListCmd struct {
@@ -25,8 +25,8 @@ type alarmListCmd struct {
 
 // Run is called by kong.
 func (l *alarmListCmd) Run(ctx context.Context, d Deps) error {
-	return l.Flags.ask(ctx, d, func(ctx context.Context, c *admin.Client) error {
-		all, err := c.Alarms(ctx)
+	return l.Flags.withClient(ctx, d, func(ctx context.Context, c *admin.Client) error {
+		all, err := admin.GetAlarms.Call(ctx, c, admin.None{})
 		if err != nil {
 			return err
 		}
@@ -47,8 +47,8 @@ type alarmAckCmd struct {
 
 // Run is called by kong.
 func (a *alarmAckCmd) Run(ctx context.Context, d Deps) error {
-	return a.Flags.ask(ctx, d, func(ctx context.Context, c *admin.Client) error {
-		if err := c.AcknowledgeAlarm(ctx, a.ID); err != nil {
+	return a.Flags.withClient(ctx, d, func(ctx context.Context, c *admin.Client) error {
+		if err := admin.AcknowledgeAlarm.Call(ctx, c, a.ID); err != nil {
 			return err
 		}
 		_, err := terminal.Fprintf(d.Stdout, "acknowledged %s: no more reminders\n", a.ID)
@@ -64,8 +64,8 @@ type alarmSilenceCmd struct {
 
 // Run is called by kong.
 func (s *alarmSilenceCmd) Run(ctx context.Context, d Deps) error {
-	return s.Flags.ask(ctx, d, func(ctx context.Context, c *admin.Client) error {
-		if err := c.SilenceAlarm(ctx, s.ID, s.For); err != nil {
+	return s.Flags.withClient(ctx, d, func(ctx context.Context, c *admin.Client) error {
+		if err := admin.SilenceAlarm.Call(ctx, c, admin.SilenceRequest{ID: s.ID, For: s.For}); err != nil {
 			return err
 		}
 		told := fmt.Sprintf("notifications for %s are disabled for %s", s.ID, s.For)
@@ -94,8 +94,8 @@ func (alarmTellCmd) Help() string {
 
 // Run is called by kong.
 func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
-	return t.Flags.ask(ctx, d, func(ctx context.Context, c *admin.Client) error {
-		now, err := c.Alarms(ctx)
+	return t.Flags.withClient(ctx, d, func(ctx context.Context, c *admin.Client) error {
+		now, err := admin.GetAlarms.Call(ctx, c, admin.None{})
 		if err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
 		if t.RoomDays != 0 {
 			now.CapacityDays = t.RoomDays
 		}
-		if err := c.ConfigureAlarms(ctx, now); err != nil {
+		if err := admin.ConfigureAlarms.Call(ctx, c, now); err != nil {
 			return err
 		}
 		told := "notifications are disabled: no event target receives alarms"
@@ -113,18 +113,4 @@ func (t *alarmTellCmd) Run(ctx context.Context, d Deps) error {
 		_, err = terminal.Fprintln(d.Stdout, told)
 		return err
 	})
-}
-
-// ask calls fn, which asks the server, with the usual timeout.
-func (f *adminFlags) ask(ctx context.Context, d Deps, fn func(context.Context, *admin.Client) error) error {
-	client, err := f.client(d)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	if err := fn(ctx, client); err != nil {
-		return explainEvents(client, err)
-	}
-	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
@@ -18,7 +19,16 @@ type alarming struct {
 	asked []string
 }
 
-func (w *alarming) Alarms(context.Context) (status.Alarms, error) {
+func (w *alarming) handlers() []admin.Handler {
+	return append(w.all.handlers(),
+		admin.GetAlarms.Handle(w.Alarms),
+		admin.ConfigureAlarms.Handle(w.ConfigureAlarms),
+		admin.AcknowledgeAlarm.Handle(w.AcknowledgeAlarm),
+		admin.SilenceAlarm.Handle(w.SilenceAlarm),
+	)
+}
+
+func (w *alarming) Alarms(context.Context, admin.None) (status.Alarms, error) {
 	return status.Alarms{CapacityDays: 14, Generation: 3, Targets: []string{"ops"}, Alarms: []status.Alarm{{ID: "node-away:b1", Severity: status.Warning, Title: "Node b1 does not answer", Text: "Start it again", Since: time.Unix(0, 0)}}}, nil
 }
 
@@ -27,7 +37,8 @@ func (w *alarming) ConfigureAlarms(_ context.Context, a status.Alarms) error {
 	return nil
 }
 
-func (w *alarming) AcknowledgeAlarm(_ context.Context, id, who string) error {
+func (w *alarming) AcknowledgeAlarm(ctx context.Context, id string) error {
+	who := admin.CallerName(ctx)
 	if id != "node-away:b1" {
 		return errs.New(errs.NotFound, "alarms", id, "there is no open alarm of that id")
 	}
@@ -35,8 +46,8 @@ func (w *alarming) AcknowledgeAlarm(_ context.Context, id, who string) error {
 	return nil
 }
 
-func (w *alarming) SilenceAlarm(_ context.Context, id string, lasts time.Duration) error {
-	w.asked = append(w.asked, fmt.Sprint(id, " silent for ", lasts))
+func (w *alarming) SilenceAlarm(_ context.Context, in admin.SilenceRequest) error {
+	w.asked = append(w.asked, fmt.Sprint(in.ID, " silent for ", in.For))
 	return nil
 }
 

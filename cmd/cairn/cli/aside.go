@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
 type asideCmd struct {
-	Free asideFreeCmd `cmd:"" help:"Delete a directory that cairn has set aside."`
+	Free asideFreeCmd `cmd:"" effect:"removes" help:"Delete a directory that cairn has set aside."`
 }
 
 type asideFreeCmd struct {
@@ -35,7 +36,7 @@ func (f *asideFreeCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	node, path := nodeAndPath(f.Directory)
-	if err := client.FreeAside(ctx, node, path); err != nil {
+	if err := admin.FreeAside.Call(ctx, client, admin.AsideRequest{Node: node, Path: path}); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "deleted %s\n", f.Directory)

@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage/retry"
@@ -18,10 +19,10 @@ import (
 )
 
 type auditCmd struct {
-	On     auditOnCmd     `cmd:"" help:"Start recording every request."`
-	Off    auditOffCmd    `cmd:"" help:"Stop recording."`
-	Status auditStatusCmd `cmd:"" help:"Show the destination of the records, delivery progress and errors."`
-	Find   auditFindCmd   `cmd:"" help:"Search the recorded requests."`
+	On     auditOnCmd     `cmd:"" effect:"changes" help:"Start recording every request."`
+	Off    auditOffCmd    `cmd:"" effect:"changes" help:"Stop recording."`
+	Status auditStatusCmd `cmd:"" effect:"reads" help:"Show the destination of the records, delivery progress and errors."`
+	Find   auditFindCmd   `cmd:"" effect:"reads" help:"Search the recorded requests."`
 }
 
 type auditOnCmd struct {
@@ -52,8 +53,8 @@ func (a *auditOnCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	t := &status.Trail{Bucket: a.Bucket, Prefix: a.Prefix, Target: a.Target, File: a.File, Later: a.Later, Hold: a.WhenFull == "hold", Space: int64(a.Space), Keep: int64(a.Keep)}
-	if err := client.SetTrail(ctx, t); err != nil {
-		return explainEvents(client, err)
+	if err := admin.EnableAudit.Call(ctx, client, t); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "recording every request to %s\n", t.Where())
 	return err
@@ -69,8 +70,8 @@ func (a *auditOffCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.EndTrail(ctx); err != nil {
-		return explainEvents(client, err)
+	if err := admin.DisableAudit.Call(ctx, client, admin.None{}); err != nil {
+		return explain(client, err)
 	}
 	_, err = fmt.Fprintln(d.Stdout, "recording stopped; existing records will still be delivered")
 	return err
@@ -89,9 +90,9 @@ func (a *auditStatusCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	st, err := client.AuditStatus(ctx)
+	st, err := admin.GetAudit.Call(ctx, client, admin.None{})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if a.JSON {
 		enc := terminal.NewEncoder(d.Stdout)
@@ -147,12 +148,12 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 	}
 	shown := map[string]bool{} // records of the last response, so that following shows nothing twice
 	for {
-		out, err := client.FindRecords(ctx, q)
+		out, err := admin.FindRecords.Call(ctx, client, q)
 		if err != nil {
 			if ctx.Err() != nil && a.Follow {
 				return nil
 			}
-			return explainEvents(client, err)
+			return explain(client, err)
 		}
 		for _, m := range out.Missing {
 			terminal.Fprintln(d.Stderr, "incomplete:", m)

@@ -9,7 +9,7 @@ import (
 )
 
 type authCmd struct {
-	Explain authExplainCmd `cmd:"" help:"Explain why an action is allowed or denied, or why a request was denied."`
+	Explain authExplainCmd `cmd:"" effect:"reads" help:"Explain why an action is allowed or denied, or why a request was denied."`
 }
 
 type authExplainCmd struct {
@@ -45,9 +45,9 @@ func (e *authExplainCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	out, err := client.Explain(ctx, q)
+	out, err := admin.ExplainAccess.Call(ctx, client, q)
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if e.JSON {
 		return terminal.NewEncoder(d.Stdout).Encode(out)

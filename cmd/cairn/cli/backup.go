@@ -27,7 +27,7 @@ import (
 )
 
 type backupCmd struct {
-	Metadata backupMetadataCmd `cmd:"" help:"Back up the metadata of buckets and objects to a directory or to a bucket of another store."`
+	Metadata backupMetadataCmd `cmd:"" effect:"reads" help:"Back up the metadata of buckets and objects to a directory or to a bucket of another store."`
 }
 
 // elsewhereFlags specify where a backup is.
@@ -154,7 +154,7 @@ func (e *answerError) Unwrap() error { return e.error }
 
 // Rows implements backup.Source.
 func (s backedUp) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup.Answer, error) {
-	answer, err := s.client.Rows(ctx, from, w)
+	answer, err := admin.BackupRows.Call(ctx, s.client, from, w)
 	if err != nil {
 		err = &answerError{err}
 	}
@@ -215,8 +215,8 @@ func tellBytes(d Deps, what string) func(backup.Progress) {
 }
 
 type restoreCmd struct {
-	Metadata restoreMetadataCmd `cmd:"" help:"Restore lost metadata from a backup, on drives that still have their data."`
-	Keys     restoreKeysCmd     `cmd:"" help:"Restore the keys and the identity in a lost data directory from the drives."`
+	Metadata restoreMetadataCmd `cmd:"" effect:"removes" help:"Restore lost metadata from a backup, on drives that still have their data."`
+	Keys     restoreKeysCmd     `cmd:"" effect:"changes" help:"Restore the keys and the identity in a lost data directory from the drives."`
 }
 
 type restoreMetadataCmd struct {

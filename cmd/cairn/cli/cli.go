@@ -1,6 +1,4 @@
-// Package cli is the commands of the cairn binary: server, status, verify, cluster, drive, plan, protect, recover,
-// user, keys, lifecycle, usage, inventory, backup, restore, salvage, events, site, replication, import, audit, alarms,
-// credentials, dev, health, help, version.
+// Package cli implements the commands of the cairn binary. commands.go lists them.
 package cli
 
 import (
@@ -58,45 +56,6 @@ type Deps struct {
 	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,
 	// unless it only plans, continues with that metadata.
 	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)
-}
-
-type commands struct {
-	Server      serverCmd      `cmd:"" help:"Start the server."`
-	Status      statusCmd      `cmd:"" help:"Show the health, capacity and redundancy of a running store."`
-	Verify      verifyCmd      `cmd:"" help:"Check that every object has all of its shards."`
-	Cluster     clusterCmd     `cmd:"" help:"Add and remove nodes, finish upgrades, pause data movement."`
-	Drive       driveCmd       `cmd:"" help:"Replace or retire a drive."`
-	Plan        planCmd        `cmd:"" help:"Calculate the usable space and protection of drives before you buy them."`
-	Protect     protectCmd     `cmd:"" help:"Show or choose the failures that objects must survive."`
-	Media       mediaCmd       `cmd:"" help:"Show or choose which storage classes use SSDs or hard disks."`
-	Recover     recoverCmd     `cmd:"" help:"Recover metadata after a permanent loss of quorum."`
-	User        userCmd        `cmd:"" help:"Manage users and their access keys."`
-	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`
-	Lifecycle   lifecycleCmd   `cmd:"" help:"Show lifecycle activity, or simulate rules."`
-	Encrypt     encryptCmd     `cmd:"" help:"Encrypt objects that were stored unencrypted."`
-	Usage       usageCmd       `cmd:"" help:"Show storage usage by bucket and storage class."`
-	Inventory   inventoryCmd   `cmd:"" help:"List the contents of a bucket as CSV, like S3 Inventory."`
-	Backup      backupCmd      `cmd:"" help:"Back up the metadata of a running store."`
-	Restore     restoreCmd     `cmd:"" help:"Restore lost metadata from a backup, or a lost data directory from the drives."`
-	Salvage     salvageCmd     `cmd:"" help:"Read objects directly from drives, without metadata."`
-	Aside       asideCmd       `cmd:"" help:"Delete metadata that cairn has set aside."`
-	Events      eventsCmd      `cmd:"" help:"Manage event targets; read and replay events."`
-	Site        siteCmd        `cmd:"" help:"Register other stores as destinations of replication."`
-	Replication replicationCmd `cmd:"" help:"Replicate buckets to other sites; show the lag; compare sites."`
-	Import      importCmd      `cmd:"" help:"Migrate from MinIO or another S3 store without downtime."`
-	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
-	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
-	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`
-	Credentials credentialsCmd `cmd:"" help:"Show the root access key and where it is stored."`
-	Dev         devCmd         `cmd:"" help:"Run a multi-node test cluster on this machine."`
-	Health      healthCmd      `cmd:"" help:"Check whether a server is ready (exit code 0)."`
-	Help        helpCmd        `cmd:"" help:"Show help for a command."`
-	Version     versionCmd     `cmd:"" help:"Print the version."`
-	Try         tryCmd         `cmd:"" help:"Test a store end to end: write, read and delete objects."`
-	Completion  completionCmd  `cmd:"" help:"Generate a shell completion script."`
-	Manual      manualCmd      `cmd:"" hidden:"" help:"Write the manual pages to a directory."`
-
-	VersionFlag kong.VersionFlag `name:"version" hidden:"" help:"Print the version."`
 }
 
 // exitPanic carries kong's wish to exit (after --help) up to Run.
@@ -284,15 +243,6 @@ The manual is in the directory docs of the source code and of each release, and 
 
 Exit codes: 0 success, 1 failure, 2 invalid flags or configuration, 3 verification found problems.`
 
-type helpCmd struct {
-	Command []string `arg:"" optional:"" name:"command" help:"The command, for example 'cairn help cluster token'. Without one, all commands."`
-}
-
-// Run is called by kong.
-func (h *helpCmd) Run(ctx context.Context, d Deps) error {
-	return execute(ctx, append(h.Command, "--help"), d)
-}
-
 type versionCmd struct{}
 
 // Run is called by kong.
@@ -329,4 +279,18 @@ func newClient(d Deps, cfg *config.Config, at adminAddress) (*admin.Client, erro
 	client := at.client(d)
 	client.AccessKey, client.SecretKey, client.KeysFrom = keys.AccessKey, keys.SecretKey, cfg.RootFrom()
 	return client, nil
+}
+
+// withClient calls fn with a client and the usual timeout, and adds advice to its error.
+func (f *adminFlags) withClient(ctx context.Context, d Deps, fn func(context.Context, *admin.Client) error) error {
+	client, err := f.client(d)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if err := fn(ctx, client); err != nil {
+		return explain(client, err)
+	}
+	return nil
 }

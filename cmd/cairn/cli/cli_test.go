@@ -6,15 +6,17 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
+	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/migration/importer"
 	"cairn/server/status"
 	"cairn/test/testkit/ports"
 )
@@ -32,23 +34,43 @@ func run(t *testing.T, d Deps, args ...string) (code int, stdout, stderr string)
 	return code, out.String(), errOut.String()
 }
 
-// backend is a server that panics in the methods that a test does not define.
+type fakeServer interface {
+	Ready() error
+	handlers() []admin.Handler
+}
+
+// newAPI serves the handlers of s. Of two for the same operation, it uses the later one.
+func newAPI(s fakeServer, cfg admin.Config) http.Handler {
+	byPattern := map[string]admin.Handler{}
+	for _, h := range s.handlers() {
+		byPattern[h.Routes[0].Pattern] = h
+	}
+	cfg.Ready = s.Ready
+	return admin.New(slices.Collect(maps.Values(byPattern)), cfg)
+}
+
+// backend is a server with a status and verifications.
 type backend struct {
-	admin.Backend
 	report status.Report
 }
 
-func (b *backend) Ready() error { return nil }
-func (b *backend) Status(context.Context) (status.Status, error) {
-	return status.Status{Version: "v1.2.3", StoreID: "the-store", Ready: true, Started: time.Now()}, nil
-}
-func (b *backend) Verify(_ context.Context, progress func(status.Progress)) (status.Report, error) {
-	progress(status.Progress{Phase: "drives"})
-	return b.report, nil
+func (b *backend) handlers() []admin.Handler {
+	return []admin.Handler{
+		admin.GetStatus.Handle(b.Status),
+		admin.Verify.Handle(b.Verify),
+	}
 }
 
-func (b *backend) VerifyAndMend(context.Context, func(status.Progress)) (status.Report, error) {
-	return status.Report{Found: b.report.Found, Repaired: 2}, nil
+func (b *backend) Ready() error { return nil }
+func (b *backend) Status(context.Context, time.Duration) (status.Status, error) {
+	return status.Status{Version: "v1.2.3", StoreID: "the-store", Ready: true, Started: time.Now()}, nil
+}
+func (b *backend) Verify(_ context.Context, repair bool, progress func(status.Progress)) (status.Report, error) {
+	if repair {
+		return status.Report{Found: b.report.Found, Repaired: 2}, nil
+	}
+	progress(status.Progress{Phase: "drives"})
+	return b.report, nil
 }
 
 // running starts an admin API with the keys of a data folder.
@@ -57,7 +79,7 @@ func running(t *testing.T, b *backend) (dir, addr string) {
 	return runningAs(t, b)
 }
 
-func runningAs(t *testing.T, b admin.Backend) (dir, addr string) {
+func runningAs(t *testing.T, b fakeServer) (dir, addr string) {
 	t.Helper()
 	dir = t.TempDir()
 	keys, _, err := config.EnsureCredentials(dir)
@@ -65,10 +87,7 @@ func runningAs(t *testing.T, b admin.Backend) (dir, addr string) {
 		t.Fatal(err)
 	}
 	cfg := admin.Config{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
-	if with, has := b.(interface{ imports() importer.Operations }); has {
-		cfg.Imports = with.imports()
-	}
-	s := httptest.NewServer(admin.New(b, cfg))
+	s := httptest.NewServer(newAPI(b, cfg))
 	t.Cleanup(s.Close)
 	return dir, strings.TrimPrefix(s.URL, "http://")
 }

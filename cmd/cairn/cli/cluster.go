@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/storage/retry"
 	"cairn/storage/terminal"
@@ -16,17 +17,17 @@ import (
 )
 
 type clusterCmd struct {
-	Token tokenCmd `cmd:"" help:"Create join tokens for new nodes."`
-	Split splitCmd `cmd:"" help:"Split a metadata range now."`
-	Leave leaveCmd `cmd:"" help:"Remove a node from the cluster after moving its data to other nodes."`
+	Token tokenCmd `cmd:"" effect:"changes" help:"Create join tokens for new nodes."`
+	Split splitCmd `cmd:"" effect:"changes" help:"Split a metadata range now."`
+	Leave leaveCmd `cmd:"" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`
 
-	SetZone nodeZoneCmd `cmd:"" name:"set-zone" help:"Change the zone of a node and its drives."`
+	SetZone nodeZoneCmd `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a node and its drives."`
 
-	Pause  pauseCmd  `cmd:"" help:"Pause data movement, but not repairs."`
-	Resume resumeCmd `cmd:"" help:"Resume data movement."`
+	Pause  pauseCmd  `cmd:"" effect:"changes" help:"Pause data movement, but not repairs."`
+	Resume resumeCmd `cmd:"" effect:"changes" help:"Resume data movement."`
 
-	RotateCA rotateCACmd `cmd:"" name:"rotate-ca" help:"Replace the cluster's certificate authority."`
-	Finalize finalizeCmd `cmd:"" help:"Finalize an upgrade; afterwards, the previous version can no longer be started."`
+	RotateCA rotateCACmd `cmd:"" effect:"changes" name:"rotate-ca" help:"Replace the cluster's certificate authority."`
+	Finalize finalizeCmd `cmd:"" effect:"removes" help:"Finalize an upgrade; afterwards, the previous version can no longer be started."`
 }
 
 type tokenCmd struct {
@@ -66,7 +67,8 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ask := func() (token string, err error) {
 		err = retryFor(ctx, d.Now, t.Wait, statusTimeout, func(ctx context.Context) error {
-			token, err = client.NewToken(ctx, t.Valid)
+			out, err := admin.CreateJoinToken.Call(ctx, client, t.Valid)
+			token = out.Token
 			return err
 		})
 		if err != nil {

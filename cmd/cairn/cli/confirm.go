@@ -13,50 +13,6 @@ import (
 	"cairn/storage/terminal"
 )
 
-// effect is the worst that a command does to a store.
-type effect int
-
-const (
-	reads   effect = iota // changes nothing
-	changes               // what another command, or the same one, can undo, or what takes nothing away
-	removes               // empties, forgets or overwrites something: the command is a remover
-)
-
-// effects has the effect of each command, by its name as the command line has it. A command that is missing here fails
-// a test.
-func effects() map[string]effect {
-	return map[string]effect{
-		"server": changes, "dev": changes, "try": changes,
-		"status": reads, "verify": changes, "usage": reads, "plan": reads, "inventory": reads, "health": reads, "credentials": reads, "help": reads, "version": reads, "completion": reads, "manual": reads,
-
-		"cluster token": changes, "cluster split": changes, "cluster pause": changes, "cluster resume": changes, "cluster rotate-ca": changes,
-		"cluster leave": removes, "cluster finalize": removes, "drive replace": removes, "drive retire": removes, "recover": removes,
-
-		"protect": removes, "media": removes, "backup metadata": reads, "restore metadata": removes, "restore keys": changes,
-		"cluster set-zone": removes, "drive set-zone": removes,
-		"salvage list": reads, "salvage get": reads, "salvage relink": changes, "salvage release": removes, "aside free": removes,
-
-		"user add": changes, "user list": reads, "user show": reads, "user rotate": changes, "user password": changes, "user disable": changes, "user enable": changes, "user remove": removes,
-
-		"keys list": reads, "keys show": reads, "keys create": changes, "keys rotate": changes, "keys disable": changes, "keys enable": changes, "keys keep": changes, "keys export": reads, "keys import": changes,
-		"keys delete": removes, "keys service add": changes, "keys service remove": removes,
-
-		"lifecycle status": reads, "lifecycle simulate": reads, "encrypt start": changes, "encrypt stop": changes, "encrypt status": reads,
-
-		"events target add": removes, "events target list": reads, "events target test": changes, "events target remove": removes, "events target kinds": reads,
-		"events tail": reads, "events replay": changes, "events dead": reads, "events status": reads,
-
-		"site add": removes, "site list": reads, "site test": changes, "site remove": removes,
-		"replication add": changes, "replication status": reads, "replication verify": changes, "replication resync": changes, "replication deletes": changes,
-		"replication home": removes, "replication failover": removes, "replication mirror": removes,
-
-		"import plan": reads, "import start": changes, "import status": reads, "import switched": changes, "import compare": reads, "import finish": removes, "import report": reads, "import cancel": removes,
-
-		"audit on": changes, "audit off": changes, "audit status": reads, "audit find": reads, "auth explain": reads,
-		"alarms list": reads, "alarms acknowledge": changes, "alarms silence": changes, "alarms tell": removes,
-	}
-}
-
 // remover is a command that empties, forgets or overwrites something.
 type remover interface {
 	// removal describes the effect of the command in a whole sentence, or returns "" if its arguments remove nothing.

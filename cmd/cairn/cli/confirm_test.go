@@ -23,21 +23,17 @@ func TestEffects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := effects()
 	for _, leaf := range parser.Model.Leaves(false) {
 		name := strings.TrimPrefix(leaf.FullPath(), "cairn ")
-		what, ok := known[name]
-		if delete(known, name); !ok {
-			t.Errorf("%q has no entry in effects: say what it does to a store", name)
+		what := leaf.Tag.Get("effect")
+		if what != reads && what != changes && what != removes {
+			t.Errorf("%q: want the tag effect with reads, changes or removes, got %q", name, what)
 		}
 		_, asks := leaf.Target.Addr().Interface().(remover)
 		yes := slices.ContainsFunc(leaf.Flags, func(f *kong.Flag) bool { return f.Name == "yes" })
 		if want := what == removes; asks != want || yes != want {
 			t.Errorf("%q: removes something: %v, asks for confirmation: %v, has --yes: %v", name, want, asks, yes)
 		}
-	}
-	for name := range known {
-		t.Errorf("effects has %q, which is no command", name)
 	}
 }
 

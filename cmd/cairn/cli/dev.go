@@ -209,7 +209,10 @@ func (dc *devCluster) start(ctx context.Context) error {
 		if err := os.MkdirAll(n.dir, 0o755); err != nil {
 			return err
 		}
-		err := tokenFile(n.tokenFile(), func() (string, error) { return client.NewToken(ctx, admin.TokenValidDefault) })
+		err := tokenFile(n.tokenFile(), func() (string, error) {
+			out, err := admin.CreateJoinToken.Call(ctx, client, admin.TokenValidDefault)
+			return out.Token, err
+		})
 		if err != nil {
 			return fmt.Errorf("a join token for %s: %w", n.name, err)
 		}

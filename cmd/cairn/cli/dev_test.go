@@ -46,11 +46,17 @@ type fakeMember struct {
 	n  int
 }
 
-func (f *fakeMember) NewToken(context.Context, time.Duration) (string, error) {
+func (f *fakeMember) handlers() []admin.Handler {
+	return append(f.backend.handlers(),
+		admin.CreateJoinToken.Handle(f.NewToken),
+	)
+}
+
+func (f *fakeMember) NewToken(context.Context, time.Duration) (admin.TokenResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.n++
-	return "token-" + strconv.Itoa(f.n), nil
+	return admin.TokenResponse{Token: "token-" + strconv.Itoa(f.n)}, nil
 }
 
 // child serves the admin API of a node until SIGTERM; it knows no cluster, but checks its flags as one would.
@@ -128,7 +134,7 @@ func testDevNodeKilled(t *testing.T, port string) (taken bool) {
 	client := adminAddress("http://127.0.0.1:" + strconv.Itoa(n+devPortStep+1)).client(Deps{})
 	client.AccessKey, client.SecretKey = keys.AccessKey, keys.SecretKey
 	err = retryFor(t.Context(), time.Now, time.Minute, healthTimeout, func(ctx context.Context) error {
-		_, err := client.Status(ctx)
+		_, err := admin.GetStatus.Call(ctx, client, 0)
 		return err
 	})
 	node.Process.Signal(syscall.SIGTERM)
@@ -257,8 +263,14 @@ func TestPrefixedLines(t *testing.T) {
 // fakeSingle is a server that is not a node of a cluster.
 type fakeSingle struct{ backend }
 
-func (*fakeSingle) NewToken(context.Context, time.Duration) (string, error) {
-	return "", errors.New("this server is not a node of a cluster")
+func (f *fakeSingle) handlers() []admin.Handler {
+	return append(f.backend.handlers(),
+		admin.CreateJoinToken.Handle(f.NewToken),
+	)
+}
+
+func (*fakeSingle) NewToken(context.Context, time.Duration) (admin.TokenResponse, error) {
+	return admin.TokenResponse{}, errors.New("this server is not a node of a cluster")
 }
 
 func TestClusterToken(t *testing.T) {
@@ -355,7 +367,7 @@ func serveChild(how string) func(context.Context, config.Config, *slog.Logger) e
 		if err != nil {
 			return err
 		}
-		s := &http.Server{Handler: admin.New(&fakeMember{}, admin.Config{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey})}
+		s := &http.Server{Handler: newAPI(&fakeMember{}, admin.Config{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey})}
 		go s.Serve(l)
 		<-ctx.Done()
 		fmt.Println("stopped")

@@ -5,13 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
 type driveCmd struct {
-	Replace driveReplaceCmd `cmd:"" help:"Create a new, empty drive in the directory of a lost one, and rebuild its data."`
-	Retire  driveRetireCmd  `cmd:"" help:"Remove a drive from the store after moving its data to other drives."`
-	SetZone driveZoneCmd    `cmd:"" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
+	Replace driveReplaceCmd `cmd:"" effect:"removes" help:"Create a new, empty drive in the directory of a lost one, and rebuild its data."`
+	Retire  driveRetireCmd  `cmd:"" effect:"removes" help:"Remove a drive from the store after moving its data to other drives."`
+	SetZone driveZoneCmd    `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
 }
 
 type driveReplaceCmd struct {
@@ -37,19 +38,14 @@ func (r *driveReplaceCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	node, path := nodeAndPath(r.Drive)
-	var told string
-	if r.Plan {
-		told, err = client.PlanReplace(ctx, node, path)
-	} else {
-		told, err = client.ReplaceDrive(ctx, node, path, r.Force)
-	}
+	result, err := admin.ReplaceDrive.Call(ctx, client, admin.ReplaceRequest{Node: node, Path: path, Force: r.Force, Plan: r.Plan})
 	if err != nil {
 		return explain(client, err)
 	}
 	if r.Plan {
-		told += "\nnothing was changed: to start, run the same command without --plan"
+		result.Done += "\nnothing was changed: to start, run the same command without --plan"
 	}
-	_, err = terminal.Fprintln(d.Stdout, terminal.Formatted(told))
+	_, err = terminal.Fprintln(d.Stdout, terminal.Formatted(result.Done))
 	return err
 }
 

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
 type encryptCmd struct {
-	Start  encryptStartCmd  `cmd:"" help:"Encrypt all unencrypted objects of a bucket."`
-	Stop   encryptStopCmd   `cmd:"" help:"Stop encrypting existing objects."`
-	Status encryptStatusCmd `cmd:"" help:"Show the progress."`
+	Start  encryptStartCmd  `cmd:"" effect:"changes" help:"Encrypt all unencrypted objects of a bucket."`
+	Stop   encryptStopCmd   `cmd:"" effect:"changes" help:"Stop encrypting existing objects."`
+	Status encryptStatusCmd `cmd:"" effect:"reads" help:"Show the progress."`
 }
 
 // encryptWhat is which buckets are meant.
@@ -29,11 +30,11 @@ func (w *encryptWhat) set(ctx context.Context, d Deps, off bool, told string) er
 	if err != nil {
 		return err
 	}
-	n, err := client.EncryptAll(ctx, w.Bucket, off)
+	out, err := admin.EncryptBuckets.Call(ctx, client, admin.EncryptRequest{Bucket: w.Bucket, Off: off})
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = terminal.Fprintf(d.Stdout, told+"\n", n)
+	_, err = terminal.Fprintf(d.Stdout, told+"\n", out.Buckets)
 	return err
 }
 
@@ -83,7 +84,7 @@ func (s *encryptStatusCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	all, err := client.Encrypting(ctx)
+	all, err := admin.GetEncryption.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}

@@ -15,10 +15,10 @@ import (
 
 type eventsCmd struct {
 	Target eventTargetCmd `cmd:"" help:"Manage event targets."`
-	Tail   eventTailCmd   `cmd:"" help:"Print a bucket's events as they occur."`
-	Replay eventReplayCmd `cmd:"" help:"Send stored events or dead letters to a target again."`
-	Dead   eventDeadCmd   `cmd:"" help:"List events that a target permanently rejected."`
-	Status eventStatusCmd `cmd:"" help:"Show queued and delivered events, and delivery errors."`
+	Tail   eventTailCmd   `cmd:"" effect:"reads" help:"Print a bucket's events as they occur."`
+	Replay eventReplayCmd `cmd:"" effect:"changes" help:"Send stored events or dead letters to a target again."`
+	Dead   eventDeadCmd   `cmd:"" effect:"reads" help:"List events that a target permanently rejected."`
+	Status eventStatusCmd `cmd:"" effect:"reads" help:"Show queued and delivered events, and delivery errors."`
 }
 
 type eventStatusCmd struct {
@@ -39,7 +39,7 @@ func (s *eventStatusCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	st, err := client.EventsStatus(ctx)
+	st, err := admin.GetEventsStatus.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}
@@ -86,7 +86,7 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 	enc := terminal.NewEncoder(d.Stdout)
 	shown := false
 	for failed, begun := 0, false; ; {
-		err := client.StreamEvents(ctx, q, func(l *status.EventLine) error {
+		err := admin.StreamEvents.Call(ctx, client, q, func(l *status.EventLine) error {
 			failed, begun = 0, true
 			if l.Event != nil || l.Lost {
 				shown = true
@@ -106,7 +106,7 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 			}
 			return nil
 		case !q.Follow || failed >= tailRetries || !begun && failed == 0 || !cut(err):
-			return explainEvents(client, err)
+			return explain(client, err)
 		}
 		failed++
 		if !retry.Sleep(ctx, tailPause) {
@@ -151,7 +151,7 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	p, err := client.ReplayEvents(ctx, admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}, func(p status.ReplayProgress) {
+	p, err := admin.ReplayEvents.Call(ctx, client, admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}, func(p status.ReplayProgress) {
 		terminal.Fprintf(d.Stderr, "replay: %d sent, %d rejected\n", p.Sent, p.Refused)
 	})
 	if p.Lost {
@@ -161,20 +161,10 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 		if p.Position != "" {
 			terminal.Fprintf(d.Stderr, "replay: %d sent; to continue: --from %s\n", p.Sent, p.Position)
 		}
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%d sent, %d rejected by the target\n", p.Sent, p.Refused)
 	return err
-}
-
-// explainEvents is explain, but also for errors of a target in the middle of a response, and for local failures.
-func explainEvents(c *admin.Client, err error) error {
-	var told *admin.StreamError
-	var output *outputError
-	if errors.As(err, &told) || errors.As(err, &output) {
-		return err
-	}
-	return explain(c, err)
 }
 
 type eventDeadCmd struct {
@@ -198,14 +188,14 @@ func (l *eventDeadCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	enc := terminal.NewEncoder(d.Stdout)
-	err = client.DeadEvents(ctx, l.Target, l.Limit, func(e *status.DeadEvent) error {
+	err = admin.ListDeadEvents.Call(ctx, client, admin.DeadEventsQuery{Target: l.Target, Limit: l.Limit}, func(e *status.DeadEvent) error {
 		if err := enc.Encode(e); err != nil {
 			return &outputError{err}
 		}
 		return nil
 	})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	return nil
 }

@@ -32,19 +32,32 @@ type sending struct {
 	fail    error
 }
 
-func (s *sending) EventTargets(context.Context) ([]status.EventTarget, error) {
+func (s *sending) handlers() []admin.Handler {
+	return append(s.backend.handlers(),
+		admin.ListEventTargets.Handle(s.EventTargets),
+		admin.PutEventTarget.Handle(s.PutEventTarget),
+		admin.RemoveEventTarget.Handle(s.RemoveEventTarget),
+		admin.TestEventTarget.Handle(s.TestEventTarget),
+		admin.GetEventsStatus.Handle(s.EventsStatus),
+		admin.StreamEvents.Handle(s.StreamEvents),
+		admin.ReplayEvents.Handle(s.ReplayEvents),
+		admin.ListDeadEvents.Handle(s.DeadEvents),
+	)
+}
+
+func (s *sending) EventTargets(context.Context, admin.None) ([]status.EventTarget, error) {
 	return []status.EventTarget{{Name: "hooks", Kind: "webhook", WhenFull: "hold", Settings: map[string]string{"url": "http://h/"}, Secrets: []string{"secret"}, QueueMax: 5}, {Name: "kept", Kind: "log"}}, s.fail
 }
 func (s *sending) PutEventTarget(_ context.Context, t *admin.TargetSpec) error {
 	s.spec = t
 	return s.fail
 }
-func (s *sending) RemoveEventTarget(_ context.Context, _ string, force bool) error {
-	s.forced = force
+func (s *sending) RemoveEventTarget(_ context.Context, in admin.RemoveTargetRequest) error {
+	s.forced = in.Force
 	return s.fail
 }
 func (s *sending) TestEventTarget(context.Context, string) error { return s.fail }
-func (s *sending) EventsStatus(context.Context) (status.Events, error) {
+func (s *sending) EventsStatus(context.Context, admin.None) (status.Events, error) {
 	at := time.Now().Add(-time.Minute)
 	return status.Events{
 		Targets: []status.EventLoad{{Target: "gone", Queued: 2, QueuedBytes: 500, OldestSeconds: 90}, {Target: "hooks", Kind: "webhook", Delivered: 7, Dead: 2, DeadKept: 1, Held: true}},
@@ -65,11 +78,11 @@ func (s *sending) ReplayEvents(_ context.Context, q admin.ReplayQuery, _ func(st
 	s.replay = q
 	return status.ReplayProgress{Sent: 3, Refused: 1, Position: "p9", Lost: true}, s.fail
 }
-func (s *sending) DeadEvents(_ context.Context, target string, _ int, fn func(*status.DeadEvent) error) error {
+func (s *sending) DeadEvents(_ context.Context, in admin.DeadEventsQuery, fn func(*status.DeadEvent) error) error {
 	if s.fail != nil {
 		return s.fail
 	}
-	return fn(&status.DeadEvent{Target: target, Error: "too large", Event: json.RawMessage(`{}`)})
+	return fn(&status.DeadEvent{Target: in.Target, Error: "too large", Event: json.RawMessage(`{}`)})
 }
 
 // asks is a command line for the server.

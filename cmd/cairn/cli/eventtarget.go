@@ -19,11 +19,11 @@ import (
 )
 
 type eventTargetCmd struct {
-	Add    targetAddCmd    `cmd:"" help:"Add a target."`
-	List   targetListCmd   `cmd:"" help:"Show the targets and their settings."`
-	Test   targetTestCmd   `cmd:"" help:"Send a target a test message."`
-	Remove targetRemoveCmd `cmd:"" help:"Remove a target."`
-	Kinds  targetKindsCmd  `cmd:"" help:"Show the kinds of targets and their settings."`
+	Add    targetAddCmd    `cmd:"" effect:"removes" help:"Add a target."`
+	List   targetListCmd   `cmd:"" effect:"reads" help:"Show the targets and their settings."`
+	Test   targetTestCmd   `cmd:"" effect:"changes" help:"Send a target a test message."`
+	Remove targetRemoveCmd `cmd:"" effect:"removes" help:"Remove a target."`
+	Kinds  targetKindsCmd  `cmd:"" effect:"reads" help:"Show the kinds of targets and their settings."`
 }
 
 type targetAddCmd struct {
@@ -70,8 +70,8 @@ func (a *targetAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.PutEventTarget(ctx, spec); err != nil {
-		return explainEvents(client, err)
+	if err := admin.PutEventTarget.Call(ctx, client, spec); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "added target %s: to test it, run 'cairn events target test %s'\n", a.Name, a.Name)
 	return err
@@ -174,7 +174,7 @@ func (l *targetListCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	all, err := client.EventTargets(ctx)
+	all, err := admin.ListEventTargets.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}
@@ -205,12 +205,12 @@ func (t *targetTestCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	if err := client.TestEventTarget(ctx, t.Name); err != nil {
-		return explainEvents(client, err)
+	if err := admin.TestEventTarget.Call(ctx, client, t.Name); err != nil {
+		return explain(client, err)
 	}
-	all, err := client.EventTargets(ctx)
+	all, err := admin.ListEventTargets.Call(ctx, client, admin.None{})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if slices.ContainsFunc(all, func(row status.EventTarget) bool { return row.Name == t.Name && row.Kind == catalog.LogKind }) {
 		_, err = terminal.Fprintf(d.Stdout, "target %s is of kind %s, which sends nothing: to read its events, run 'cairn events tail'\n", t.Name, catalog.LogKind)
@@ -233,8 +233,8 @@ func (r *targetRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.RemoveEventTarget(ctx, r.Name, r.Force); err != nil {
-		return explainEvents(client, err)
+	if err := admin.RemoveEventTarget.Call(ctx, client, admin.RemoveTargetRequest{Name: r.Name, Force: r.Force}); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "removed target %s\n", r.Name)
 	return err

@@ -36,7 +36,7 @@ func (f *failoverFlags) ask(ctx context.Context, d Deps, in status.Failover, pla
 	out, err := client.Failover(ctx, in)
 	switch {
 	case err != nil:
-		return explainEvents(client, err)
+		return explain(client, err)
 	case plan:
 		out.Print(d.Stdout)
 		return nil
@@ -111,10 +111,10 @@ func (h *homeCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	homes, err := client.Homes(ctx, h.Bucket)
+	homes, err := admin.GetHomes.Call(ctx, client, h.Bucket)
 	switch {
 	case err != nil:
-		return explainEvents(client, err)
+		return explain(client, err)
 	case h.JSON:
 		return printJSON(d.Stdout, homes)
 	}
@@ -130,9 +130,9 @@ const gapsShown = 20
 func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string, gaps []status.ReplicationGap) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	homes, err := client.Homes(ctx, bucket)
+	homes, err := admin.GetHomes.Call(ctx, client, bucket)
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if len(homes.Homes) > 0 || homes.Mirror != nil {
 		fmt.Fprintln(d.Stdout)

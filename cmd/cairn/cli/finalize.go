@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
@@ -26,10 +27,10 @@ func (f *finalizeCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, f.Wait)
 	defer cancel()
-	format, err := client.Finalize(ctx)
+	out, err := admin.Finalize.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = terminal.Fprintf(d.Stdout, "upgrade finalized: the store has format %d\n", format)
+	_, err = terminal.Fprintf(d.Stdout, "upgrade finalized: the store has format %d\n", out.Format)
 	return err
 }

@@ -17,14 +17,14 @@ import (
 )
 
 type importCmd struct {
-	Plan     importPlanCmd     `cmd:"" help:"Count what an import would bring, and list what it cannot."`
-	Start    importStartCmd    `cmd:"" help:"Import users, buckets and objects from another S3 store."`
-	Status   importStatusCmd   `cmd:"" help:"Show the progress of the import."`
-	Switched importSwitchedCmd `cmd:"" help:"Declare that no client writes to the old store any more."`
-	Compare  importCompareCmd  `cmd:"" help:"Compare both stores without changing them."`
-	Finish   importFinishCmd   `cmd:"" help:"Copy the rest, compare both stores, and end the import."`
-	Report   importReportCmd   `cmd:"" help:"Show how the imported objects were verified."`
-	Cancel   importCancelCmd   `cmd:"" help:"End the import without copying the rest."`
+	Plan     importPlanCmd     `cmd:"" effect:"reads" help:"Count what an import would bring, and list what it cannot."`
+	Start    importStartCmd    `cmd:"" effect:"changes" help:"Import users, buckets and objects from another S3 store."`
+	Status   importStatusCmd   `cmd:"" effect:"reads" help:"Show the progress of the import."`
+	Switched importSwitchedCmd `cmd:"" effect:"changes" help:"Declare that no client writes to the old store any more."`
+	Compare  importCompareCmd  `cmd:"" effect:"reads" help:"Compare both stores without changing them."`
+	Finish   importFinishCmd   `cmd:"" effect:"removes" help:"Copy the rest, compare both stores, and end the import."`
+	Report   importReportCmd   `cmd:"" effect:"reads" help:"Show how the imported objects were verified."`
+	Cancel   importCancelCmd   `cmd:"" effect:"removes" help:"End the import without copying the rest."`
 }
 
 // oldStoreFlags describe an import.
@@ -58,7 +58,7 @@ func explainImport(c *admin.Client, err error) error {
 	if refused, is := errors.AsType[*admin.RefusedError](err); is && refused.Status == http.StatusBadRequest {
 		return usage(errors.New(refused.Text))
 	}
-	return explainEvents(c, err)
+	return explain(c, err)
 }
 
 func problemsCode(p *importer.Problems) error {
@@ -93,7 +93,7 @@ func (p *importPlanCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	plan, err := client.PlanImport(ctx, o, listingProgress(d))
+	plan, err := admin.PlanImport.Call(ctx, client, *o, listingProgress(d))
 	if err != nil {
 		return explainImport(client, err)
 	}
@@ -134,7 +134,7 @@ func (c *importCompareCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	r, err := client.CompareImport(ctx, listingProgress(d))
+	r, err := admin.CompareImport.Call(ctx, client, admin.None{}, listingProgress(d))
 	if err != nil {
 		return explainImport(client, err)
 	}
@@ -172,7 +172,7 @@ func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, wa
 	backoff := retry.Backoff{Min: waitPauseMin, Max: waitPauseMax}
 	for shown := began; ; {
 		short, cancel := context.WithTimeout(ctx, statusTimeout)
-		s, err := client.ImportStatus(short)
+		s, err := admin.GetImport.Call(short, client, admin.None{})
 		cancel()
 		refused, _ := errors.AsType[*admin.RefusedError](err)
 		progress := "the server does not respond"
@@ -241,7 +241,7 @@ func (c *importStartCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	o.ResetOptions = c.Reset
-	if err := client.StartImport(ctx, o); err != nil {
+	if err := admin.StartImport.Call(ctx, client, *o); err != nil {
 		return explainImport(client, err)
 	}
 	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase != importer.Preparing })
@@ -304,7 +304,7 @@ func (c *importSwitchedCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.ImportSwitched(ctx); err != nil {
+	if err := admin.MarkImportSwitched.Call(ctx, client, admin.None{}); err != nil {
 		return explainImport(client, err)
 	}
 	_, err = fmt.Fprintln(d.Stdout, "recorded that all clients have switched: when you no longer need to go back, run 'cairn import finish'")
@@ -348,7 +348,7 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.FinishImport(ctx, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}); err != nil {
+	if err := admin.FinishImport.Call(ctx, client, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}); err != nil {
 		return explainImport(client, err)
 	}
 	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase == importer.Blocked || s.Phase.Ended() })
@@ -378,7 +378,7 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 func showReport(ctx context.Context, d Deps, client *admin.Client, asJSON bool) (*importer.Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	r, err := client.ImportReport(ctx)
+	r, err := admin.GetImportReport.Call(ctx, client, admin.None{})
 	switch {
 	case err != nil:
 		return nil, explainImport(client, err)
@@ -434,7 +434,7 @@ func (c *importCancelCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.CancelImport(ctx); err != nil {
+	if err := admin.CancelImport.Call(ctx, client, admin.None{}); err != nil {
 		return explainImport(client, err)
 	}
 	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase != importer.Canceling })

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/storage/errs"
 )
@@ -27,9 +28,12 @@ type importing struct {
 // fakeImports gives importing the methods whose names backend has, too.
 type fakeImports struct{ *importing }
 
-func (i *importing) imports() importer.Operations { return fakeImports{i} }
-func (*all) imports() importer.Operations {
-	return fakeImports{&importing{phases: []importer.Phase{importer.Finished}}}
+func (i *importing) handlers() []admin.Handler {
+	return append(admin.ImportHandlers(fakeImports{i}), i.backend.handlers()...)
+}
+
+func (*all) imports() []admin.Handler {
+	return admin.ImportHandlers(fakeImports{&importing{phases: []importer.Phase{importer.Finished}}})
 }
 
 func (f fakeImports) Plan(_ context.Context, o importer.Options, _ func(importer.Count)) (*importer.Plan, error) {

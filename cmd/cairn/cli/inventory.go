@@ -43,7 +43,7 @@ func (i *inventoryCmd) Run(ctx context.Context, d Deps) error {
 	q := admin.InventoryQuery{Bucket: i.Bucket, Prefix: i.Prefix, All: i.Versions == "all", Fields: config.Entries(i.Fields), Header: i.Header}
 	fetch := func(w io.Writer) error {
 		to := &countedLines{w: w, to: d.Stderr, now: d.Now, last: d.Now()}
-		rows, err := client.Inventory(ctx, q, to)
+		rows, err := admin.GetInventory.Call(ctx, client, q, to)
 		if to.err != nil {
 			return to.err
 		}

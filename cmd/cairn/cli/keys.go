@@ -14,16 +14,16 @@ import (
 )
 
 type keysCmd struct {
-	List    keysListCmd    `cmd:"" help:"List all encryption keys and the seal key that encrypts them."`
-	Show    keysShowCmd    `cmd:"" help:"Show a key and the buckets that use it."`
-	Create  keysCreateCmd  `cmd:"" help:"Create a key for SSE-KMS, in this store or in a key service."`
-	Rotate  keysRotateCmd  `cmd:"" help:"Rotate a key. Objects are not rewritten."`
-	Disable keysDisableCmd `cmd:"" help:"Disable a key: requests that need it fail."`
-	Enable  keysEnableCmd  `cmd:"" help:"Enable a disabled key."`
-	Delete  keysDeleteCmd  `cmd:"" help:"Schedule the deletion of a key. Everything that it encrypts becomes permanently unreadable."`
-	Keep    keysKeepCmd    `cmd:"" help:"Cancel the deletion of a key."`
-	Export  keysExportCmd  `cmd:"" help:"Export keys to a file that is encrypted with a passphrase."`
-	Import  keysImportCmd  `cmd:"" help:"Import exported keys."`
+	List    keysListCmd    `cmd:"" effect:"reads" help:"List all encryption keys and the seal key that encrypts them."`
+	Show    keysShowCmd    `cmd:"" effect:"reads" help:"Show a key and the buckets that use it."`
+	Create  keysCreateCmd  `cmd:"" effect:"changes" help:"Create a key for SSE-KMS, in this store or in a key service."`
+	Rotate  keysRotateCmd  `cmd:"" effect:"changes" help:"Rotate a key. Objects are not rewritten."`
+	Disable keysDisableCmd `cmd:"" effect:"changes" help:"Disable a key: requests that need it fail."`
+	Enable  keysEnableCmd  `cmd:"" effect:"changes" help:"Enable a disabled key."`
+	Delete  keysDeleteCmd  `cmd:"" effect:"removes" help:"Schedule the deletion of a key. Everything that it encrypts becomes permanently unreadable."`
+	Keep    keysKeepCmd    `cmd:"" effect:"changes" help:"Cancel the deletion of a key."`
+	Export  keysExportCmd  `cmd:"" effect:"reads" help:"Export keys to a file that is encrypted with a passphrase."`
+	Import  keysImportCmd  `cmd:"" effect:"changes" help:"Import exported keys."`
 	Service keysServiceCmd `cmd:"" help:"Manage external key services: Vault, OpenBao, AWS KMS."`
 }
 
@@ -43,7 +43,7 @@ func (l *keysListCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	all, err := client.Keys(ctx)
+	all, err := admin.ListKeys.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}
@@ -101,7 +101,7 @@ func (s *keysShowCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	k, err := client.Key(ctx, s.Key)
+	k, err := admin.GetKey.Call(ctx, client, s.Key)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -162,7 +162,7 @@ func (c *keysCreateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	k, err := client.AddKey(ctx, &admin.KeySpec{Account: c.Account, Alias: c.Alias, Description: c.Description, Service: c.Service, Remote: c.Remote})
+	k, err := admin.CreateKey.Call(ctx, client, &admin.KeySpec{Account: c.Account, Alias: c.Alias, Description: c.Description, Service: c.Service, Remote: c.Remote})
 	if err != nil {
 		return explain(client, err)
 	}
@@ -181,11 +181,11 @@ func (o *oneKey) change(ctx context.Context, d Deps, what string, days int) (adm
 	if err != nil {
 		return admin.KeyChanged{}, err
 	}
-	done, err := client.ChangeKey(ctx, o.Key, what, days)
+	done, err := admin.ChangeKey.Call(ctx, client, admin.KeyChange{Name: o.Key, Change: what, Days: days})
 	if err != nil {
 		err = explain(client, err)
 	}
-	return done, err
+	return *done, err
 }
 
 type keysRotateCmd struct {
@@ -273,8 +273,8 @@ func (c *keysDeleteCmd) Run(ctx context.Context, d Deps) error {
 }
 
 type keysServiceCmd struct {
-	Add    keysServiceAddCmd    `cmd:"" help:"Add a key service, or replace its settings."`
-	Remove keysServiceRemoveCmd `cmd:"" help:"Remove a key service that no key uses."`
+	Add    keysServiceAddCmd    `cmd:"" effect:"changes" help:"Add a key service, or replace its settings."`
+	Remove keysServiceRemoveCmd `cmd:"" effect:"removes" help:"Remove a key service that no key uses."`
 }
 
 type keysServiceAddCmd struct {
@@ -318,7 +318,7 @@ func (a *keysServiceAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.PutKeyService(ctx, spec); err != nil {
+	if err := admin.PutKeyService.Call(ctx, client, spec); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "added key service %s: to use one of its keys, run 'cairn keys create --service %s --remote KEY'\n", a.Name, a.Name)
@@ -337,7 +337,7 @@ func (r *keysServiceRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.RemoveKeyService(ctx, r.Name); err != nil {
+	if err := admin.RemoveKeyService.Call(ctx, client, r.Name); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "removed key service %s\n", r.Name)

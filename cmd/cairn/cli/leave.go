@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/terminal"
 )
@@ -83,13 +84,13 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	var told string
 	switch {
 	case l.Plan:
-		plan, err = client.PlanLeave(ctx, who)
+		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Plan: true})
 		told = "nothing was changed: to start, run the same command without --plan"
 	case l.Lost:
-		err = client.GiveUp(ctx, who)
+		_, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Lost: true})
 		told = fmt.Sprintf("gave up data that existed only on %s; 'cairn status' shows what is left", name)
 	default:
-		plan, err = client.Leave(ctx, who, !l.Stay, l.Force)
+		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Leaving: !l.Stay, Force: l.Force})
 		told = fmt.Sprintf("removing %s; 'cairn status' shows the progress", name)
 		if l.Stay {
 			told = fmt.Sprintf("canceled the removal of %s", name)

@@ -3,13 +3,14 @@ package cli
 import (
 	"context"
 
+	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/storage/terminal"
 )
 
 type lifecycleCmd struct {
-	Status   lifecycleStatusCmd   `cmd:"" help:"Show completed and due lifecycle actions, and delays."`
-	Simulate lifecycleSimulateCmd `cmd:"" help:"Show what lifecycle rules would do to a bucket at a given time, without changing anything."`
+	Status   lifecycleStatusCmd   `cmd:"" effect:"reads" help:"Show completed and due lifecycle actions, and delays."`
+	Simulate lifecycleSimulateCmd `cmd:"" effect:"reads" help:"Show what lifecycle rules would do to a bucket at a given time, without changing anything."`
 }
 
 type lifecycleStatusCmd struct {
@@ -30,7 +31,7 @@ func (s *lifecycleStatusCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	all, err := client.Lifecycle(ctx)
+	all, err := admin.GetLifecycle.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}

@@ -16,8 +16,15 @@ type listing struct {
 	lost, fields []string
 }
 
-func (l *listing) Recover(_ context.Context, lost []string) (status.RecoverPlan, error) {
-	l.lost = lost
+func (l *listing) handlers() []admin.Handler {
+	return append(l.all.handlers(),
+		admin.Recover.Handle(l.Recover),
+		admin.GetInventory.Handle(l.Inventory),
+	)
+}
+
+func (l *listing) Recover(_ context.Context, in admin.RecoverRequest) (status.RecoverPlan, error) {
+	l.lost = in.Lost
 	return status.RecoverPlan{}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/server/admin"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/terminal"
@@ -86,7 +87,7 @@ func (m *mediaCmd) request(ctx context.Context, d Deps, onlyPlan bool) (plan sta
 	if err != nil {
 		return plan, err
 	}
-	if plan, err = client.AssignMedia(ctx, q); err != nil {
+	if plan, err = admin.AssignMedia.Call(ctx, client, q); err != nil {
 		return plan, explain(client, err)
 	}
 	return plan, nil

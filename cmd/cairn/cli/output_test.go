@@ -14,7 +14,6 @@ import (
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
 
@@ -24,118 +23,57 @@ type all struct {
 	member fakeMember
 }
 
-func (a *all) NewToken(ctx context.Context, valid time.Duration) (string, error) {
-	return a.member.NewToken(ctx, valid)
-}
-func (*all) PauseMoves(context.Context, bool) error          { return nil }
-func (*all) FreeAside(context.Context, string, string) error { return nil }
-func (*all) PlanLeave(context.Context, status.RemovalTarget) (status.RemovalPlan, error) {
-	return status.RemovalPlan{}, nil
-}
-func (*all) Leave(context.Context, status.RemovalTarget, bool, bool) (status.RemovalPlan, error) {
-	return status.RemovalPlan{}, nil
-}
-func (*all) SetZone(context.Context, status.ZoneChange) (status.ZonePlan, error) {
-	return status.ZonePlan{}, nil
-}
-func (*all) GiveUp(context.Context, status.RemovalTarget) error { return nil }
-func (*all) Finalize(context.Context) (uint32, error)           { return 2, nil }
-func (*all) RotateAuthority(context.Context) error              { return nil }
-func (*all) SplitRange(context.Context, uint64) (uint64, error) { return 3, nil }
-func (*all) Protect(context.Context, status.ProtectRequest) (status.ProtectPlan, error) {
-	return status.ProtectPlan{}, nil
-}
-func (*all) AssignMedia(context.Context, status.MediaRequest) (status.MediaPlan, error) {
-	return status.MediaPlan{}, nil
-}
-func (*all) LifecycleStatus(context.Context) []status.Lifecycle {
-	return []status.Lifecycle{{Node: "n1"}}
-}
-func (*all) ReplaceDrive(context.Context, string, string, bool) (string, error) { return "done", nil }
-func (*all) PlanReplace(context.Context, string, string) (string, error)        { return "planned", nil }
-func (*all) Usage(_ context.Context, _ string, fn func(*status.BucketUsage) error) (status.UsageTotal, error) {
-	return status.UsageTotal{}, fn(&status.BucketUsage{Bucket: "b"})
-}
-func (*all) Inventory(_ context.Context, _ admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
-	ready()
-	_, err := io.WriteString(w, "b,k\n")
-	return 1, err
-}
-func (*all) Simulate(context.Context, admin.SimulateQuery, func(status.SimulationProgress)) (status.Simulation, error) {
-	return status.Simulation{}, nil
+// respond returns a handler with a fixed response, by default the zero value.
+func respond[Req, Resp any](e admin.Endpoint[Req, Resp], out ...Resp) admin.Handler {
+	out = append(out, *new(Resp))
+	return e.Handle(func(context.Context, Req) (Resp, error) { return out[0], nil })
 }
 
-func (*all) BackupRows(context.Context, *backup.Pos, io.Writer, func()) (backup.Answer, error) {
-	return backup.Answer{}, nil
-}
-func (*all) PlanRecover(context.Context) (status.RecoverPlan, error) {
-	return status.RecoverPlan{}, nil
-}
-func (*all) Recover(context.Context, []string) (status.RecoverPlan, error) {
-	return status.RecoverPlan{}, nil
-}
-func (*all) Explain(context.Context, admin.ExplainQuery) (status.Explanation, error) {
-	return status.Explanation{}, nil
-}
-func (*all) AddUser(context.Context, *admin.UserSpec) (admin.UserKey, error) {
-	return admin.UserKey{}, nil
-}
-func (*all) Users(_ context.Context, fn func(*admin.User) error) error {
-	return fn(&admin.User{Name: "x"})
-}
-func (*all) User(context.Context, string) (*admin.User, error)       { return &admin.User{Name: "x"}, nil }
-func (*all) NewUserPassword(context.Context, string) (string, error) { return "x", nil }
-func (*all) NewUserKey(context.Context, string) (admin.UserKey, error) {
-	return admin.UserKey{}, nil
-}
-func (*all) Sites(context.Context) ([]status.Site, error) { return nil, nil }
-func (*all) PutSite(context.Context, string, *admin.SiteSpec) (status.SiteTest, error) {
-	return status.SiteTest{}, nil
-}
-func (*all) TestSite(context.Context, string, string) (status.SiteTest, error) {
-	return status.SiteTest{}, nil
-}
-func (*all) RemoveSite(context.Context, string) error                          { return nil }
-func (*all) Replication(context.Context, string) ([]status.Replication, error) { return nil, nil }
-func (*all) AddReplication(context.Context, string, string, bool, bool) error  { return nil }
-func (*all) ReplicateDeletes(context.Context, string, bool) error              { return nil }
-func (*all) Resync(context.Context, string, string, bool) ([]string, error) {
-	return []string{"x/b"}, nil
-}
-func (*all) VerifyReplication(_ context.Context, _, _ string, fn func(admin.ComparisonLine)) error {
-	fn(admin.ComparisonLine{Report: &status.ReplicationReport{Differing: 1}})
-	return nil
-}
-func (*all) ReplicationGaps(context.Context, string) ([]status.ReplicationGap, error) {
-	return nil, nil
+func succeed[Req any](c admin.Command[Req]) admin.Handler {
+	return c.Handle(func(context.Context, Req) error { return nil })
 }
 
-func (*all) PlanReplication(context.Context, string, string) (status.MergePlan, error) {
-	return status.MergePlan{}, nil
+func (a *all) handlers() []admin.Handler {
+	backups := admin.KeyBackupHandlers(func(context.Context, []string) ([]byte, error) { return []byte("{}"), nil },
+		func(context.Context, []byte) (*admin.KeysImported, error) { return &admin.KeysImported{}, nil })
+	return slices.Concat(a.member.handlers(), a.sending.handlers(), a.imports(), backups, []admin.Handler{
+		succeed(admin.PauseMoves), succeed(admin.FreeAside), succeed(admin.RotateCA), succeed(admin.RemoveSite),
+		succeed(admin.AddReplication), succeed(admin.ReplicateDeletes), succeed(admin.EnableUser), succeed(admin.DisableUser),
+		succeed(admin.RemoveUser), succeed(admin.PutKeyService), succeed(admin.RemoveKeyService), succeed(admin.EnableAudit),
+		succeed(admin.DisableAudit), succeed(admin.ConfigureAlarms), succeed(admin.AcknowledgeAlarm), succeed(admin.SilenceAlarm),
+		respond(admin.RemoveNodes), respond(admin.RemoveDrive), respond(admin.SetNodeZone), respond(admin.SetDriveZone),
+		respond(admin.Finalize), respond(admin.Protect), respond(admin.AssignMedia), respond(admin.ReplaceDrive),
+		respond(admin.Recover), respond(admin.ExplainAccess), respond(admin.AddUser), respond(admin.GetUser),
+		respond(admin.ResetUserPassword), respond(admin.CreateUserKey), respond(admin.ListSites), respond(admin.PutSite),
+		respond(admin.TestSite), respond(admin.GetReplication), respond(admin.GetReplicationGaps), respond(admin.PlanReplication),
+		respond(admin.GetHomes), respond(admin.EncryptBuckets), respond(admin.GetEncryption), respond(admin.ListKeys),
+		respond(admin.GetKey), respond(admin.CreateKey), respond(admin.GetAudit), respond(admin.Relink),
+		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms),
+		respond(admin.Failover), respond(admin.Mirror),
+		respond(admin.SplitRange, admin.SplitResponse{Group: 3}),
+		respond(admin.GetLifecycle, []status.Lifecycle{{Node: "n1"}}),
+		respond(admin.Resync, admin.ResyncResponse{Destinations: []string{"x/b"}}),
+		respond(admin.ChangeKey, &admin.KeyChanged{DeleteAt: &time.Time{}}),
+		respond(admin.FindRecords, admin.AuditResponse{Records: []status.AuditRecord{{}}}),
+		admin.GetUsage.Handle(func(_ context.Context, _ string, send func(*status.BucketUsage) error) (status.UsageTotal, error) {
+			return status.UsageTotal{}, send(&status.BucketUsage{Bucket: "b"})
+		}),
+		admin.GetInventory.Handle(func(_ context.Context, _ admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
+			ready()
+			_, err := io.WriteString(w, "b,k\n")
+			return 1, err
+		}),
+		admin.SimulateLifecycle.Handle(func(context.Context, admin.SimulateQuery, func(status.SimulationProgress)) (status.Simulation, error) {
+			return status.Simulation{}, nil
+		}),
+		admin.ListUsers.Handle(func(_ context.Context, _ admin.None, send func(*admin.User) error) error {
+			return send(&admin.User{Name: "x"})
+		}),
+		admin.VerifyReplication.Handle(func(_ context.Context, _ admin.SiteQuery, send func(admin.ComparisonLine) error) error {
+			return send(admin.ComparisonLine{Report: &status.ReplicationReport{}})
+		}),
+	})
 }
-
-func (*all) Homes(context.Context, string) (status.Homes, error) { return status.Homes{}, nil }
-func (*all) Failover(context.Context, status.Failover) (status.FailoverPlan, error) {
-	return status.FailoverPlan{}, nil
-}
-func (*all) EncryptAll(context.Context, string, bool) (int, error)   { return 1, nil }
-func (*all) Encrypting(context.Context) []status.Encrypting          { return nil }
-func (*all) SetUserKeys(context.Context, string, string, bool) error { return nil }
-func (*all) RemoveUser(context.Context, string, string) error        { return nil }
-func (*all) Keys(context.Context) (*admin.KeyList, error)            { return &admin.KeyList{}, nil }
-func (*all) Key(context.Context, string) (*admin.KeyState, error)    { return &admin.KeyState{}, nil }
-func (*all) AddKey(context.Context, *admin.KeySpec) (*admin.KeyState, error) {
-	return &admin.KeyState{}, nil
-}
-func (*all) ChangeKey(context.Context, string, string, int) (*admin.KeyChanged, error) {
-	return &admin.KeyChanged{DeleteAt: &time.Time{}}, nil
-}
-func (*all) ExportKeys(context.Context, []string) ([]byte, error) { return []byte("{}"), nil }
-func (*all) ImportKeys(context.Context, []byte) (*admin.KeysImported, error) {
-	return &admin.KeysImported{There: []string{"x"}}, nil
-}
-func (*all) PutKeyService(context.Context, *admin.KeyServiceSpec) error { return nil }
-func (*all) RemoveKeyService(context.Context, string) error             { return nil }
 
 // savedIn is a file of keys whose passphrase is $PASSPHRASE.
 func savedIn(t *testing.T) string {
@@ -151,18 +89,6 @@ func savedIn(t *testing.T) string {
 	}
 	return path
 }
-func (*all) AuditStatus(context.Context) (status.Audit, error) { return status.Audit{}, nil }
-func (*all) SetTrail(context.Context, status.Trail) error      { return nil }
-func (*all) EndTrail(context.Context) error                    { return nil }
-func (*all) FindRecords(context.Context, *status.AuditQuery) (admin.AuditAnswer, error) {
-	return admin.AuditAnswer{Records: []status.AuditRecord{{ID: "x", Record: []byte("{}")}}}, nil
-}
-func (*all) Relink(context.Context) (status.RelinkResult, error)       { return status.RelinkResult{}, nil }
-func (*all) ReleaseUnnamed(context.Context) (bool, error)              { return true, nil }
-func (*all) Alarms(context.Context) (status.Alarms, error)             { return status.Alarms{}, nil }
-func (*all) ConfigureAlarms(context.Context, status.Alarms) error      { return nil }
-func (*all) AcknowledgeAlarm(context.Context, string, string) error    { return nil }
-func (*all) SilenceAlarm(context.Context, string, time.Duration) error { return nil }
 
 // TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if
 // a verification found problems.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
@@ -34,7 +35,7 @@ func setPaused(ctx context.Context, d Deps, f *adminFlags, paused bool, told str
 	if err != nil {
 		return err
 	}
-	if err := client.PauseMoves(ctx, paused); err != nil {
+	if err := admin.PauseMoves.Call(ctx, client, paused); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintln(d.Stdout, told)

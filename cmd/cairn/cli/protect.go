@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/server/admin"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage/terminal"
@@ -98,7 +99,7 @@ func (p *protectCmd) request(ctx context.Context, d Deps, q status.ProtectReques
 	if err != nil {
 		return status.ProtectPlan{}, err
 	}
-	plan, err := client.Protect(ctx, q)
+	plan, err := admin.Protect.Call(ctx, client, q)
 	if err != nil {
 		return plan, explain(client, err)
 	}

@@ -50,11 +50,11 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	case err != nil:
 		return err
 	default:
-		if planned {
-			plan, err = client.PlanRecover(ctx)
-		} else {
-			plan, err = client.Recover(ctx, r.Lost)
+		request := admin.RecoverRequest{Plan: planned}
+		if !planned {
+			request.Lost = r.Lost
 		}
+		plan, err = admin.Recover.Call(ctx, client, request)
 		if errors.Is(err, syscall.ECONNREFUSED) {
 			terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 			plan, err = d.RecoverOffline(ctx, cfg, r.Lost, planned)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
@@ -23,7 +24,7 @@ func (r *salvageRelinkCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	found, err := client.Relink(ctx)
+	found, err := admin.Relink.Call(ctx, client, admin.None{})
 	if err != nil {
 		return explain(client, err)
 	}

@@ -14,15 +14,15 @@ import (
 )
 
 type replicationCmd struct {
-	Add     replicationAddCmd     `cmd:"" help:"Replicate everything in a bucket to a site."`
-	Status  replicationStatusCmd  `cmd:"" help:"Show the lag of each destination, and what fails."`
-	Verify  replicationVerifyCmd  `cmd:"" help:"Compare buckets with their destinations."`
-	Resync  replicationResyncCmd  `cmd:"" help:"Send all versions that a bucket's destinations lack."`
-	Deletes replicationDeletesCmd `cmd:"" help:"Turn the replication of deletes of versions on or off."`
+	Add     replicationAddCmd     `cmd:"" effect:"changes" help:"Replicate everything in a bucket to a site."`
+	Status  replicationStatusCmd  `cmd:"" effect:"reads" help:"Show the lag of each destination, and what fails."`
+	Verify  replicationVerifyCmd  `cmd:"" effect:"changes" help:"Compare buckets with their destinations."`
+	Resync  replicationResyncCmd  `cmd:"" effect:"changes" help:"Send all versions that a bucket's destinations lack."`
+	Deletes replicationDeletesCmd `cmd:"" effect:"changes" help:"Turn the replication of deletes of versions on or off."`
 
-	Home     homeCmd     `cmd:"" help:"Show or choose the only site that accepts a bucket's writes."`
-	Mirror   mirrorCmd   `cmd:"" help:"Replicate the whole store: users, permissions and all buckets."`
-	Failover failoverCmd `cmd:"" help:"Move a bucket's home, or the whole store, to another site."`
+	Home     homeCmd     `cmd:"" effect:"removes" help:"Show or choose the only site that accepts a bucket's writes."`
+	Mirror   mirrorCmd   `cmd:"" effect:"removes" help:"Replicate the whole store: users, permissions and all buckets."`
+	Failover failoverCmd `cmd:"" effect:"removes" help:"Move a bucket's home, or the whole store, to another site."`
 }
 
 type replicationAddCmd struct {
@@ -47,7 +47,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	}
 	plan, err := client.PlanReplication(ctx, a.Bucket, a.To)
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	switch plan.Print(d.Stdout); {
 	case a.Plan && plan.Lost+plan.Changed+plan.Updated+plan.Same == 0 && len(plan.Unknown) == 0:
@@ -58,8 +58,8 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	case plan.Lost > 0 && !a.Loss:
 		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
 	}
-	if err := client.AddReplication(ctx, a.Bucket, a.To, a.Deletes, a.Loss); err != nil {
-		return explainEvents(client, err)
+	if err := admin.AddReplication.Call(ctx, client, admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss}); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
 		"This rule leaves out objects with SSE-KMS. They need a rule that names a key at the destination (docs/replication.md).\n", a.Bucket, a.To)
@@ -124,7 +124,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 func (s *replicationStatusCmd) gaps(ctx context.Context, client *admin.Client) ([]status.ReplicationGap, error) {
 	gaps, err := client.ReplicationGaps(ctx, s.Bucket) // the server limits the time for other sites
 	if err != nil {
-		return nil, explainEvents(client, err)
+		return nil, explain(client, err)
 	}
 	return gaps, nil
 }
@@ -154,9 +154,9 @@ func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *
 func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) ([]status.Replication, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	all, err := client.Replication(ctx, s.Bucket)
+	all, err := admin.GetReplication.Call(ctx, client, s.Bucket)
 	if err != nil {
-		return nil, explainEvents(client, err)
+		return nil, explain(client, err)
 	}
 	return all, nil
 }
@@ -227,17 +227,18 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	reports, shown := []*status.ReplicationReport{}, time.Now()
-	err = client.VerifyReplication(ctx, v.Bucket, v.Site, func(l *admin.ComparisonLine) {
+	err = admin.VerifyReplication.Call(ctx, client, admin.SiteQuery{Bucket: v.Bucket, Site: v.Site}, func(l admin.ComparisonLine) error {
 		if p := l.Progress; p != nil && time.Since(shown) >= progressEvery {
 			shown = time.Now()
 			terminal.Fprintf(d.Stderr, "comparing %s with %s/%s: %d versions, %s, %d differences\n", p.Bucket, p.Site, p.RemoteBucket, p.Compared, status.Bytes(int64(p.Bytes)), p.Differing)
 		}
 		if l.Report == nil {
-			return
+			return nil
 		}
 		if reports = append(reports, l.Report); !v.JSON {
 			l.Report.Print(d.Stdout)
 		}
+		return nil
 	})
 	if v.JSON && (err == nil || len(reports) > 0) {
 		if err := printJSON(d.Stdout, reports); err != nil {
@@ -245,7 +246,7 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 		}
 	}
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if slices.ContainsFunc(reports, func(r *status.ReplicationReport) bool { return !r.Equal }) {
 		return &codedError{code: ExitProblems}
@@ -273,9 +274,9 @@ func (r *replicationResyncCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	started, err := client.Resync(ctx, r.Bucket, r.Site, r.Deletes)
+	started, err := admin.Resync.Call(ctx, client, admin.ResyncRequest{Bucket: r.Bucket, Site: r.Site, Deletes: r.Deletes})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	for _, to := range started.Destinations {
 		terminal.Fprintf(d.Stdout, "resynchronizing %s to %s: 'cairn replication status %[1]s --wait' waits for the end\n", r.Bucket, to)
@@ -300,8 +301,8 @@ func (r *replicationDeletesCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.ReplicateDeletes(ctx, r.Bucket, r.State == "on"); err != nil {
-		return explainEvents(client, err)
+	if err := admin.ReplicateDeletes.Call(ctx, client, admin.DeletesRequest{Bucket: r.Bucket, On: r.State == "on"}); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replication of deletes of versions is %s for %s\n", r.State, r.Bucket)
 	return err

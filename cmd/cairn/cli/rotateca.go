@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+
+	"cairn/server/admin"
 )
 
 type rotateCACmd struct {
@@ -20,7 +22,7 @@ func (r *rotateCACmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.RotateCA(ctx); err != nil {
+	if err := admin.RotateCA.Call(ctx, client, admin.None{}); err != nil {
 		return explain(client, err)
 	}
 	_, err = fmt.Fprintln(d.Stdout, "the cluster has a new certificate authority, and the nodes are switching to it; 'cairn status' shows the progress")

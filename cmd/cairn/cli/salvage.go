@@ -33,10 +33,10 @@ import (
 )
 
 type salvageCmd struct {
-	List    salvageListCmd    `cmd:"" help:"List the objects on drives, without metadata."`
-	Get     salvageGetCmd     `cmd:"" help:"Copy objects from drives to a directory."`
-	Relink  salvageRelinkCmd  `cmd:"" help:"After a restore: search the drives for the data of objects again."`
-	Release salvageReleaseCmd `cmd:"" help:"After a restore: delete data that belongs to no object."`
+	List    salvageListCmd    `cmd:"" effect:"reads" help:"List the objects on drives, without metadata."`
+	Get     salvageGetCmd     `cmd:"" effect:"reads" help:"Copy objects from drives to a directory."`
+	Relink  salvageRelinkCmd  `cmd:"" effect:"changes" help:"After a restore: search the drives for the data of objects again."`
+	Release salvageReleaseCmd `cmd:"" effect:"removes" help:"After a restore: delete data that belongs to no object."`
 }
 
 // salvageFlags specify the objects to search for, and where.
@@ -414,9 +414,9 @@ func (r *salvageReleaseCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	release := client.ReleaseUnnamed
-	if r.Force {
-		release = client.ForceReleaseUnnamed
+	release := func(ctx context.Context) (bool, error) {
+		out, err := admin.ReleaseUnnamed.Call(ctx, client, r.Force)
+		return out.Released, err
 	}
 	released, err := release(ctx)
 	for end, told := d.Now().Add(releaseWait), false; isUnavailable(err) && d.Now().Before(end); released, err = release(ctx) {

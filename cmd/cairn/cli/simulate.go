@@ -57,7 +57,7 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	last := d.Now()
-	report, err := client.Simulate(ctx, q, func(p status.SimulationProgress) {
+	report, err := admin.SimulateLifecycle.Call(ctx, client, q, func(p status.SimulationProgress) {
 		if t := d.Now(); t.Sub(last) >= progressEvery {
 			last = t
 			terminal.Fprintf(d.Stderr, "simulate: %d rows\n", p.Rows)

@@ -16,10 +16,10 @@ import (
 )
 
 type siteCmd struct {
-	Add    siteAddCmd    `cmd:"" help:"Test and register another store as a site."`
-	List   siteListCmd   `cmd:"" help:"Show the registered sites."`
-	Test   siteTestCmd   `cmd:"" help:"Test the connection, credentials and clock of a site."`
-	Remove siteRemoveCmd `cmd:"" help:"Remove a site that no replication rule names."`
+	Add    siteAddCmd    `cmd:"" effect:"removes" help:"Test and register another store as a site."`
+	List   siteListCmd   `cmd:"" effect:"reads" help:"Show the registered sites."`
+	Test   siteTestCmd   `cmd:"" effect:"changes" help:"Test the connection, credentials and clock of a site."`
+	Remove siteRemoveCmd `cmd:"" effect:"removes" help:"Remove a site that no replication rule names."`
 }
 
 type siteAddCmd struct {
@@ -66,9 +66,9 @@ func (a *siteAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	test, err := client.PutSite(ctx, a.Name, spec)
+	test, err := admin.PutSite.Call(ctx, client, admin.PutSiteRequest{Name: a.Name, Spec: spec})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if a.JSON {
 		return printJSON(d.Stdout, test)
@@ -135,9 +135,9 @@ func (l *siteListCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	all, err := client.Sites(ctx)
+	all, err := admin.ListSites.Call(ctx, client, admin.None{})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if l.JSON {
 		return printJSON(d.Stdout, all)
@@ -164,9 +164,9 @@ func (t *siteTestCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	test, err := client.TestSite(ctx, t.Name, t.Bucket)
+	test, err := admin.TestSite.Call(ctx, client, admin.SiteQuery{Site: t.Name, Bucket: t.Bucket})
 	if err != nil {
-		return explainEvents(client, err)
+		return explain(client, err)
 	}
 	if t.JSON {
 		return printJSON(d.Stdout, test)
@@ -191,8 +191,8 @@ func (r *siteRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.RemoveSite(ctx, r.Name); err != nil {
-		return explainEvents(client, err)
+	if err := admin.RemoveSite.Call(ctx, client, r.Name); err != nil {
+		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "removed site %s\n", r.Name)
 	return err

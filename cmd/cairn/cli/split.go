@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"cairn/server/admin"
 	"cairn/storage/terminal"
 )
 
@@ -26,10 +27,10 @@ func (s *splitCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	child, err := client.Split(ctx, s.Group)
+	out, err := admin.SplitRange.Call(ctx, client, s.Group)
 	if err != nil {
 		return explain(client, err)
 	}
-	_, err = terminal.Fprintf(d.Stdout, "the upper half is now group %d\n", child)
+	_, err = terminal.Fprintf(d.Stdout, "the upper half is now group %d\n", out.Group)
 	return err
 }

@@ -34,7 +34,7 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	st, err := client.Status(ctx)
+	st, err := admin.GetStatus.Call(ctx, client, 0)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -57,7 +57,9 @@ func explain(c *admin.Client, err error) error {
 	if isRefused && refused.Status == http.StatusUnauthorized {
 		return credentialsRejected(c.Base, c.KeysFrom)
 	}
-	if _, wrongAddress := errors.AsType[*admin.AddressError](err); isRefused || wrongAddress {
+	_, inStream := errors.AsType[*admin.StreamError](err)
+	_, inOutput := errors.AsType[*outputError](err)
+	if _, wrongAddress := errors.AsType[*admin.AddressError](err); isRefused || wrongAddress || inStream || inOutput {
 		return err
 	}
 	return fmt.Errorf("cannot reach the server at %s: %w; check that it is running, and that this is its --admin-listen", c.Base, err)

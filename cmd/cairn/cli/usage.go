@@ -29,14 +29,16 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if u.JSON {
 		enc := terminal.NewEncoder(d.Stdout)
-		total, err := client.Usage(ctx, u.Bucket, func(b *status.BucketUsage) error { return enc.Encode(admin.UsageLine{Bucket: b}) })
+		total, err := admin.GetUsage.Call(ctx, client, u.Bucket, func(b *status.BucketUsage) error {
+			return enc.Encode(map[string]any{"bucket": b})
+		})
 		if err != nil {
 			return explain(client, err)
 		}
-		return enc.Encode(admin.UsageLine{Total: &total})
+		return enc.Encode(map[string]any{"total": &total})
 	}
 	begun := false
-	total, err := client.Usage(ctx, u.Bucket, func(b *status.BucketUsage) error {
+	total, err := admin.GetUsage.Call(ctx, client, u.Bucket, func(b *status.BucketUsage) error {
 		if !begun {
 			begun = true
 			status.UsageHeader(d.Stdout)

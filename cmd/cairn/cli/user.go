@@ -17,14 +17,14 @@ import (
 )
 
 type userCmd struct {
-	Add      userAddCmd      `cmd:"" help:"Create a user with an access key for one bucket."`
-	List     userListCmd     `cmd:"" help:"List all users and their keys."`
-	Show     userShowCmd     `cmd:"" help:"Show a user's keys, groups and policies."`
-	Rotate   userRotateCmd   `cmd:"" help:"Create a second key for a user. The old key works until you remove it."`
-	Password userPasswordCmd `cmd:"" help:"Create a password for a user, to sign in to the console."`
-	Disable  userDisableCmd  `cmd:"" help:"Disable a user, or one of its keys."`
-	Enable   userEnableCmd   `cmd:"" help:"Enable a user, or one of its keys."`
-	Remove   userRemoveCmd   `cmd:"" help:"Remove a user, or one of its keys."`
+	Add      userAddCmd      `cmd:"" effect:"changes" help:"Create a user with an access key for one bucket."`
+	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys."`
+	Show     userShowCmd     `cmd:"" effect:"reads" help:"Show a user's keys, groups and policies."`
+	Rotate   userRotateCmd   `cmd:"" effect:"changes" help:"Create a second key for a user. The old key works until you remove it."`
+	Password userPasswordCmd `cmd:"" effect:"changes" help:"Create a password for a user, to sign in to the console."`
+	Disable  userDisableCmd  `cmd:"" effect:"changes" help:"Disable a user, or one of its keys."`
+	Enable   userEnableCmd   `cmd:"" effect:"changes" help:"Enable a user, or one of its keys."`
+	Remove   userRemoveCmd   `cmd:"" effect:"removes" help:"Remove a user, or one of its keys."`
 }
 
 // Help is shown under the usage line.
@@ -68,7 +68,7 @@ func (a *userAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	k, err := client.AddUser(ctx, spec)
+	k, err := admin.AddUser.Call(ctx, client, spec)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -131,7 +131,7 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	enc, begun := terminal.NewEncoder(d.Stdout), false
-	err = client.Users(ctx, func(u *admin.User) error {
+	err = admin.ListUsers.Call(ctx, client, admin.None{}, func(u *admin.User) error {
 		if l.JSON {
 			return enc.Encode(u)
 		}
@@ -188,7 +188,7 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	u, err := client.User(ctx, s.Name)
+	u, err := admin.GetUser.Call(ctx, client, s.Name)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -206,7 +206,7 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 		terminal.Fprintf(d.Stdout, "password  set, for the console\n")
 	}
 	for _, k := range u.Keys {
-		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, credentialState(&u, k.Enabled), used(&k))
+		terminal.Fprintf(d.Stdout, "key       %s  %s, last used: %s\n", k.AccessKey, credentialState(u, k.Enabled), used(&k))
 		if !k.Expires.IsZero() {
 			terminal.Fprintf(d.Stdout, "          valid until %s\n", k.Expires.UTC().Format(time.RFC3339))
 		}
@@ -249,7 +249,7 @@ func (r *userRotateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	k, err := client.NewUserKey(ctx, r.Name)
+	k, err := admin.CreateUserKey.Call(ctx, client, r.Name)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -273,7 +273,7 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	p, err := client.NewUserPassword(ctx, c.Name)
+	p, err := admin.ResetUserPassword.Call(ctx, client, c.Name)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -281,7 +281,7 @@ func (c *userPasswordCmd) Run(ctx context.Context, d Deps) error {
 		return printJSON(d.Stdout, p)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "user      %s\npassword  %s\n\nIt is valid for one sign-in, where the user must choose a new password. It is not shown again.\n", p.User, p.Password)
-	if u, unknown := client.User(ctx, c.Name); unknown == nil && u.Disabled {
+	if u, unknown := admin.GetUser.Call(ctx, client, c.Name); unknown == nil && u.Disabled {
 		terminal.Fprintf(d.Stdout, "The user is disabled, so the password works only after 'cairn user enable %s'.\n", u.Name)
 	}
 	return err
@@ -327,13 +327,17 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	if err != nil {
 		return err
 	}
-	before, _ := client.User(ctx, f.Name) // only for printEffects
-	if err := client.SetUserKeys(ctx, f.Name, f.Key, enabled); err != nil {
+	before, _ := admin.GetUser.Call(ctx, client, f.Name) // only for printEffects
+	change := admin.DisableUser
+	if enabled {
+		change = admin.EnableUser
+	}
+	if err := change.Call(ctx, client, admin.UserSelector{Name: f.Name, AccessKey: f.Key}); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
-	if u, unknown := client.User(ctx, f.Name); unknown == nil { // the caller may lack the permission
-		f.printEffects(d, &u, enabled, before.Disabled)
+	if u, unknown := admin.GetUser.Call(ctx, client, f.Name); unknown == nil { // the caller may lack the permission
+		f.printEffects(d, u, enabled, before.Disabled)
 	}
 	return err
 }
@@ -381,7 +385,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := client.RemoveUser(ctx, c.Which.Name, c.Which.Key); err != nil {
+	if err := admin.RemoveUser.Call(ctx, client, admin.UserSelector{Name: c.Which.Name, AccessKey: c.Which.Key}); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "removed %s\n", c.Which.what())

@@ -18,6 +18,19 @@ type keeper struct {
 	asked []string
 }
 
+func (k *keeper) handlers() []admin.Handler {
+	return append(k.backend.handlers(),
+		admin.AddUser.Handle(k.AddUser),
+		admin.ListUsers.Handle(k.Users),
+		admin.GetUser.Handle(k.User),
+		admin.CreateUserKey.Handle(k.NewUserKey),
+		admin.ResetUserPassword.Handle(k.NewUserPassword),
+		admin.EnableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return k.SetUserKeys(ctx, in, true) }),
+		admin.DisableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return k.SetUserKeys(ctx, in, false) }),
+		admin.RemoveUser.Handle(k.RemoveUser),
+	)
+}
+
 func (k *keeper) note(what ...string) { k.asked = append(k.asked, strings.Join(what, " ")) }
 
 func (k *keeper) key() admin.UserKey {
@@ -35,7 +48,7 @@ func (k *keeper) AddUser(_ context.Context, u *admin.UserSpec) (admin.UserKey, e
 	return out, err
 }
 
-func (k *keeper) Users(_ context.Context, fn func(*admin.User) error) error {
+func (k *keeper) Users(_ context.Context, _ admin.None, fn func(*admin.User) error) error {
 	u, err := k.User(context.Background(), "backup")
 	if err != nil {
 		return err
@@ -57,21 +70,21 @@ func (k *keeper) NewUserKey(_ context.Context, name string) (admin.UserKey, erro
 	return k.key(), nil
 }
 
-func (k *keeper) NewUserPassword(_ context.Context, name string) (string, error) {
+func (k *keeper) NewUserPassword(_ context.Context, name string) (admin.UserPassword, error) {
 	k.note("password", name)
-	return "Abcd-1234", nil
+	return admin.UserPassword{User: name, Password: "Abcd-1234"}, nil
 }
 
-func (k *keeper) SetUserKeys(_ context.Context, name, key string, enabled bool) error {
-	k.note("set", name, key, map[bool]string{true: "on", false: "off"}[enabled])
+func (k *keeper) SetUserKeys(_ context.Context, in admin.UserSelector, enabled bool) error {
+	k.note("set", in.Name, in.AccessKey, map[bool]string{true: "on", false: "off"}[enabled])
 	return nil
 }
 
-func (k *keeper) RemoveUser(_ context.Context, name, key string) error {
-	if name == "a/b" {
-		return errs.New(errs.InvalidState, "", name, "no")
+func (k *keeper) RemoveUser(_ context.Context, in admin.UserSelector) error {
+	if in.Name == "a/b" {
+		return errs.New(errs.InvalidState, "", in.Name, "no")
 	}
-	k.note("remove", name, key)
+	k.note("remove", in.Name, in.AccessKey)
 	return nil
 }
 
@@ -134,6 +147,12 @@ func TestUser(t *testing.T) {
 
 // suspendedKeeper has a service account whose parent is disabled.
 type suspendedKeeper struct{ keeper }
+
+func (s *suspendedKeeper) handlers() []admin.Handler {
+	return append(s.keeper.handlers(),
+		admin.GetUser.Handle(s.User),
+	)
+}
 
 func (*suspendedKeeper) User(_ context.Context, name string) (*admin.User, error) {
 	return &admin.User{Name: name, Parent: "ann", Suspended: true}, nil

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/storage/terminal"
@@ -70,11 +71,7 @@ func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (sta
 	if err != nil {
 		return status.Report{}, err
 	}
-	verify := client.Verify
-	if v.Repair {
-		verify = client.VerifyAndMend
-	}
-	report, err := verify(ctx, progress)
+	report, err := admin.Verify.Call(ctx, client, v.Repair, progress)
 	if errors.Is(err, syscall.ECONNREFUSED) && !v.Repair {
 		terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 		return d.VerifyOffline(ctx, *cfg, progress)

@@ -14,7 +14,7 @@ func TestPoliciesKnowTheActionsOfCairn(t *testing.T) {
 	}
 	for _, r := range server.Routes() {
 		if strings.HasPrefix(r.Action, "cairn:") && warns(r.Action) {
-			t.Errorf("%s counts as misspelled: add it to s3api/policy/names.go", r.Action)
+			t.Errorf("%s counts as misspelled: generate the references, or add it to s3api/policy/names.go", r.Action)
 		}
 	}
 	if !warns("cairn:CreateShareLinks") {

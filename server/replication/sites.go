@@ -1,4 +1,4 @@
-package server
+package replication
 
 import (
 	"cmp"
@@ -15,8 +15,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// Sites implements admin.Backend.
-func (s *Server) Sites(ctx context.Context) ([]status.Site, error) {
+func (s *service) listSites(ctx context.Context, _ admin.None) ([]status.Site, error) {
 	all, err := s.core.Sites.List(ctx)
 	out := make([]status.Site, len(all))
 	for i := range all {
@@ -32,8 +31,8 @@ func shownSite(s *site.Site) status.Site {
 	}
 }
 
-// PutSite implements admin.Backend.
-func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec) (status.SiteTest, error) {
+func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.SiteTest, error) {
+	name, spec := in.Name, in.Spec
 	at := site.Site{
 		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
 		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
@@ -55,10 +54,10 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 	if old >= 0 && !spec.Replace {
 		return status.SiteTest{}, errs.New(errs.InvalidState, "site", name, "the site exists: add --replace to change it")
 	}
-	test, err := s.testSite(ctx, &at, spec.Bucket)
+	test, err := s.connect(ctx, &at, spec.Bucket)
 	if err != nil && old >= 0 && at.CA == "" && all[old].CA != "" && all[old].Endpoint == at.Endpoint { // new keys for the same site
 		at.CA = all[old].CA
-		test, err = s.testSite(ctx, &at, spec.Bucket)
+		test, err = s.connect(ctx, &at, spec.Bucket)
 		test.Notes = append(test.Notes, "The site keeps the certificate authority with which it was registered")
 	}
 	if err != nil {
@@ -81,7 +80,7 @@ func (s *Server) PutSite(ctx context.Context, name string, spec *admin.SiteSpec)
 }
 
 // moveSite gives a site of kind s3 another endpoint.
-func (s *Server) moveSite(ctx context.Context, at site.Site) error {
+func (s *service) moveSite(ctx context.Context, at site.Site) error {
 	rules, err := s.rulesTo(ctx, at.Name)
 	if err != nil {
 		return err
@@ -101,19 +100,18 @@ func (s *Server) moveSite(ctx context.Context, at site.Site) error {
 	return nil
 }
 
-// TestSite implements admin.Backend.
-func (s *Server) TestSite(ctx context.Context, name, bucket string) (status.SiteTest, error) {
-	was, err := s.core.Sites.Get(ctx, name)
+func (s *service) testSite(ctx context.Context, in admin.SiteQuery) (status.SiteTest, error) {
+	was, err := s.core.Sites.Get(ctx, in.Site)
 	if err != nil {
 		return status.SiteTest{}, err
 	}
 	at := was
-	test, err := s.testSite(ctx, &at, bucket)
+	test, err := s.connect(ctx, &at, in.Bucket)
 	switch {
 	case err != nil:
 		return test, err
 	case at.Region != was.Region:
-		return test, errs.Newf(errs.InvalidRequest, "site", name, "the site is now in region %s, not %s: register it again with --replace", at.Region, was.Region)
+		return test, errs.Newf(errs.InvalidRequest, "site", in.Site, "the site is now in region %s, not %s: register it again with --replace", at.Region, was.Region)
 	case at.Store != was.Store:
 		test.Notes = append(test.Notes, fmt.Sprintf("The endpoint led to store %s when the site was registered, and now leads to another one. Replication continues, and sends it all versions that it lacks. "+
 			"If that is intended, register the site again with --replace", was.Store))
@@ -123,8 +121,8 @@ func (s *Server) TestSite(ctx context.Context, name, bucket string) (status.Site
 	return test, nil
 }
 
-// testSite tests a site, and sets its region, its store and the features that it rejects.
-func (s *Server) testSite(ctx context.Context, at *site.Site, bucket string) (status.SiteTest, error) {
+// connect tests a site, and sets its region, its store and the features that it rejects.
+func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (status.SiteTest, error) {
 	if at.Kind == site.S3 && bucket == "" {
 		rules, err := s.rulesTo(ctx, at.Name)
 		if err != nil {
@@ -153,7 +151,7 @@ func (s *Server) testSite(ctx context.Context, at *site.Site, bucket string) (st
 }
 
 // probe returns the features that a site of kind s3 rejects.
-func (s *Server) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
+func (s *service) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
 	link, err := s.core.Sites.TemporaryLink(at)
 	if err != nil {
 		return nil, err
@@ -182,13 +180,12 @@ func printable(text string) string {
 }
 
 // rulesTo returns the destinations at a site, including those whose rules are disabled.
-func (s *Server) rulesTo(ctx context.Context, name string) ([]status.Replication, error) {
+func (s *service) rulesTo(ctx context.Context, name string) ([]status.Replication, error) {
 	all, err := s.core.Replication.Status(ctx, "")
 	return slices.DeleteFunc(all, func(r status.Replication) bool { return r.Site != name }), err
 }
 
-// RemoveSite implements admin.Backend.
-func (s *Server) RemoveSite(ctx context.Context, name string) error {
+func (s *service) removeSite(ctx context.Context, name string) error {
 	rules, err := s.rulesTo(ctx, name)
 	if err != nil {
 		return err

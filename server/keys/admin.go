@@ -1,4 +1,6 @@
-package server
+// Package keys implements the operations of the admin API for encryption keys. Its subdirectories contain the parts
+// that a node runs.
+package keys
 
 import (
 	"context"
@@ -12,10 +14,37 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 )
+
+type service struct {
+	core *core.Core
+	cfg  *config.Config
+	env  core.Env
+}
+
+// AdminHandlers serves the operations of the admin API for keys and encryption.
+func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env) []admin.Handler {
+	s := &service{c, cfg, env}
+	return append([]admin.Handler{
+		admin.ListKeys.Handle(s.listKeys),
+		admin.CreateKey.Handle(s.createKey),
+		admin.GetKey.Handle(s.getKey),
+		admin.ChangeKey.Handle(s.changeKey),
+		admin.PutKeyService.Handle(s.putKeyService),
+		admin.RemoveKeyService.Handle(c.Keys.RemoveService),
+		admin.GetEncryption.Handle(func(ctx context.Context, _ admin.None) ([]status.Encrypting, error) {
+			return append([]status.Encrypting{}, c.Encrypting(ctx)...), nil // never null
+		}),
+		admin.EncryptBuckets.Handle(func(ctx context.Context, in admin.EncryptRequest) (admin.EncryptResponse, error) {
+			n, err := c.EncryptAll(ctx, in.Bucket, in.Off)
+			return admin.EncryptResponse{Buckets: n}, err
+		}),
+	}, admin.KeyBackupHandlers(s.exportKeys, s.importKeys)...)
+}
 
 // keysShownMax limits the number of listed keys.
 const keysShownMax = 100_000
@@ -24,7 +53,7 @@ const keysShownMax = 100_000
 const storeKey = "store"
 
 // findKey returns a key by the name that operators use. An alias belongs to the root account.
-func (s *Server) findKey(ctx context.Context, name string) (*kms.Key, error) {
+func (s *service) findKey(ctx context.Context, name string) (*kms.Key, error) {
 	number := ""
 	if strings.HasPrefix(name, "alias/") {
 		number = policy.AccountNumber(config.AccountID(config.RootName))
@@ -43,10 +72,10 @@ func timeOrNil(t time.Time) *time.Time {
 	return &t
 }
 
-func (s *Server) keyState(k *kms.Key) admin.KeyState {
+func (s *service) keyState(k *kms.Key) admin.KeyState {
 	out := admin.KeyState{ID: k.ID, ARN: k.ARN, Description: k.Description, State: "enabled", DeleteAt: timeOrNil(k.DeleteAt), Created: k.Created, Next: timeOrNil(k.NextRotation()),
 		Versions: len(k.Versions), Service: k.Service, Remote: k.Remote}
-	for _, a := range core.Accounts(&s.cfg) {
+	for _, a := range core.Accounts(s.cfg) {
 		if a.ID == k.Account {
 			out.Account = a.Name
 		}
@@ -65,8 +94,7 @@ func (s *Server) keyState(k *kms.Key) admin.KeyState {
 	return out
 }
 
-// Keys implements admin.Backend.
-func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
+func (s *service) listKeys(ctx context.Context, _ admin.None) (*admin.KeyList, error) {
 	seal, err := s.core.Keys.Root(ctx)
 	if err != nil {
 		return nil, err
@@ -88,7 +116,7 @@ func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 		return nil, err
 	}
 	names := map[string][]string{} // aliases by key
-	for _, a := range core.Accounts(&s.cfg) {
+	for _, a := range core.Accounts(s.cfg) {
 		aliases, _, err := s.core.Keys.Aliases(ctx, a.ID, "", "", keysShownMax)
 		if err != nil {
 			return nil, err
@@ -109,8 +137,7 @@ func (s *Server) Keys(ctx context.Context) (*admin.KeyList, error) {
 	return out, err
 }
 
-// Key implements admin.Backend.
-func (s *Server) Key(ctx context.Context, name string) (*admin.KeyState, error) {
+func (s *service) getKey(ctx context.Context, name string) (*admin.KeyState, error) {
 	k, err := s.findKey(ctx, name)
 	if err != nil {
 		return nil, err
@@ -142,7 +169,7 @@ func (s *Server) Key(ctx context.Context, name string) (*admin.KeyState, error) 
 	return &out, nil
 }
 
-func (s *Server) bucketName(ctx context.Context, id storage.BucketID) (name string, err error) {
+func (s *service) bucketName(ctx context.Context, id storage.BucketID) (name string, err error) {
 	err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 		b, err := r.BucketByID(id)
 		name = b.GetName()
@@ -151,10 +178,9 @@ func (s *Server) bucketName(ctx context.Context, id storage.BucketID) (name stri
 	return name, err
 }
 
-// AddKey implements admin.Backend.
-func (s *Server) AddKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeyState, error) {
+func (s *service) createKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeyState, error) {
 	account := ""
-	for _, a := range core.Accounts(&s.cfg) {
+	for _, a := range core.Accounts(s.cfg) {
 		if a.Name == spec.Account || spec.Account == "" && a.Name == config.RootName {
 			account = a.ID
 		}
@@ -177,46 +203,44 @@ func (s *Server) AddKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeySta
 	return &out, nil
 }
 
-// ChangeKey implements admin.Backend.
-func (s *Server) ChangeKey(ctx context.Context, name, change string, days int) (*admin.KeyChanged, error) {
+func (s *service) changeKey(ctx context.Context, in admin.KeyChange) (*admin.KeyChanged, error) {
 	out := &admin.KeyChanged{}
-	if name == admin.MetadataName && change == admin.KeyRotate {
+	if in.Name == admin.MetadataName && in.Change == admin.KeyRotate {
 		return out, s.core.RotateMetadataKeys()
 	}
-	if name == admin.SealName {
-		if change != admin.KeyRotate {
-			return nil, errs.New(errs.InvalidArgument, "", name, "the seal key can be rotated and nothing else")
+	if in.Name == admin.SealName {
+		if in.Change != admin.KeyRotate {
+			return nil, errs.New(errs.InvalidArgument, "", in.Name, "the seal key can be rotated and nothing else")
 		}
 		return out, s.core.Keys.RotateSeal(ctx)
 	}
 	id := storeKey // created at its first use
-	if name != storeKey {
-		k, err := s.findKey(ctx, name)
+	if in.Name != storeKey {
+		k, err := s.findKey(ctx, in.Name)
 		if err != nil {
 			return nil, err
 		}
 		id = k.ID
 	}
 	var err error
-	switch change {
+	switch in.Change {
 	case admin.KeyRotate:
 		out.Rewrapped, err = s.core.Keys.Rotate(ctx, id)
 	case admin.KeyEnable, admin.KeyDisable:
-		err = s.core.Keys.SetDisabled(ctx, id, change == admin.KeyDisable)
+		err = s.core.Keys.SetDisabled(ctx, id, in.Change == admin.KeyDisable)
 	case admin.KeyDelete:
 		var at time.Time
-		at, err = s.core.Keys.ScheduleDeletion(ctx, id, days)
+		at, err = s.core.Keys.ScheduleDeletion(ctx, id, in.Days)
 		out.DeleteAt = timeOrNil(at)
 	case admin.KeyKeep:
 		err = s.core.Keys.CancelDeletion(ctx, id)
 	default:
-		err = errs.New(errs.InvalidArgument, "", change, "is nothing that can be done with a key")
+		err = errs.New(errs.InvalidArgument, "", in.Change, "is nothing that can be done with a key")
 	}
 	return out, err
 }
 
-// ExportKeys implements admin.Backend.
-func (s *Server) ExportKeys(ctx context.Context, names []string) ([]byte, error) {
+func (s *service) exportKeys(ctx context.Context, names []string) ([]byte, error) {
 	var ids []string
 	for _, name := range names {
 		k, err := s.findKey(ctx, name)
@@ -242,8 +266,7 @@ func (s *Server) ExportKeys(ctx context.Context, names []string) ([]byte, error)
 	return text, err
 }
 
-// ImportKeys implements admin.Backend.
-func (s *Server) ImportKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {
+func (s *service) importKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {
 	out, err := s.core.Keys.Import(ctx, backup)
 	if err != nil {
 		return nil, err
@@ -251,13 +274,7 @@ func (s *Server) ImportKeys(ctx context.Context, backup []byte) (*admin.KeysImpo
 	return &admin.KeysImported{Ring: out.Ring, Added: out.Added, There: out.There, Refused: out.Refused}, nil
 }
 
-// PutKeyService implements admin.Backend.
-func (s *Server) PutKeyService(ctx context.Context, spec *admin.KeyServiceSpec) error {
+func (s *service) putKeyService(ctx context.Context, spec *admin.KeyServiceSpec) error {
 	o := &kms.ExternalService{Name: spec.Name, Kind: spec.Kind, URL: spec.URL, Mount: spec.Mount, Namespace: spec.Namespace, Region: spec.Region, CA: spec.CA, Secrets: spec.Secrets}
 	return s.core.Keys.PutService(ctx, o, spec.Probe)
-}
-
-// RemoveKeyService implements admin.Backend.
-func (s *Server) RemoveKeyService(ctx context.Context, name string) error {
-	return s.core.Keys.RemoveService(ctx, name)
 }

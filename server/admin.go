@@ -1,0 +1,149 @@
+package server
+
+import (
+	"context"
+	"io"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/s3api"
+	"cairn/server/admin"
+	"cairn/server/core"
+	"cairn/server/keys"
+	"cairn/server/lifecycle/reports"
+	"cairn/server/replication"
+	"cairn/server/status"
+)
+
+// AdminOperations describes the operations of the admin API. They belong to no store, and cannot serve requests.
+func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).adminHandlers() }
+
+// adminHandlers connects each operation of the admin API with the part that does its work.
+func (s *Server) adminHandlers() []admin.Handler {
+	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
+		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports),
+		s.userHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
+}
+
+func (s *Server) monitoringHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.GetStatus.Handle(s.RecentStatus),
+		admin.GetTraffic.Handle(func(ctx context.Context, span time.Duration) (status.Traffic, error) {
+			return s.core.Traffic(ctx, span), nil
+		}),
+		admin.GetAlarms.Handle(admin.NoRequest(s.alarms.Alarms)),
+		admin.ConfigureAlarms.Handle(s.configureAlarms),
+		admin.AcknowledgeAlarm.Handle(func(ctx context.Context, id string) error {
+			return s.alarms.Acknowledge(ctx, id, admin.CallerName(ctx))
+		}),
+		admin.SilenceAlarm.Handle(func(ctx context.Context, in admin.SilenceRequest) error {
+			return s.alarms.Silence(ctx, in.ID, in.For)
+		}),
+	}
+}
+
+func (s *Server) clusterHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.CreateJoinToken.Handle(func(ctx context.Context, valid time.Duration) (admin.TokenResponse, error) {
+			token, err := s.core.NewToken(ctx, valid)
+			return admin.TokenResponse{Token: token}, err
+		}),
+		admin.Finalize.Handle(func(ctx context.Context, _ admin.None) (admin.FinalizeResponse, error) {
+			format, err := s.core.Controller.Finalize(ctx)
+			return admin.FinalizeResponse{Format: uint32(format)}, err
+		}),
+		admin.RotateCA.Handle(func(ctx context.Context, _ admin.None) error { return s.core.RotateAuthority(ctx) }),
+		admin.PauseMoves.Handle(func(ctx context.Context, paused bool) error { return s.core.Controller.PauseMoves(ctx, paused) }),
+		admin.SplitRange.Handle(func(ctx context.Context, group uint64) (admin.SplitResponse, error) {
+			child, err := s.core.Splits.Split(ctx, cluster.GroupID(group), cluster.Pos{})
+			return admin.SplitResponse{Group: uint64(child)}, err
+		}),
+		admin.RemoveNodes.Handle(s.remove),
+		admin.RemoveDrive.Handle(s.remove),
+		admin.ReplaceDrive.Handle(func(ctx context.Context, in admin.ReplaceRequest) (out admin.ReplaceResponse, err error) {
+			if in.Plan {
+				out.Done, err = s.core.PlanReplace(ctx, cluster.NodeID(in.Node), in.Path)
+			} else {
+				out.Done, err = s.core.Controller.ReplaceDrive(ctx, cluster.NodeID(in.Node), in.Path, in.Force)
+			}
+			return out, err
+		}),
+		admin.SetNodeZone.Handle(s.core.SetZone),
+		admin.SetDriveZone.Handle(s.core.SetZone),
+		admin.Protect.Handle(s.core.Protect),
+		admin.AssignMedia.Handle(s.core.AssignMedia),
+	}
+}
+
+func (s *Server) remove(ctx context.Context, in admin.RemovalRequest) (status.RemovalPlan, error) {
+	switch {
+	case in.Plan:
+		return s.core.PlanLeave(ctx, in.Target)
+	case in.Lost:
+		return status.RemovalPlan{}, s.core.GiveUp(ctx, in.Target)
+	}
+	return s.core.Leave(ctx, in.Target, in.Leaving, in.Force)
+}
+
+func (s *Server) recoveryHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.Verify.Handle(s.core.Checker.Verify),
+		admin.Recover.Handle(func(ctx context.Context, in admin.RecoverRequest) (status.RecoverPlan, error) {
+			if in.Plan {
+				return s.core.Recovery.Plan(ctx)
+			}
+			return s.core.Recovery.Recover(ctx, in.Lost)
+		}),
+		admin.BackupRows.Handle(s.core.BackupRows),
+		admin.Relink.Handle(admin.NoRequest(s.core.Relinker.Relink)),
+		admin.ReleaseUnnamed.Handle(func(ctx context.Context, force bool) (admin.ReleaseResponse, error) {
+			release := s.core.Relinker.ReleaseUnnamed
+			if force {
+				release = s.core.Relinker.ForceReleaseUnnamed
+			}
+			released, err := release(ctx)
+			return admin.ReleaseResponse{Released: released}, err
+		}),
+		admin.FreeAside.Handle(func(ctx context.Context, in admin.AsideRequest) error {
+			return s.core.Aside.FreeDir(ctx, cluster.NodeID(in.Node), in.Path)
+		}),
+	}
+}
+
+func (s *Server) lifecycleHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.GetLifecycle.Handle(func(ctx context.Context, _ admin.None) ([]status.Lifecycle, error) {
+			return s.core.LifecycleStatus(ctx), nil
+		}),
+		admin.SimulateLifecycle.Handle(s.simulate),
+		admin.GetUsage.Handle(s.core.Reports.Usage),
+		admin.GetInventory.Handle(func(ctx context.Context, q admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
+			return s.core.Reports.Inventory(ctx, reports.InventoryQuery(q), w, ready)
+		}),
+	}
+}
+
+func (s *Server) simulate(ctx context.Context, q admin.SimulateQuery, progress func(status.SimulationProgress)) (status.Simulation, error) {
+	var others *metapb.LifecycleConfig
+	if len(q.Rules) > 0 {
+		var err error
+		if others, err = s3api.LifecycleRules(q.Rules, q.MinimumSize); err != nil {
+			return status.Simulation{}, &admin.RulesError{Err: err}
+		}
+	}
+	return s.core.Reports.Simulate(ctx, q.Bucket, others, q.At, q.Examples, progress)
+}
+
+func (s *Server) auditHandlers() []admin.Handler {
+	return []admin.Handler{
+		admin.GetAudit.Handle(admin.NoRequest(s.core.AuditStatus)),
+		admin.EnableAudit.Handle(func(ctx context.Context, t *status.Trail) error { return s.core.Audit.SetTrail(ctx, *t) }),
+		admin.DisableAudit.Handle(func(ctx context.Context, _ admin.None) error { return s.core.Audit.EndTrail(ctx) }),
+		admin.FindRecords.Handle(func(ctx context.Context, q *status.AuditQuery) (out admin.AuditResponse, err error) {
+			out.Records, out.Missing, err = s.core.Audit.Find(ctx, q)
+			return out, err
+		}),
+	}
+}

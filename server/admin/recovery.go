@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"strings"
+
+	"cairn/server/recovery/backup"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// Operations for verification, backups and recovery.
+var (
+	Verify = Job[bool, status.Progress, status.Report]{
+		pattern: "POST /v1/verify", action: "cairn:Verify", result: "report", options: alwaysStream,
+		doc:  "`cairn verify`. Without `repair=true`, it changes no data.",
+		busy: "a verification is running already: wait for it, or stop it where it was started",
+		request: func(c *codec, repair *bool) {
+			text := c.byDefault("repair", false)
+			c.require(c.boolean("repair", repair), "repair is %q: want true or false", text)
+		},
+	}
+	Recover = Endpoint[RecoverRequest, status.RecoverPlan]{
+		pattern: "POST /v1/recover", action: "cairn:Recover", options: formBody | compactJSON,
+		doc:    "`cairn recover`, with `lost=NAME,...`. `plan=true` only shows what is left.",
+		errors: statuses{errs.Conflict: 409, errs.InvalidRequest: 400, errs.InvalidArgument: 400},
+		request: func(c *codec, in *RecoverRequest) {
+			in.Lost = strings.FieldsFunc(c.param("lost", strings.Join(in.Lost, ",")), func(r rune) bool { return r == ',' })
+			c.flag("plan", &in.Plan)
+		},
+	}
+	BackupRows = Download[*backup.Pos, backup.Answer]{
+		pattern: "GET /v1/backup/metadata", action: "cairn:BackupMetadata", errors: lookupErrors,
+		contentType: "application/octet-stream", result: "X-Cairn-Backup", request: backupParams,
+		doc: "The rows of the range that begins at `bucket` and `key` (the first: `bucket=0`), or with `system=true` of the system group.",
+	}
+	Relink = Endpoint[None, status.RelinkResult]{
+		pattern: "POST /v1/backup/relink", action: "cairn:BackupMetadata", errors: salvageErrors,
+		doc: "`cairn salvage relink`.",
+	}
+	ReleaseUnnamed = Endpoint[bool, ReleaseResponse]{
+		pattern: "POST /v1/backup/release", action: "cairn:BackupMetadata", errors: salvageErrors, options: compactJSON,
+		doc:     "`cairn salvage release`.",
+		request: func(c *codec, force *bool) { c.flag("force", force) },
+	}
+	FreeAside = Command[AsideRequest]{
+		pattern: "POST /v1/aside/free", action: "cairn:FreeSetAside", options: formBody | emptyResponse,
+		doc:    "`cairn aside free`. Deletes a directory with metadata that was set aside.",
+		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
+		request: func(c *codec, in *AsideRequest) {
+			c.text("node", &in.Node)
+			c.text("path", &in.Path)
+			c.require(in.Path != "", "path must be a directory that was set aside, see status")
+		},
+	}
+)
+
+// backupParams maps the beginning of a range. nil stands for the system group.
+func backupParams(c *codec, from **backup.Pos) {
+	system := *from == nil
+	if c.flag("system", &system); system {
+		*from = nil
+		return
+	}
+	pos := **from
+	c.require(c.unsigned("bucket", &pos.Bucket),
+		"want system=true, or bucket=NUMBER and key=KEY where a range begins (0 and no key: the first one)")
+	pos.Key = []byte(c.param("key", string(pos.Key)))
+	*from = &pos
+}
+
+// RecoverRequest makes the metadata groups without a quorum continue with their newest remaining replicas.
+type RecoverRequest struct {
+	Lost []string // all lost nodes or drives, as the plan names them
+	Plan bool
+}
+
+// AsideRequest names a directory that was set aside. An empty node means the one that receives the request.
+type AsideRequest struct{ Node, Path string }
+
+// ReleaseResponse is the response to /v1/backup/release.
+type ReleaseResponse struct {
+	Released bool `json:"released"`
+}

@@ -1,0 +1,33 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/recovery/backup"
+	"cairn/server/status"
+)
+
+// VerifyOffline opens a stopped store without network access and background workers, verifies it and closes it. It
+// changes nothing except what the start of the metadata plane changes. If there is no store, it does not create one. It
+// rejects the node of a cluster.
+func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.Progress)) (report status.Report, err error) {
+	c, err := core.Open(ctx, cfg, core.Env{MustExist: true, Tune: func(t *core.Tuning) { t.Workers = false }})
+	if err != nil {
+		return report, err
+	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	return c.Checker.Verify(ctx, false, progress)
+}
+
+// RecoverOffline plans or carries out the recovery of a stopped single-node store; see core.RecoverStopped.
+func RecoverOffline(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error) {
+	return core.RecoverStopped(ctx, cfg, core.Env{}, lost, planned)
+}
+
+// RestoreMetadata recreates the metadata of a stopped store from a backup, in the store's directories.
+func RestoreMetadata(ctx context.Context, cfg config.Config, env Env, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error) {
+	return core.RestoreMetadata(ctx, cfg, env, from, wish, progress)
+}

@@ -1,0 +1,166 @@
+// Package replication implements the operations of the admin API for sites, replication and failover. Its
+// subdirectories contain the parts that a node runs.
+package replication
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/s3api/objects"
+	"cairn/server/admin"
+	"cairn/server/core"
+	"cairn/server/replication/site"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+type service struct {
+	core        *core.Core
+	env         core.Env
+	ruleChanger func(context.Context) objects.Account
+}
+
+// AdminHandlers serves the operations of the admin API for sites, replication and failover. ruleChanger returns the
+// account whose permissions apply when a request changes the rules of a bucket.
+func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context) objects.Account) []admin.Handler {
+	s := &service{c, env, ruleChanger}
+	return []admin.Handler{
+		admin.ListSites.Handle(s.listSites),
+		admin.PutSite.Handle(s.putSite),
+		admin.TestSite.Handle(s.testSite),
+		admin.RemoveSite.Handle(s.removeSite),
+		admin.GetReplication.Handle(func(ctx context.Context, bucket string) ([]status.Replication, error) {
+			all, err := c.Replication.TestedStatus(ctx, bucket)
+			return append([]status.Replication{}, all...), err // never null
+		}),
+		admin.GetReplicationGaps.Handle(func(ctx context.Context, bucket string) ([]status.ReplicationGap, error) {
+			all, err := c.Failover.Gaps(ctx, bucket)
+			return append([]status.ReplicationGap{}, all...), err // never null
+		}),
+		admin.PlanReplication.Handle(s.planReplication),
+		admin.AddReplication.Handle(s.addReplication),
+		admin.ReplicateDeletes.Handle(func(ctx context.Context, in admin.DeletesRequest) error {
+			return c.Replication.SetDeletes(ctx, ruleChanger(ctx), in.Bucket, in.On)
+		}),
+		admin.Resync.Handle(s.resync),
+		admin.VerifyReplication.Handle(s.verifyReplication),
+		admin.GetHomes.Handle(c.Failover.Status),
+		admin.Failover.Handle(s.failover),
+		admin.Mirror.Handle(s.failover),
+	}
+}
+
+// newDestination returns the destination that SITE or SITE/BUCKET names, and the account that adds a rule for it.
+func (s *service) newDestination(ctx context.Context, bucket, to string) (destination string, by objects.Account, err error) {
+	name, remote, named := strings.Cut(to, "/")
+	if !named {
+		remote = bucket
+	}
+	if !plainBucket(remote) {
+		return "", by, badBucket(remote)
+	}
+	return name + "/" + remote, s.ruleChanger(ctx), nil
+}
+
+func (s *service) planReplication(ctx context.Context, in admin.RuleRequest) (status.MergePlan, error) {
+	destination, by, err := s.newDestination(ctx, in.Bucket, in.To)
+	if err != nil {
+		return status.MergePlan{}, err
+	}
+	return s.core.Replication.PlanRule(ctx, by, in.Bucket, destination)
+}
+
+func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) error {
+	destination, by, err := s.newDestination(ctx, in.Bucket, in.To)
+	if err != nil {
+		return err
+	}
+	return s.core.Replication.AddRule(ctx, by, in.Bucket, destination, in.Deletes, in.AllowLoss)
+}
+
+func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin.ResyncResponse, err error) {
+	all, err := s.core.Replication.Destinations(ctx, in.Bucket, in.Site)
+	if err != nil {
+		return out, err
+	}
+	for _, r := range all {
+		if err := s.core.Replication.Resync(ctx, in.Bucket, r.Destination(), in.Deletes); err != nil {
+			return out, err
+		}
+		out.Destinations = append(out.Destinations, r.Destination())
+	}
+	return out, nil
+}
+
+// failuresMax is how many destinations may fail before verifyReplication gives up. Each takes seconds to fail.
+const failuresMax = 5
+
+// verifyReplication serves admin.VerifyReplication. A destination that cannot be compared does not keep the others from it.
+func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send func(admin.ComparisonLine) error) error {
+	bucket, at, last := q.Bucket, q.Site, time.Now()
+	fn := func(line admin.ComparisonLine) {
+		if line.Progress == nil || time.Since(last) >= time.Second {
+			last = time.Now()
+			_ = send(line) // a failure cancels ctx
+		}
+	}
+	found, err := s.core.Failover.Gaps(ctx, bucket)
+	if err != nil {
+		return err
+	}
+	found = slices.DeleteFunc(found, func(g status.ReplicationGap) bool { return at != "" && g.Site != at })
+	take := func(bucket, at string) (texts []string) {
+		found = slices.DeleteFunc(found, func(g status.ReplicationGap) bool {
+			if g.Bucket == bucket && g.Site == at {
+				texts = append(texts, g.Text)
+			}
+			return g.Bucket == bucket && g.Site == at
+		})
+		return texts
+	}
+	all, err := s.core.Replication.Destinations(ctx, bucket, at)
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return err
+	}
+	none := err
+	paused, err := s.core.Replication.Paused(ctx, bucket, at)
+	if err != nil {
+		return err
+	}
+	if none != nil && len(found)+len(paused) == 0 {
+		return none
+	}
+	for i := range paused {
+		fn(admin.ComparisonLine{Report: &paused[i]})
+	}
+	var failed []error
+	for _, r := range all {
+		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { fn(admin.ComparisonLine{Progress: &p}) })
+		if report.Gaps = append(take(r.Bucket, r.Site), report.Gaps...); err == nil {
+			report.Equal = report.Equal && len(report.Gaps) == 0
+			fn(admin.ComparisonLine{Report: &report})
+			continue
+		}
+		failed = append(failed, errs.Newf(errs.InvalidRequest, "", "", "cannot compare %s with %s: %s", r.Bucket, r.Destination(), printable(site.Explain(err))))
+		if len(failed) == failuresMax || ctx.Err() != nil {
+			break
+		}
+	}
+	for len(found) > 0 {
+		g := found[0]
+		fn(admin.ComparisonLine{Report: &status.ReplicationReport{Bucket: g.Bucket, Site: g.Site, Gaps: take(g.Bucket, g.Site)}})
+	}
+	return errors.Join(failed...)
+}
+
+func (s *service) failover(ctx context.Context, in status.Failover) (status.FailoverPlan, error) {
+	if in.Action == status.FailoverMove { // it must wait for a site that has lost changes, too
+		if _, err := s.core.Replication.Retest(ctx, in.Bucket); err != nil {
+			return status.FailoverPlan{}, err
+		}
+	}
+	return s.core.Failover.Do(ctx, in)
+}
