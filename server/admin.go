@@ -33,6 +33,9 @@ func (s *Server) monitoringHandlers() []admin.Handler {
 		admin.GetTraffic.Handle(func(ctx context.Context, span time.Duration) (status.Traffic, error) {
 			return s.core.Traffic(ctx, span), nil
 		}),
+		admin.ListWorkers.Handle(func(ctx context.Context, _ admin.None) ([]status.Worker, error) {
+			return s.core.Workers(ctx), nil
+		}),
 		admin.GetAlarms.Handle(admin.NoRequest(s.alarms.Alarms)),
 		admin.ConfigureAlarms.Handle(s.configureAlarms),
 		admin.AcknowledgeAlarm.Handle(func(ctx context.Context, id string) error {

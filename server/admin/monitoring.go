@@ -26,6 +26,10 @@ var (
 			c.require(ok, "span is %q: want a duration from 1m to 24h", text)
 		},
 	}
+	ListWorkers = Endpoint[None, []status.Worker]{
+		pattern: "GET /v1/workers", action: "cairn:GetWorkers",
+		doc: "`cairn workers --json`.",
+	}
 	GetAlarms = Endpoint[None, status.Alarms]{
 		pattern: "GET /v1/alarms", action: "cairn:GetAlarms", errors: eventErrors,
 		doc: "`cairn alarms --json`.",

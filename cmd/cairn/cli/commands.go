@@ -1,9 +1,15 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"text/tabwriter"
+	"time"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/server/admin"
+	"cairn/storage/terminal"
 )
 
 // commands is the root of the command line. Each command that can run has the tag effect, the worst that it does to a
@@ -38,6 +44,7 @@ type commands struct {
 	Import      importCmd      `cmd:"" help:"Migrate from MinIO or another S3 store without downtime."`
 	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
 	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
+	Workers     workersCmd     `cmd:"" effect:"reads" help:"Show the state and last error of background services."`
 	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`
 	Credentials credentialsCmd `cmd:"" effect:"reads" help:"Show the root access key and where it is stored."`
 	Dev         devCmd         `cmd:"" effect:"changes" help:"Run a multi-node test cluster on this machine."`
@@ -58,4 +65,35 @@ type helpCmd struct {
 // Run is called by kong.
 func (h *helpCmd) Run(ctx context.Context, d Deps) error {
 	return execute(ctx, append(h.Command, "--help"), d)
+}
+
+type workersCmd struct {
+	Flags adminFlags `embed:""`
+	JSON  bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Run is called by kong.
+func (w *workersCmd) Run(ctx context.Context, d Deps) error {
+	return w.Flags.withClient(ctx, d, func(ctx context.Context, client *admin.Client) error {
+		workers, err := admin.ListWorkers.Call(ctx, client, admin.None{})
+		if err != nil {
+			return err
+		}
+		if w.JSON {
+			return printJSON(d.Stdout, workers)
+		}
+		table := tabwriter.NewWriter(d.Stdout, 0, 0, 2, ' ', 0)
+		terminal.Fprintf(table, "NODE\tWORKER\tSTATE\tLAST RUN\tLAST ERROR\n")
+		for _, row := range workers {
+			lastRun, lastError := "-", cmp.Or(row.LastError, "-")
+			if row.LastRun != nil {
+				lastRun = row.LastRun.UTC().Format(time.RFC3339)
+			}
+			if row.LastErrorAt != nil {
+				lastError = row.LastErrorAt.UTC().Format(time.RFC3339) + " " + lastError
+			}
+			terminal.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", row.Node, cmp.Or(row.Name, "-"), row.State, lastRun, lastError)
+		}
+		return table.Flush()
+	})
 }

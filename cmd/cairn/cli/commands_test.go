@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"encoding/json"
+	"reflect"
+	"testing"
+	"time"
+
+	"cairn/server/admin"
+	"cairn/server/status"
+)
+
+type workersServer struct {
+	backend
+	workers []status.Worker
+}
+
+func (s *workersServer) handlers() []admin.Handler {
+	return []admin.Handler{respond(admin.ListWorkers, s.workers)}
+}
+
+func TestWorkersShowsStatesAndLastErrors(t *testing.T) {
+	at := time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)
+	workers := []status.Worker{
+		{Node: "a1", Name: "repair", State: "backoff", LastRun: &at, LastError: "no space", LastErrorAt: &at},
+		{Node: "a1", Name: "scrub", State: "waiting"},
+		{Node: "b1", State: "unknown", LastError: "unreachable"},
+	}
+	dir, addr := runningAs(t, &workersServer{workers: workers})
+	const want = `NODE  WORKER  STATE    LAST RUN              LAST ERROR
+a1    repair  backoff  2027-01-02T03:04:05Z  2027-01-02T03:04:05Z no space
+a1    scrub   waiting  -                     -
+b1    -       unknown  -                     unreachable
+`
+	if code, out, stderr := run(t, Deps{}, "workers", "-d", dir, "--admin", addr); code != ExitOK || out != want {
+		t.Errorf("want exit code 0 and\n%sgot %d and\n%s%s", want, code, out, stderr)
+	}
+	_, out, _ := run(t, Deps{}, "workers", "--json", "-d", dir, "--admin", addr)
+	var got []status.Worker
+	if err := json.Unmarshal([]byte(out), &got); err != nil || !reflect.DeepEqual(got, workers) {
+		t.Errorf("want %+v as JSON, got %s (%v)", workers, out, err)
+	}
+}
