@@ -46,23 +46,23 @@ func (s *Server) audited(next http.Handler) http.Handler {
 				s.env.Logger.Error("failed to record admin API call", "operation", c.Operation, "err", err)
 			}
 		}()
-		next.ServeHTTP(t, r.WithContext(context.WithValue(r.Context(), askerKey{}, &c.Account)))
+		next.ServeHTTP(t, r.WithContext(context.WithValue(r.Context(), adminCallerKey{}, &c.Account)))
 	})
 }
 
-// askerKey is the key of the *objects.Account in the context of a call of the admin API. The call's record contains
+// adminCallerKey is the key of the *objects.Account in the context of a call of the admin API. The call's record contains
 // this account. It is set only for callers that have proven that they have the credentials.
-type askerKey struct{}
+type adminCallerKey struct{}
 
-func noteAsker(ctx context.Context, who objects.Account) {
-	if a, ok := ctx.Value(askerKey{}).(*objects.Account); ok {
+func setAdminCaller(ctx context.Context, who objects.Account) {
+	if a, ok := ctx.Value(adminCallerKey{}).(*objects.Account); ok {
 		*a = who
 	}
 }
 
-// asker returns the caller of the admin API, or the zero Account if the caller has not proven that it has credentials.
-func asker(ctx context.Context) (who objects.Account) {
-	if a, ok := ctx.Value(askerKey{}).(*objects.Account); ok {
+// adminCaller returns the caller of the admin API, or the zero Account if the caller has not proven that it has credentials.
+func adminCaller(ctx context.Context) (who objects.Account) {
+	if a, ok := ctx.Value(adminCallerKey{}).(*objects.Account); ok {
 		who = *a
 	}
 	return who

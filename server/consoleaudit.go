@@ -12,8 +12,8 @@ import (
 	"cairn/server/console"
 )
 
-// callerWait limits the search for the caller of a record. It does not end when the client disconnects.
-const callerWait = 2 * time.Second
+// callerLookupTimeout limits the search for the caller of a record. It does not end when the client disconnects.
+const callerLookupTimeout = 2 * time.Second
 
 // recordConsole implements console.Config.Record. It never prevents a request, because operators need the console to
 // fix what prevents recording.
@@ -27,7 +27,7 @@ func (s *Server) recordConsole(r *http.Request, e *console.Event) {
 	}
 	c.SourceIP, _, _ = net.SplitHostPort(r.RemoteAddr)
 	if e.By != nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callerWait)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callerLookupTimeout)
 		defer cancel()
 		h, _ := s.finder.Find(ctx, e.By.Keys.AccessKey, e.By.Keys.Token, s.env.Now()) // otherwise, the key identifies the session
 		c.Account, c.AccessKey = h.Account, e.By.Keys.AccessKey

@@ -16,10 +16,10 @@ import (
 	"cairn/storage/errs"
 )
 
-// rights informs the console of its users' permissions. It uses the same decisions as the requests themselves.
-type rights struct{ *Server }
+// consoleRights informs the console of its users' permissions. It uses the same decisions as the requests themselves.
+type consoleRights struct{ *Server }
 
-var _ console.Permissions = rights{}
+var _ console.Permissions = consoleRights{}
 
 const (
 	placesMax        = 1000
@@ -27,7 +27,7 @@ const (
 )
 
 // Allowed implements console.Rights.
-func (r rights) Allowed(ctx context.Context, by console.Caller, questions []console.PermissionQuery) ([]bool, error) {
+func (r consoleRights) Allowed(ctx context.Context, by console.Caller, questions []console.PermissionQuery) ([]bool, error) {
 	acct, err := r.account(ctx, by)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 		case q.User != "":
 			out[i], err = r.allowedOnUser(ctx, acct, q)
 		default:
-			out[i], err = r.allowed(ctx, acct, q)
+			out[i], err = r.allowedS3(ctx, acct, q)
 		}
 		if err != nil {
 			return nil, err
@@ -52,22 +52,22 @@ func (r rights) Allowed(ctx context.Context, by console.Caller, questions []cons
 }
 
 // account returns the account of the signed-in user, with the condition keys of the connection.
-func (r rights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
+func (r consoleRights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
 	h, err := r.finder.Find(ctx, by.Keys.AccessKey, by.Keys.Token, r.env.Now())
 	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, by.UserAgent, by.Secure)
 	return h.Account, err
 }
 
 // allowedStore decides about actions of the admin API.
-func (r rights) allowedStore(ctx context.Context, by console.Caller, q console.PermissionQuery) (bool, error) {
+func (r consoleRights) allowedStore(ctx context.Context, by console.Caller, q console.PermissionQuery) (bool, error) {
 	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, UserAgent: by.UserAgent, Secure: by.Secure,
 		Action: q.Action, Bucket: q.Bucket})
-	return decided(err)
+	return allowedUnlessDenied(err)
 }
 
 // allowedOnUser decides about actions of IAM on a user. A name that does not exist stands for a new user of the
 // caller's account.
-func (r rights) allowedOnUser(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
+func (r consoleRights) allowedOnUser(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
 	d, err := r.core.Identities.In(acct.ID)
 	if err != nil {
 		return false, err
@@ -83,8 +83,8 @@ func (r rights) allowedOnUser(ctx context.Context, acct objects.Account, q conso
 	return policy.Decide(acct.Identity, acct.ID, nil, &ask).Allowed, nil
 }
 
-// decided distinguishes a denial from an error that leaves the question open.
-func decided(err error) (bool, error) {
+// allowedUnlessDenied distinguishes a denial from an error that leaves the question open.
+func allowedUnlessDenied(err error) (bool, error) {
 	var keys *admin.KeysError
 	switch {
 	case err == nil:
@@ -95,9 +95,9 @@ func decided(err error) (bool, error) {
 	return false, err
 }
 
-// allowed decides about actions of S3.
-func (r rights) allowed(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
-	keys := overlaid{base: acct.Request.Keys}
+// allowedS3 decides about actions of S3.
+func (r consoleRights) allowedS3(ctx context.Context, acct objects.Account, q console.PermissionQuery) (bool, error) {
+	keys := actionKeys{base: acct.Request.Keys}
 	if q.Action == "s3:ListBucket" || q.Action == "s3:ListBucketVersions" { // as the pages do when they list a folder
 		keys.own = conditions{"s3:prefix": {q.Prefix}, "s3:delimiter": {"/"}, "s3:max-keys": {"200"}}
 	}
@@ -107,11 +107,11 @@ func (r rights) allowed(ctx context.Context, acct objects.Account, q console.Per
 		return v.Allowed, nil
 	}
 	_, err := r.core.Objects.Explain(ctx, acct, q.Bucket, storage.Key(q.Key))
-	return decided(err)
+	return allowedUnlessDenied(err)
 }
 
 // Access implements console.Rights.
-func (r rights) Access(ctx context.Context, by console.Caller, as string) (out console.Access, err error) {
+func (r consoleRights) Access(ctx context.Context, by console.Caller, as string) (out console.Access, err error) {
 	acct, err := r.account(ctx, by)
 	if err != nil {
 		return out, err
@@ -121,26 +121,26 @@ func (r rights) Access(ctx context.Context, by console.Caller, as string) (out c
 		if ok, err := r.allowedStore(ctx, by, console.PermissionQuery{Action: "cairn:ExplainAccess"}); err != nil || !ok {
 			return out, errors.Join(err, errs.New(errs.AccessDenied, "access", as, "You need the permission cairn:ExplainAccess to view what other users can open."))
 		}
-		if acct, _, err = r.somebody(ctx, as); err != nil {
+		if acct, _, err = r.findPrincipal(ctx, as); err != nil {
 			return out, err
 		}
 		acct.Request.Keys = keys
 	}
-	names, err := r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListAllMyBuckets"})
+	names, err := r.allowedS3(ctx, acct, console.PermissionQuery{Action: "s3:ListAllMyBuckets"})
 	if err != nil {
 		return out, err
 	}
-	if out.All, err = r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket"}); err != nil || out.All && names {
+	if out.All, err = r.allowedS3(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket"}); err != nil || out.All && names {
 		return out, err
 	}
 	// AWS's example policies for one bucket or folder also allow the names of all buckets, which the user cannot open.
-	out, err = r.places(ctx, acct)
+	out, err = r.listableLocations(ctx, acct)
 	out.All = names && len(out.Places) == 0
 	return out, err
 }
 
-// places finds the buckets and folders that an account can list.
-func (r rights) places(ctx context.Context, acct objects.Account) (out console.Access, err error) {
+// listableLocations finds the buckets and folders that an account can list.
+func (r consoleRights) listableLocations(ctx context.Context, acct objects.Account) (out console.Access, err error) {
 	folders := append([]string{""}, acct.Identity.ListedPrefixes(acct.ID)...)
 	for after, seen, more := "", 0, true; more; {
 		var page []*metapb.SysBucket
@@ -153,7 +153,7 @@ func (r rights) places(ctx context.Context, acct objects.Account) (out console.A
 		}
 		for _, b := range page {
 			after = b.Name
-			found, err := r.within(ctx, acct, b.Name, folders)
+			found, err := r.listableFolders(ctx, acct, b.Name, folders)
 			if err != nil {
 				return out, err
 			}
@@ -168,11 +168,11 @@ func (r rights) places(ctx context.Context, acct objects.Account) (out console.A
 	return out, nil
 }
 
-// within returns the folders of a bucket that an account can list. If it can list the entire bucket, the result
+// listableFolders returns the folders of a bucket that an account can list. If it can list the entire bucket, the result
 // contains no single folders.
-func (r rights) within(ctx context.Context, acct objects.Account, bucket string, folders []string) (found []console.Location, err error) {
+func (r consoleRights) listableFolders(ctx context.Context, acct objects.Account, bucket string, folders []string) (found []console.Location, err error) {
 	for _, folder := range folders {
-		ok, err := r.allowed(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket", Bucket: bucket, Prefix: folder})
+		ok, err := r.allowedS3(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket", Bucket: bucket, Prefix: folder})
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +181,7 @@ func (r rights) within(ctx context.Context, acct objects.Account, bucket string,
 		}
 		p := console.Location{Bucket: bucket, Prefix: folder}
 		for action, to := range map[string]*bool{"s3:GetObject": &p.Read, "s3:PutObject": &p.Write, "s3:DeleteObject": &p.Delete} {
-			if *to, err = r.allowed(ctx, acct, console.PermissionQuery{Action: action, Bucket: bucket, Key: folder + "file"}); err != nil {
+			if *to, err = r.allowedS3(ctx, acct, console.PermissionQuery{Action: action, Bucket: bucket, Key: folder + "file"}); err != nil {
 				return nil, err
 			}
 		}
@@ -192,14 +192,14 @@ func (r rights) within(ctx context.Context, acct objects.Account, bucket string,
 	return found, nil
 }
 
-// overlaid contains the condition keys of an action, in addition to those of a connection.
-type overlaid struct {
+// actionKeys contains the condition keys of an action, in addition to those of a connection.
+type actionKeys struct {
 	own  conditions
 	base policy.Keys
 }
 
 // Condition implements policy.Keys.
-func (o overlaid) Condition(name string) []string {
+func (o actionKeys) Condition(name string) []string {
 	if values, ok := o.own[name]; ok {
 		return values
 	}

@@ -22,7 +22,7 @@ func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (statu
 	if q.Request != "" {
 		return s.explainRefusal(q.Request)
 	}
-	acct, who, err := s.somebody(ctx, q.As)
+	acct, who, err := s.findPrincipal(ctx, q.As)
 	if err != nil {
 		return status.Explanation{}, err
 	}
@@ -111,9 +111,9 @@ func (s *Server) judge(ctx context.Context, acct objects.Account, resource strin
 	return v.By, err
 }
 
-// somebody finds the principal of a name: an account by its name, a user of the root account, or a user or role by the
+// findPrincipal finds the principal of a name: an account by its name, a user of the root account, or a user or role by the
 // ARN.
-func (s *Server) somebody(ctx context.Context, name string) (acct objects.Account, who string, err error) {
+func (s *Server) findPrincipal(ctx context.Context, name string) (acct objects.Account, who string, err error) {
 	if name == "anonymous" {
 		return acct, name, nil
 	}

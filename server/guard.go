@@ -48,7 +48,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 	}
 	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
 	keys := g.conditionKeys(c.Remote, c.UserAgent, c.Secure)
-	noteAsker(ctx, objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}})
+	setAdminCaller(ctx, objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}})
 	ask := policy.Request{Principal: who.Account, Action: c.Action, Resource: storeARN, Keys: keys}
 	owners := []string{config.AccountID("root")}
 	if c.Bucket != "" {
@@ -106,7 +106,7 @@ func (g guard) conditionKeys(remote, userAgent string, secure bool) policy.Keys 
 
 // Root implements admin.Guard.
 func (g guard) Root(ctx context.Context) {
-	noteAsker(ctx, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
+	setAdminCaller(ctx, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
 }
 
 // Delay implements admin.Guard.
@@ -165,7 +165,7 @@ func mayChange(ctx context.Context, d *iam.Directory, e *iam.Entity, actions ...
 		return nil
 	}
 	arn := userARN(d, e)
-	who := asker(ctx)
+	who := adminCaller(ctx)
 	if who.Identity != nil && who.Identity.OfSession() && !s3api.IsSignedHere(ctx) {
 		return errs.New(errs.AccessDenied, "admin", e.Name, "sessions of GetSessionToken and GetFederationToken cannot change users: assume a role, or use the keys of the user")
 	}
@@ -207,7 +207,7 @@ func (k userKeys) Condition(name string) []string {
 // PutBucketReplication, or the admin API would bypass a Deny. Root manages the buckets of all accounts, and acts as
 // their owner.
 func ruleChanger(ctx context.Context) objects.Account {
-	if who := asker(ctx); who.Identity != nil {
+	if who := adminCaller(ctx); who.Identity != nil {
 		return who
 	}
 	return objects.Account{}

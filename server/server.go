@@ -126,9 +126,9 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	s.shareFiles()
 	// The admin API responds from the start, because opening the store may take minutes.
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger)
-	face := &admin.Face{}
-	s.env.Waiting = face.Waiting
-	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(face)), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
+	startup := &admin.StartupHandler{}
+	s.env.Waiting = startup.SetWaitReason
+	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(startup)), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
@@ -139,7 +139,7 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	s.root = s.core.Root()
 	defer func() { err = errors.Join(err, s.core.Close()) }()
 	defer adminServer.Close() // before the store is closed
-	return s.serve(ctx, listeners{s3Listener, websites, consoles}, adminListener.Addr(), face, failed)
+	return s.serve(ctx, listeners{s3Listener, websites, consoles}, adminListener.Addr(), startup, failed)
 }
 
 // headerBytesMax limits the request line and the headers of a request, at every address.
@@ -191,7 +191,7 @@ type listeners struct {
 }
 
 // serve processes requests until ctx ends or a server fails.
-func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, face *admin.Face, failed chan error) error {
+func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, startup *admin.StartupHandler, failed chan error) error {
 	s3Listener, websites := at.s3, at.websites
 	s.metrics = metrics.New(s.Status)
 	history := metrics.NewHistory(s.metrics, s.env.Now)
@@ -231,7 +231,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, fa
 		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
 		Ready: s.Ready, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 	}))
-	face.Open(adminAPI)
+	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
 	servers := map[*http.Server]*conns.Listener{s3Server: s3Conns}
 	if websites != nil {
@@ -347,12 +347,12 @@ func (s *Server) s3Config() s3api.Config {
 	}
 	finder := credentials.New(credentials.Config{Accounts: accounts, Identities: s.core.Identities, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger})
 	s.finder = finder
-	asked, spoken := services(s.core, finder, s.env.Logger)
+	queryAPI, jsonAPI := services(s.core, finder, s.env.Logger)
 	return s3api.Config{
 		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees, RequestsMax: s.cfg.MaxRequests,
 		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),
 		Logger:      s.env.Logger, Metrics: s.metrics,
-		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: asked, JSON: spoken, Refusals: &s.refusals, Audit: s.core.Audit,
+		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Expiry:       s.core.Expiry,

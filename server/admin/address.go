@@ -13,16 +13,16 @@ import (
 
 // A node has several addresses, and users sometimes confuse them. The responses then name the correct one.
 
-// adminAddress is the advice for a client that has reached another service.
-const adminAddress = "Use the server's --admin-listen address, which has port 9001 by default"
+// adminAddressAdvice is the advice for a client that has reached another service.
+const adminAddressAdvice = "Use the server's --admin-listen address, which has port 9001 by default"
 
-// meansS3 reports whether a request was meant for the S3 API: it is signed, or names an SDK.
-func meansS3(r *http.Request) bool {
+// isS3Request reports whether a request was meant for the S3 API: it is signed, or names an SDK.
+func isS3Request(r *http.Request) bool {
 	return strings.HasPrefix(r.Header.Get("Authorization"), "AWS") || r.Header.Get("X-Amz-Date") != "" || r.Header.Get("X-Amz-Content-Sha256") != "" ||
 		strings.Contains(r.URL.RawQuery, "X-Amz-Signature=")
 }
 
-func answerS3(w http.ResponseWriter) {
+func rejectS3Request(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.Header().Set(rpc.AddressHeader, "admin")
 	w.WriteHeader(http.StatusBadRequest)
@@ -34,17 +34,17 @@ func answerS3(w http.ResponseWriter) {
 // unknownRoute is the response of a server to a route that it does not have.
 const unknownRoute = "404 page not found"
 
-// otherAddress describes the server that responded if it was not the admin API. Otherwise, it returns "".
-func otherAddress(base string, resp *http.Response, text []byte) string {
+// describeOtherService describes the server that responded if it was not the admin API. Otherwise, it returns "".
+func describeOtherService(base string, resp *http.Response, text []byte) string {
 	switch {
 	case resp.Header.Get(rpc.AddressHeader) == "cluster":
-		return fmt.Sprintf("%s is the cluster address, which serves only other nodes. %s", base, adminAddress)
+		return fmt.Sprintf("%s is the cluster address, which serves only other nodes. %s", base, adminAddressAdvice)
 	case resp.Header.Get(rpc.AddressHeader) == "console":
-		return fmt.Sprintf("%s is the address of the web console. %s", base, adminAddress)
+		return fmt.Sprintf("%s is the address of the web console. %s", base, adminAddressAdvice)
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "application/xml"):
-		return fmt.Sprintf("%s is the S3 address. %s", base, adminAddress)
+		return fmt.Sprintf("%s is the S3 address. %s", base, adminAddressAdvice)
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"):
-		return fmt.Sprintf("%s expects TLS, so it may be the S3 address. %s. For a proxy with TLS, use https://", base, adminAddress)
+		return fmt.Sprintf("%s expects TLS, so it may be the S3 address. %s. For a proxy with TLS, use https://", base, adminAddressAdvice)
 	case strings.TrimSpace(string(text)) == unknownRoute:
 		return fmt.Sprintf("%s does not know this request. It is not the admin API, or it runs an earlier version of cairn", base)
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html"):
@@ -68,36 +68,36 @@ type AddressError struct{ Text string }
 
 func (e *AddressError) Error() string { return e.Text }
 
-// otherEnd explains an error after which there is no usable response.
-func otherEnd(base string, err error) error {
+// explainTransportError explains an error after which there is no usable response.
+func explainTransportError(base string, err error) error {
 	text := err.Error()
 	switch {
 	case strings.Contains(text, "server gave HTTP response to HTTPS client"):
 		return &AddressError{fmt.Sprintf("%s does not use TLS. Use http:// instead of https://", base)}
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "malformed HTTP"), strings.Contains(text, "connection reset"):
-		return &AddressError{fmt.Sprintf("the service at %s is not the admin API. %s", base, adminAddress)}
+		return &AddressError{fmt.Sprintf("the service at %s is not the admin API. %s", base, adminAddressAdvice)}
 	case strings.Contains(text, "x509:"), strings.Contains(text, "tls: "):
-		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v), so it may be the cluster address. %s, with http://", base, err, adminAddress)}
+		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v), so it may be the cluster address. %s, with http://", base, err, adminAddressAdvice)}
 	}
 	return err
 }
 
-// Face is the admin API of a process from its start. Until Open is called, the process is still opening its store,
+// StartupHandler is the admin API of a process from its start. Until Open is called, the process is still opening its store,
 // which may take minutes. The zero value is ready for use.
-type Face struct {
-	api   atomic.Pointer[http.Handler]
-	waits atomic.Pointer[string]
+type StartupHandler struct {
+	api        atomic.Pointer[http.Handler]
+	waitReason atomic.Pointer[string]
 }
 
-// Waiting sets the reason for which the start is waiting. f includes it in its responses.
-func (f *Face) Waiting(why string) { f.waits.Store(&why) }
+// SetWaitReason sets the reason for which the start is waiting. Responses include it.
+func (s *StartupHandler) SetWaitReason(why string) { s.waitReason.Store(&why) }
 
 // Open passes all further requests to h.
-func (f *Face) Open(h http.Handler) { f.api.Store(&h) }
+func (s *StartupHandler) Open(h http.Handler) { s.api.Store(&h) }
 
 // ServeHTTP implements http.Handler.
-func (f *Face) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h := f.api.Load(); h != nil {
+func (s *StartupHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h := s.api.Load(); h != nil {
 		(*h).ServeHTTP(w, r)
 		return
 	}
@@ -105,7 +105,7 @@ func (f *Face) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, "live\n")
 		return
 	}
-	if why := f.waits.Load(); why != nil {
+	if why := s.waitReason.Load(); why != nil {
 		http.Error(w, "not ready: "+*why, http.StatusServiceUnavailable)
 		return
 	}

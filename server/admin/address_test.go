@@ -66,7 +66,7 @@ func TestOtherAddresses(t *testing.T) {
 // TestFace: an S3 client that connects to the admin address gets an error that it can parse. Before the store is open,
 // other clients are told to wait.
 func TestFace(t *testing.T) {
-	var f Face
+	var f StartupHandler
 	s := httptest.NewServer(&f)
 	defer s.Close()
 	c := &Client{Base: s.URL, AccessKey: "AK", SecretKey: "SK"}

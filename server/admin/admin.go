@@ -61,8 +61,8 @@ func New(handlers []Handler, cfg Config) http.Handler {
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if meansS3(r) {
-			answerS3(w)
+		if isS3Request(r) {
+			rejectS3Request(w)
 			return
 		}
 		mux.ServeHTTP(w, r)

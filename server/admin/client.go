@@ -40,13 +40,13 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, otherEnd(c.Base, err)
+		return nil, explainTransportError(c.Base, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
 		unknown := strings.TrimSpace(string(text)) == unknownRoute
-		if other := otherAddress(c.Base, resp, text); other != "" {
+		if other := describeOtherService(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
 		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), unknown: unknown}

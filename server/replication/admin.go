@@ -59,8 +59,8 @@ func (s *service) newDestination(ctx context.Context, bucket, to string) (destin
 	if !named {
 		remote = bucket
 	}
-	if !plainBucket(remote) {
-		return "", by, badBucket(remote)
+	if !isValidBucketName(remote) {
+		return "", by, invalidBucketError(remote)
 	}
 	return name + "/" + remote, s.ruleChanger(ctx), nil
 }

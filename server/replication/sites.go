@@ -19,12 +19,12 @@ func (s *service) listSites(ctx context.Context, _ admin.None) ([]status.Site, e
 	all, err := s.core.Sites.List(ctx)
 	out := make([]status.Site, len(all))
 	for i := range all {
-		out[i] = shownSite(&all[i])
+		out[i] = siteStatus(&all[i])
 	}
 	return out, err
 }
 
-func shownSite(s *site.Site) status.Site {
+func siteStatus(s *site.Site) status.Site {
 	return status.Site{
 		Name: s.Name, Kind: string(s.Kind), Endpoint: s.Endpoint, Region: s.Region, AccessKey: s.AccessKey, OwnCA: s.CA != "", VirtualHost: s.VirtualHost,
 		BytesPerSecond: s.BytesPerSecond, Store: s.Store, Rejects: s.Rejects, Added: s.Added, AllowUnencrypted: s.AllowUnencrypted,
@@ -133,8 +133,8 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 		}
 		bucket = rules[0].RemoteBucket
 	}
-	if bucket != "" && !plainBucket(bucket) {
-		return status.SiteTest{}, badBucket(bucket)
+	if bucket != "" && !isValidBucketName(bucket) {
+		return status.SiteTest{}, invalidBucketError(bucket)
 	}
 	trial, err := s.core.Sites.Test(ctx, *at, s.core.Meta.StoreID(), bucket)
 	if err == nil {
@@ -147,7 +147,7 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 	if err != nil {
 		return status.SiteTest{}, errs.New(errs.InvalidRequest, "site", at.Name, printable(site.Explain(err)))
 	}
-	return status.SiteTest{Site: shownSite(at), RoundTripSeconds: trial.RoundTrip.Seconds(), AheadSeconds: trial.Ahead.Seconds()}, nil
+	return status.SiteTest{Site: siteStatus(at), RoundTripSeconds: trial.RoundTrip.Seconds(), AheadSeconds: trial.Ahead.Seconds()}, nil
 }
 
 // probe returns the features that a site of kind s3 rejects.
@@ -160,12 +160,12 @@ func (s *service) probe(ctx context.Context, at site.Site, bucket string) ([]str
 	return s3dest.Probe(ctx, link, bucket)
 }
 
-// plainBucket reports whether the name of a bucket at another site can be part of a URL as it is.
-func plainBucket(name string) bool {
+// isValidBucketName reports whether the name of a bucket at another site can be part of a URL as it is.
+func isValidBucketName(name string) bool {
 	return len(name) >= 3 && len(name) <= 63 && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789.-") == ""
 }
 
-func badBucket(name string) error {
+func invalidBucketError(name string) error {
 	return errs.Newf(errs.InvalidArgument, "site", "", "%q is not the name of a bucket: use 3 to 63 lower-case letters, digits, dots and hyphens", name)
 }
 

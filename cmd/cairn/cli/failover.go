@@ -20,8 +20,8 @@ type failoverFlags struct {
 	Wait    time.Duration `name:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m)."`
 }
 
-// ask sends a request, or asks for its plan, and prints the response. An empty action does nothing.
-func (f *failoverFlags) ask(ctx context.Context, d Deps, in status.Failover, plan bool) error {
+// send sends a request, or asks for its plan, and prints the response. An empty action does nothing.
+func (f *failoverFlags) send(ctx context.Context, d Deps, in status.Failover, plan bool) error {
 	if in.Action == "" {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (h *homeCmd) request() status.Failover {
 func (h *homeCmd) removal() string { return h.confirmed(h.request()) }
 
 func (h *homeCmd) showPlan(ctx context.Context, d Deps) error {
-	return h.ask(ctx, d, h.request(), true)
+	return h.send(ctx, d, h.request(), true)
 }
 
 // Run is called by kong.
@@ -101,7 +101,7 @@ func (h *homeCmd) Run(ctx context.Context, d Deps) error {
 	case in.Action != "" && h.Plan:
 		return nil
 	case in.Action != "":
-		return h.ask(ctx, d, in, false)
+		return h.send(ctx, d, in, false)
 	case h.Here || h.None || h.Plan:
 		return usage(errors.New("specify a bucket, and either --here or --none"))
 	}
@@ -171,7 +171,7 @@ func (f *failoverCmd) request() status.Failover {
 func (f *failoverCmd) removal() string { return f.confirmed(f.request()) }
 
 func (f *failoverCmd) showPlan(ctx context.Context, d Deps) error {
-	return f.ask(ctx, d, f.request(), true)
+	return f.send(ctx, d, f.request(), true)
 }
 
 // Run is called by kong.
@@ -184,7 +184,7 @@ func (f *failoverCmd) Run(ctx context.Context, d Deps) error {
 	case f.Plan:
 		return nil
 	}
-	return f.ask(ctx, d, f.request(), false)
+	return f.send(ctx, d, f.request(), false)
 }
 
 type mirrorCmd struct {
@@ -207,7 +207,7 @@ func (m *mirrorCmd) request() status.Failover {
 func (m *mirrorCmd) removal() string { return m.confirmed(m.request()) }
 
 func (m *mirrorCmd) showPlan(ctx context.Context, d Deps) error {
-	return m.ask(ctx, d, m.request(), true)
+	return m.send(ctx, d, m.request(), true)
 }
 
 // Run is called by kong.
@@ -218,5 +218,5 @@ func (m *mirrorCmd) Run(ctx context.Context, d Deps) error {
 	case m.Plan:
 		return nil
 	}
-	return m.ask(ctx, d, m.request(), false)
+	return m.send(ctx, d, m.request(), false)
 }

@@ -160,9 +160,9 @@ func (w *importWait) client(d Deps, f *adminFlags, waits bool) (*admin.Client, e
 	return f.client(d)
 }
 
-// serverAwayMax is how long a command that waits tolerates a server that does not respond, for example while it
+// serverDowntimeMax is how long a command that waits tolerates a server that does not respond, for example while it
 // restarts.
-const serverAwayMax = 2 * time.Minute
+const serverDowntimeMax = 2 * time.Minute
 
 // until returns the first status for which done returns true, and shows the progress meanwhile. If waits is false, it
 // returns the present status.
@@ -181,7 +181,7 @@ func (w *importWait) until(ctx context.Context, d Deps, client *admin.Client, wa
 			return s, nil
 		case err == nil:
 			seen, progress = time.Now(), importProgress(s)
-		case time.Since(seen) > serverAwayMax || refused != nil && refused.Status != http.StatusServiceUnavailable:
+		case time.Since(seen) > serverDowntimeMax || refused != nil && refused.Status != http.StatusServiceUnavailable:
 			return nil, explainImport(client, err)
 		}
 		if w.Timeout > 0 && time.Since(began) >= w.Timeout {

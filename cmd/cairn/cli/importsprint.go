@@ -90,7 +90,7 @@ func printImportProblems(w io.Writer, p *importer.Problems) {
 	})
 }
 
-func printLeftOut(w io.Writer, sentences string) {
+func printOmitted(w io.Writer, sentences string) {
 	if sentences != "" {
 		terminal.Fprintf(w, "\n%s\n", sentences)
 	}
@@ -103,12 +103,12 @@ func printImportPlan(w io.Writer, p *importer.Plan) {
 	})
 	printImportNotes(w, &p.Notes)
 	printImportProblems(w, &p.Problems)
-	printLeftOut(w, p.LeftOut)
+	printOmitted(w, p.LeftOut)
 	fmt.Fprintln(w, "\nNothing was changed. To begin, repeat the command with start instead of plan.")
 }
 
-// copiedOf describes how much of the listed versions is copied.
-func copiedOf(listed, left importer.Count) string {
+// formatCopied describes how much of the listed versions is copied.
+func formatCopied(listed, left importer.Count) string {
 	return fmt.Sprintf("%d of %s, %s of %s", max(listed.Versions-left.Versions, 0), count(int(listed.Versions), "version"), status.Bytes(max(listed.Bytes-left.Bytes, 0)), status.Bytes(listed.Bytes))
 }
 
@@ -116,7 +116,7 @@ func copiedOf(listed, left importer.Count) string {
 func importProgress(s *importer.Status) string {
 	text := string(s.Phase)
 	if s.Listed.Versions > 0 {
-		text += ": copied " + copiedOf(s.Listed, s.Left)
+		text += ": copied " + formatCopied(s.Listed, s.Left)
 	}
 	if s.Error != "" {
 		return text + "; waiting: " + s.Error
@@ -157,7 +157,7 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	line(!s.Ended.IsZero(), "ended", utcMinute(s.Ended))
 	line(s.Error != "", "WAITING", "since "+utcMinute(s.ErrorSince)+": "+s.Error)
 	line(s.Doing != "", "now", s.Doing)
-	line(s.Phase != importer.Preparing && s.Phase != importer.Canceled, "copied", copiedOf(s.Listed, s.Left))
+	line(s.Phase != importer.Preparing && s.Phase != importer.Canceled, "copied", formatCopied(s.Listed, s.Left))
 	line(active && s.Left.Versions > 0, "speed", importSpeed(s))
 	line(active && s.Failed > 0, "FAILED", count(int(s.Failed), "version")+"; cairn retries them")
 	line(s.Problems > 0, "PROBLEMS", fmt.Sprintf("%d: see 'cairn import report'", s.Problems))
@@ -168,7 +168,7 @@ func printImportStatus(w io.Writer, s *importer.Status) {
 	_ = t.Flush() // see output
 	if active {
 		printRows(w, "BUCKET|LISTED|COPIED", s.Buckets, 0, func(b *importer.BucketStatus) []any {
-			return []any{b.Name, map[bool]string{true: "completely", false: "partly"}[b.Indexed], copiedOf(b.Listed, b.Left)}
+			return []any{b.Name, map[bool]string{true: "completely", false: "partly"}[b.Indexed], formatCopied(b.Listed, b.Left)}
 		})
 	}
 	printImportNotes(w, &s.Notes)
@@ -220,5 +220,5 @@ func printImportReport(w io.Writer, r *importer.Report) {
 	})
 	printImportNotes(w, &r.Notes)
 	printImportProblems(w, &r.Problems)
-	printLeftOut(w, r.LeftOut)
+	printOmitted(w, r.LeftOut)
 }

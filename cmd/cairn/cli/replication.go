@@ -96,7 +96,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	all, err := s.look(ctx, client)
+	all, err := s.fetch(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *replicationStatusCmd) Run(ctx context.Context, d Deps) error {
 	if s.Wait {
 		began := time.Now()
 		if gaps, err = s.waitForGaps(ctx, d, client, began); err == nil {
-			if all, err = s.look(ctx, client); err == nil { // with the buckets that have got their rule meanwhile
+			if all, err = s.fetch(ctx, client); err == nil { // with the buckets that have got their rule meanwhile
 				all, err = s.wait(ctx, d, client, all, began)
 			}
 		}
@@ -151,7 +151,7 @@ func (s *replicationStatusCmd) waitForGaps(ctx context.Context, d Deps, client *
 	}
 }
 
-func (s *replicationStatusCmd) look(ctx context.Context, client *admin.Client) ([]status.Replication, error) {
+func (s *replicationStatusCmd) fetch(ctx context.Context, client *admin.Client) ([]status.Replication, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	all, err := admin.GetReplication.Call(ctx, client, s.Bucket)
@@ -193,7 +193,7 @@ func (s *replicationStatusCmd) wait(ctx context.Context, d Deps, client *admin.C
 		if !backoff.Wait(ctx) {
 			return all, context.Cause(ctx)
 		}
-		next, err := s.look(ctx, client)
+		next, err := s.fetch(ctx, client)
 		if err != nil {
 			return all, err
 		}
