@@ -30,7 +30,9 @@ func (s *Server) eventHandlers() []admin.Handler {
 		admin.ListDeadEvents.Handle(func(ctx context.Context, q admin.DeadEventsQuery, send func(*status.DeadEvent) error) error {
 			return s.core.Events.DeadEvents(ctx, q.Target, q.Limit, send)
 		}),
-		admin.ReplayEvents.Handle(func(ctx context.Context, q admin.ReplayQuery, fn func(status.ReplayProgress)) (status.ReplayProgress, error) {
+		admin.ReplayEvents.Handle(func(
+			ctx context.Context, q admin.ReplayQuery, fn func(status.ReplayProgress),
+		) (status.ReplayProgress, error) {
 			return s.core.Events.Replay(ctx, events.ReplayQuery(q), fn)
 		}),
 	}

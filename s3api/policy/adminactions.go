@@ -37,6 +37,7 @@ GetSites
 GetStatus
 GetUsage
 GetUsers
+GetWorkers
 Import
 PauseMoves
 Profile

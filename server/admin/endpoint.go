@@ -16,12 +16,12 @@ import (
 
 // operation is the declaration behind all kinds of operations. It needs at least pattern, action and doc.
 type operation[Req any] struct {
-	pattern    string           // "POST /v1/users/{name}/keys"
-	action     string           // that policies must allow
-	planAction string           // if set, a GET of the same path only plans, and needs this action
-	resource   routing.Resource // Bucket: the one in the parameter bucket, whose owner is always allowed the action
-	doc        string           // for docs/admin-api.md
-	request    func(*codec, *Req)
+	pattern    string             // "POST /v1/users/{name}/keys"
+	action     string             // that policies must allow
+	planAction string             // if set, a GET of the same path only plans, and needs this action
+	resource   routing.Resource   // Bucket: the one in the parameter bucket, whose owner is always allowed the action
+	doc        string             // for docs/admin-api.md
+	request    func(*codec, *Req) // maps and checks the parameters and the body
 	errors     statuses
 	body       routing.Body // default: routing.SmallJSON
 	pool       routing.Pool // default: routing.Requests
@@ -45,7 +45,7 @@ const (
 	formBody       // parameters may also be in a form in the body
 	compactJSON    // the response is not indented
 	emptyResponse  // a success has no body
-	internalErrors // unexpected errors get 500
+	internalErrors // all errors get 500
 	alwaysStream   // a Job sends all of its progress, and even its first error as a line
 )
 

@@ -98,10 +98,10 @@ func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin
 // failuresMax is how many destinations may fail before verifyReplication gives up. Each takes seconds to fail.
 const failuresMax = 5
 
-// verifyReplication serves admin.VerifyReplication. A destination that cannot be compared does not keep the others from it.
+// verifyReplication compares each destination, even if another one cannot be compared.
 func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send func(admin.ComparisonLine) error) error {
 	bucket, at, last := q.Bucket, q.Site, time.Now()
-	fn := func(line admin.ComparisonLine) {
+	emit := func(line admin.ComparisonLine) {
 		if line.Progress == nil || time.Since(last) >= time.Second {
 			last = time.Now()
 			_ = send(line) // a failure cancels ctx
@@ -134,14 +134,14 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 		return none
 	}
 	for i := range paused {
-		fn(admin.ComparisonLine{Report: &paused[i]})
+		emit(admin.ComparisonLine{Report: &paused[i]})
 	}
 	var failed []error
 	for _, r := range all {
-		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { fn(admin.ComparisonLine{Progress: &p}) })
+		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { emit(admin.ComparisonLine{Progress: &p}) })
 		if report.Gaps = append(take(r.Bucket, r.Site), report.Gaps...); err == nil {
 			report.Equal = report.Equal && len(report.Gaps) == 0
-			fn(admin.ComparisonLine{Report: &report})
+			emit(admin.ComparisonLine{Report: &report})
 			continue
 		}
 		failed = append(failed, errs.Newf(errs.InvalidRequest, "", "", "cannot compare %s with %s: %s", r.Bucket, r.Destination(), printable(site.Explain(err))))
@@ -151,7 +151,7 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 	}
 	for len(found) > 0 {
 		g := found[0]
-		fn(admin.ComparisonLine{Report: &status.ReplicationReport{Bucket: g.Bucket, Site: g.Site, Gaps: take(g.Bucket, g.Site)}})
+		emit(admin.ComparisonLine{Report: &status.ReplicationReport{Bucket: g.Bucket, Site: g.Site, Gaps: take(g.Bucket, g.Site)}})
 	}
 	return errors.Join(failed...)
 }

@@ -151,7 +151,8 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	p, err := admin.ReplayEvents.Call(ctx, client, admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}, func(p status.ReplayProgress) {
+	query := admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}
+	p, err := admin.ReplayEvents.Call(ctx, client, query, func(p status.ReplayProgress) {
 		terminal.Fprintf(d.Stderr, "replay: %d sent, %d rejected\n", p.Sent, p.Refused)
 	})
 	if p.Lost {

@@ -348,7 +348,8 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := admin.FinishImport.Call(ctx, client, importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}); err != nil {
+	options := importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}
+	if err := admin.FinishImport.Call(ctx, client, options); err != nil {
 		return explainImport(client, err)
 	}
 	s, err := c.Wait.until(ctx, d, client, !c.NoWait, func(s *importer.Status) bool { return s.Phase == importer.Blocked || s.Phase.Ended() })

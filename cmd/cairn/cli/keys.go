@@ -162,7 +162,8 @@ func (c *keysCreateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	k, err := admin.CreateKey.Call(ctx, client, &admin.KeySpec{Account: c.Account, Alias: c.Alias, Description: c.Description, Service: c.Service, Remote: c.Remote})
+	spec := &admin.KeySpec{Account: c.Account, Alias: c.Alias, Description: c.Description, Service: c.Service, Remote: c.Remote}
+	k, err := admin.CreateKey.Call(ctx, client, spec)
 	if err != nil {
 		return explain(client, err)
 	}

@@ -58,7 +58,8 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	case plan.Lost > 0 && !a.Loss:
 		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
 	}
-	if err := admin.AddReplication.Call(ctx, client, admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss}); err != nil {
+	rule := admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss}
+	if err := admin.AddReplication.Call(ctx, client, rule); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
