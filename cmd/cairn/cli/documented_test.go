@@ -247,6 +247,9 @@ func texts(t *testing.T, fn func(where, text string)) {
 					return n.Name.Name != "Help"
 				case *ast.Field:
 					return n.Tag == nil
+				case *ast.KeyValueExpr: // the doc of an operation appears only in the manual, and is checked there
+					key, ok := n.Key.(*ast.Ident)
+					return !ok || key.Name != "doc" || f.Name.Name != "admin"
 				case *ast.ImportSpec:
 					return false
 				case *ast.ValueSpec:

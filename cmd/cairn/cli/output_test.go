@@ -35,7 +35,9 @@ func succeed[Req any](c admin.Command[Req]) admin.Handler {
 
 func (a *all) handlers() []admin.Handler {
 	backups := admin.KeyBackupHandlers(func(context.Context, []string) ([]byte, error) { return []byte("{}"), nil },
-		func(context.Context, []byte) (*admin.KeysImported, error) { return &admin.KeysImported{}, nil })
+		func(context.Context, []byte) (*admin.KeysImported, error) {
+			return &admin.KeysImported{Added: []string{"x"}}, nil
+		})
 	return slices.Concat(a.member.handlers(), a.sending.handlers(), a.imports(), backups, []admin.Handler{
 		succeed(admin.PauseMoves), succeed(admin.FreeAside), succeed(admin.RotateCA), succeed(admin.RemoveSite),
 		succeed(admin.AddReplication), succeed(admin.ReplicateDeletes), succeed(admin.EnableUser), succeed(admin.DisableUser),
