@@ -50,8 +50,8 @@ func (s *Server) audited(next http.Handler) http.Handler {
 	})
 }
 
-// adminCallerKey is the key of the *objects.Account in the context of a call of the admin API. The call's record contains
-// this account. It is set only for callers that have proven that they have the credentials.
+// adminCallerKey is the key of the *objects.Account in the context of a call of the admin API. The call's record
+// contains this account. It is set only for callers that have proven that they have the credentials.
 type adminCallerKey struct{}
 
 func setAdminCaller(ctx context.Context, who objects.Account) {
@@ -60,7 +60,8 @@ func setAdminCaller(ctx context.Context, who objects.Account) {
 	}
 }
 
-// adminCaller returns the caller of the admin API, or the zero Account if the caller has not proven that it has credentials.
+// adminCaller returns the caller of the admin API, or the zero Account if the caller has not proven that it has
+// credentials.
 func adminCaller(ctx context.Context) (who objects.Account) {
 	if a, ok := ctx.Value(adminCallerKey{}).(*objects.Account); ok {
 		who = *a

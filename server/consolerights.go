@@ -168,8 +168,8 @@ func (r consoleRights) listableLocations(ctx context.Context, acct objects.Accou
 	return out, nil
 }
 
-// listableFolders returns the folders of a bucket that an account can list. If it can list the entire bucket, the result
-// contains no single folders.
+// listableFolders returns the folders of a bucket that an account can list. If it can list the entire bucket, the
+// result contains no single folders.
 func (r consoleRights) listableFolders(ctx context.Context, acct objects.Account, bucket string, folders []string) (found []console.Location, err error) {
 	for _, folder := range folders {
 		ok, err := r.allowedS3(ctx, acct, console.PermissionQuery{Action: "s3:ListBucket", Bucket: bucket, Prefix: folder})

@@ -111,8 +111,8 @@ func (s *Server) judge(ctx context.Context, acct objects.Account, resource strin
 	return v.By, err
 }
 
-// findPrincipal finds the principal of a name: an account by its name, a user of the root account, or a user or role by the
-// ARN.
+// findPrincipal finds the principal of a name: an account by its name, a user of the root account, or a user or role by
+// the ARN.
 func (s *Server) findPrincipal(ctx context.Context, name string) (acct objects.Account, who string, err error) {
 	if name == "anonymous" {
 		return acct, name, nil

@@ -82,8 +82,8 @@ func explainTransportError(base string, err error) error {
 	return err
 }
 
-// StartupHandler is the admin API of a process from its start. Until Open is called, the process is still opening its store,
-// which may take minutes. The zero value is ready for use.
+// StartupHandler is the admin API of a process from its start. Until Open is called, the process is still opening its
+// store, which may take minutes. The zero value is ready for use.
 type StartupHandler struct {
 	api        atomic.Pointer[http.Handler]
 	waitReason atomic.Pointer[string]
