@@ -50,10 +50,8 @@ func (rc *reconciler) topologyLoop(ctx context.Context) {
 			rc.retry.Store(true)
 		case <-changed:
 		}
-		if rest := refreshIntervalMin - time.Since(looked); rest > 0 {
-			if !retry.Sleep(ctx, rest) {
-				return
-			}
+		if rest := refreshIntervalMin - time.Since(looked); rest > 0 && !retry.Sleep(ctx, rest) {
+			return
 		}
 		rc.dropHung()
 		rc.drives.refresh(ctx)

@@ -110,10 +110,8 @@ func (s *Sim) reach(ctx context.Context, from, to Place, addr string) error {
 			return fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 		}
 		if !t.blackHole && !b.blackHole {
-			if wait := t.latency + b.latency; wait > 0 {
-				if !retry.Sleep(ctx, wait) {
-					return fail(ctx.Err())
-				}
+			if wait := t.latency + b.latency; wait > 0 && !retry.Sleep(ctx, wait) {
+				return fail(ctx.Err())
 			}
 			return nil
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/storage"
+	"cairn/storage/retry"
 	"cairn/storage/vfsx"
 )
 
@@ -51,13 +52,7 @@ func (d *Drive) readAhead(ctx context.Context, id storage.ShardID, runsMax int) 
 	if l == nil {
 		return
 	}
-	timer := time.NewTimer(loadWaitMax)
-	defer timer.Stop()
-	select {
-	case <-l.done:
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	retry.SleepOrWake(ctx, loadWaitMax, l.done)
 }
 
 // find returns the pending load that contains a shard, or nil.

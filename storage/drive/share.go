@@ -52,11 +52,9 @@ func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 	case <-d.failed:
 		return nil, d.Failed()
 	}
-	if left := time.Until(s.rest); left > 0 && d.clients() {
-		if !retry.Sleep(ctx, left) {
-			<-s.turn
-			return nil, d.ctxError(ctx)
-		}
+	if left := time.Until(s.rest); left > 0 && d.clients() && !retry.Sleep(ctx, left) {
+		<-s.turn
+		return nil, d.ctxError(ctx)
 	}
 	began := time.Now()
 	return func() {

@@ -7,13 +7,13 @@ import (
 	"io"
 	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc/metadata"
 
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Lanes returns the services for the Clients of other nodes.
@@ -114,11 +114,7 @@ func (r *laneReads) stop(ctx context.Context) {
 	r.mu.Unlock()
 	answered := make(chan struct{})
 	go func() { defer close(answered); r.running.Wait() }()
-	select {
-	case <-ctx.Done():
-	case <-answered:
-	case <-time.After(stopWait):
-	}
+	retry.SleepOrWake(ctx, stopWait, answered)
 	r.out.lane.Close()
 }
 

@@ -283,10 +283,9 @@ func (h *Handle) run() {
 		pause := h.account(done, more, start, err)
 		switch {
 		case err != nil:
-			again := time.Now().Add(pause)
-			h.wait(ctx, Backoff, func() time.Time { return again })
+			h.wait(ctx, Backoff, time.Now().Add(pause))
 		case more:
-			h.wait(ctx, Slowed, func() time.Time { return start.Add(h.owed(done)) })
+			h.wait(ctx, Slowed, start.Add(h.owed(done)))
 		default:
 			h.idle(ctx)
 		}
@@ -297,8 +296,7 @@ func (h *Handle) run() {
 // stops.
 func (h *Handle) waitAllowed(ctx context.Context) bool {
 	if yield := h.runner.cfg.Yield; yield != nil {
-		until := time.Now().Add(min(yield(), yieldMax))
-		h.wait(ctx, Slowed, func() time.Time { return until })
+		h.wait(ctx, Slowed, time.Now().Add(min(yield(), yieldMax)))
 	}
 	for ctx.Err() == nil {
 		h.mu.Lock()
@@ -328,10 +326,10 @@ func (h *Handle) owed(done int64) time.Duration {
 	return time.Duration(min(float64(done)/rate, 3600) * float64(time.Second))
 }
 
-// wait waits until the time that until returns. It calls until again after Resume. A pause ends the wait.
-func (h *Handle) wait(ctx context.Context, s State, until func() time.Time) {
+// wait waits until the given time. A pause ends the wait.
+func (h *Handle) wait(ctx context.Context, s State, until time.Time) {
 	for {
-		d := time.Until(until())
+		d := time.Until(until)
 		if d <= 0 {
 			return
 		}

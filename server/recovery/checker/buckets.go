@@ -130,10 +130,8 @@ func (v *verifier) checkBuckets(ctx context.Context, mismatches []bucketMismatch
 		if len(mismatches) == 0 {
 			return nil
 		}
-		if try > 0 {
-			if !retry.Sleep(ctx, mismatchDelay) {
-				return context.Cause(ctx)
-			}
+		if try > 0 && !retry.Sleep(ctx, mismatchDelay) {
+			return context.Cause(ctx)
 		}
 		var still []bucketMismatch
 		for _, s := range mismatches {

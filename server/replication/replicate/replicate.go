@@ -135,13 +135,8 @@ func (s *Service) Run(ctx context.Context) {
 		worker.Report(ctx, nil)
 		rest := pollLinger + min(4*time.Since(began), pollIdle) // thousands of queues take a limited part of the time
 		next := began.Add(pollBusy)                             // under load, large batches cost much less than many small ones
-		timer := time.NewTimer(pulse.After(every))
-		select {
-		case <-s.poke:
-		case <-timer.C:
-		case <-ctx.Done():
-		}
-		if timer.Stop(); every != pollIdle && !retry.Sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
+		retry.SleepOrWake(ctx, pulse.After(every), s.poke)
+		if every != pollIdle && !retry.Sleep(ctx, max(rest, time.Until(next))) || ctx.Err() != nil {
 			return
 		}
 	}
