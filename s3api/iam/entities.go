@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/limit"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
@@ -48,6 +49,8 @@ type Entity struct {
 	Trust       string     `json:"trust,omitempty"`    // of a role: its trust policy
 	Description string     `json:"description,omitempty"`
 	MaxSession  int        `json:"max_session,omitempty"` // of a role: seconds
+	// Rates are the rate limits of a user or role.
+	Rates limit.Rates `json:"rates,omitzero" since:"4"`
 	// Principals are the unique IDs of the users and roles that Trust names, by their ARNs there.
 	Principals map[string]string `json:"principals,omitempty"`
 	// Original is the name that an adopted user or group has in its store, which IAM may not allow. It is aws:username.

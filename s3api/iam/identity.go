@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/limit"
 	"cairn/s3api/policy"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
@@ -90,6 +91,9 @@ func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
 	id := &policy.Identity{Account: s.accounts[e.Account].ID, Number: e.Account, ARN: e.ARN(), UserID: e.ID, Name: e.Name, Username: e.Original, Type: "User"}
 	if e.Kind == KindRole {
 		id.RoleARN, id.Name, id.Type = id.ARN, "", "AssumedRole"
+	}
+	if e.Rates != (limit.Rates{}) {
+		id.RateLimits = &limit.User{ID: e.ID, Name: e.Name, Rates: e.Rates}
 	}
 	for _, tag := range e.Tags {
 		id.Tags = append(id.Tags, policy.Tag{Key: tag.Key, Value: tag.Value})

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/cluster/sysstate"
+	"cairn/s3api/limit"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
@@ -160,6 +161,10 @@ func DescribeRow(key string, value []byte) string {
 		return "identity provider " + row.URL
 	case *blockRow:
 		return "public access block of account " + key[2:]
+	case *accountRow:
+		if row.Limits != (limit.Set{}) {
+			return "limits of account " + key[2:]
+		}
 	case *aliasRow:
 		return "account alias " + key[2:]
 	case *keyRow:

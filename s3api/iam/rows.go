@@ -3,6 +3,8 @@ package iam
 import (
 	"strings"
 	"time"
+
+	"cairn/s3api/limit"
 )
 
 func accountKey(account string) string { return "a/" + account }
@@ -38,6 +40,7 @@ type accountRow struct {
 	Alias  string         `json:"alias,omitempty"`
 	Keys   []string       `json:"keys,omitempty"`   // access keys of the account itself, in addition to the configured one
 	Counts map[string]int `json:"counts,omitempty"` // by Kind, and countPolicies and countProviders
+	Limits limit.Set      `json:"limits,omitzero" since:"4"`
 }
 
 const (

@@ -25,6 +25,7 @@ type Service struct {
 	found    memory
 	// credentials is separate from found, because clients can send any name as an access key.
 	credentials memory
+	limits      memory // of accounts, by their canonical user IDs
 	compiled    compiled
 	uses        uses
 	wrong       Failures // wrong passwords

@@ -19,7 +19,7 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 	b := Bucket{
 		Name: r.Name, ID: storage.BucketID(r.Id), Owner: r.Owner, Created: time.UnixMilli(r.CreatedMs).UTC(), Region: r.Region,
 		Versioning: r.Versioning, Tags: r.Tags, OwnershipControls: !r.NoOwnershipControls, Ownership: r.Ownership, ACL: r.Acl, Lifecycle: r.Lifecycle, Tiering: r.Tiering, Generation: r.Generation,
-		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import,
+		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import, Limits: LimitsOf(r),
 		Lock: LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
 	}
 	for _, s := range r.Settings {
@@ -64,6 +64,9 @@ func (s *Store) lookupBucket(ctx context.Context, name string) (Bucket, error) {
 	}
 	b := bucketFromRow(row)
 	b.Policy = s.policies.of(&b)
+	if b.AccountLimits, err = s.accountLimits(ctx, b.Owner); err != nil {
+		return b, err
+	}
 	b.AccountBlock, err = s.accountBlock(ctx, b.Owner)
 	return b, err
 }
@@ -246,7 +249,11 @@ func (s *Store) finishCreate(ctx context.Context, row *metapb.SysBucket) error {
 	}
 	switch {
 	case err == nil:
-		s.buckets.put(bucketFromRow(row), 0)
+		b := bucketFromRow(row)
+		if limits, err := s.accountLimits(ctx, b.Owner); err == nil {
+			b.AccountLimits = limits
+			s.buckets.put(b, 0)
+		}
 	case errs.Is(err, errs.NoSuchBucket):
 		return errs.New(errs.BucketBusy, "bucket", row.Name, "another gateway created the bucket, and it was deleted since")
 	}
@@ -467,10 +474,15 @@ func (s *Store) configure(ctx context.Context, acct Account, name string, op *me
 	}
 	defer unlock()
 	b, err := s.HeadBucket(ctx, acct, name)
-	if err == nil {
-		err = s.mayConfigure(ctx, acct, &b, op)
-	}
 	if err != nil {
+		return err
+	}
+	return s.applyConfig(ctx, acct, b, op)
+}
+
+// applyConfig is configure for a caller that is authorized, and holds the bucket's lock.
+func (s *Store) applyConfig(ctx context.Context, acct Account, b Bucket, op *metapb.SetBucketConfigOp) error {
+	if err := s.mayConfigure(ctx, acct, &b, op); err != nil {
 		return err
 	}
 	op.Bucket = uint64(b.ID)
@@ -479,13 +491,13 @@ func (s *Store) configure(ctx context.Context, acct Account, name string, op *me
 		return err
 	}
 	if !sysstate.ReachesRanges(op) {
-		s.buckets.drop(name)
+		s.buckets.drop(b.Name)
 		return s.mayConfigure(ctx, acct, &b, op) // ranges do not use the other settings
 	}
 	if err := s.finishConfig(ctx, res.Bucket); err != nil {
 		return err
 	}
-	s.buckets.drop(name) // the next write needs the new rules and the notification configuration, which the command's result omits
+	s.buckets.drop(b.Name) // the next write needs the new rules and the notification configuration, which the command's result omits
 	return s.mayConfigure(ctx, acct, &b, op)
 }
 

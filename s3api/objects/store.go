@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/s3api/limit"
 	"cairn/storage"
 	"cairn/storage/checksum"
 	"cairn/storage/compress"
@@ -43,6 +44,8 @@ type Config struct {
 	CheckCapacity func(storage.StorageClass) error
 	// Blocks stores the public access blocks of accounts; nil: no account has one.
 	Blocks Blocks
+	// AccountLimits returns the limits of an account, or nil. It must be fast; nil: no account has any.
+	AccountLimits func(ctx context.Context, account string) (*limit.Set, error)
 	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
 	ReadOnly func(context.Context) (string, error)
 	// MayWrite returns why clients cannot write to the buckets whose home is this store; nil: they can.

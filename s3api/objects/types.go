@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"cairn/proto/metapb"
+	"cairn/s3api/limit"
 	"cairn/s3api/policy"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -94,6 +95,9 @@ type Bucket struct {
 	Generation uint64                  // counts the configuration changes of the bucket, including its rules
 
 	Policy *policy.Policy // nil: not set. Only where requests are authorized
+
+	Limits        *limit.Set // read-only; nil: none
+	AccountLimits *limit.Set // the same of the owner's account. Only where requests are authorized
 
 	TagsCount bool // the tags are used for authorization: conditions of policies can refer to them
 

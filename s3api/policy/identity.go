@@ -1,6 +1,10 @@
 package policy
 
-import "time"
+import (
+	"time"
+
+	"cairn/s3api/limit"
+)
 
 // Identity is a caller as policies see it, with the policies that apply to it. It does not change after its creation
 // and is safe for concurrent use.
@@ -35,6 +39,8 @@ type Identity struct {
 	Parent *Identity
 	// Linked is when the share link was created through which a visitor acts as this caller; zero: there is no link.
 	Linked time.Time
+	// RateLimits belong to the user or role for which the caller counts; nil: none.
+	RateLimits *limit.User
 
 	// Policies do not see the remaining fields. Package credentials uses them to end derived access with its source.
 	Source   Source

@@ -276,7 +276,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
-	oc.Blocks, oc.ReadOnly = c.Identities, c.Identities.ReadOnly
+	oc.Blocks, oc.ReadOnly, oc.AccountLimits = c.Identities, c.Identities.ReadOnly, c.Identities.AccountLimits
 	oc.MayWrite = func(ctx context.Context) error { return c.Failover.MayWrite(ctx) }
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.Objects = objects.New(oc)

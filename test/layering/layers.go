@@ -30,6 +30,7 @@ func layers() map[string]string {
 		"storage/placement":            "1b",
 		"s3api/policy":                 "1b",
 		"s3api/routing":                "1a",
+		"s3api/limit":                  "1a",
 		"s3api/sigv4":                  "1b",
 		"s3api/miniocrypt":             "1a",
 		"s3api/s3xml":                  "1b",
