@@ -25,9 +25,10 @@ type Refusal struct {
 	Who       string // ARN of the user or session; "": the account itself, or anonymous
 	Address   string // of the client, with its port
 	Why       string
+	Groups    []string // mapped groups of the caller; the texts are shared with its identity
 }
 
-// refusalsMax limits how many refusals are stored. Each one has at most about 2 KiB.
+// refusalsMax limits how many refusals are stored. Each one has at most about 2 KiB, and its groups.
 const refusalsMax = 1000
 
 // Refusals stores the most recent requests that were denied. The zero value is ready for use. Safe for concurrent use.
@@ -76,6 +77,9 @@ func (q *request) noteRefusal(action string, err error) {
 		Account: strings.Clone(q.acct.DisplayName), Address: strings.Clone(q.r.RemoteAddr), Why: reason(err)}
 	if id := q.acct.Identity; id != nil {
 		one.Who = id.ARN
+		for _, g := range id.Groups {
+			one.Groups = append(one.Groups, g.Label)
+		}
 	}
 	q.h.cfg.Refusals.add(one)
 }

@@ -24,6 +24,7 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports),
+		groupMappings{s: s}.handlers(),
 		s.userHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
 }
 

@@ -46,8 +46,19 @@ func (s *Server) audited(next http.Handler) http.Handler {
 				s.env.Logger.Error("failed to record admin API call", "operation", c.Operation, "err", err)
 			}
 		}()
-		next.ServeHTTP(t, r.WithContext(context.WithValue(r.Context(), adminCallerKey{}, &c.Account)))
+		ctx := context.WithValue(r.Context(), adminCallKey{}, c)
+		next.ServeHTTP(t, r.WithContext(context.WithValue(ctx, adminCallerKey{}, &c.Account)))
 	})
+}
+
+// adminCallKey is the key of the *s3api.Call in the context of a call of the admin API.
+type adminCallKey struct{}
+
+// addAuditParam adds a value that is not in the query to the record of an admin call.
+func addAuditParam(ctx context.Context, name, value string) {
+	if c, ok := ctx.Value(adminCallKey{}).(*s3api.Call); ok {
+		c.Params = append(c.Params.(queryParams), [2]string{name, value})
+	}
 }
 
 // adminCallerKey is the key of the *objects.Account in the context of a call of the admin API. The call's record

@@ -67,7 +67,7 @@ func (s *Server) logins() (list []console.Login, err error) {
 		if client.Secret, err = l.Secret(); err != nil {
 			return nil, err
 		}
-		list = append(list, console.Login{Name: l.Title(), Role: l.Role,
+		list = append(list, console.Login{Name: l.Title(), Role: l.Role, Scope: l.Scope(),
 			SignIn: func(ctx context.Context, params url.Values) (string, error) { return codes.SignIn(ctx, client, params) },
 			Redeem: func(ctx context.Context, params url.Values) (string, error) { return codes.Redeem(ctx, client, params) }})
 	}

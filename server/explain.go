@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,14 @@ func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (statu
 	acct, who, err := s.findPrincipal(ctx, q.As)
 	if err != nil {
 		return status.Explanation{}, err
+	}
+	if len(q.Groups) > 0 {
+		if acct.Identity == nil || acct.Identity.RoleARN == "" {
+			return status.Explanation{}, errs.New(errs.InvalidArgument, "explain", q.As, "only roles have a provider's groups: specify a role's ARN")
+		}
+		member := *acct.Identity
+		member.AddGroups(member.RoleGroups, func(g policy.MappedGroup) bool { return slices.Contains(q.Groups, g.External) })
+		acct.Identity = &member
 	}
 	keys := conditions{"aws:currenttime": {s.env.Now().UTC().Format(time.RFC3339)}}
 	for _, c := range q.Context {
@@ -62,6 +71,7 @@ func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (statu
 	}
 	if err == nil && acct.Identity != nil {
 		out.Why += doubts(acct.Identity.Policies)
+		out.Groups, out.OtherGroups = acct.Identity.GroupLabels()
 	}
 	return out, err
 }
@@ -86,7 +96,7 @@ func (s *Server) explainRefusal(id string) (status.Explanation, error) {
 		resource += "/" + r.Key
 	}
 	return status.Explanation{Who: cmp.Or(r.Who, r.Account, "an unknown caller"), Action: r.Action, Resource: resource, Why: r.Why,
-		Request: &status.RefusedRequest{ID: r.ID, Time: r.Time, Operation: r.Operation, Client: r.Address}}, nil
+		Groups: r.Groups, Request: &status.RefusedRequest{ID: r.ID, Time: r.Time, Operation: r.Operation, Client: r.Address}}, nil
 }
 
 // judge decides about S3 resources as the store does, and about others by the policies of the caller.

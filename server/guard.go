@@ -164,7 +164,11 @@ func mayChange(ctx context.Context, d *iam.Directory, e *iam.Entity, actions ...
 	if len(actions) == 0 {
 		return nil
 	}
-	arn := userARN(d, e)
+	return mayChangeARN(ctx, userARN(d, e), e, actions...)
+}
+
+// mayChangeARN is mayChange for any ARN. e provides the tags and the boundary.
+func mayChangeARN(ctx context.Context, arn string, e *iam.Entity, actions ...string) error {
 	who := adminCaller(ctx)
 	if who.Identity != nil && who.Identity.OfSession() && !s3api.IsSignedHere(ctx) {
 		return errs.New(errs.AccessDenied, "admin", e.Name, "sessions of GetSessionToken and GetFederationToken cannot change users: assume a role, or use the keys of the user")

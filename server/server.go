@@ -347,7 +347,7 @@ func (s *Server) s3Config() s3api.Config {
 	}
 	finder := credentials.New(credentials.Config{Accounts: accounts, Identities: s.core.Identities, Now: s.env.Now, Time: s.core.Groups.Time, Logger: s.env.Logger})
 	s.finder = finder
-	queryAPI, jsonAPI := services(s.core, finder, s.env.Logger)
+	queryAPI, jsonAPI := services(s.core, finder, s.cfg.Compat == config.CompatMinIO, s.env.Logger)
 	return s3api.Config{
 		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees, RequestsMax: s.cfg.MaxRequests,
 		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),

@@ -361,6 +361,9 @@ func (s *Session) identity(of *policy.Identity) *policy.Identity {
 		_, role, _ := strings.Cut(s.Role, ":role/")
 		role = role[strings.LastIndexByte(role, '/')+1:]
 		id.Type, id.RoleARN, id.ARN, id.UserID = "AssumedRole", s.Role, "arn:aws:sts::"+of.Number+":assumed-role/"+role+"/"+s.Name, s.From+":"+s.Name
+		if ids := s.Context[mappingIDs]; len(ids) > 0 {
+			id.AddGroups(of.RoleGroups, func(g policy.MappedGroup) bool { return slices.Contains(ids, g.ID) })
+		}
 	case s.federated():
 		id.Type, id.ARN, id.UserID, id.Name = "FederatedUser", "arn:aws:sts::"+of.Number+":federated-user/"+s.Name, of.Number+":"+s.Name, ""
 		id.Username, id.Parent = "", withContext(of, id.Context)

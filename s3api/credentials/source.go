@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"strconv"
+	"strings"
 	"time"
 
 	"cairn/s3api/policy"
@@ -17,9 +18,13 @@ const (
 	signedInBy = "cairn:signed-in-by" // the access key or password of the sign-in
 	sourceUser = "cairn:source-user"  // the account, ID and epoch of policy.Source
 	linkedAt   = "cairn:linked-at"    // policy.Identity.Linked, in RFC 3339
+	// The IDs of group mappings. They exist only from format 4 on, so no node ignores a Deny in their groups.
+	mappingIDs = "cairn:mappings"
 )
 
-func isHiddenKey(key string) bool { return key == signedInBy || key == sourceUser || key == linkedAt }
+func isHiddenKey(key string) bool {
+	return key == signedInBy || key == sourceUser || key == linkedAt || key == mappingIDs
+}
 
 // setContextKey adds a key to a copy of the context, which other sessions may share.
 func (s *Session) setContextKey(key string, values ...string) {
@@ -37,6 +42,31 @@ func (s *Session) DeriveFrom(who *policy.Identity) {
 	if !who.Expires.IsZero() {
 		s.Until = min(s.Until, who.Expires.Unix())
 	}
+}
+
+// SetGroups gives the session of a role these groups, for as long as their mappings exist.
+func (s *Session) SetGroups(groups []policy.MappedGroup) {
+	var ids []string
+	for _, g := range groups {
+		ids = append(ids, g.ID)
+	}
+	if ids != nil {
+		s.setContextKey(mappingIDs, ids...)
+	}
+}
+
+// SameCaller reports whether two sessions belong to the same caller. Users of a provider can share a role and choose the
+// same session name, so their subjects count, too.
+func (s *Session) SameCaller(other *Session) bool {
+	subject := func(s *Session) string {
+		for key, values := range s.Context {
+			if strings.HasSuffix(key, ":sub") {
+				return key + " " + strings.Join(values, " ")
+			}
+		}
+		return ""
+	}
+	return s.From == other.From && s.Role == other.Role && s.Name == other.Name && subject(s) == subject(other)
 }
 
 // MarkLink makes the session that of the visitors of a share link.

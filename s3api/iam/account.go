@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"cairn/s3api/policy"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
@@ -266,6 +267,9 @@ func (d *Directory) DeleteProvider(ctx context.Context, arn string) error {
 		if err := t.Remove(d.providerKey(providerName(o.URL))); err != nil {
 			return err
 		}
+		if err := d.dropMappings(t, func(m Mapping) bool { return m.Source == o.URL }); err != nil {
+			return err
+		}
 		return d.count(t, countProviders, -1, 0)
 	})
 }
@@ -290,5 +294,6 @@ func (s *Service) ProviderByURL(ctx context.Context, account, issuer string) (*P
 	if o == nil || o.URL != issuer {
 		return nil, errs.New(errs.NotFound, "iam", issuer, "the account has no provider of OpenID Connect with this URL")
 	}
-	return &Provider{ARN: o.ARN(), URL: o.URL, ClientIDs: o.ClientIDs, Thumbprints: o.Thumbprints}, nil
+	hosts := strings.Fields(strings.Join(policy.TagValue(o.Tags, TagOf, HostsTag), " "))
+	return &Provider{ARN: o.ARN(), URL: o.URL, ClientIDs: o.ClientIDs, Thumbprints: o.Thumbprints, Hosts: hosts}, nil
 }

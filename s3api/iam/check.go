@@ -54,6 +54,8 @@ func (s *Service) Check(ctx context.Context, found func(row, why string)) error 
 				c.use(key, row)
 			case *Managed:
 				c.counted(row.Owner, countPolicies)
+			case *mappingsRow:
+				c.mappings(key, row)
 			case *OIDC:
 				c.counted(row.Account, countProviders)
 			}
@@ -74,6 +76,8 @@ func rowOf(key string) any {
 		return &accountRow{}
 	case "l":
 		return &aliasRow{}
+	case "m":
+		return &mappingsRow{}
 	case "n":
 		return &nameRow{}
 	case "e":
@@ -220,6 +224,16 @@ func (c *checking) decrypts(key string, sealed []byte, purpose string) {
 	}
 	if _, err := c.key.Open(sealed, purpose); err != nil {
 		c.found(key, "the secret cannot be decrypted: give the user another one")
+	}
+}
+
+func (c *checking) mappings(key string, row *mappingsRow) {
+	for _, m := range row.List {
+		c.refers(key, entityKey(m.GroupID))
+		if m.Source != DirectorySource {
+			c.refers(key, entityKey(m.RoleID))
+			c.refers(key, providersPrefix(strings.TrimPrefix(key, mappingsKey("")))+providerName(m.Source))
+		}
 	}
 }
 

@@ -61,6 +61,8 @@ type Entity struct {
 	// The state of the last deleted access key. It counts while a user has none, so that a delete revives nothing.
 	LastKeyInactive bool      `json:"last_key_inactive,omitempty" since:"4"`
 	LastKeyExpires  time.Time `json:"last_key_expires,omitzero" since:"4"`
+	// DirectoryGroups are the immutable IDs of a user's groups in the LDAP directory. Only mappings give them an effect.
+	DirectoryGroups []string `json:"directory_groups,omitempty" since:"4"`
 }
 
 // Document is an inline policy.
@@ -282,6 +284,9 @@ func (d *Directory) remove(t *rows.Tx, e *Entity) error {
 		if err := t.Remove(k); err != nil {
 			return err
 		}
+	}
+	if err := d.dropMappings(t, func(m Mapping) bool { return m.GroupID == e.ID || m.RoleID == e.ID }); err != nil {
+		return err
 	}
 	return d.count(t, string(e.Kind), -1, 0)
 }

@@ -17,6 +17,7 @@
 //	x/ACCOUNT/OWNER/NAME/ID      an entity that uses a managed policy; OWNER is aws for AWS managed policies
 //	u/GROUP, u/ACCOUNT/OWNER/NAME  the number of rows of g or x, so that a transaction can depend on it
 //	o/ACCOUNT/HOST/PATH          an OpenID Connect provider
+//	m/ACCOUNT                    the mappings from external groups to the account's groups
 //	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key
 //
@@ -112,4 +113,8 @@ type Provider struct {
 	URL         string // as it was specified: https://host/path
 	ClientIDs   []string
 	Thumbprints []string // SHA-1 in hex; none: the certificate authorities of the system decide
+	Hosts       []string // other hosts that may serve its keys and tokens, from its tag HostsTag
 }
+
+// HostsTag is the key of the tag that contains Provider.Hosts, separated by spaces.
+const HostsTag = "cairn:hosts"

@@ -135,7 +135,14 @@ func (s *Service) identity(t *rows.Tx, e *Entity) (*policy.Identity, error) {
 		id.Boundary, rights = rights[0], rights[1:]
 	}
 	id.Policies = append(id.Policies, rights...)
-	if e.Kind == KindUser {
+	if e.Kind == KindRole {
+		id.RoleGroups, err = s.mappedGroups(t, e)
+	} else if len(e.DirectoryGroups) > 0 {
+		var mapped []policy.MappedGroup
+		mapped, err = s.mappedGroups(t, e)
+		id.AddGroups(mapped, func(policy.MappedGroup) bool { return true })
+	}
+	if err == nil && e.Kind == KindUser {
 		err = s.addState(t, e, id)
 	}
 	return id, err

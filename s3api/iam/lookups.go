@@ -49,3 +49,16 @@ func (s *Service) PolicyNow(ctx context.Context, document string, ids map[string
 	})
 	return text, err
 }
+
+// HasRole reports whether any account has a role with this name.
+func (s *Service) HasRole(ctx context.Context, name string) (exists bool, err error) {
+	err = s.view(ctx, func(t *rows.Tx) error {
+		for number := range s.accounts {
+			if exists, err = t.Has(nameKey(number, KindRole, name)); exists || err != nil {
+				break
+			}
+		}
+		return err
+	})
+	return exists, err
+}

@@ -57,7 +57,7 @@ func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
 
 // exportedKinds are the first letters of the rows that another store can have as well. The identity key, and with it
 // all sessions, and the times of last use belong to one store.
-func exportedKinds() []string { return strings.Fields("a b e g k l n o p u w x") }
+func exportedKinds() []string { return strings.Fields("a b e g k l m n o p u w x") }
 
 // IsCredentialRow reports whether an exported row lets a user sign in.
 func IsCredentialRow(key string) bool {
@@ -159,6 +159,8 @@ func DescribeRow(key string, value []byte) string {
 		return "policy " + row.Name
 	case *OIDC:
 		return "identity provider " + row.URL
+	case *mappingsRow:
+		return "group mappings of account " + key[2:]
 	case *blockRow:
 		return "public access block of account " + key[2:]
 	case *accountRow:

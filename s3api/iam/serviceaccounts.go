@@ -98,6 +98,7 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 		return err
 	}
 	id.Parent, id.RateLimits = of, of.RateLimits
+	id.Groups = of.Groups
 	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
 	if !id.Expires.IsZero() { // new credentials of the parent or of a sibling would outlive it

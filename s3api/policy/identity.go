@@ -48,6 +48,9 @@ type Identity struct {
 	Locked   bool      // the user has no password, and has keys that are all inactive
 	Expires  time.Time // of a service account; zero: never
 	Encoded  []byte    // the content of the session's token; nil: the caller has no session
+
+	Groups     []MappedGroup // whose policies are among Policies
+	RoleGroups []MappedGroup // of a role: the groups that its sessions can get
 }
 
 // Source is the user whose key or password began a chain of sessions. It is zero for an account itself and for users of

@@ -78,15 +78,12 @@ func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token
 	if err != nil {
 		return "", err
 	}
-	client, issuer, err := c.providers.client(provider)
+	client, err := c.providers.client(provider, is.Tokens)
 	if err != nil {
-		return "", err
+		return "", errs.New(errs.Unavailable, "sign in", provider.URL, err.Error())
 	}
 	// Following a redirect would send the code and the secret to another URL.
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("it leads elsewhere") }
-	if at, err := url.Parse(is.Tokens); err != nil || !sameHost(at, issuer) {
-		return "", errs.Newf(errs.Unavailable, "sign in", provider.URL, "its tokens are at %q, and must be on the host that was registered", is.Tokens)
-	}
 	form := url.Values{"grant_type": {"authorization_code"}, "client_id": {of.ID}}
 	for name, values := range params {
 		form[name] = values

@@ -45,8 +45,7 @@ func algorithms() []jose.SignatureAlgorithm {
 	return []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 }
 
-// providers caches the keys of identity providers. It sends requests only to the registered URLs and to other URLs on
-// the same host.
+// providers caches the keys of identity providers. It sends requests only to their registered hosts.
 type providers struct {
 	authorities *x509.CertPool
 	proxy       func(*http.Request) (*url.URL, error)
@@ -114,7 +113,7 @@ func (p *providers) verify(ctx context.Context, of *iam.Provider, token *jwt.JSO
 // know returns the cached state of a provider. It requests the state again if that is old or lacks the key with this
 // ID; "": any key.
 func (p *providers) know(ctx context.Context, of *iam.Provider, id string) held {
-	name := of.URL + " " + strings.Join(of.Thumbprints, " ")
+	name := of.URL + " " + strings.Join(slices.Concat(of.Thumbprints, of.Hosts), " ")
 	p.mu.Lock()
 	h, known := p.m[name]
 	p.mu.Unlock()
@@ -159,24 +158,30 @@ func (p *providers) ask(name string, of *iam.Provider) held {
 	return h
 }
 
-// client returns an HTTP client that connects only to this provider.
-func (p *providers) client(of *iam.Provider) (*http.Client, *url.URL, error) {
-	issuer, err := url.Parse(of.URL)
-	if err != nil {
-		return nil, nil, err
+// client returns an HTTP client that connects only to the host of a URL, which must belong to the provider.
+func (p *providers) client(of *iam.Provider, target string) (*http.Client, error) {
+	issuer, issuerErr := url.Parse(of.URL)
+	at, err := url.Parse(target)
+	if err := cmp.Or(issuerErr, err); err != nil {
+		return nil, err
 	}
-	transport := &http.Transport{Proxy: p.proxy, TLSClientConfig: p.tlsFor(issuer.Hostname(), of.Thumbprints), MaxResponseHeaderBytes: 64 << 10, DisableKeepAlives: true}
+	named := slices.ContainsFunc(of.Hosts, func(host string) bool { return sameHost(at, &url.URL{Scheme: "https", Host: host}) })
+	if !named && !sameHost(at, issuer) {
+		return nil, fmt.Errorf("%q must be on the host that was registered, or use HTTPS and a host in the provider's tag %s",
+			target, iam.HostsTag)
+	}
+	transport := &http.Transport{Proxy: p.proxy, TLSClientConfig: p.tlsFor(at.Hostname(), of.Thumbprints), MaxResponseHeaderBytes: 64 << 10, DisableKeepAlives: true}
 	return &http.Client{Transport: transport, CheckRedirect: func(r *http.Request, via []*http.Request) error {
-		if len(via) > 3 || !sameHost(r.URL, issuer) {
+		if len(via) > 3 || !sameHost(r.URL, at) {
 			return errors.New("it leads to another host")
 		}
 		return nil
-	}}, issuer, nil
+	}}, nil
 }
 
 // fetch requests the metadata of a provider, and then its keys.
 func (p *providers) fetch(ctx context.Context, of *iam.Provider, into *held) error {
-	client, issuer, err := p.client(of)
+	client, err := p.client(of, of.URL)
 	if err != nil {
 		return err
 	}
@@ -184,12 +189,11 @@ func (p *providers) fetch(ctx context.Context, of *iam.Provider, into *held) err
 	if err := get(ctx, client, strings.TrimSuffix(of.URL, "/")+"/.well-known/openid-configuration", is); err != nil {
 		return err
 	}
-	at, err := url.Parse(is.Keys)
-	switch {
-	case is.Issuer != of.URL:
+	if is.Issuer != of.URL {
 		return fmt.Errorf("it calls itself %q", is.Issuer)
-	case err != nil || !sameHost(at, issuer):
-		return fmt.Errorf("its keys are at %q, and must be on the host that was registered", is.Keys)
+	}
+	if client, err = p.client(of, is.Keys); err != nil {
+		return err
 	}
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`

@@ -35,6 +35,11 @@ type assumedRoleUser struct{ AssumedRoleId, Arn string }
 
 func (s *service) assumeRole(c *query.Call) (any, error) {
 	arn := c.Form.Get("RoleArn")
+	if self, err := s.namesNoRole(c, arn); err != nil {
+		return nil, err
+	} else if self {
+		return s.assumeSelf(c)
+	}
 	if err := checkRoleCall(c, arn); err != nil {
 		return nil, err
 	}

@@ -2,7 +2,7 @@
 // and for users of identity providers.
 //
 // An identity provider can take five seconds to respond. So cairn requests its keys once an hour, and at most every ten
-// seconds no matter which tokens arrive. It requests them only from the host that an administrator has registered.
+// seconds no matter which tokens arrive. It requests them only from hosts that an administrator has registered.
 package sts
 
 import (
@@ -24,6 +24,7 @@ import (
 // Roles provides the roles and identity providers of a store: *iam.Service. NotFound: there is none.
 type Roles interface {
 	RoleByARN(ctx context.Context, arn string) (*iam.Role, error)
+	HasRole(ctx context.Context, name string) (bool, error)
 	ProviderByURL(ctx context.Context, account, issuer string) (*iam.Provider, error)
 	ManagedPolicy(ctx context.Context, account, arn string) (*policy.Policy, error)
 }
@@ -32,6 +33,7 @@ type Roles interface {
 type Config struct {
 	Credentials *credentials.Finder
 	Roles       Roles
+	MinIO       bool           // AssumeRole also works without a role
 	Authorities *x509.CertPool // CAs that sign the certificates of identity providers; nil: those of the system
 	// Proxy returns the proxy for requests to identity providers. nil: HTTPS_PROXY and NO_PROXY apply.
 	Proxy  func(*http.Request) (*url.URL, error)
@@ -118,17 +120,26 @@ func noDevices() error {
 
 // ofCaller returns a session for the caller, who must have permanent credentials.
 func (s *service) ofCaller(c *query.Call) (*credentials.Session, error) {
+	session, most, err := callerSession(c)
+	if err != nil {
+		return nil, err
+	}
+	return session, lasting(c, session, min(secondsOfUser, most), most)
+}
+
+// callerSession is ofCaller without a duration. It also returns the maximum one, in seconds.
+func callerSession(c *query.Call) (*credentials.Session, int, error) {
 	session := &credentials.Session{Account: c.Who.Account}
 	most := secondsOfUserMax
 	switch {
 	case c.Who.Context != nil: // only sessions have a context
-		return nil, refuse(http.StatusForbidden, "AccessDenied", "Cannot call "+c.Action()[len("sts:"):]+" with session credentials")
+		return nil, 0, refuse(http.StatusForbidden, "AccessDenied", "Cannot call "+c.Action()[len("sts:"):]+" with session credentials")
 	case c.Who.Root:
 		most = secondsOfAccount
 	default:
 		session.From = c.Who.UserID
 	}
-	return session, lasting(c, session, min(secondsOfUser, most), most)
+	return session, most, nil
 }
 
 type federationToken struct {

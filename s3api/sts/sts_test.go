@@ -42,6 +42,9 @@ func (d *directory) RoleByARN(_ context.Context, arn string) (*iam.Role, error) 
 	}
 	return d.role, nil
 }
+func (d *directory) HasRole(_ context.Context, name string) (bool, error) {
+	return name == d.role.Name, nil
+}
 func (d *directory) UserByID(context.Context, string, string) (*policy.Identity, error) {
 	return d.ann, nil
 }

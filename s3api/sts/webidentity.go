@@ -38,6 +38,8 @@ type claims struct {
 	} `json:"https://aws.amazon.com/tags"`
 	Transitive texts  `json:"https://aws.amazon.com/tags/transitive_tag_keys"`
 	Source     string `json:"https://aws.amazon.com/source_identity"`
+
+	profile map[string][]string // the claims groups, roles, hd and email
 }
 
 // flatTag is the prefix of claims that contain one tag each, for providers that cannot nest claims.
@@ -68,6 +70,16 @@ func (t *claims) UnmarshalJSON(b []byte) error {
 		t.Tags.Principal[key] = values
 	}
 	t.Tags.Transitive = append(t.Tags.Transitive, t.Transitive...)
+	t.profile = map[string][]string{}
+	for _, name := range []string{"groups", "roles", "hd", "email"} {
+		var values texts // no standard defines most of them, so another form counts as a missing claim
+		if json.Unmarshal(all[name], &values) == nil && len(values) > 0 {
+			t.profile[name] = values
+		}
+	}
+	if strings.Trim(string(all["email_verified"]), `"`) != "true" { // some providers send a text
+		delete(t.profile, "email")
+	}
 	return nil
 }
 
@@ -116,8 +128,15 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	who := &policy.Identity{Type: "FederatedUser", Context: token.context(provider)}
-	session.Context, session.Tags = who.Context, token.tags()
+	who := &policy.Identity{Type: "FederatedUser", Context: token.context(provider, token.profile)}
+	session.Context, session.Tags = token.context(provider, nil), token.tags() // the groups may not fit into a session token
+	if groups := token.profile["groups"]; len(groups) > 0 {
+		var member policy.Identity // not who: the policies of groups must have no say in who assumes the role
+		member.AddGroups(role.Identity.RoleGroups, func(g policy.MappedGroup) bool {
+			return g.Source == provider.URL && slices.Contains(groups, g.External)
+		})
+		session.SetGroups(member.Groups)
+	}
 	actions := []string{"sts:AssumeRoleWithWebIdentity"}
 	if len(session.Tags) > 0 {
 		actions = append(actions, "sts:TagSession")
@@ -195,10 +214,13 @@ func (t *claims) check(provider *iam.Provider, now time.Time) error {
 	return nil
 }
 
-// context returns the condition keys of a caller with this token.
-func (t *claims) context(p *iam.Provider) map[string][]string {
+// context returns the condition keys of a caller with this token, and those of some more claims.
+func (t *claims) context(p *iam.Provider, more map[string][]string) map[string][]string {
 	_, name, _ := strings.Cut(strings.ToLower(p.URL), "://")
 	keys := map[string][]string{"aws:federatedprovider": {p.ARN}, name + ":sub": {t.Subject}, name + ":aud": t.audience()}
+	for claim, values := range more {
+		keys[name+":"+claim] = values
+	}
 	if len(t.Methods) > 0 {
 		keys[name+":amr"] = t.Methods
 	}

@@ -42,7 +42,7 @@ var (
 	}
 	ExplainAccess = Endpoint[ExplainQuery, status.Explanation]{
 		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: lookupErrors, options: compactJSON,
-		doc: "`cairn auth explain --json`. `context=KEY=VALUE` can be repeated. `request=ID` explains a denial by this node.",
+		doc: "`cairn auth explain --json`. `context=KEY=VALUE` and `group` can be repeated. `request=ID` explains a denial by this node.",
 		request: func(c *codec, q *ExplainQuery) {
 			c.text("request", &q.Request)
 			c.text("as", &q.As)
@@ -52,6 +52,10 @@ var (
 				q.Context = c.query["context"]
 			}
 			c.query["context"] = q.Context
+			if c.param("group", ""); c.decoding() {
+				q.Groups = c.query["group"]
+			}
+			c.query["group"] = q.Groups
 		},
 	}
 )
@@ -127,4 +131,5 @@ type ExplainQuery struct {
 	Action   string   // s3:GetObject
 	Resource string   // bucket, bucket/key or ARN
 	Context  []string // condition keys of the request: aws:SourceIp=10.0.0.1
+	Groups   []string // of a role's session, at its identity provider
 }

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
 	"cairn/storage/textfile"
@@ -18,10 +20,11 @@ type LoginSpec struct {
 	Issuer     string
 	Role       string // ARN
 	Client     string // the first id that was registered for the provider if empty
+	Scopes     string // separated by + or spaces; profile and email if empty
 	SecretFile string // with the client's secret; empty: it has none
 }
 
-// UnmarshalText reads issuer=URL,role=ARN[,name=TEXT][,client=ID][,secret-file=FILE].
+// UnmarshalText reads issuer=URL,role=ARN[,name=TEXT][,client=ID][,secret-file=FILE][,scopes=A+B].
 func (l *LoginSpec) UnmarshalText(text []byte) error {
 	const want = "want issuer=URL,role=ARN, as in --console-login issuer=https://login.example.com,role=arn:aws:iam::123456789012:role/staff"
 	*l = LoginSpec{}
@@ -31,7 +34,8 @@ func (l *LoginSpec) UnmarshalText(text []byte) error {
 	for field := range strings.SplitSeq(string(text), ",") {
 		name, value, _ := strings.Cut(field, "=")
 		value = strings.TrimSpace(value)
-		into := map[string]*string{"name": &l.Name, "issuer": &l.Issuer, "role": &l.Role, "client": &l.Client, "secret-file": &l.SecretFile}[strings.TrimSpace(name)]
+		into := map[string]*string{"name": &l.Name, "issuer": &l.Issuer, "role": &l.Role, "client": &l.Client,
+			"secret-file": &l.SecretFile, "scopes": &l.Scopes}[strings.TrimSpace(name)]
 		if into == nil || value == "" {
 			return fmt.Errorf("console-login %q: %q: %s", text, field, want)
 		}
@@ -46,7 +50,7 @@ func (l *LoginSpec) UnmarshalText(text []byte) error {
 // String writes what UnmarshalText reads.
 func (l LoginSpec) String() string {
 	s := "issuer=" + l.Issuer + ",role=" + l.Role
-	for _, f := range [][2]string{{"name", l.Name}, {"client", l.Client}, {"secret-file", l.SecretFile}} {
+	for _, f := range [][2]string{{"name", l.Name}, {"client", l.Client}, {"secret-file", l.SecretFile}, {"scopes", l.Scopes}} {
 		if f[1] != "" {
 			s += "," + f[0] + "=" + f[1]
 		}
@@ -60,6 +64,15 @@ func (l LoginSpec) Title() string {
 		return u.Host
 	}
 	return l.Name
+}
+
+// Scope returns the parameter scope of a sign-in, which always contains openid.
+func (l LoginSpec) Scope() string {
+	scopes := strings.Fields(strings.ReplaceAll(cmp.Or(l.Scopes, "profile+email"), "+", " "))
+	if !slices.Contains(scopes, "openid") {
+		scopes = slices.Insert(scopes, 0, "openid")
+	}
+	return strings.Join(scopes, " ")
 }
 
 // Secret reads the client's, "" if it has none.

@@ -26,8 +26,9 @@ import (
 
 // Login is an OpenID Connect identity provider where users can sign in.
 type Login struct {
-	Name string // on its button
-	Role string // ARN of the role that users get
+	Name  string // on its button
+	Role  string // ARN of the role that users get
+	Scope string // that the console requests, such as "openid profile email"
 	// SignIn is the address at which a browser signs in, with parameters of the request for a code.
 	SignIn func(ctx context.Context, params url.Values) (string, error)
 	// Redeem returns the ID token for a code. Nothing in it has been verified. AccessDenied: the provider does not return
@@ -74,7 +75,7 @@ func (c *console) beginLogin(w http.ResponseWriter, r *http.Request) {
 	secret := rand.Text()
 	back := in.Page + "api/login"
 	challenge := sha256.Sum256([]byte(derived(secret, "verifier")))
-	to, err := c.cfg.Logins[i].SignIn(r.Context(), url.Values{"redirect_uri": {back}, "scope": {"openid profile email"}, "state": {derived(secret, "state")}, "nonce": {derived(secret, "nonce")},
+	to, err := c.cfg.Logins[i].SignIn(r.Context(), url.Values{"redirect_uri": {back}, "scope": {c.cfg.Logins[i].Scope}, "state": {derived(secret, "state")}, "nonce": {derived(secret, "nonce")},
 		"code_challenge": {base64.RawURLEncoding.EncodeToString(challenge[:])}, "code_challenge_method": {"S256"}})
 	if err != nil {
 		c.cfg.Logger.Warn("cannot use identity provider for the console", "login", in.Name, "err", err)

@@ -45,7 +45,7 @@ func (p *provider) redeem(_ context.Context, params url.Values) (string, error) 
 func TestLoginElsewhere(t *testing.T) {
 	p := &provider{}
 	refused := false
-	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func() About { return About{} }, Logins: []Login{{Name: "Work", Role: "arn:role", SignIn: p.signIn, Redeem: p.redeem}},
+	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func() About { return About{} }, Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "ann@example.com" || r.Header.Get("Authorization") != "" {
 				t.Errorf("STS is asked %v %v", r.Form, err)

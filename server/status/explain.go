@@ -15,6 +15,9 @@ type Explanation struct {
 	Resource string `json:"resource,omitempty"`
 	Why      string `json:"why"`
 
+	Groups      []string `json:"mapped_groups,omitempty"`
+	OtherGroups []string `json:"other_mapped_groups,omitempty"` // that other sessions of the role can have
+
 	Request *RefusedRequest `json:"request,omitempty"` // if it explains a request that was denied
 }
 
@@ -42,4 +45,10 @@ func (e *Explanation) Print(w io.Writer) {
 		}
 	}
 	terminal.Fprintf(w, "\n%s\n", e.Why)
+	for _, g := range e.Groups {
+		terminal.Fprintf(w, "mapped group: %s\n", g)
+	}
+	for _, g := range e.OtherGroups {
+		terminal.Fprintf(w, "not a member (see --group): %s\n", g)
+	}
 }

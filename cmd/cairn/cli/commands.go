@@ -45,6 +45,7 @@ type commands struct {
 	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
 	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
 	Workers     workersCmd     `cmd:"" effect:"reads" help:"Show the state and last error of background services."`
+	Mapping     mappingCmd     `cmd:"" help:"Map groups of company logins to IAM groups."`
 	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`
 	Credentials credentialsCmd `cmd:"" effect:"reads" help:"Show the root access key and where it is stored."`
 	Dev         devCmd         `cmd:"" effect:"changes" help:"Run a multi-node test cluster on this machine."`

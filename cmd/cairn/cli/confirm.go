@@ -148,6 +148,10 @@ func (c *userRemoveCmd) removal() string {
 	return fmt.Sprintf("This permanently deletes user %s with all its keys and policies.", c.Which.Name)
 }
 
+func (c *mappingRemoveCmd) removal() string {
+	return fmt.Sprintf("This removes group mapping %s. Sessions and share links immediately lose its permissions.", c.ID)
+}
+
 func (c *keysDeleteCmd) removal() string {
 	return fmt.Sprintf("This disables key %s now and deletes it after %d days. Then everything that it encrypts is permanently unreadable. To cancel until then: 'cairn keys keep %s'", c.Which.Key, c.Days, c.Which.Key)
 }

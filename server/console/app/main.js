@@ -18,6 +18,7 @@ const pages = {
   replication: ['Replication', 'copy', () => import('./replication.js'), 'cairn:GetReplication'],
   import: ['Import', 'download', () => import('./import.js'), 'cairn:GetImport'],
   users: ['Users', 'users', () => import('./users.js'), 'cairn:GetUsers'],
+  logins: ['Company logins', 'lock', () => import('./logins.js'), 'cairn:GetGroupMappings'],
   b: ['', '', () => import('./objects.js')],
   settings: ['', '', () => import('./settings.js')],
 };

@@ -286,7 +286,7 @@ func (s *Store) partition(ctx context.Context, selected func(*Link) bool) (remai
 
 // mayManage reports whether a link is in the scope of a session.
 func mayManage(by *credentials.Session, scope Scope, l *Link) bool {
-	own := by.From == l.Session.From && by.Role == l.Session.Role && by.Name == l.Session.Name
+	own := by.SameCaller(&l.Session)
 	return scope == OfStore || by.Account == l.Session.Account && (own || scope == OfAccount)
 }
 
