@@ -123,3 +123,12 @@ func FuzzScanPage(f *testing.F) {
 		}
 	})
 }
+
+// Policies that allow or deny the prefix "" do not match a request without the parameter.
+func TestListingSendsAnEmptyPrefixByDefault(t *testing.T) {
+	for q, want := range map[ListQuery]bool{{}: true, {Versions: true}: true, {OmitEmptyPrefix: true}: false} {
+		if got, err := url.ParseQuery(q.Encode()); err != nil || got.Has("prefix") != want {
+			t.Errorf("%+v has the query %q (%v), want the presence of prefix to be %t", q, q.Encode(), err, want)
+		}
+	}
+}

@@ -23,6 +23,9 @@ type ListQuery struct {
 	MaxKeys           int  // up to 1000; 0: the server's default, which may be higher
 	Metadata          bool // include Entry.Metadata and Entry.Tags, which only MinIO can
 	NoTokens          bool // continue by key, because a token does not survive the storing of its Position
+	// OmitEmptyPrefix sends no prefix instead of an empty one. Conditions on s3:prefix distinguish the two, so a change
+	// of this field changes what existing policies allow.
+	OmitEmptyPrefix bool
 }
 
 // Position is a place in a listing. The zero value is its start. Imports store it as JSON.
@@ -73,7 +76,9 @@ func (q ListQuery) Encode() string {
 	if add("continuation-token", q.After.Token); q.After.Token == "" {
 		add(keyAfter, q.After.Key)
 	}
-	add("prefix", q.Prefix)
+	if q.Prefix != "" || !q.OmitEmptyPrefix {
+		query += "&prefix=" + sigv4.EscapeQuery(q.Prefix)
+	}
 	add("delimiter", q.Delimiter)
 	if q.Metadata {
 		add("metadata", "true")

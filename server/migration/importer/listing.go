@@ -69,6 +69,7 @@ func (src *source) list(ctx context.Context, q query) (*page, error) {
 	p, doc := &page{listedMS: src.nowMS()}, &client.ListResult{}
 	list := client.ListQuery{
 		Versions: !plain, Prefix: q.prefix, Delimiter: q.delimiter, After: q.after, MaxKeys: q.max, Metadata: q.metadata, NoTokens: !q.objects,
+		OmitEmptyPrefix: true,
 	}
 	err := src.getXML(ctx, &site.Request{Bucket: q.bucket, Query: list.Encode()}, doc)
 	switch malformed := (*malformedError)(nil); {

@@ -110,6 +110,7 @@ func (b *bucket) list(ctx context.Context, q client.ListQuery, visit func(key st
 		}
 		return err
 	}
+	q.OmitEmptyPrefix = true
 	for e, err := range client.List(q, get) {
 		if err != nil || !e.Folder && !visit(e.Key) {
 			return err
