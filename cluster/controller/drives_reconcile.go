@@ -70,7 +70,7 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 	// A command that is refused changes the group, too: what failed is tried again at the next tick, not because of
 	// itself.
 	failed := false
-	for ; ; worker.Report(ctx, nil) {
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -82,6 +82,7 @@ func (rc *reconciler) recordLoop(ctx context.Context, grow func(context.Context)
 		if !failed && (rc.cfg.Cluster == nil || rc.lease.connected()) {
 			recorded := rc.reconcile(ctx)
 			failed = !grow(ctx) || !recorded
+			worker.Report(ctx, nil)
 		}
 	}
 }

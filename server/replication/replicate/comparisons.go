@@ -129,7 +129,7 @@ func queuesExplain(before, after []status.Replication, destination string, diffe
 // CompareMonthly compares each bucket with its destinations once a month, one at a time, until ctx ends. It starts a
 // comparison only while here returns true, which it should on one node of the store.
 func (s *Service) CompareMonthly(ctx context.Context, here func() bool) {
-	failed := map[string]time.Time{} // by the keys of comparisons
+	failed := map[string]failedComparison{} // by the keys of comparisons
 	for retry.Sleep(ctx, pulse.After(comparePollInterval)) {
 		if !here() {
 			worker.Report(ctx, nil)
@@ -142,7 +142,12 @@ func (s *Service) CompareMonthly(ctx context.Context, here func() bool) {
 	}
 }
 
-func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[string]time.Time) error {
+type failedComparison struct {
+	at  time.Time
+	err error
+}
+
+func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[string]failedComparison) error {
 	gone, err := s.comparisons(ctx)
 	if err != nil {
 		return err
@@ -151,8 +156,8 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 	if err != nil {
 		return err
 	}
-	for key, at := range failed {
-		if time.Since(at) >= compareRetryInterval {
+	for key, f := range failed {
+		if time.Since(f.at) >= compareRetryInterval {
 			delete(failed, key)
 		}
 	}
@@ -174,11 +179,14 @@ func (s *Service) compareDue(ctx context.Context, here func() bool, failed map[s
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
-			failed[key] = time.Now()
+			failed[key] = failedComparison{time.Now(), err}
 			s.cfg.Logger.Warn("comparison of sites failed, will retry", "bucket", r.Bucket, "destination", r.Destination(), "err", errorText(err))
 		default:
 			s.cfg.Logger.Info("sites compared", "bucket", r.Bucket, "destination", r.Destination(), "versions", report.Compared, "differences", report.Differing)
 		}
+	}
+	for _, f := range failed { // also while they wait for their retry
+		worker.Fail(ctx, f.err)
 	}
 	for key := range gone {
 		if err := rows.Change(ctx, s.cfg.Meta, "replication", func(t *rows.Tx) error { return t.Remove(key) }); err != nil {
