@@ -25,7 +25,7 @@ func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports),
 		groupMappings{s: s}.handlers(),
-		s.userHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
+		s.userHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
 }
 
 func (s *Server) monitoringHandlers() []admin.Handler {
@@ -44,6 +44,16 @@ func (s *Server) monitoringHandlers() []admin.Handler {
 		}),
 		admin.SilenceAlarm.Handle(func(ctx context.Context, in admin.SilenceRequest) error {
 			return s.alarms.Silence(ctx, in.ID, in.For)
+		}),
+	}
+}
+
+func (s *Server) limitHandlers() []admin.Handler {
+	limits := s.core.Limits()
+	return []admin.Handler{
+		admin.ListLimits.Handle(limits.List),
+		admin.SetLimits.Handle(func(ctx context.Context, in admin.LimitsChange) (*status.Limits, error) {
+			return limits.Set(ctx, in.Subject, in.Values)
 		}),
 	}
 }

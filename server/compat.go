@@ -22,6 +22,7 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	}
 	m.Admin = minioapi.New(minioapi.Config{
 		Identities: s.core.Identities, AccessKey: func(account string) string { return keys[account] }, Owner: owner, Status: s.Status, Logger: s.env.Logger,
+		Quotas: s.core.Limits(),
 	})
 	switch {
 	case s.cfg.CompatConsoleURL != "":

@@ -351,7 +351,8 @@ func PendingBuckets(r pebble.Reader, after storage.BucketID, max int) (page []*m
 
 // AllBuckets returns up to max buckets with IDs above after, in any state, sorted by ID. The rows do not contain tags,
 // lifecycle rules, tiering and notifications.
-func AllBuckets(r pebble.Reader, after storage.BucketID, max int) (page []*metapb.SysBucket, err error) {
+// The rows keep the named settings.
+func AllBuckets(r pebble.Reader, after storage.BucketID, max int, settings ...string) (page []*metapb.SysBucket, err error) {
 	_, end := kindSpan(kindBucket)
 	err = scan(r, bucketKey(uint64(after)+1), end, func(k, v []byte) (bool, error) {
 		if len(page) >= max {
@@ -361,7 +362,13 @@ func AllBuckets(r pebble.Reader, after storage.BucketID, max int) (page []*metap
 		if err := bk.UnmarshalVT(v); err != nil {
 			return false, corrupt(k, err)
 		}
+		all := bk.Settings
 		bare(bk)
+		for _, s := range all {
+			if slices.Contains(settings, s.Name) {
+				bk.Settings = append(bk.Settings, s)
+			}
+		}
 		page = append(page, bk)
 		return true, nil
 	})

@@ -4,6 +4,8 @@
 // request finds them without another lookup. The packages below server/limits change and enforce them.
 package limit
 
+import "cmp"
+
 // Set contains the limits of one subject.
 type Set struct {
 	Quota Quota `json:"quota,omitzero" since:"4"` // of a bucket or an account
@@ -33,4 +35,44 @@ type User struct {
 	ID    string // unique ID
 	Name  string
 	Rates Rates
+}
+
+// Plus returns the sum of two amounts.
+func (q Quota) Plus(o Quota) Quota { return Quota{q.Bytes + o.Bytes, q.Objects + o.Objects} }
+
+// Minus returns the difference of two amounts.
+func (q Quota) Minus(o Quota) Quota { return Quota{q.Bytes - o.Bytes, q.Objects - o.Objects} }
+
+// Quotas returns the two quotas that apply to a bucket, from its limits and those of its account. Both may be nil.
+func Quotas(bucket, account *Set) (ofBucket, ofAccount Quota) {
+	if account != nil {
+		ofBucket, ofAccount = account.BucketDefault, account.Quota
+	}
+	if bucket != nil {
+		ofBucket = Quota{cmp.Or(bucket.Quota.Bytes, ofBucket.Bytes), cmp.Or(bucket.Quota.Objects, ofBucket.Objects)}
+	}
+	return ofBucket, ofAccount
+}
+
+// Field is one limit of a Set.
+type Field struct {
+	Name  string // of its flag and its parameter
+	Value *int64
+	Bytes bool   // it is written as a size
+	Kinds string // the subjects that can have it; "": all
+}
+
+// Fields returns all limits of the set.
+func (s *Set) Fields() []Field {
+	return []Field{
+		{"size", &s.Quota.Bytes, true, "buckets and accounts"},
+		{"objects", &s.Quota.Objects, false, "buckets and accounts"},
+		{"buckets", &s.Buckets, false, "accounts"},
+		{"bucket-size", &s.BucketDefault.Bytes, true, "accounts"},
+		{"bucket-objects", &s.BucketDefault.Objects, false, "accounts"},
+		{"read-requests", &s.Rates.ReadRequests, false, ""},
+		{"write-requests", &s.Rates.WriteRequests, false, ""},
+		{"read-bytes", &s.Rates.ReadBytes, true, ""},
+		{"write-bytes", &s.Rates.WriteBytes, true, ""},
+	}
 }

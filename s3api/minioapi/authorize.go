@@ -10,6 +10,8 @@ import (
 	"cairn/storage/errs"
 )
 
+const storeARN = "arn:aws:cairn:::store"
+
 // resource is what an action is about, with the values of IAM's condition keys.
 type resource struct {
 	policy.Keys // of the request

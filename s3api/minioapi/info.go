@@ -10,7 +10,7 @@ type jsonObject = map[string]any
 
 // serverInfo describes the store as one pool with one set of drives, because mc expects that structure.
 func serverInfo(c *Call) (any, error) {
-	if err := c.authorizeForOwner(c.h.cfg.Owner, resource{arn: "arn:aws:cairn:::store"}, "cairn:GetStatus"); err != nil {
+	if err := c.authorizeForOwner(c.h.cfg.Owner, resource{arn: storeARN}, "cairn:GetStatus"); err != nil {
 		return nil, err
 	}
 	st, err := c.h.cfg.Status(c.ctx)

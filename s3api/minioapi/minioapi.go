@@ -37,6 +37,7 @@ type Config struct {
 	AccessKey func(account string) string
 	Owner     string // canonical user ID of the account that owns the store
 	Status    func(context.Context) (status.Status, error)
+	Quotas    Quotas
 	Logger    *slog.Logger
 }
 
@@ -67,6 +68,9 @@ const (
 func New(cfg Config) *Handler {
 	return &Handler{cfg: cfg, decrypting: make(chan struct{}, 1), actions: map[string]action{
 		"GET info": {"GetServerInfo", invalid, serverInfo},
+
+		"GET get-bucket-quota": {"GetBucketQuota", invalid, getQuota},
+		"PUT set-bucket-quota": {"SetBucketQuota", invalid, setQuota},
 
 		"PUT add-user":        {"AddUser", noSuchUser, addUser},
 		"DELETE remove-user":  {"RemoveUser", noSuchUser, removeUser},

@@ -50,7 +50,7 @@ func hints() []hint {
 		{"config", "see 'cairn events target --help' for notify_* settings, and the flags of 'cairn server' for all others", false},
 		{"heal scanner inspect", "cairn repairs data automatically. Use 'cairn verify' to check it", false},
 		{"trace log", "see 'cairn audit --help' to record and search requests", false},
-		{"quota", "cairn has no quotas. Use 'cairn usage' to see the size of buckets", false},
+		{"quota", "see 'cairn limits set --help'", true},
 		{"tier", "cairn has no remote tiers. Lifecycle rules move objects between its storage classes: see 'cairn lifecycle --help'", false},
 		{"job batch", "see 'cairn replication --help' or 'cairn import --help' to copy objects. Lifecycle rules expire them", false},
 		{"pools rebalance", "cairn balances drives automatically. To remove one, use 'cairn drive retire NODE:PATH'", false},

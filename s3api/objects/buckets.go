@@ -203,6 +203,11 @@ func (s *Store) CreateBucket(ctx context.Context, acct Account, name string, opt
 		return err
 	}
 	defer unlock()
+	release, err := s.reserveBucket(ctx, &acct, name)
+	if err != nil {
+		return err
+	}
+	defer release()
 	res, err := s.cfg.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_CreateBucket{CreateBucket: &metapb.CreateBucketOp{Bucket: want}}})
 	if errs.Is(err, errs.BucketBusy) {
 		return s.createInterrupted(ctx, acct, name, opt, err)

@@ -148,6 +148,9 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		if err := s.precheck(ctx, b, in.Key, in.Conditions); err != nil {
 			return err
 		}
+		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(src.Length)); err != nil {
+			return err
+		}
 		enc, seal, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err == nil {
 			err = in.CheckSelf(src, enc)

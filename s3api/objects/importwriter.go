@@ -118,7 +118,7 @@ func (a *ImportWriter) WritePart(ctx context.Context, number int, body io.Reader
 	if err != nil {
 		return nil, err
 	}
-	_, err = a.s.commitPart(ctx, a.bucket, to.owner, a.uploadID(), number, st, nil, a.upload)
+	_, err = a.s.commitPart(ctx, Internal(a.bucket.Owner), a.bucket, to.owner, a.uploadID(), number, st, nil, a.upload)
 	return &metapb.PartRow{Number: uint32(number), Size: uint64(size), Etag: st.etag}, err
 }
 

@@ -243,6 +243,9 @@ func replicaResult(res *metapb.RangeResult, err error) (*sitepb.Result, error) {
 // writeReplica stores the data of a version, and adds it to its row.
 func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) error {
 	key := storage.Key(v.Key)
+	if err := s.precheckQuota(ctx, &acct, b, key, newReplica(row, int64(row.Size))); err != nil {
+		return err
+	}
 	enc, seal, err := s.encrypt(ctx, acct, b, key, s.replicaEncryption(acct, b, v))
 	if err != nil {
 		return err

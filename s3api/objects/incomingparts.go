@@ -95,12 +95,15 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		if err != nil {
 			return err
 		}
+		if err := s.precheckQuota(ctx, &acct, &b, key, newPart(id.Seq, int(part.Number), int64(part.Size))); err != nil {
+			return err
+		}
 		st, err := s.writeBody(ctx, to, newReplicaBody(body, part.Checksums), int64(part.Size), nil)
 		if err != nil {
 			return err
 		}
 		st.etag = part.Etag
-		_, err = s.commitPart(ctx, b, to.owner, id, int(part.Number), st, part.Checksums, up)
+		_, err = s.commitPart(ctx, acct, b, to.owner, id, int(part.Number), st, part.Checksums, up)
 		return err
 	})
 }

@@ -79,6 +79,6 @@ func (s *Store) PutLog(ctx context.Context, source, owner, prefix string, in *Pu
 	if acct.Request.JudgedAs, err = s.mayLog(ctx, acct, &b, prefix); err != nil {
 		return err
 	}
-	_, err = s.PutObject(ctx, acct, in)
+	_, err = s.PutObject(ctx, acct.WithoutQuota(), in)
 	return err
 }

@@ -32,6 +32,9 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 		if err != nil {
 			return err
 		}
+		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(0)); err != nil {
+			return err
+		}
 		enc, _, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err != nil {
 			return err
@@ -101,6 +104,9 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 		if err != nil {
 			return err
 		}
+		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newPart(id.Seq, in.Number, in.Body.Size())); err != nil {
+			return err
+		}
 		st, err := s.writeBody(ctx, to, in.Body, in.Body.Size(), tee)
 		if err != nil {
 			return err
@@ -116,7 +122,7 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 		default:
 			sums = append(slices.Clone(sums), &metapb.Checksum{Algorithm: alg, Value: own.Sum(nil)})
 		}
-		out, err = s.commitPart(ctx, b, to.owner, id, in.Number, st, sums, up)
+		out, err = s.commitPart(ctx, acct, b, to.owner, id, in.Number, st, sums, up)
 		return err
 	})
 	return out, err
@@ -170,8 +176,8 @@ func sumOf(sums []*metapb.Checksum, alg metapb.ChecksumAlgorithm) []byte {
 	return nil
 }
 
-func (s *Store) commitPart(ctx context.Context, b Bucket, owner storage.Owner, id storage.UploadID, number int, st *stored, sums []*metapb.Checksum, up *metapb.UploadRow) (*PutOutput, error) {
-	res, err := s.cfg.Meta.Do(ctx, b.ID, owner.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
+func (s *Store) commitPart(ctx context.Context, acct Account, b Bucket, owner storage.Owner, id storage.UploadID, number int, st *stored, sums []*metapb.Checksum, up *metapb.UploadRow) (*PutOutput, error) {
+	res, err := s.commit(ctx, &acct, &b, owner.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce,
 		Row: &metapb.PartRow{
 			Format: 1, Number: uint32(number), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag, Checksums: sums, Data: st.data,
@@ -210,11 +216,14 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 		if err != nil {
 			return err
 		}
+		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newPart(id.Seq, in.Number, src.Length)); err != nil {
+			return err
+		}
 		st, sums, err := s.copyBytes(ctx, to, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {
 			return err
 		}
-		if out, err = s.commitPart(ctx, b, to.owner, id, in.Number, st, sums, up); err == nil {
+		if out, err = s.commitPart(ctx, acct, b, to.owner, id, in.Number, st, sums, up); err == nil {
 			out.SourceVersionID = src.VersionID
 		}
 		return err

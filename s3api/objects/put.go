@@ -241,6 +241,13 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if err := s.precheck(ctx, b, in.Key, in.Conditions); err != nil {
 			return err
 		}
+		size := in.Body.Size()
+		if late, ok := in.Body.(LateBody); ok && late.MinSize() > 0 {
+			size = late.MinSize()
+		}
+		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(size)); err != nil {
+			return err
+		}
 		enc, seal, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err != nil {
 			return err

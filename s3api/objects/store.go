@@ -46,6 +46,7 @@ type Config struct {
 	Blocks Blocks
 	// AccountLimits returns the limits of an account, or nil. It must be fast; nil: no account has any.
 	AccountLimits func(ctx context.Context, account string) (*limit.Set, error)
+	Quotas        Quotas // nil: quotas are not enforced
 	// ReadOnly returns why clients cannot create buckets or change those with MirrorSetting, or ""; nil: they can.
 	ReadOnly func(context.Context) (string, error)
 	// MayWrite returns why clients cannot write to the buckets whose home is this store; nil: they can.
@@ -321,7 +322,7 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
 	cmd.Requester = requester(acct)
-	return s.cfg.Meta.Do(ctx, b.ID, key, cmd)
+	return s.commit(ctx, &acct, &b, key, cmd)
 }
 
 // conditionsPB returns the conditions in the format of a command; nil if there are none.

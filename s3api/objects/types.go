@@ -39,6 +39,7 @@ type Account struct {
 
 	internal bool             // see Internal
 	mirrored storage.BucketID // see Mirroring
+	noQuota  bool             // see WithoutQuota
 }
 
 // Request contains what authorization uses, and what events report about the request that caused them, in addition to

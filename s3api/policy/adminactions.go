@@ -14,6 +14,7 @@ ChangeKeys
 ChangeNodes
 ChangeProtection
 ChangeReplication
+ChangeLimits
 ChangeSites
 ChangeUsers
 CreateJoinToken
@@ -32,6 +33,7 @@ GetImport
 GetInventory
 GetKeys
 GetLifecycle
+GetLimits
 GetReplication
 GetSites
 GetStatus

@@ -25,7 +25,8 @@ type place struct {
 
 func places() map[string]place {
 	return map[string]place{
-		"s3api/iam": {},
+		"s3api/iam":   {},
+		"s3api/limit": {},
 		"s3api/kms": {but: []string{
 			"backup", "saved", "sparesFile", "spareOwner", "formerKeys", // files, which have their own format
 			"goneRow", "exportedRow", // their keys are not read by older cairn versions

@@ -93,6 +93,7 @@ const (
 	OperationAborted
 	OwnershipControlsNotFoundError
 	PreconditionFailed
+	QuotaExceeded // as in Ceph
 	ReplicationConfigurationNotFoundError
 	RequestTimeTooSkewed
 	RequestTimeout
@@ -107,6 +108,7 @@ const (
 	UnresolvableGrantByEmailAddress
 	UserKeyMustBeSpecified
 	XAmzContentSHA256Mismatch
+	XMinioAdminBucketQuotaExceeded
 	codes // the number of codes
 )
 
@@ -196,6 +198,7 @@ var table = [codes]info{
 	OperationAborted:                        {"OperationAborted", 409, "A conflicting conditional operation is currently in progress against this resource. Please try again."},
 	OwnershipControlsNotFoundError:          {"OwnershipControlsNotFoundError", 404, "The bucket ownership controls were not found"},
 	PreconditionFailed:                      {"PreconditionFailed", 412, "At least one of the pre-conditions you specified did not hold"},
+	QuotaExceeded:                           {"QuotaExceeded", 403, "The request would exceed a quota."},
 	ReplicationConfigurationNotFoundError:   {"ReplicationConfigurationNotFoundError", 404, "The replication configuration was not found"},
 	RequestTimeTooSkewed:                    {"RequestTimeTooSkewed", 403, "The difference between the request time and the current time is too large."},
 	RequestTimeout:                          {"RequestTimeout", 400, "Your socket connection to the server was not read from or written to within the timeout period. Idle connections will be closed."},
@@ -210,6 +213,7 @@ var table = [codes]info{
 	UnresolvableGrantByEmailAddress: {"UnresolvableGrantByEmailAddress", 400, "The email address you provided does not match any account on record."},
 	UserKeyMustBeSpecified:          {"UserKeyMustBeSpecified", 400, "The bucket POST must contain the specified field name. If it is specified, check the order of the fields."},
 	XAmzContentSHA256Mismatch:       {"XAmzContentSHA256Mismatch", 400, "The provided 'x-amz-content-sha256' header does not match what was computed."},
+	XMinioAdminBucketQuotaExceeded:  {"XMinioAdminBucketQuotaExceeded", 400, "Bucket quota exceeded"},
 }
 
 // String returns the name of the code in S3.

@@ -176,7 +176,7 @@ func (a *Audit) toBucket(ctx context.Context, t *status.Trail, b journal.Batch, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	_, err = a.cfg.Objects.PutObject(ctx, a.owner(), in)
+	_, err = a.cfg.Objects.PutObject(ctx, a.owner().WithoutQuota(), in)
 	if errs.Is(err, errs.PreconditionFailed) {
 		err = nil // an earlier attempt wrote the object, but this node did not get the response
 	}

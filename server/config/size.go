@@ -36,6 +36,8 @@ func unitSize(unit string) float64 {
 		return base * base * base
 	case 't':
 		return base * base * base * base
+	case 'p':
+		return base * base * base * base * base
 	}
 	return 0
 }

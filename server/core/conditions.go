@@ -31,6 +31,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
+	for _, t := range c.quotas.Troubles() {
+		add(t.Name, t.Subject, t.Text)
+	}
 	for node, addresses := range c.Controller.Clones() {
 		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))
 	}

@@ -36,6 +36,7 @@ import (
 	"cairn/server/keys/escrow"
 	"cairn/server/lifecycle"
 	"cairn/server/lifecycle/reports"
+	"cairn/server/limits"
 	"cairn/server/migration/importer"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
@@ -182,6 +183,7 @@ type Core struct {
 	moves          *overview.MoveTracker
 	room           *overview.CapacityForecaster
 	dataDir        dirWatch
+	quotas         limits.Watcher
 	disks          overview.DiskHealth
 	rangeSpace     atomic.Pointer[rangeSpace]
 	found          overview.Findings
@@ -279,7 +281,10 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	oc.Blocks, oc.ReadOnly, oc.AccountLimits = c.Identities, c.Identities.ReadOnly, c.Identities.AccountLimits
 	oc.MayWrite = func(ctx context.Context) error { return c.Failover.MayWrite(ctx) }
 	oc.OldStore = func() objects.OldStore { return c.Imports }
+	c.quotas.Enforcer = c.newQuotaEnforcer()
+	oc.Quotas = c.quotas.Enforcer
 	c.Objects = objects.New(oc)
+	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
 	c.makeReplication()
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
@@ -554,6 +559,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.room, worker.Options{Interval: overview.CapacityInterval}},
 		{c.clock, worker.Options{Interval: clockEvery}},
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
+		{&c.quotas, worker.Options{Interval: limits.WatchInterval, BackoffMax: limits.WatchInterval}},
 		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
 		{&checker.MetadataScrub{Node: &c.Checker.Node, Delay: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{c.Aside, worker.Options{Interval: recovery.AsideInterval}},
@@ -731,6 +737,7 @@ func (c *Core) Close() error {
 	}
 	if c.Objects != nil {
 		c.flushAccesses()
+		c.quotas.Enforcer.Close()
 	}
 	if c.node != nil {
 		c.node.drain()

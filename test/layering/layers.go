@@ -100,6 +100,7 @@ func layers() map[string]string {
 		"server/events/delivery":       "6b",
 		"server/console/links":         "6b",
 		"server/monitoring/smart":      "6b",
+		"server/limits/quota":          "6b",
 		// users and settings of another store
 		"server/migration/settings": "6b",
 		// kinds of destinations
@@ -141,6 +142,7 @@ func layers() map[string]string {
 		"server/audit":                 "8b",
 		"server/keys/escrow":           "8b",
 		"server/lifecycle/reports":     "8b",
+		"server/limits":                "8b",
 		"server/recovery/checker":      "8b",
 		"server/recovery":              "8c",
 		"server/core":                  "8d",

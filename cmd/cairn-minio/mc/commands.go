@@ -110,7 +110,7 @@ func alternatives() map[string]string {
 		"admin prometheus": "cairn serves /metrics on its admin address (docs/monitoring.md)",
 		"event":            events,
 		"replicate":        "see 'cairn help replication' (docs/replication.md)",
-		"quota":            "cairn has no quotas",
+		"quota":            "see 'cairn limits set --help'",
 		"update":           "use a newer image",
 		"ilm":              anyClient, "tag": anyClient, "legalhold": anyClient, "share": anyClient, "mv": anyClient, "du": anyClient, "tree": anyClient,
 	}

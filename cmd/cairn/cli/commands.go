@@ -33,6 +33,7 @@ type commands struct {
 	Lifecycle   lifecycleCmd   `cmd:"" help:"Show lifecycle activity, or simulate rules."`
 	Encrypt     encryptCmd     `cmd:"" help:"Encrypt objects that were stored unencrypted."`
 	Usage       usageCmd       `cmd:"" effect:"reads" help:"Show storage usage by bucket and storage class."`
+	Limits      limitsCmd      `cmd:"" help:"Show and set quotas and rate limits."`
 	Inventory   inventoryCmd   `cmd:"" effect:"reads" help:"List the contents of a bucket as CSV, like S3 Inventory."`
 	Backup      backupCmd      `cmd:"" help:"Back up the metadata of a running store."`
 	Restore     restoreCmd     `cmd:"" help:"Restore lost metadata from a backup, or a lost data directory from the drives."`

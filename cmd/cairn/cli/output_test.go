@@ -114,6 +114,7 @@ func TestFullDisk(t *testing.T) {
 		"replication home": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"mapping add": {"x", "--provider", "ldap", "--group", "g"}, "mapping list": {}, "mapping remove": {"x"},
+		"limits list": {}, "limits set": {"--bucket", "b", "--size", "1T"}, "limits remove": {"--bucket", "b"},
 		"user add": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user remove": {"x"}, "events target add": {"x", "log"}, "events target list": {},
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
 		"events dead": {}, "events status": {}, "audit on": {"--file"}, "audit off": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,

@@ -60,6 +60,7 @@ export const logo = (size) => h('img', { src: new URL('icon.svg', import.meta.ur
 const icons = {
   bucket: 'M4 7h16M5 7l1.500 12.500a1.500 1.500 0 0 0 1.500 1.300h8a1.500 1.500 0 0 0 1.500-1.300L19 7M4 7a8 3 0 0 1 16 0',
   store: 'M4 5h16v5H4zM4 14h16v5H4zM7.500 7.500h.01M7.500 16.500h.01',
+  limits: 'M5 19a9 9 0 1 1 14 0M12 14l4-5',
   traffic: 'M4 19V9m5.300 10V5m5.400 14v-7M20 19V7',
   usage: 'M11 4a8.500 8.500 0 1 0 9 9h-9zM15 3.500a8.500 8.500 0 0 1 5.500 5.500H15z',
   alarm: 'M6 16V11a6 6 0 1 1 12 0v5l1.500 2h-15zM10 21h4',

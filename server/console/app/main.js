@@ -11,6 +11,7 @@ import { again, cameBack, hidden, hint, signedInAside, signInPage, tellHow } fro
 const pages = {
   buckets: ['Buckets', 'bucket', () => import('./buckets.js')],
   usage: ['Usage', 'usage', () => import('./usage.js'), 'cairn:GetUsage'],
+  limits: ['Limits', 'limits', () => import('./limits.js'), 'cairn:GetLimits'],
   store: ['Store', 'store', () => import('./store.js'), 'cairn:GetStatus'],
   traffic: ['Traffic', 'traffic', () => import('./traffic.js'), 'cairn:GetStatus'],
   alarms: ['Alarms', 'alarm', () => import('./alarms.js'), 'cairn:GetAlarms'],

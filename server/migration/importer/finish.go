@@ -154,6 +154,9 @@ func (w *jobRunner) releaseBuckets(ctx context.Context, phase Phase) error {
 			return err
 		}
 		if phase == Finished {
+			if err := w.importQuota(ctx, b.Name); err != nil {
+				return err
+			}
 			if err := w.importLifecycle(ctx, b); err != nil {
 				return err
 			}

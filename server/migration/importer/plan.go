@@ -101,7 +101,7 @@ func (s *Service) noteBucketSettings(ctx context.Context, src *source, name stri
 
 // planBucket adds a bucket to a plan.
 func (s *Service) planBucket(ctx context.Context, src *source, name string, plan *Plan, progress func(Count)) error {
-	_, skipped, _, err := s.noteBucketSettings(ctx, src, name, false, &plan.Notes)
+	items, skipped, _, err := s.noteBucketSettings(ctx, src, name, false, &plan.Notes)
 	if skipped != "" {
 		plan.Problems.add(Problem{Kind: ProblemUnsupported, Bucket: name, Why: skipped})
 	}
@@ -139,6 +139,7 @@ func (s *Service) planBucket(ctx context.Context, src *source, name string, plan
 			progress(plan.Total)
 		}
 		if p.next == nil {
+			plan.Notes.add(settings.ExceededQuotas(items, b.Bytes)...)
 			plan.Buckets = append(plan.Buckets, b)
 			return nil
 		}

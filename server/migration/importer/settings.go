@@ -143,3 +143,24 @@ func (s *Service) reportNotes(ctx context.Context, changes Notes) (Notes, error)
 	notes.Others, notes.Omitted = append(changes.Others, notes.Others...), notes.Omitted+changes.Omitted
 	return *notes, nil
 }
+
+// importQuota gives a bucket its quota. The notes have counted it since the start.
+func (w *jobRunner) importQuota(ctx context.Context, bucket string) error {
+	src, err := w.confirmedSource(ctx)
+	if err != nil {
+		return err
+	}
+	var found Notes
+	var items []settings.Item
+	err = w.noteSettings(&found, func(c *settings.Importer) (_ []settings.Item, err error) {
+		items, err = c.Quota(ctx, src.link, bucket)
+		return items, err
+	})
+	if err != nil || len(found.Others) == 0 {
+		return err
+	}
+	return w.updateNotes(ctx, func(notes *Notes) error {
+		notes.add(items...)
+		return nil
+	})
+}

@@ -48,7 +48,7 @@ func newBench(t *testing.T) *bench {
 		b.must(err)
 		return l.Do
 	}
-	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil),
+	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil), Quotas: b.core.Limits(),
 		Root:      func() (string, string) { return ownRoot, ownSecret },
 		HasTarget: func(_ context.Context, name string) (bool, error) { return name == "hook", nil }}
 	b.Importer = settings.New(b.cfg)

@@ -55,7 +55,7 @@ type change struct {
 
 // Bucket creates a bucket of the old store in cairn, with its settings. Without apply, it changes nothing and returns
 // what would happen. The first item is the bucket itself: if it is Skipped, its objects cannot be imported. The items
-// include the lifecycle rules, but only Lifecycle sets them.
+// include the lifecycle rules and the quota, but only Lifecycle and Quota set them.
 //
 // Call it before the first object is imported. A bucket that has objects in cairn gets no setting that would open it
 // to others.
@@ -76,7 +76,7 @@ func (c *Importer) Bucket(ctx context.Context, link *site.Link, name string, app
 	if err := b.importSetting(ctx, b.lifecycle()); err != nil {
 		return nil, err
 	}
-	if err := b.reportQuota(ctx); err != nil {
+	if err := b.importQuota(ctx); err != nil {
 		return nil, err
 	}
 	return b.items, nil

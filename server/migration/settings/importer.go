@@ -13,6 +13,7 @@ import (
 	"sync"
 
 	"cairn/s3api/iam"
+	"cairn/s3api/minioapi"
 	"cairn/server/replication/site"
 )
 
@@ -41,6 +42,7 @@ type Item struct {
 
 	missing bool   // cairn does not have it, and would get it with apply
 	own     string // like State, for a bucket policy that cairn has instead
+	quota   int64  // in bytes
 }
 
 // KindBucket is the kind of the item for a bucket itself.
@@ -68,6 +70,7 @@ type Config struct {
 	Root func() (accessKey, secret string)
 	// HasTarget reports whether cairn has an event target with this name.
 	HasTarget func(ctx context.Context, name string) (bool, error)
+	Quotas    minioapi.Quotas
 }
 
 // Importer imports users and bucket settings. It is safe for concurrent use. After an error, repeat the call.

@@ -175,7 +175,7 @@ func TestImportedUsersKeepTheirAccessOfMinIO(t *testing.T) {
 		b.must(err)
 		items = append(items, more...)
 	}
-	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: skipped",
+	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: imported",
 		"policy noGetObjectTagging: changed: copies", "policy readonly: changed: copies", "policy noPutObjectTagging: changed: uploads", "policy tagged: changed: case of tag names",
 		"policy noGetObjectVersionTagging: changed", "policy noPutObjectVersionTagging: changed", "policy noListBucket: changed: HeadBucket", "policy noListBucketVersions: changed",
 		"policy noGetBucketLocation: changed: fewer buckets", "user former: changed: group old is disabled")(

@@ -3,14 +3,12 @@ package settings
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"cairn/s3api/miniopolicy"
 	"cairn/s3api/policy"
-	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
 )
 
@@ -183,17 +181,4 @@ func sameRules(want *element, id string) func(*element) (there, same bool) {
 		}
 		return len(own.Children) > 0, own.canonical() == wanted.canonical()
 	}
-}
-
-// reportQuota reports a quota, which cairn does not have.
-func (b *bucketImport) reportQuota(ctx context.Context) error {
-	if b.product != MinIO {
-		return nil
-	}
-	doc, refused, err := adminGet(ctx, b.link, "minio/admin/v3/get-bucket-quota", "bucket="+sigv4.EscapeQuery(b.name))
-	var q struct{ Quota, Size uint64 }
-	if err == nil && refused == "" && json.Unmarshal(doc, &q) == nil && max(q.Quota, q.Size) > 0 {
-		b.note("quota", Skipped, fmt.Sprintf("cairn has no quotas; the bucket was limited to %d bytes", max(q.Quota, q.Size)))
-	}
-	return err
 }

@@ -163,6 +163,16 @@ func ofNodes() []Row {
 		Title: "%s cannot be removed yet",
 		find:  leavesStuck,
 	}, {
+		Name: "quota", Severity: status.Warning,
+		When:  "a bucket or an account has used 90% of its quota",
+		Title: "The quota of %s is at least 90% full",
+		find:  reported("quota"),
+	}, {
+		Name: "quota-unknown", Severity: status.Warning,
+		When:  "a node cannot read the usage of buckets with quotas in time",
+		Title: "Node %s cannot read the usage for quotas",
+		find:  reported("quota-unknown"),
+	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
 		When:  "the file system of a node's data directory is almost full",
 		Title: "The data directory of node %s has no space left",

@@ -1,0 +1,42 @@
+package admin
+
+import (
+	"cairn/s3api/limit"
+	"cairn/s3api/routing"
+	"cairn/server/status"
+	"cairn/storage/errs"
+)
+
+// Operations for quotas and rate limits. The owner of a bucket can read its limits, but not change them.
+var (
+	ListLimits = List[status.LimitSubject, *status.Limits]{
+		pattern: "GET /v1/limits", action: "cairn:GetLimits", resource: routing.Bucket, pool: bucketScans,
+		errors: lookupErrors, item: "subject", options: batchLines, request: limitSubjectParams,
+		doc: "`cairn limits list --json`.",
+	}
+	SetLimits = Endpoint[LimitsChange, *status.Limits]{
+		pattern: "POST /v1/limits", action: "cairn:ChangeLimits", errors: userErrors.with(statuses{errs.InvalidRequest: 409}),
+		doc: "`cairn limits set`. The value `none` removes a limit.",
+		request: func(c *codec, in *LimitsChange) {
+			limitSubjectParams(c, &in.Subject)
+			values := map[string]string{}
+			for _, f := range new(limit.Set).Fields() {
+				values[f.Name] = c.param(f.Name, in.Values[f.Name])
+			}
+			in.Values = values
+		},
+	}
+)
+
+// LimitsChange contains new limits as people write them, by the names of their flags. Empty ones stay as they are.
+type LimitsChange struct {
+	Subject status.LimitSubject
+	Values  map[string]string
+}
+
+func limitSubjectParams(c *codec, in *status.LimitSubject) {
+	c.text("bucket", &in.Bucket)
+	c.text("account", &in.Account)
+	c.text("user", &in.User)
+	c.text("role", &in.Role)
+}

@@ -1,0 +1,92 @@
+// Quotas and rate limits of buckets, accounts, users and roles.
+
+import { h, fill } from './dom.js';
+import { admin, lines, query } from './api.js';
+import { badge, button, dialog, empty, field, form, oops, shown, table } from './ui.js';
+import { changeForm, Resource } from './changes.js';
+import { bytes, count, percent, plural } from './format.js';
+import { offer } from './rights.js';
+
+const kinds = { bucket: 'Bucket', account: 'Account', user: 'User', role: 'Role' };
+const rowsMax = 1000;
+
+// Each limit has a name, a label, a format, and the kinds that can have it. The server reads and checks the values.
+const quotas = [
+  ['size', 'Size', bytes, 'bucket account'], ['objects', 'Files and versions', count, 'bucket account'],
+  ['bucket-size', 'Default size per bucket', bytes, 'account'], ['bucket-objects', 'Default files per bucket', count, 'account'],
+  ['buckets', 'Buckets', count, 'account'],
+];
+const rates = [
+  ['read-requests', 'Reads per second', count], ['write-requests', 'Writes per second', count],
+  ['read-bytes', 'Download per second', bytes], ['write-bytes', 'Upload per second', bytes],
+];
+
+async function read(subject) {
+  const all = [];
+  await lines('GET', 'limits?' + query(subject), (l) => { if (l.subject) all.push(l.subject); });
+  return all;
+}
+
+const limitOf = (l, name) => l.limits[name] || l.inherited?.[name];
+const share = (l, name) => l.used?.[name] / limitOf(l, name) || 0;
+const fullest = (l) => Math.max(share(l, 'size'), share(l, 'objects'));
+const subjectOf = (l) => (l.kind === 'bucket' ? { bucket: l.name } : { account: l.account, [l.kind]: l.name });
+
+const describe = (l, limits) => limits.filter(([name]) => limitOf(l, name)).map(([name, label, format]) => {
+  const known = l.used && name in l.used;
+  return h('div', null, `${label}: `, known && `${format(l.used[name])} of `, format(limitOf(l, name)), !l.limits[name] && ' (default)',
+    share(l, name) >= 0.9 && [' ', badge(percent(share(l, name)), share(l, name) >= 1 ? 'bad' : 'warn')]);
+});
+
+export async function page() {
+  const el = h('div', { class: 'page' });
+  const draw = async () => {
+    const all = (await read({})).sort((a, b) => fullest(b) - fullest(a));
+    const row = (l) => [
+      [shown(l.name), h('br'), h('small', { class: 'quiet' }, kinds[l.kind], l.kind !== 'account' && ` in account ${l.account}`)],
+      [describe(l, quotas), (l.notes || []).map((note) => h('small', { class: 'quiet' }, note, ' '))], describe(l, rates),
+      offer(button('Edit', () => edit(subjectOf(l), draw).catch(oops), { small: true }), 'cairn:ChangeLimits'),
+    ];
+    fill(el, h('div', { class: 'head' },
+      h('div', null, h('h1', null, 'Limits'), h('p', { class: 'quiet' }, 'Quotas include previous versions and incomplete uploads.')),
+      offer(button('Set limits', () => choose(draw), { kind: 'main', icon: 'plus' }), 'cairn:ChangeLimits')),
+    all.length === 0 ? empty('limits', 'No limits', 'Limit how much a team stores, and how fast it sends requests.')
+      : table('Limits', ['Name', 'Quotas', 'Rate limits', h('span', { class: 'off-screen' }, 'Actions')], all.slice(0, rowsMax).map(row)),
+    all.length > rowsMax && h('p', { class: 'help' }, plural(all.length - rowsMax, 'more is not listed.', 'more are not listed.')));
+  };
+  await draw();
+  return el;
+}
+
+const choose = (draw) => dialog('Set limits', (d) => form([
+  field('For', 'kind', { options: Object.entries(kinds), value: 'bucket' }),
+  field('Name', 'name', { required: true, help: 'For a user or role of a particular account, enter account/name.' }),
+], 'Continue', async ({ kind, name }) => {
+  const [last, account] = name.trim().split('/').reverse();
+  if (!last) throw new Error('Enter a name.');
+  await edit({ ...(account && { account }), [kind]: last }, draw);
+}, { dialog: d }));
+
+// exactSize returns a size without rounding.
+function exactSize(n) {
+  const units = [['TB', 1e12], ['TiB', 2 ** 40], ['GB', 1e9], ['GiB', 2 ** 30], ['MB', 1e6], ['MiB', 2 ** 20], ['kB', 1e3], ['B', 1]];
+  const [unit, size] = units.find(([, each]) => n % each === 0);
+  return `${n / size} ${unit}`;
+}
+
+async function edit(subject, draw) {
+  const resource = new Resource(async () => {
+    const [now] = await read(subject);
+    return { source: JSON.stringify(now.limits), doc: { now, changes: {} } };
+  }, ({ doc }) => admin('POST', 'limits?' + query({ ...subject, ...doc.changes })));
+  const { now } = await resource.load();
+  const group = (limits) => h('div', { class: 'two-columns' }, limits.filter((l) => !l[3] || l[3].includes(now.kind))
+    .map(([name, label, format]) => field(label, name, {
+      value: now.limits[name] ? (format === bytes ? exactSize : String)(now.limits[name]) : '',
+      placeholder: now.inherited?.[name] ? `Default: ${format(now.inherited[name])}` : 'No limit',
+    })));
+  const setters = [...quotas, ...rates].map(([name]) => [name, (doc, value) => { doc.changes[name] = value.trim() || 'none'; }]);
+  dialog(`Limits of ${now.kind} ${now.name}`, (d) => changeForm('limits', resource, [
+    group(quotas), group(rates), h('p', { class: 'help' }, 'Enter sizes like 500 GB or 1.5 TiB. Clear a field to remove its limit.'),
+  ], Object.fromEntries(setters), { dialog: d, done: draw }));
+}

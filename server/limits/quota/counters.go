@@ -1,0 +1,78 @@
+package quota
+
+import (
+	"context"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/metaclient"
+	"cairn/cluster/rangestate"
+	"cairn/cluster/sysstate"
+	"cairn/s3api/limit"
+	"cairn/s3api/objects"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Counters is the Source that reads the metadata.
+type Counters struct{ *metaclient.Client }
+
+// Buckets implements Source.
+func (c Counters) Buckets(ctx context.Context, account string) (ids []storage.BucketID, err error) {
+	err = c.Configuration(ctx, func(r sysstate.Reader) (err error) {
+		ids, err = objects.OwnedBuckets(r, account)
+		return err
+	})
+	return ids, err
+}
+
+// Usage implements Source.
+//
+// Counters stay behind in a split and move to the range before in a merge, so only their sum means something. The list
+// of ranges in the topology may be outdated. Usage therefore follows the bounds that the ranges report, and starts
+// over if a second walk finds that any of them has changed.
+func (c Counters) Usage(ctx context.Context, first, last storage.BucketID) (sums map[storage.BucketID]limit.Quota, err error) {
+	err = c.Pass(ctx, func() error {
+		sums = map[storage.BucketID]limit.Quota{}
+		before, err := c.walk(ctx, first, last, sums)
+		if err != nil {
+			return err
+		}
+		after, err := c.walk(ctx, first, last, nil)
+		if err == nil && !slices.Equal(before, after) {
+			return errs.New(errs.Gone, "quota", "", "ranges were split or merged while they were read")
+		}
+		return err
+	})
+	return sums, err
+}
+
+type rangeVersion struct {
+	bounds     cluster.Bounds
+	generation uint64
+}
+
+// walk returns the ranges that can have counters of these buckets, and adds the counters to sums unless that is nil.
+func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]limit.Quota) ([]rangeVersion, error) {
+	var ranges []rangeVersion
+	for at := (cluster.Pos{}); ; {
+		var info rangestate.Info
+		var counters []rangestate.Counter
+		_, err := c.ReadFrom(ctx, at, func(r rangestate.Reader) (_ cluster.Bounds, err error) {
+			if info, err = r.Info(); err == nil && sums != nil {
+				counters, err = r.CountersOf(first, last)
+			}
+			return info.Bounds, err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range counters {
+			sums[k.Bucket] = sums[k.Bucket].Plus(limit.Quota{Bytes: k.Row.Bytes + k.Row.UploadBytes, Objects: k.Row.Objects + k.Row.Versions})
+		}
+		ranges = append(ranges, rangeVersion{info.Bounds, info.Descriptor.GetGeneration()})
+		if at = info.Bounds.End; at == (cluster.Pos{}) || at.Bucket > last {
+			return ranges, nil
+		}
+	}
+}
