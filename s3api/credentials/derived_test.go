@@ -210,3 +210,12 @@ func TestServiceAccountInheritsBucketPolicyWithinItsLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestUsersOfAProviderDifferBySubject(t *testing.T) {
+	of := func(subject string) *credentials.Session {
+		return &credentials.Session{Role: "staff", Name: "ann", Context: map[string][]string{"id.example:sub": {subject}}}
+	}
+	if !of("1").SameCaller(of("1")) || of("1").SameCaller(of("2")) {
+		t.Error("want the subject to decide who owns a share link, not the session's name")
+	}
+}

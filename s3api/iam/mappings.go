@@ -20,7 +20,7 @@ const (
 	// DirectorySource is the source of mappings for groups of the LDAP directory.
 	DirectorySource = "ldap"
 	// MappingsMax limits the mappings of an account. The IDs of all of them fit into one session token.
-	MappingsMax = 400
+	MappingsMax = 300
 
 	externalNameMax = 512       // bytes
 	damagedMappings = "damaged" // the ID that stands for a row that cannot be read

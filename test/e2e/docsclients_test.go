@@ -35,6 +35,11 @@ func clientPages() map[string]clientPage {
 		"events":        {before: "cairn events target add hooks log"},
 		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
 		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description photos", "KEY=$(aws kms create-key --description photos | jq -r .KeyMetadata.KeyId)"}},
+		"logins": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json
+if aws iam detach-role-policy --role-name staff --policy-arn arn:aws:iam::aws:policy/AmazonS3FullAccess; then # from console.md
+  aws iam delete-role --role-name staff
+  aws iam delete-open-id-connect-provider --open-id-connect-provider-arn arn:aws:iam::$ACCOUNT:oidc-provider/login.example.com
+fi`},
 		"operations": {before: `echo kept | aws s3 cp - s3://photos/kept
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
 		"sts": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > trust.json

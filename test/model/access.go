@@ -19,6 +19,12 @@ func (s *site) auditAccess() error {
 		if state == accessUnknown {
 			continue
 		}
+		if g.mapping != nil {
+			if err := s.auditMapping(g.mapping, state); err != nil {
+				return err
+			}
+			continue
+		}
 		_, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey}})
 		switch denied := statusOf(err) == http.StatusForbidden && codeOf(err) != "RequestTimeTooSkewed"; {
 		case err == nil && state == accessRevoked:
@@ -140,7 +146,8 @@ func (w *world) learnSecondaryAccess() {
 	}
 	for _, g := range r.grants {
 		// Buckets that do not replicate have their own policies.
-		if f := g.on(r.primary); g.user != "" && f.value != accessUnknown && f.since.Add(time.Second).Before(st.Failover.Mirror.EqualAt) {
+		replicates := g.user != "" || g.mapping != nil
+		if f := g.on(r.primary); replicates && f.value != accessUnknown && f.since.Add(time.Second).Before(st.Failover.Mirror.EqualAt) {
 			if g.on(r.secondary).value != f.value {
 				*g.on(r.secondary) = known(f.value)
 			}

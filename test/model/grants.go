@@ -24,7 +24,11 @@ type grant struct {
 	sessions             []sigv4.Keys // created with the key; each is valid only at one site
 	links                []*shareLink
 	rule                 *authoredRule
+	mapping              *groupMapping // if set, the grant has no user and no bucket
 }
+
+// groupMapping is the mapping of an external group for the role with an ARN.
+type groupMapping struct{ id, group, role string }
 
 // shareLink is a link that a user has created to its bucket.
 type shareLink struct {

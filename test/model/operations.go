@@ -105,6 +105,8 @@ func operatorOperations() []operation {
 		{name: "revoke-link", feature: access, weight: 1, run: revokeLink},
 		{name: "author-rule", feature: access, weight: 2, run: authorRule},
 		{name: "use-authored-rule", feature: access, weight: 3, run: useAuthoredRule},
+		{name: "add-mapping", feature: access, weight: 2, commands: "mapping add", run: addMapping, toPrimary: true},
+		{name: "remove-mapping", feature: access, weight: 1, commands: "mapping remove", run: removeMapping, toPrimary: true},
 		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user remove", run: revokeUser, toPrimary: true},
 		{name: "enable-user", feature: access, weight: 1, commands: "user enable,user password", run: enableUser},
 		{name: "create-key", feature: encryption, weight: 3, commands: "keys create,keys service add", run: createKey},

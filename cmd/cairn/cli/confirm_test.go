@@ -43,6 +43,7 @@ func TestConfirm(t *testing.T) {
 	removing := map[string][]string{
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},
 		"drive replace": {"drive replace b1:/mnt/disk1", "drive replace b1:/mnt/disk1 --force"}, "recover": {"recover --lost b1"}, "restore metadata": {"restore metadata --replace --from BACKUP"},
+		"mapping remove":  {"mapping remove MAPPING"},
 		"salvage release": {"salvage release"}, "user remove": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},

@@ -208,6 +208,8 @@ func before() map[string]func(*reader) {
 		"cairn drive set-zone": (*reader).twoDisks,
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
 		"cairn verify":         (*reader).single,
+		"cairn mapping add finance --provider https:": (*reader).staffRole,
+		"cairn mapping remove":                        func(r *reader) { r.copy("MAPPING", `\b(MAP\w{9})\b`, r.do("cairn mapping list --json")) },
 		"cairn keys import": func(r *reader) {
 			_, code, _ := strings.Cut(r.last, "passphrase  ")
 			file(r, "passphrase.txt", strings.Fields(code)[0])

@@ -5,7 +5,8 @@
 // with a code. What it prints first is JSON: where it is, the thumbprint of its certificate, and a token for its user.
 //
 // It prints the same after each line of its standard input: "rotate" replaces its signing keys and the token, "stop"
-// closes its port, and "start" opens it again.
+// closes its port, and "start" opens it again. "move" moves the user from the group authors to editors, and "disable"
+// disables the user.
 package main
 
 import (
@@ -51,12 +52,14 @@ func run(address, web string, back []string) error {
 	if err != nil {
 		return err
 	}
+	user := &person{}
+	server.ConnectorsConfig["mockCallback"] = func() server.ConnectorConfig { return user }
 	p := &provider{address: address, web: web, back: back, cert: cert}
 	if err := errors.Join(p.start(), p.rotate()); err != nil {
 		return err
 	}
 	sum := sha1.Sum(cert.Certificate[0])
-	commands := map[string]func() error{"rotate": p.rotate, "stop": p.stop, "start": p.start}
+	commands := map[string]func() error{"rotate": p.rotate, "stop": p.stop, "start": p.start, "move": user.move, "disable": user.disable}
 	for lines := bufio.NewScanner(os.Stdin); ; {
 		if err := json.NewEncoder(os.Stdout).Encode(map[string]string{"url": p.issuer(), "thumbprint": hex.EncodeToString(sum[:]), "token": p.token}); err != nil {
 			return err

@@ -1,6 +1,6 @@
 // Command miniogo uses an S3 server through minio-go in the ways that are its own.
 //
-// usage: miniogo BUCKET [put|get FILE] (endpoint and keys come from the environment)
+// usage: miniogo BUCKET [put|get FILE | sts] (endpoint and keys come from the environment)
 //
 // With put or get it only moves a file, whose name is the object's, over a connection that may break.
 //
@@ -53,6 +53,9 @@ func run(ctx context.Context, bucket string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	if len(os.Args) == 3 {
+		return sessions(ctx, endpoint, bucket)
+	}
 	if len(os.Args) == 4 {
 		return move(ctx, endpoint.Host, bucket, os.Args[2], os.Args[3])
 	}

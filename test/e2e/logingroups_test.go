@@ -1,0 +1,127 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"cairn/s3api/policy"
+	"cairn/server/config"
+	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
+)
+
+func TestMinioGoAssumesNoRole(t *testing.T) {
+	p := start(t, "--compat", "minio")
+	_, err := p.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("lake")})
+	testkit.Must(t, err)
+	command(t, p.env(), "", minioGo(t, t.TempDir()), "lake", "sts")
+}
+
+// TestConsoleGroupsFollowDex: an administrator maps two groups in the console, and a person signs in at a real Dex.
+func TestConsoleGroupsFollowDex(t *testing.T) {
+	tier.Release(t)
+	at := freePorts(t, 1)[0]
+	home, arn := "http://"+at+"/", "arn:aws:iam::"+policy.AccountNumber(config.AccountID(config.RootName))
+	dex, secret := startDex(t, home+"api/login"), filepath.Join(t.TempDir(), "secret")
+	testkit.Must(t, os.WriteFile(secret, []byte("the secret"), 0o600))
+	p := start(t, "--console-listen", at,
+		"--console-login", "name=Dex,scopes=profile+email+groups,issuer="+dex.URL+",role="+arn+":role/staff,secret-file="+secret)
+	root, err := p.client().Options().Credentials.Retrieve(t.Context())
+	testkit.Must(t, err)
+	iam := func(action string, form ...string) {
+		t.Helper()
+		signer := sdktest.Signer{Key: root.AccessKeyID, Secret: root.SecretAccessKey, Service: "iam"}
+		form = append(form, "Action", action, "Version", "2010-05-08")
+		if code, text := signer.PostForm(t, http.DefaultClient, p.url()+"/", form...); code != http.StatusOK {
+			t.Fatal(text)
+		}
+	}
+	host := strings.TrimPrefix(dex.URL, "https://")
+	iam("CreateOpenIDConnectProvider", "Url", dex.URL, "ClientIDList.member.1", "cairn", "ThumbprintList.member.1", dex.Thumbprint)
+	iam("CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", `{"Version": "2012-10-17", "Statement": {"Effect": "Allow",
+		"Principal": {"Federated": "`+arn+`:oidc-provider/`+host+`"}, "Action": "sts:AssumeRoleWithWebIdentity",
+		"Condition": {"ForAnyValue:StringEquals": {"`+host+`:groups": ["authors", "editors"]}}}}`)
+
+	admin := startChrome(t).tab(1280, 800)
+	admin.open(home)
+	admin.signIn(root.AccessKeyID, root.SecretAccessKey)
+	admin.click("Company logins")
+	admin.see("No group mappings yet")
+	for _, team := range [][2]string{{"authors", "drafts"}, {"editors", "proofs"}} {
+		_, err := p.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &team[1]})
+		testkit.Must(t, err)
+		iam("CreateGroup", "GroupName", team[1])
+		iam("PutGroupPolicy", "GroupName", team[1], "PolicyName", "own", "PolicyDocument", `{"Version": "2012-10-17", "Statement":
+			{"Effect": "Allow", "Action": "s3:*", "Resource": ["arn:aws:s3:::`+team[1]+`", "arn:aws:s3:::`+team[1]+`/*"]}}`)
+		admin.click("Add mapping")
+		admin.until("suggestions", `['provider', 'group', 'role'].every((n) => document.querySelector('#known-' + n + ' [value*=s]'))`)
+		admin.fill("Provider", dex.URL)
+		admin.fill("External group", team[0])
+		admin.fill("IAM group", team[1])
+		admin.fill("Role", "staff")
+		admin.shot("mapping-add")
+		admin.click("Add mapping")
+		admin.until("the mapping", `!document.querySelector('dialog[open]') && document.body.innerText.includes('`+team[0]+`')`)
+	}
+	admin.checkPage("company logins")
+	admin.shot("mappings")
+
+	w := startChrome(t, "--ignore-certificate-errors").tab(1280, 800) // Dex has signed its own certificate
+	opens := func(bucket string, want int) {
+		t.Helper()
+		var got int
+		testkit.Must(t, w.run(`import('./' + document.querySelector('script[src$="main.js"]').getAttribute('src').replace('main', 'api'))
+			.then((api) => api.s3('GET', {bucket: '`+bucket+`'})).then(() => 200, (err) => err.status)`, &got))
+		if got != want {
+			t.Errorf("bucket %s: got %d, want %d", bucket, got, want)
+		}
+	}
+	w.open(home)
+	w.click("Sign in with Dex")
+	w.see("drafts")
+	opens("drafts", 200)
+	opens("proofs", 403)
+	var link string
+	testkit.Must(t, w.run(`fetch('api/links', {method: 'POST', headers: {'X-Cairn-Console': '1'}, body: JSON.stringify(
+		{bucket: 'drafts', folder: true, until: new Date(Date.now() + 36e5)})}).then((r) => r.json()).then((l) => l.path)`, &link))
+	linkWorks := func(want bool) {
+		t.Helper()
+		req, err := http.NewRequestWithContext(t.Context(), "GET", home+link, nil)
+		testkit.Must(t, err)
+		if code, _ := sdktest.Send(t, http.DefaultClient, req); (code == http.StatusOK) != want {
+			t.Errorf("got %d for the share link, want success: %v", code, want)
+		}
+	}
+	linkWorks(true)
+
+	dex.do(t, "move")
+	w.click("Sign out")
+	w.click("Sign in with Dex")
+	w.see("proofs")
+	opens("drafts", 403)
+	admin.click("Remove") // the first one
+	admin.see("Remove the mapping of authors?")
+	admin.click("Remove mapping")
+	admin.see("Mapping removed")
+	linkWorks(false)
+
+	dex.do(t, "stop")
+	opens("proofs", 200)
+	dex.do(t, "start")
+
+	dex.do(t, "disable")
+	w.click("Sign out")
+	w.click("Sign in with Dex")
+	w.see("Failed to return user's identity")
+	w.open(home)
+	w.see("Sign in with Dex")
+	w.trouble() // the denials above
+}
