@@ -10,6 +10,7 @@ ChangeAlarms
 ChangeAudit
 ChangeDrives
 ChangeEventTargets
+ChangeGroupMappings
 ChangeKeys
 ChangeNodes
 ChangeProtection
@@ -29,6 +30,7 @@ GetAlarms
 GetAudit
 GetEncryption
 GetEvents
+GetGroupMappings
 GetImport
 GetInventory
 GetKeys
