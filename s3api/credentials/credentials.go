@@ -12,6 +12,7 @@ package credentials
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -61,6 +62,7 @@ type Finder struct {
 	sessions sessions
 	wrong    iam.Failures  // wrong keys at SignIn
 	turn     chan struct{} // see Delay
+	delayed  atomic.Int32  // attempts in Delay
 }
 
 // New returns a Finder.

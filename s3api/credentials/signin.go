@@ -57,11 +57,19 @@ func tooManyWrongKeys() error {
 // guessPause is the time between two attempts that Delay lets pass.
 const guessPause = 200 * time.Millisecond
 
+// delayedMax limits the attempts that wait in Delay. Each holds a connection, and the last one waits for 13 seconds.
+const delayedMax = 64
+
 // Delay throttles guesses of a secret whose owner must never be locked out. If SignIn would reject the client, Delay
 // waits for its turn and returns Busy. The caller can then compare the secret, but must not after any other error.
+// Unavailable: too many attempts wait already.
 func (f *Finder) Delay(ctx context.Context, accessKey, remote string) error {
 	if !f.wrong.Refuses(remote, accessKey) {
 		return nil
+	}
+	defer f.delayed.Add(-1)
+	if f.delayed.Add(1) > delayedMax {
+		return errs.New(errs.Unavailable, "sign in", "", "too many wrong keys came from this address: try again later, or from another address")
 	}
 	select {
 	case f.turn <- struct{}{}:

@@ -8,6 +8,7 @@ import (
 	"cairn/s3api/credentials"
 	"cairn/s3api/policy"
 	"cairn/storage/errs"
+	"cairn/test/testkit/bubble"
 )
 
 // TestSignIn: users who sign in with a key get a session, which never has more permissions than they have.
@@ -94,4 +95,29 @@ func TestSessionsEndWithTheirLogin(t *testing.T) {
 	s.finds("of the account's old secret", own.AccessKey, own.Token, "InvalidToken")
 	s.dir.noKeys = true
 	s.finds("by a key that is gone", key.AccessKey, key.Token, "InvalidToken")
+}
+
+func TestDelayLimitsItsWaiters(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "root-id", AccessKey: "ROOT", SecretKey: "secret"}}})
+		for range 2 { // the places are free again afterwards
+			for range 300 {
+				f.SignIn(t.Context(), "ROOT", "wrong", "192.0.2.1:1")
+			}
+			results := make(chan errs.Kind)
+			for range 100 {
+				go func() { results <- errs.KindOf(f.Delay(t.Context(), "ROOT", "192.0.2.1:1")) }()
+			}
+			got := map[errs.Kind]int{}
+			for range 100 {
+				got[<-results]++
+				if err := f.Delay(t.Context(), "ROOT", "192.0.2.2:1"); err != nil {
+					t.Fatalf("another address got %v, want no delay", err)
+				}
+			}
+			if got[errs.Busy] != 64 || got[errs.Unavailable] != 36 {
+				t.Errorf("got %v, want 64 delayed and 36 rejected attempts", got)
+			}
+		}
+	})
 }
