@@ -225,7 +225,7 @@ const slowest = 1 << 10
 
 // tooSlow rejects a client that was slower than slowest since it began, if others may otherwise be rejected.
 func (q *request) tooSlow(what string, bytes int64, began time.Time) error {
-	took := time.Since(began)
+	took := time.Since(began) - q.throttle.delayed
 	if took <= q.h.cfg.IdleTimeout || float64(bytes) >= slowest*took.Seconds() || !q.h.dense() {
 		return nil
 	}

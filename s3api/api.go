@@ -217,6 +217,8 @@ type Config struct {
 	RemoteSites RemoteSites
 	// MinIO enables the mode for programs that were written for MinIO; nil: cairn follows AWS.
 	MinIO *MinIO
+	// RateLimiter enforces the rate limits of users, buckets and accounts; nil: they are ignored.
+	RateLimiter RateLimiter
 
 	// Refusals records requests that were denied; nil: they are not recorded.
 	Refusals *Refusals

@@ -54,10 +54,10 @@ func getObjectAttributes(q *request) (*response, error) {
 		return nil, err
 	}
 	var page partsPage
-	if page.max, err = limit("x-amz-max-parts", q.hdr("X-Amz-Max-Parts"), listMax, listMax); err != nil {
+	if page.max, err = parseLimit("x-amz-max-parts", q.hdr("X-Amz-Max-Parts"), listMax, listMax); err != nil {
 		return nil, err
 	}
-	if page.after, err = limit("x-amz-part-number-marker", q.hdr("X-Amz-Part-Number-Marker"), 0, s3xml.PartsMax); err != nil {
+	if page.after, err = parseLimit("x-amz-part-number-marker", q.hdr("X-Amz-Part-Number-Marker"), 0, s3xml.PartsMax); err != nil {
 		return nil, err
 	}
 	in := &objects.GetInput{Bucket: q.bucket, Key: q.key, VersionID: version, Customer: q.customerKey(customerKeyPrefix)}

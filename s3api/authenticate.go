@@ -221,6 +221,9 @@ func (q *request) known(acct objects.Account) {
 	if q.h.cfg.Audit != nil {
 		q.acct.Request.Seen, q.acct.Request.SourceSeen = &q.auditInfo.seen, &q.auditInfo.source
 	}
+	if q.throttle.enabled {
+		q.acct.Request.Throttle = q
+	}
 }
 
 // token returns the session token of temporary credentials, or "".

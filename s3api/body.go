@@ -50,6 +50,8 @@ type body struct {
 	trailer string // lower-case name of the checksum's trailer, or ""
 	form    bool   // the source is a form's file, whose exact length is known late: size is a maximum
 
+	throttled bool // it is object data, which counts for rate limits
+
 	md5     hash.Hash
 	wantMD5 []byte
 	sha     hash.Hash // of x-amz-content-sha256; may be the same as sum
@@ -245,12 +247,23 @@ func (b *body) Read(p []byte) (int, error) {
 	if int64(len(p)) > b.left {
 		p = p[:b.left]
 	}
+	throttled := b.throttled && len(b.q.throttle.bytes) > 0
+	if throttled {
+		credit, err := b.q.awaitCredit(b.left)
+		if err != nil {
+			return 0, b.stop(err)
+		}
+		p = p[:min(int64(len(p)), credit)]
+	}
 	if err := b.arm(); err != nil {
 		return 0, b.stop(err)
 	}
 	n, err := b.src.Read(p)
 	b.hash(p[:n])
 	b.left -= int64(n)
+	if throttled {
+		b.q.throttle.credit -= int64(n)
+	}
 	switch {
 	case err == nil:
 	case err == io.EOF:
@@ -482,7 +495,11 @@ func (q *request) objectBody() (*body, error) {
 	if _, ok := q.r.Header["Content-Range"]; ok {
 		return nil, notImplementedHeader("Content-Range") // a part must not be stored as the entire object (RFC 9110 14.5)
 	}
-	return q.openBody(q.op.body.BytesMax, true)
+	b, err := q.openBody(q.op.body.BytesMax, true)
+	if err == nil {
+		b.throttled = true
+	}
+	return b, err
 }
 
 // tooBig returns the message for a document beyond a limit of its route: AWS's sentence, and the one with the limit.

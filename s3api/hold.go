@@ -34,7 +34,7 @@ func ConnContext(ctx context.Context, c net.Conn) context.Context {
 // function ends this. If whole is true, the response is complete and is sent.
 func (q *request) inOnePiece(bytes int64) func(whole bool) error {
 	h, ok := q.r.Context().Value(holderKey{}).(holder)
-	if !ok || bytes < gathered || bytes > pieceBytes || q.r.ProtoMajor != 1 {
+	if !ok || bytes < gathered || bytes > min(pieceBytes, q.throttle.credit) || q.r.ProtoMajor != 1 {
 		return func(bool) error { return nil }
 	}
 	h.Hold()

@@ -318,6 +318,9 @@ func (s *stream) send() error {
 		s.begin()
 		return nil
 	}
+	if _, err := s.q.awaitCredit(s.o.Length); err != nil { // before the read takes buffers, and while it can be rejected
+		return err
+	}
 	release := s.q.inOnePiece(s.o.Length)
 	err := s.o.Send(s)
 	if err == nil && s.q.bytesOut == s.o.Length {
@@ -360,5 +363,5 @@ func (s *stream) Write(p []byte) (int, error) {
 	if int64(len(p)) > s.o.Length-s.q.bytesOut {
 		return 0, io.ErrShortWrite
 	}
-	return s.q.write(p)
+	return s.q.writeThrottled(p, s.o.Length)
 }

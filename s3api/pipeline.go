@@ -103,6 +103,11 @@ func (q *request) serve() (*response, error) {
 	if err := q.joinAccount(); err != nil {
 		return nil, err
 	}
+	if !q.op.open && q.op.name != opReplicate { // these count later: see postObject and siteThrottle
+		if err := q.admitUser(); err != nil {
+			return nil, err
+		}
+	}
 	if q.op.handle == nil {
 		return nil, q.inOrder(s3err.New(s3err.NotImplemented, "The operation "+q.op.name+" is not implemented.", s3err.Field{Name: "Operation", Value: q.op.name}))
 	}
@@ -341,6 +346,7 @@ func (q *request) send(resp *response) error {
 
 // refuse sets the headers of an error response, and records the error for the operator.
 func (q *request) refuse(err error) (e *s3err.Error, status int) {
+	q.pauseRejected()
 	e = q.describe(err)
 	q.headers = q.headers[:q.kept]
 	for _, f := range e.Header {

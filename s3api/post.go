@@ -66,6 +66,9 @@ func postObject(q *request) (*response, error) {
 		}
 	}
 	q.known(q.acct) // with the form's headers
+	if err := q.admitUser(); err != nil {
+		return nil, err
+	}
 	if err := q.checkHeaders(); err != nil {
 		return nil, err
 	}
@@ -151,7 +154,7 @@ func (b *body) openFile(q *request, f *form) error {
 	if err := b.promises(q, true); err != nil {
 		return err
 	}
-	b.src, b.form = f, true
+	b.src, b.form, b.throttled = f, true, true
 	if f.sureLeft == 0 {
 		if _, err := f.rest(); err != nil {
 			return b.translate(err)

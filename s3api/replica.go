@@ -133,6 +133,9 @@ func replicate(q *request) (*response, error) {
 		return nil, err
 	}
 	call.acct.Request.Keys, call.acct.Request.VersionID, call.acct.Request.UploadID = siteKeys{q}, "", ""
+	if q.h.cfg.RateLimiter != nil {
+		call.acct.Request.Throttle = &siteThrottle{request: q, buffered: int64(len(call.data))}
+	}
 	out, err := route.handle(q, call)
 	if err != nil {
 		return nil, withMissingPermission(err)

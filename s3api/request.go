@@ -71,6 +71,7 @@ type request struct {
 	began     time.Time // when it was first set: the response is sent since then
 	expects   bool      // the client requested 100 Continue (not with HTTP/2, which has no such wait)
 	auditInfo auditInfo
+	throttle  throttle
 	ticket
 }
 
@@ -126,7 +127,7 @@ func (q *request) end() {
 	clear(q.params)
 	clear(q.headers)
 	clear(q.values)
-	keep := request{params: q.params[:0], headers: q.headers[:0], values: q.values[:0]}
+	keep := request{params: q.params[:0], headers: q.headers[:0], values: q.values[:0], throttle: q.throttle.reset()}
 	if cap(q.out.B) <= keepBytesMax {
 		keep.out.B = q.out.B[:0]
 	} else {

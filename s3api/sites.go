@@ -73,6 +73,9 @@ func (s *sites) serve(q *request) (*response, error) {
 	if err := q.joinAccount(); err != nil {
 		return nil, err
 	}
+	if err := q.admitUser(); err != nil {
+		return nil, err
+	}
 	if q.r.Method == http.MethodOptions && q.hdr("Origin") != "" {
 		return preflight(q)
 	}

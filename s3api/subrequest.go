@@ -24,6 +24,9 @@ func (q *request) runSubrequest(op *operation, key storage.Key, r *http.Request,
 	p.known(q.acct)
 	err := p.admit()
 	if err == nil {
+		err = p.admitUser()
+	}
+	if err == nil {
 		err = do(p)
 	}
 	status := http.StatusOK

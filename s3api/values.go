@@ -34,9 +34,9 @@ func explained(err error, detail string) error {
 	return &e
 }
 
-// limit reads the maximum size of a response, or the number after which it begins. It returns dflt if value is empty.
+// parseLimit reads the maximum size of a response, or the number after which it begins. An empty value means dflt.
 // Values above high count as high.
-func limit(name, value string, dflt, high int) (int, error) {
+func parseLimit(name, value string, dflt, high int) (int, error) {
 	if value == "" {
 		return dflt, nil
 	}
@@ -56,7 +56,7 @@ func limit(name, value string, dflt, high int) (int, error) {
 // limit reads a query parameter in the same way.
 func (q *request) limit(name string, dflt, high int) (int, error) {
 	v, _ := q.param(name)
-	return limit(name, v, dflt, high)
+	return parseLimit(name, v, dflt, high)
 }
 
 // between reads a number from low to high. what is its name in messages.

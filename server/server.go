@@ -214,6 +214,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s3Conns := conns.Limit(s3Listener, clients, "S3", s.env.Logger)
 	s3Cfg := s.s3Config()
 	s3Cfg.MinIO = s.minio(at.console)
+	s3Cfg.RateLimiter = s.core.NewRateLimiter(s.metrics)
 	s3Cfg.Dense = func() bool { return s3Conns.Dense() || websites.dense() || s.core.Chunks.Dense() }
 	api, err := s3api.New(s3Cfg, s.core.Objects)
 	if err != nil {

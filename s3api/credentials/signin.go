@@ -69,7 +69,8 @@ func (f *Finder) Delay(ctx context.Context, accessKey, remote string) error {
 	}
 	defer f.delayed.Add(-1)
 	if f.delayed.Add(1) > delayedMax {
-		return errs.New(errs.Unavailable, "sign in", "", "too many wrong keys came from this address: try again later, or from another address")
+		return errs.Newf(errs.Unavailable, "sign in", "",
+			"%d attempts are already waiting because of wrong keys: try again later, or from another address", delayedMax)
 	}
 	select {
 	case f.turn <- struct{}{}:

@@ -20,7 +20,23 @@ import (
 // A bucket belongs to one account, which is allowed to do everything in it that the bucket's policy does not deny. For
 // all other callers, package policy combines their own policies with the bucket's. A bucket that does not exist yet
 // counts as the account's own.
+//
+// An allowed request then counts for the rate limits of the bucket. Busy: one of them rejects it.
 func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key storage.Key) error {
+	err := s.checkAccess(ctx, acct, b, key)
+	if err != nil || acct.Request.Throttle == nil || acct.internal || b.defersToKeys(&acct, key) {
+		return err
+	}
+	return acct.Request.Throttle.AdmitBucket(b, acct.Request.copySource)
+}
+
+// defersToKeys reports whether nothing is decided yet, because each key of the request is authorized later.
+func (b *Bucket) defersToKeys(acct *Account, key storage.Key) bool {
+	return acct.Request.PerKey && key == "" && b.perKey(acct)
+}
+
+// checkAccess is authorize without rate limits.
+func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key storage.Key) error {
 	if acct.Request.Seen != nil {
 		acct.Request.Seen.Owner, acct.Request.Seen.Logging = b.Owner, b.Logging
 	}
@@ -34,7 +50,7 @@ func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key stor
 		return denied(&acct, b, key, "the bucket does not belong to whom the request expects")
 	case b.Policy == nil && !b.aclsCount() && acct.itself(b.Owner):
 		return nil
-	case acct.Request.PerKey && key == "" && b.perKey(&acct):
+	case b.defersToKeys(&acct, key):
 		return nil
 	}
 	keys := &requestKeys{ctx: ctx, s: s, acct: &acct, b: b, key: key}
@@ -180,7 +196,7 @@ func (l listed) Condition(name string) []string {
 // of the copy.
 func (a Account) atSource(version string) Account {
 	a.Request.Action, a.Request.Also, a.Request.GrantsTo, a.Request.Owner, a.Request.VersionID = a.Request.SourceAction, nil, nil, a.Request.SourceOwner, version
-	a.Request.Seen = a.Request.SourceSeen
+	a.Request.Seen, a.Request.copySource = a.Request.SourceSeen, true
 	if version != "" && a.Request.Action == "s3:GetObject" {
 		a.Request.Action = "s3:GetObjectVersion"
 	}

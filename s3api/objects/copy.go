@@ -44,7 +44,14 @@ func pipe(o *Object) (r io.Reader, stop func()) {
 
 // copyBytes writes the bytes of a source again and computes the checksums of these algorithms. Copies never share
 // chunks (design rule 14).
-func (s *Store) copyBytes(ctx context.Context, to target, src *Object, algs []metapb.ChecksumAlgorithm) (*stored, []*metapb.Checksum, error) {
+func (s *Store) copyBytes(
+	ctx context.Context, throttle Throttle, to target, src *Object, algs []metapb.ChecksumAlgorithm,
+) (*stored, []*metapb.Checksum, error) {
+	if throttle != nil { // in advance, so that a delayed copy holds no buffers
+		if err := throttle.AwaitBytes(src.Length); err != nil {
+			return nil, nil, err
+		}
+	}
 	hashes := make([]hash.Hash, len(algs))
 	for i, a := range algs {
 		if hashes[i] = checksum.New(a); hashes[i] == nil {
@@ -161,7 +168,8 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		owner := storage.Owner{Bucket: b.ID, Key: in.Key, Write: s.cfg.Meta.NewWriteID()}
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
-		st, sums, err := s.copyBytes(ctx, target{owner: owner, class: putClass(attrs), seal: seal}, src, []metapb.ChecksumAlgorithm{alg})
+		to := target{owner: owner, class: putClass(attrs), seal: seal}
+		st, sums, err := s.copyBytes(ctx, acct.Request.Throttle, to, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {
 			return err
 		}

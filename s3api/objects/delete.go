@@ -26,6 +26,9 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		var sent []int // indexes of the entries in op
 		for i := 0; i < len(items) && b.perKey(&acct); i++ {
 			out[i].Err = s.authorize(ctx, acct.toDelete(&items[i]), &b, items[i].Key)
+			if errs.Is(out[i].Err, errs.Busy) { // clients repeat a request, but not one of its keys
+				return out[i].Err
+			}
 		}
 		s.refreshKeys(ctx, &b, items, out)
 		for i := range items {

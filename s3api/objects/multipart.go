@@ -219,7 +219,7 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newPart(id.Seq, in.Number, src.Length)); err != nil {
 			return err
 		}
-		st, sums, err := s.copyBytes(ctx, to, src, []metapb.ChecksumAlgorithm{alg})
+		st, sums, err := s.copyBytes(ctx, acct.Request.Throttle, to, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {
 			return err
 		}

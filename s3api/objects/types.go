@@ -62,15 +62,25 @@ type Request struct {
 	JudgedAs     storage.Key // key that policies use instead of the object's, if it differs: see PutLog
 	Seen         *Seen       // receives information about the bucket; nil: not needed
 	SourceSeen   *Seen       // the same for a copy's source
+	Throttle     Throttle    // nil: no rate limit applies
 
-	allBelow *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix
-	undenied []string                // actions that no statement may deny, although they need no Allow
+	copySource bool                    // see atSource
+	allBelow   *metapb.LifecycleFilter // the request stands for all versions that this selects, and its key is the prefix
+	undenied   []string                // actions that no statement may deny, although they need no Allow
 }
 
 // Seen contains what authorize has read about the bucket of a request.
 type Seen struct {
 	Owner   string // account id
 	Logging string // see Bucket.Logging
+}
+
+// Throttle applies rate limits to one request. Busy: a limit rejects the request.
+type Throttle interface {
+	// AdmitBucket is called each time that the request was authorized in its bucket, or at the source of its copy.
+	AdmitBucket(b *Bucket, copySource bool) error
+	// AwaitBytes waits until the request may copy n bytes.
+	AwaitBytes(n int64) error
 }
 
 // Bucket is a bucket as clients see it.

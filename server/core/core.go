@@ -37,6 +37,7 @@ import (
 	"cairn/server/lifecycle"
 	"cairn/server/lifecycle/reports"
 	"cairn/server/limits"
+	"cairn/server/limits/ratelimit"
 	"cairn/server/migration/importer"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
@@ -180,6 +181,7 @@ type Core struct {
 
 	meter          balancer.Meter
 	balancer       *balancer.Balancer
+	rateLedger     ratelimit.Ledger
 	moves          *overview.MoveTracker
 	room           *overview.CapacityForecaster
 	dataDir        dirWatch

@@ -523,6 +523,7 @@ func (n *node) serve() {
 		Served: c.meter.Read,
 	})
 	nodepb.RegisterLoadServer(n.server, c.balancer.Server())
+	nodepb.RegisterRateLimitsServer(n.server, &c.rateLedger)
 	shardrpc.Register(n.server, n.drives)
 	n.server.HandleLanes(n.drives.Lanes())
 	pinrpc.Register(n.server, c.Pins)

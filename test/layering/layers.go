@@ -96,6 +96,7 @@ func layers() map[string]string {
 		"server/keys/encrypt":          "6b",
 		"cluster/controller":           "6b",
 		"cluster/splitter":             "6b",
+		"server/limits/ratelimit":      "6b",
 		"cluster/balancer":             "6b",
 		"server/events/delivery":       "6b",
 		"server/console/links":         "6b",

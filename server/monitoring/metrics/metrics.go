@@ -34,6 +34,8 @@ type Metrics struct {
 	inFlight prometheus.Gauge
 	status   *statusCollector // may be nil
 
+	rateRejected, rateDelayed *prometheus.CounterVec // scope, limit
+
 	ops struct {
 		sync.RWMutex
 		byName map[string]*operation
@@ -72,6 +74,7 @@ func New(look func(context.Context) (status.Status, error)) *Metrics {
 	m.ops.byName = map[string]*operation{}
 	m.registry.MustRegister(m.requests, m.seconds, m.received, m.sent, m.inFlight,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.registerRateLimits()
 	if look != nil {
 		m.status = newStatusCollector(look)
 		m.registry.MustRegister(m.status)
