@@ -28,9 +28,9 @@ func places() map[string]place {
 		"s3api/iam":   {},
 		"s3api/limit": {},
 		"s3api/kms": {but: []string{
-			"backup", "saved", "sparesFile", "spareOwner", "formerKeys", // files, which have their own format
+			"backup", "saved", "recoveryFile", "recoveryOwner", "formerKeys", // files, which have their own format
 			"goneRow", "exportedRow", // their keys are not read by older cairn versions
-			"description", // a message to another store, which is never stored
+			"keyDescription", // a message to another store, which is never stored
 		}},
 		// Tokens are not rows, but nodes of both cairn versions must be able to read them, too.
 		"s3api/credentials":        {only: []string{"Session"}, closed: true},
