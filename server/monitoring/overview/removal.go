@@ -141,7 +141,8 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
 			p.Risks = append(p.Risks, l.Text(r))
 		} else if slices.ContainsFunc(l.Drives, func(id storage.DriveID) bool { return t.Drives[id].State != cluster.DriveActive }) {
-			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives")
+			p.Risks = append(p.Risks, l.Name+" is down: its data is degraded until it is rebuilt from the other drives. "+
+				"Objects with too few shards on them cannot be rebuilt")
 		}
 	}
 	return p

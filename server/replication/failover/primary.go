@@ -27,17 +27,18 @@ type mirrorTask struct {
 	*Service
 	mark uint64    // of the configuration before the last round
 	next time.Time // of the next round, if the configuration does not change before
+	err  error     // of the last round, which holds until the next one
 }
 
 func (m *mirrorTask) step(ctx context.Context) error {
 	mark, _ := m.cfg.Meta.ConfigMark()
 	if mark == m.mark && time.Now().Before(m.next) {
-		return nil
+		return m.err
 	}
 	m.mark = mark
-	_, _, err := m.syncRound(ctx)
+	_, _, m.err = m.syncRound(ctx)
 	m.next = time.Now().Add(contactInterval)
-	return err
+	return m.err
 }
 
 // syncRound contacts the other store. On the primary, it also sends what differs. It records the result for the status,
