@@ -20,7 +20,7 @@ dist: ## the files of a release in bin/dist: binaries, packages, images, checksu
 
 .PHONY: dist-minio
 dist-minio: ## the image cairn-minio for this machine's architecture, as an archive in bin (needs Docker; docs/minio-image.md)
-	docker build --target cairn-minio -t cairn-minio .
+	docker build --target cairn-minio --label org.opencontainers.image.revision=$$(git describe --always --dirty) -t cairn-minio .
 	mkdir -p bin && docker save -o bin/cairn-minio-image.tar cairn-minio
 
 .PHONY: run
