@@ -199,6 +199,7 @@ import-witness: ## imports from a real MinIO and Versity gateway with restarts b
 .PHONY: import-users
 import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(ImportedUsersKeepTheirAccessOfMinIO|RandomPoliciesAllowNoMoreThanInMinIO)$$' ./server/migration/settings
+	CAIRN_TIER=release $(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestImportKeepsTheKeysOfMinIOsDirectoryUsers$$' ./test/e2e
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)

@@ -22,6 +22,17 @@ func (l paramList) ParamAt(i int) (name, value string, ok bool) {
 	return l[i].name, l[i].value, true
 }
 
+// ParamPairs contains names and values, for the records of other packages.
+type ParamPairs [][2]string
+
+// ParamAt implements Params.
+func (p ParamPairs) ParamAt(i int) (name, value string, ok bool) {
+	if i >= len(p) {
+		return "", "", false
+	}
+	return p[i][0], p[i][1], true
+}
+
 // paramsOf returns the parameters of a call with AWS's query protocol. Those that may be secret are hidden.
 func paramsOf(form url.Values) Params {
 	l := make(paramList, 0, len(form))
@@ -68,7 +79,7 @@ func shown(name, value string) param {
 		"Key", "Value", "TagKeys", "MaxItems", "Scope", "OnlyAttached", "Url", "ThumbprintList", "ClientIDList", "ClientID", "OpenIDConnectProviderArn", "ProviderId", "PrincipalArn", "Name",
 		"ActionNames", "ResourceArns", "PolicySourceArn", "PolicyUsageFilter", "EntityFilter", "PasswordResetRequired", "arn", "SourceIdentity", "SerialNumber",
 		"KeyId", "KeySpec", "KeyUsage", "Origin", "AliasName", "TargetKeyId", "PendingWindowInDays", "RotationPeriodInDays", "NumberOfBytes", "EncryptionAlgorithm", "SourceKeyId", "DestinationKeyId", "Limit",
-		"StartTime", "EndTime", "MaxResults", "EventCategory":
+		"StartTime", "EndTime", "MaxResults", "EventCategory", "LDAPUsername":
 		return param{name, value}
 	}
 	return param{name, hidden}

@@ -23,7 +23,7 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 // adminHandlers connects each operation of the admin API with the part that does its work.
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
-		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports),
+		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(),
 		s.userHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
 }

@@ -57,7 +57,7 @@ type adminCallKey struct{}
 // addAuditParam adds a value that is not in the query to the record of an admin call.
 func addAuditParam(ctx context.Context, name, value string) {
 	if c, ok := ctx.Value(adminCallKey{}).(*s3api.Call); ok {
-		c.Params = append(c.Params.(queryParams), [2]string{name, value})
+		c.Params = append(c.Params.(s3api.ParamPairs), [2]string{name, value})
 	}
 }
 
@@ -93,23 +93,13 @@ func adminName(r *http.Request) string {
 	return name
 }
 
-// queryParams contains the parameters of an admin call, none of which is a secret.
-type queryParams [][2]string
-
-func queryOf(r *http.Request) queryParams {
-	var q queryParams
+// queryOf returns the parameters of an admin call, none of which is a secret.
+func queryOf(r *http.Request) s3api.ParamPairs {
+	var q s3api.ParamPairs
 	for name, values := range r.URL.Query() {
 		q = append(q, [2]string{name, values[0]})
 	}
 	return q
-}
-
-// ParamAt implements s3api.Params.
-func (q queryParams) ParamAt(i int) (name, value string, ok bool) {
-	if i >= len(q) {
-		return "", "", false
-	}
-	return q[i][0], q[i][1], true
 }
 
 // tally records the status and size of a response.

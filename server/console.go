@@ -38,7 +38,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: people{s.finder, s.core.Identities, s.env.Now}, Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
+	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: people{s.finder, s.core.Identities, s.core.Directory, s.env.Now}, Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  links.New(links.Config{Meta: s.core.Meta, Sessions: s.finder, Now: s.env.Now, Time: s.core.Groups.Time}),
 		Record: s.recordConsole, ArchiveBytesMax: core.ArchiveBytes(&s.cfg, os.DirFS("/")),
 		About: func() console.About {

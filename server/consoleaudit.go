@@ -23,7 +23,7 @@ func (s *Server) recordConsole(r *http.Request, e *console.Event) {
 	}
 	c := &s3api.Call{
 		ID: fmt.Sprintf("%016X", rand.Uint64()), Received: s.env.Now(), Service: "console", Action: "console:" + e.Name, Operation: e.Name, Bucket: e.Bucket, Key: e.Key, ObjectSize: -1,
-		ReadOnly: r.Method == http.MethodGet, UserAgent: r.UserAgent(), Method: r.Method, Host: r.Host, TLS: r.TLS, Params: queryParams(e.Params), Status: e.Status,
+		ReadOnly: r.Method == http.MethodGet, UserAgent: r.UserAgent(), Method: r.Method, Host: r.Host, TLS: r.TLS, Params: s3api.ParamPairs(e.Params), Status: e.Status,
 	}
 	c.SourceIP, _, _ = net.SplitHostPort(r.RemoteAddr)
 	if e.By != nil {

@@ -47,6 +47,8 @@ func TestCredentialRoutes(t *testing.T) {
 		{"DELETE /v1/users/{name}", "/v1/users/boss?key=KEY", ""},
 		{"DELETE /v1/users/{name}", "/v1/users/boss", ""},
 		{"POST /v1/mappings", "/v1/mappings?provider=https://127.0.0.1&external=x&group=bosses&role=r", ""},
+		{"PUT /v1/ldap", "/v1/ldap", "{}"},
+		{"DELETE /v1/ldap", "/v1/ldap", ""},
 		{"POST /v1/cluster/token", "/v1/cluster/token", ""},
 		{"GET /v1/backup/metadata", "/v1/backup/metadata", ""},
 		{"POST /v1/backup/relink", "/v1/backup/relink", ""},
@@ -67,6 +69,7 @@ func TestCredentialRoutes(t *testing.T) {
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
 		GET/v1/mappings DELETE/v1/mappings
+		GET/v1/ldap POST/v1/ldap/test POST/v1/ldap/sync
 		GET/v1/homes GET/v1/failover POST/v1/failover GET/v1/import GET/v1/import/report POST/v1/import/switched POST/v1/import/compare POST/v1/import/finish POST/v1/import/cancel
 		GET/v1/media POST/v1/media GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)
 	for _, c := range credentials {

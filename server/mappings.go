@@ -15,8 +15,6 @@ import (
 // groupMappings serves the admin operations for group mappings.
 type groupMappings struct {
 	s *Server
-	// findDirectoryGroup returns the immutable ID and the display name of a group in the directory of an account.
-	findDirectoryGroup func(ctx context.Context, account, nameOrDN string) (id, display string, err error)
 }
 
 func (g groupMappings) handlers() []admin.Handler {
@@ -51,10 +49,7 @@ func (g groupMappings) add(ctx context.Context, in admin.GroupMapping) (out admi
 	spec := iam.MappingSpec{Source: in.Provider, External: in.External, Group: in.Group, Role: in.Role,
 		Authorize: groupAuthorizer(ctx, "iam:AddUserToGroup")}
 	if in.Provider == iam.DirectorySource {
-		if g.findDirectoryGroup == nil {
-			return out, errs.New(errs.InvalidState, "", "", "no directory is configured")
-		}
-		if spec.External, spec.ExternalName, err = g.findDirectoryGroup(ctx, core.Accounts(&g.s.cfg)[i].ID, in.External); err != nil {
+		if spec.External, spec.ExternalName, err = g.s.findDirectoryGroup(ctx, core.Accounts(&g.s.cfg)[i].ID, in.External); err != nil {
 			return out, err
 		}
 	}

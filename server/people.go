@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"cairn/s3api/credentials"
+	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/s3err"
 	"cairn/s3api/sigv4"
+	"cairn/server/config"
 	"cairn/server/console"
 	"cairn/storage/errs"
 )
@@ -20,6 +22,7 @@ import (
 type people struct {
 	finder     *credentials.Finder
 	identities *iam.Service
+	directory  *directory.Service
 	now        func() time.Time
 }
 
@@ -42,8 +45,11 @@ func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t
 		who, err = p.finder.SignIn(ctx, in.Name, in.Secret, remote)
 		by = credentials.ByKey(in.Name, in.Secret)
 	}
-	// A chosen access key can also be the name of a user with a password.
-	if !onlyKey && (noKey != nil || errs.Is(err, errs.AccessDenied)) {
+	if !onlyKey && noKey != nil && p.isDirectoryName(ctx, in.Name) {
+		who, err = p.directory.SignIn(ctx, strings.TrimPrefix(in.Name, "ldap:"), in.Secret, remote)
+		by = credentials.ByDirectory
+	} else if !onlyKey && (noKey != nil || errs.Is(err, errs.AccessDenied)) {
+		// A chosen access key can also be the name of a user with a password.
 		login := iam.Login{User: in.Name, Password: in.Secret, NewPassword: in.NewPassword, Remote: remote}
 		if account, user, of := strings.Cut(in.Name, "/"); of {
 			login.Account, login.User = account, user
@@ -60,6 +66,19 @@ func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t
 	}
 	keys, until, err := p.finder.Begin(ctx, who, consoleSession, by)
 	return console.Ticket{AccessKey: keys.AccessKey, Token: keys.Token, Until: until.Unix()}, err
+}
+
+// isDirectoryName reports whether the directory verifies a sign-in. It never gets the passwords of local users, who can
+// also sign in while it is down. A directory user with the same name types ldap:NAME.
+func (p people) isDirectoryName(ctx context.Context, name string) bool {
+	if _, err := p.identities.LDAP(ctx); err != nil || strings.Contains(name, "/") {
+		return false
+	}
+	root, err := p.identities.In(config.AccountID(config.RootName))
+	if err == nil {
+		_, err = root.LoginProfile(ctx, name)
+	}
+	return errs.Is(err, errs.NotFound) || errs.Is(err, errs.InvalidArgument)
 }
 
 // SignOut implements console.People. Links that were made in the session remain valid until they expire.

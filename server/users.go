@@ -116,6 +116,9 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 			return nil, nil, err
 		}
 		d, u = in, &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Disabled: e.Disabled, Attached: e.Attached, Policies: map[string]string{}}
+		if err := addLDAPState(ctx, in, e, u); err != nil {
+			return nil, nil, err
+		}
 		for _, doc := range e.Inline {
 			u.Policies[doc.Name] = doc.Text
 		}
@@ -208,6 +211,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 			}
 			for _, e := range users {
 				u := &admin.User{Name: e.Name, ARN: e.ARN(), Account: names[i], Created: e.Created, Disabled: e.Disabled}
+				if err := addLDAPState(ctx, d, e, u); err != nil {
+					return err
+				}
 				if u.Suspended, err = d.Suspended(ctx, e); err != nil {
 					return err
 				}

@@ -91,6 +91,9 @@ func ByKey(accessKey, secret string) string {
 // ByPassword identifies a sign-in with a password, for Begin. iam.Service.SignIn returns the proof.
 func ByPassword(proof string) string { return "password " + proof }
 
+// ByDirectory identifies a sign-in with the password of a directory, for Begin. Only the directory knows of changes.
+const ByDirectory = "directory"
+
 // Begin creates credentials for a session of a user, or of an account itself. lasts is its duration, within the limits
 // above. The session always has the current permissions of its owner, and ends with the owner. It also ends when the
 // access key or password of the sign-in is changed, disabled or removed. by is ByKey or ByPassword.
@@ -114,7 +117,7 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 // holdsStill returns NotFound if the access key or password of a session's sign-in has changed.
 func (f *Finder) holdsStill(ctx context.Context, s *Session) error {
 	by := s.Context[signedInBy]
-	if len(by) == 0 { // created by STS
+	if len(by) == 0 || by[0] == ByDirectory { // sessions of STS have no sign-in
 		return nil
 	}
 	gone := errs.New(errs.NotFound, "session", s.From, "the access key or password of its sign-in was changed or removed")

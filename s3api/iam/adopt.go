@@ -28,7 +28,8 @@ type Adoption struct {
 	Groups         []string        // of a user: their names
 	Key            *ChosenKey      // of a user; nil: none
 	Service        *ServiceAccount // of a user
-	Disabled       bool            // of a group
+	Disabled       bool
+	LDAP           *LDAPResult // of a directory user
 }
 
 // Adopt creates a user or group with its policies, groups and key.
@@ -55,6 +56,11 @@ func (d *Directory) Adopt(ctx context.Context, a Adoption) (err error) {
 	id := draw(a.Kind.id(), idBytes)
 	return d.s.changeFormat3(ctx, func(t *rows.Tx) error {
 		e := &Entity{Kind: a.Kind, Account: d.number, ID: id, Name: a.Name, Path: a.Path, Created: d.s.Now(), Original: a.Original, Disabled: a.Disabled, Service: a.Service}
+		if a.LDAP != nil {
+			if err := a.LDAP.link(t, e); err != nil {
+				return err
+			}
+		}
 		if err := d.enter(t, e); err != nil {
 			return err
 		}

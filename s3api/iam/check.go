@@ -48,6 +48,8 @@ func (s *Service) Check(ctx context.Context, found func(row, why string)) error 
 				c.accessKey(key, row)
 			case *loginRow:
 				c.login(key, row)
+			case *LDAP:
+				c.decrypts(key, row.Password, ldapPasswordPurpose)
 			case *memberRow:
 				c.member(key)
 			case *userRow:
@@ -78,7 +80,13 @@ func rowOf(key string) any {
 		return &aliasRow{}
 	case "m":
 		return &mappingsRow{}
-	case "n":
+	case "ldap":
+		return &LDAP{}
+	case "ldapblocks":
+		return &ldapBlockRow{}
+	case "ldapfailures":
+		return &ldapFailuresRow{}
+	case "n", "ldapusers":
 		return &nameRow{}
 	case "e":
 		return &Entity{}
@@ -145,7 +153,7 @@ func (c *checking) identityKey(t *rows.Tx) {
 	if _, there := c.rows[identityKeyRow]; !there {
 		for key, v := range c.rows {
 			switch v.(type) {
-			case *keyRow, *loginRow:
+			case *keyRow, *loginRow, *LDAP:
 				c.refers(key, identityKeyRow)
 				return
 			}
@@ -178,6 +186,9 @@ func (c *checking) account(key string, row *accountRow) {
 func (c *checking) entity(key string, e *Entity) {
 	c.counted(e.Account, string(e.Kind))
 	c.refers(key, nameKey(e.Account, e.Kind, e.Name))
+	if e.LDAP != nil {
+		c.refers(key, ldapUsersPrefix+e.LDAP.ID)
+	}
 	for _, k := range e.Keys {
 		c.refers(key, secretKey(k))
 	}

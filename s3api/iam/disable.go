@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -66,11 +67,15 @@ func keysState(t *rows.Tx, u *Entity) (active bool, expires time.Time, err error
 }
 
 // dependsOnKeys reports whether the lack of an active key means that the user's keys were deactivated.
-func (e *Entity) dependsOnKeys() bool { return len(e.Keys) > 0 || e.LastKeyInactive }
+func (e *Entity) dependsOnKeys() bool { return e.LDAP == nil && (len(e.Keys) > 0 || e.LastKeyInactive) }
 
 // addState adds to the identity of a user whether it is disabled, and until when it is valid.
 func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
-	id.Source, id.Disabled = policy.Source{Account: id.Account, UserID: u.ID, Epoch: u.Epoch}, u.Disabled
+	blocked, err := ldapBlocked(t, u)
+	if err != nil {
+		return err
+	}
+	id.Source, id.Disabled = policy.Source{Account: id.Account, UserID: u.ID, Epoch: u.Epoch}, u.Disabled || blocked != ""
 	active, expires, err := keysState(t, u)
 	switch {
 	case err != nil:
@@ -83,7 +88,7 @@ func (s *Service) addState(t *rows.Tx, u *Entity, id *policy.Identity) error {
 		id.Locked = !password
 	}
 	if id.Disabled {
-		name := "user " + u.Name + ", who is disabled"
+		name := "user " + u.Name + ", who is " + cmp.Or(blocked, "disabled")
 		if u.Service != nil {
 			name = "service account " + u.Name + ", which is disabled, or whose user is disabled or deleted"
 		}

@@ -58,6 +58,7 @@ type Entity struct {
 	Disabled bool            `json:"disabled,omitempty" since:"3"` // of a group: its policies do not apply to its members; of a user: see SetUserDisabled
 	Service  *ServiceAccount `json:"service,omitempty" since:"3"`  // of a user that acts for another one
 	Epoch    int             `json:"epoch,omitempty" since:"4"`    // of a user: how often it was disabled
+	LDAP     *LDAPLink       `json:"ldap,omitempty" since:"4"`     // of a directory user
 	// The state of the last deleted access key. It counts while a user has none, so that a delete revives nothing.
 	LastKeyInactive bool      `json:"last_key_inactive,omitempty" since:"4"`
 	LastKeyExpires  time.Time `json:"last_key_expires,omitzero" since:"4"`
@@ -277,7 +278,7 @@ func (d *Directory) Delete(ctx context.Context, kind Kind, name string) error {
 
 // remove removes an entity to which nothing belongs except a boundary.
 func (d *Directory) remove(t *rows.Tx, e *Entity) error {
-	if err := d.bound(t, e, ""); err != nil {
+	if err := errors.Join(d.bound(t, e, ""), unlinkLDAP(t, e)); err != nil {
 		return err
 	}
 	for _, k := range []string{membersKey(e.ID), nameKey(d.number, e.Kind, e.Name), entityKey(e.ID)} {

@@ -18,6 +18,10 @@
 //	u/GROUP, u/ACCOUNT/OWNER/NAME  the number of rows of g or x, so that a transaction can depend on it
 //	o/ACCOUNT/HOST/PATH          an OpenID Connect provider
 //	m/ACCOUNT                    the mappings from external groups to the account's groups
+//	ldap/settings                the LDAP directory, and its password, sealed with the identity key
+//	ldapusers/ENTRY              the user of a directory entry, by objectGUID or entryUUID
+//	ldapfailures/ENTRY           its recent wrong passwords at this store
+//	ldapblocks/USER              a directory user that a secondary has blocked on its own
 //	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key
 //

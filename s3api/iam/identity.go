@@ -79,6 +79,9 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 	if u == nil || u.Account != k.Account || u.Kind != KindUser {
 		return nil, errs.New(errs.Corrupt, "iam", accessKey, "the user of the access key is missing")
 	}
+	if blocked, err := ldapBlocked(t, u); err != nil || blocked != "" {
+		return nil, err
+	}
 	if c.Identity, err = s.identity(t, u); err == nil && u.Service != nil {
 		c.Expires = c.Identity.Expires
 	}

@@ -67,6 +67,8 @@ func (d *Directory) CreateLogin(ctx context.Context, user, password string, rene
 		switch {
 		case u == nil:
 			return err
+		case u.LDAP != nil:
+			return refuse(InvalidInput, "The user %s signs in with the password of the directory, and cannot have another one.", u.Name)
 		case row != nil:
 			return refuse(EntityAlreadyExists, "Login Profile for user %s already exists.", u.Name)
 		case !isRefusal(err):

@@ -57,17 +57,20 @@ func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
 
 // exportedKinds are the first letters of the rows that another store can have as well. The identity key, and with it
 // all sessions, and the times of last use belong to one store.
-func exportedKinds() []string { return strings.Fields("a b e g k l m n o p u w x") }
+func exportedKinds() []string { return strings.Fields("a b e g k l ldap ldapusers m n o p u w x") }
 
 // IsCredentialRow reports whether an exported row lets a user sign in.
 func IsCredentialRow(key string) bool {
-	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/")
+	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/") || key == ldapKey
 }
 
 // secretOf returns the sealed field of a row that IsCredentialRow reports, and its purpose.
 func secretOf(key string, row any) (secret *[]byte, purpose string) {
 	if k, is := row.(*keyRow); is {
 		return &k.Secret, secretPurpose(key[2:])
+	}
+	if l, is := row.(*LDAP); is {
+		return &l.Password, ldapPasswordPurpose
 	}
 	return &row.(*loginRow).Digest, passwordPurpose(key[2:])
 }
@@ -126,8 +129,8 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 		return errs.New(errs.InvalidArgument, operation, key, "the secondary does not know this kind of row: upgrade it")
 	}
 	if len(value) == 0 {
-		if kind == "k" {
-			if err := t.Remove(usedKey(key[2:])); err != nil {
+		if local := map[string]string{"k": usedKey(key[2:]), "e": ldapBlockKey(key[2:])}[kind]; local != "" {
+			if err := t.Remove(local); err != nil {
 				return err
 			}
 		}
@@ -157,6 +160,8 @@ func DescribeRow(key string, value []byte) string {
 		return string(row.Kind) + " " + row.Name
 	case *Managed:
 		return "policy " + row.Name
+	case *LDAP:
+		return "LDAP directory " + strings.Join(row.URLs, " ")
 	case *OIDC:
 		return "identity provider " + row.URL
 	case *mappingsRow:

@@ -26,7 +26,7 @@ func namedByAWS() map[string]*Managed {
 		{"IAMUserChangePassword", "Changes one's own password.", changesOwn},
 		// Actions that reveal the keys of all users are excluded, too: a caller with a node, a backup or all encryption keys
 		// needs no user. cairn:UseSite stands for iam:PassRole.
-		{"PowerUserAccess", "Everything but users, groups, roles and policies.", allow(`"NotAction":["iam:*","cairn:ChangeUsers","cairn:ChangeGroupMappings","cairn:CreateJoinToken","cairn:BackupMetadata","cairn:ExportKeys","cairn:ChangeSites","cairn:Import","cairn:UseSite","cairn:ChangeLimits"]`)},
+		{"PowerUserAccess", "Everything but users, groups, roles and policies.", allow(`"NotAction":["iam:*","cairn:ChangeUsers","cairn:ChangeDirectory","cairn:ChangeGroupMappings","cairn:CreateJoinToken","cairn:BackupMetadata","cairn:ExportKeys","cairn:ChangeSites","cairn:Import","cairn:UseSite","cairn:ChangeLimits"]`)},
 		{"ReadOnlyAccess", "Reads and lists everything.", allow(`"Action":["s3:Get*","s3:List*","iam:Get*","iam:List*","iam:Simulate*","sts:Get*"]`)},
 	} {
 		sum := sha256.Sum256([]byte(p.name))

@@ -75,6 +75,9 @@ func parentOf(t *rows.Tx, e *Entity) (parent *Entity, suspended bool, err error)
 	if err != nil || parent == nil || parent.Account != e.Account || parent.Kind != KindUser || parent.Service != nil {
 		return nil, true, err
 	}
+	if blocked, err := ldapBlocked(t, parent); err != nil || blocked != "" {
+		return parent, true, err
+	}
 	active, _, err := keysState(t, parent)
 	return parent, parent.Disabled || !active && parent.dependsOnKeys(), err
 }

@@ -43,7 +43,7 @@ func hints() []hint {
 		{"export-", "use 'cairn backup metadata --to DIR' to save users and the settings of buckets", false},
 		{"site-replication", "use 'cairn replication mirror' to replicate the whole store", false},
 		{"remote-target replication", "register the site (see 'cairn site --help'), then use 'cairn replication add BUCKET SITE'", false},
-		{"idp-config idp/ldap idp/openid", "register an OpenID Connect provider with 'aws iam create-open-id-connect-provider'. LDAP is not supported", false},
+		{"idp-config idp/ldap idp/openid", "register an OpenID Connect provider with 'aws iam create-open-id-connect-provider', or see 'cairn ldap set --help'", false},
 		{"datausage accountinfo", "use 'cairn usage'", false},
 		{"user service-account access-key", "use 'cairn user add NAME --bucket BUCKET --read-write', or see 'cairn user --help'", true},
 		{"polic group", "use 'aws iam' with this endpoint to manage policies and groups", true},

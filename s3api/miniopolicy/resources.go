@@ -170,7 +170,7 @@ func translateVariables(text string) (out string, understood bool) {
 		}
 		var name string
 		name, text, found = strings.Cut(rest, "}")
-		if found && (name == "aws:username" || name == "aws:userid") {
+		if found && (name == "aws:username" || name == "aws:userid" || name == "ldap:username") { // MinIO ignores the prefix
 			out += "${aws:username}"
 		} else {
 			out, understood = out+"*", false

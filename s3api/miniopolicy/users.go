@@ -16,7 +16,8 @@ type User struct {
 	Disabled bool
 	Policies []string
 	Groups   []string
-	Created  time.Time // only in results
+	Created  time.Time       // only in results
+	LDAP     *iam.LDAPResult // only for creating a directory user, who has no key
 }
 
 // user returns a user that is not a service account.
@@ -38,6 +39,9 @@ func (m Directory) CreateUser(ctx context.Context, u User) error {
 		return err
 	}
 	a := iam.Adoption{Kind: iam.KindUser, Name: free, Original: u.Name, Key: &iam.ChosenKey{ID: u.Name, Secret: u.Secret, Inactive: u.Disabled}}
+	if u.LDAP != nil {
+		a.Key, a.LDAP, a.Path, a.Disabled = nil, u.LDAP, iam.LDAPPath, u.Disabled
+	}
 	if a.Attached, err = m.arns(ctx, u.Policies); err != nil {
 		return err
 	}
@@ -64,6 +68,9 @@ func (m Directory) PutUser(ctx context.Context, name, secret string, disabled bo
 	}
 	if err != nil {
 		return err
+	}
+	if e.LDAP != nil {
+		return exists("directory user", name)
 	}
 	return m.d.PutKey(ctx, e.Name, iam.ChosenKey{ID: name, Secret: secret, Inactive: disabled})
 }

@@ -8,6 +8,7 @@ AcknowledgeAlarms
 BackupMetadata
 ChangeAlarms
 ChangeAudit
+ChangeDirectory
 ChangeDrives
 ChangeEventTargets
 ChangeGroupMappings
@@ -28,6 +29,7 @@ FindRecords
 FreeSetAside
 GetAlarms
 GetAudit
+GetDirectory
 GetEncryption
 GetEvents
 GetGroupMappings

@@ -29,10 +29,11 @@ type Roles interface {
 	ManagedPolicy(ctx context.Context, account, arn string) (*policy.Policy, error)
 }
 
-// Config of the service. Credentials and Roles are required.
+// Config of the service. Credentials, Roles and Directory are required.
 type Config struct {
 	Credentials *credentials.Finder
 	Roles       Roles
+	Directory   Directory
 	MinIO       bool           // AssumeRole also works without a role
 	Authorities *x509.CertPool // CAs that sign the certificates of identity providers; nil: those of the system
 	// Proxy returns the proxy for requests to identity providers. nil: HTTPS_PROXY and NO_PROXY apply.
@@ -54,6 +55,7 @@ func Service(cfg Config) query.Service {
 	s := &service{cfg: cfg, providers: newProviders(cfg)}
 	return query.Service{Name: "sts", Version: "2011-06-15", Namespace: "https://sts.amazonaws.com/doc/2011-06-15/", Actions: []query.Action{
 		{Name: "AssumeRole", Handle: s.assumeRole},
+		{Name: "AssumeRoleWithLDAPIdentity", Access: routing.Public, Handle: s.assumeRoleWithLDAPIdentity},
 		{Name: "AssumeRoleWithWebIdentity", Access: routing.Public, Handle: s.assumeRoleWithWebIdentity},
 		{Name: "GetAccessKeyInfo", Access: routing.SignedIn, Handle: s.getAccessKeyInfo},
 		{Name: "GetCallerIdentity", Access: routing.SignedIn, Handle: s.getCallerIdentity},

@@ -111,7 +111,9 @@ type User struct {
 	Parent   string            `json:"parent,omitempty"`   // of a service account: the user whose permissions it has
 	Limit    string            `json:"limit,omitempty"`    // of a service account: the policy that limits them
 	// Suspended means that a service account does not work because of its parent, whatever the state of its keys.
-	Suspended bool `json:"suspended,omitempty"`
+	Suspended bool   `json:"suspended,omitempty"`
+	DN        string `json:"dn,omitempty"`      // of a directory user
+	Blocked   string `json:"blocked,omitempty"` // why the directory denies it all access
 }
 
 // UserKeyState describes a key of a user.

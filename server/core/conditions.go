@@ -30,6 +30,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("old-key-shares", "", c.Escrow.OldSharesWarning(c.Controller.Topology()))
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
+	add("directory", "", c.directoryTrouble())
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	for _, t := range c.quotas.Troubles() {
 		add(t.Name, t.Subject, t.Text)

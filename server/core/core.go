@@ -24,6 +24,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/cluster/splitter"
 	"cairn/proto/metapb"
+	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
@@ -73,7 +74,7 @@ type Env struct {
 	// Listen and Dial are the network between the nodes of a cluster; nil is TCP.
 	Listen Listen
 	Dial   Dial
-	// DialSite opens connections to other sites; nil is TCP.
+	// DialSite opens connections to other sites and to the LDAP directory; nil is TCP.
 	DialSite site.Dial
 	// ListenClients creates the listeners for clients and operators; nil is TCP.
 	ListenClients Listen
@@ -166,6 +167,7 @@ type Core struct {
 	Splits      *splitter.Splitter
 	Events      *events.Events
 	Identities  *iam.Service
+	Directory   *directory.Service
 	Audit       *audit.Audit
 	Keys        *kms.Service
 	Sites       *site.Registry
@@ -604,6 +606,9 @@ func (c *Core) watch() {
 		others.Go(func() { c.Replication.Run(c.Runner.Service(watch, "replication")) })
 		monthly := c.Runner.Service(watch, "monthly comparison")
 		others.Go(func() { c.Replication.CompareMonthly(monthly, func() bool { return c.node == nil || c.leadsSystem() }) })
+		others.Go(func() {
+			c.Directory.Run(c.Runner.Service(watch, "directory"), func() bool { return c.node == nil || c.leadsSystem() })
+		})
 		others.Go(func() { c.Failover.Run(watch) })
 		others.Go(func() { c.Imports.Run(c.Runner.Service(watch, "import")) })
 		c.wakeOnChange(watch)

@@ -33,7 +33,10 @@ func (c *Core) makeIdentities() (err error) {
 		Meta: c.Meta, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Seal: c.identityKeys, Reserved: c.isAccountKey, Now: c.env.Now, Logger: c.env.Logger,
 		Closed: func(ctx context.Context) (string, error) { return c.Failover.Closed(ctx) },
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return c.makeDirectory()
 }
 
 // isAccountKey reports whether an access key belongs to root or to another account of the configuration.

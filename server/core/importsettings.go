@@ -16,8 +16,9 @@ import (
 func (c *Core) settingsImporter() *settings.Importer {
 	return settings.New(settings.Config{
 		Identities: c.Identities, Account: config.AccountID(config.RootName), Do: c.localS3(c.Objects), Check: c.localS3(nil),
-		Quotas: c.Limits(),
-		Root:   func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
+		Quotas:    c.Limits(),
+		Directory: c.Directory,
+		Root:      func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
 		HasTarget: func(ctx context.Context, name string) (bool, error) {
 			err := c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
 				_, err := r.Target(name)

@@ -28,13 +28,17 @@ const noService = "systemctl() { :; }\n"
 // told are the commands that docs/operations.md has under a mark.
 func told(t *testing.T, mark string) string {
 	t.Helper()
-	text, err := os.ReadFile(testkit.RepoPath("docs", "operations.md"))
+	page := "operations.md"
+	if strings.HasPrefix(mark, "ldap ") {
+		page = "logins.md"
+	}
+	text, err := os.ReadFile(testkit.RepoPath("docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```sh\n(.*?)```").FindSubmatch(text)
 	if m == nil {
-		t.Fatalf("docs/operations.md has no commands marked %q", mark)
+		t.Fatalf("docs/%s has no commands marked %q", page, mark)
 	}
 	return string(m[1])
 }

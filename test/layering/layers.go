@@ -83,6 +83,7 @@ func layers() map[string]string {
 		"s3api/miniopolicy": "5c",
 		// who asks
 		"s3api/credentials": "5c",
+		"s3api/directory":   "5d",
 		"s3api/ruleauth":    "5d",
 		// 6: work in the background; no worker knows another, only the runner.
 		"server/replication/site":      "6a",
@@ -170,6 +171,7 @@ func libraries() map[string][]string {
 		"net/http":                           {"s3api", "s3api/client", "s3api/routing", "s3api/sigv4", "s3api/s3err", "s3api/s3xml", "s3api/query", "s3api/awsjson", "s3api/sts", "s3api/minioapi", "server", "server/admin", "server/netutil/forwarded", "server/replication/site", "server/migration/importer", "server/replication/s3dest", "server/console", "server/monitoring/metrics", "server/events/target/aws", "server/events/target/webhook", "server/events/target/mail", "server/keys/keyservice", "server/monitoring/traces", "cmd/cairn/cli", "cmd/cairn-minio/client", "cmd/cairn-minio/curl", "cmd/cairn-minio/mc"},
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
+		"github.com/go-ldap/ldap":            {"s3api/directory"},
 		"github.com/goccy/go-yaml":           {"server/config"},
 		"github.com/prometheus":              {"server/monitoring/metrics", "server"},
 		"github.com/klauspost/reedsolomon":   {"storage/erasure"},

@@ -15,6 +15,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/netsim"
+	"cairn/test/testkit/ldaptest"
 )
 
 // Settings that make slow processes fast enough for a history of minutes.
@@ -70,7 +71,8 @@ type world struct {
 	failed  map[Check]bool
 	imports importState
 
-	consoles bool // the servers run their consoles
+	directory directoryState
+	consoles  bool // the servers run their consoles
 }
 
 // errSkip is the result of an operation that is not possible in the present state. It has changed nothing.
@@ -152,6 +154,9 @@ func (w *world) stores() []*site {
 // dialSites returns a function with which a host reaches the S3 addresses of sites.
 func (w *world) dialSites(from *netsim.Host) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr == ldaptest.Address {
+			return w.directory.server.Dial(ctx, addr)
+		}
 		if s := w.site(strings.TrimSuffix(addr, ":9000")); s != nil {
 			return s.balancer.dial(ctx, from)
 		}

@@ -53,6 +53,8 @@ works() { # TOOL
   git | curl | s3cmd | rpm | promtool) "$1" --version ;;
   rclone | restic) "$1" version ;;
   nginx) any -v -- nginx /usr/sbin/nginx ;;
+  slapd) /usr/sbin/slapd -VV ;;
+  samba) samba-tool --version && found /usr/sbin/samba && found /usr/share/samba/setup/provision.ldif ;;
   chromium) chromium --version ;;
   caddy) caddy version ;;
   haproxy) any -v -- haproxy /usr/sbin/haproxy ;;
@@ -71,6 +73,7 @@ packages_of() { # TOOL
   aws | aws2) echo awscli ;; # version 2 since Debian 12, beside another one on the path
   aws1) ;;                   # PyPI has it
   exim4) echo exim4-daemon-light ;;
+  samba) echo samba samba-ad-dc samba-ad-provision samba-dsdb-modules samba-vfs-modules iproute2 ;;
   boto3) echo python3-boto3 ;;
   promtool) echo prometheus ;;
   *) echo "$1" ;;
@@ -84,19 +87,39 @@ missing() { # TOOL...: those that do not work
   done
 }
 
+sudo=
+if [ "$(id -u)" -ne 0 ]; then sudo=sudo; fi
+
 apt() { # as root, patient with mirrors and with another apt
-  local sudo=
-  if [ "$(id -u)" -ne 0 ]; then sudo=sudo; fi
   $sudo env DEBIAN_FRONTEND=noninteractive apt-get -q -o Acquire::Retries=5 -o DPkg::Lock::Timeout=300 "$@"
 }
-install() { apt install -y --no-install-recommends "$@"; }
+
+# The tests start their own servers. So the packages start none, and new directory servers stay off after a reboot.
+install() (
+  policy=/usr/sbin/policy-rc.d
+  if [ ! -e $policy ]; then
+    trap '$sudo rm -f $policy' EXIT
+    printf '#!/bin/sh\nexit 101\n' | $sudo tee $policy >/dev/null
+    $sudo chmod +x $policy
+  fi
+  new=()
+  for service in slapd smbd nmbd winbind samba-ad-dc; do
+    [ -e /etc/init.d/$service ] || new+=("$service")
+  done
+  status=0
+  apt install -y --no-install-recommends "$@" || status=$?
+  for service in "${new[@]}"; do
+    if [ -e "/etc/init.d/$service" ]; then $sudo update-rc.d "$service" disable; fi
+  done
+  exit $status
+)
 
 case ${1:-all} in
 compiler) tools=(gcc) ;;
-clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool) ;;
+clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd samba) ;;
 *)
   echo "usage: test/scripts/tools.sh [compiler|clients|brokers|install]" >&2
   exit 2

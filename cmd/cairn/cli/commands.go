@@ -29,6 +29,7 @@ type commands struct {
 	Media       mediaCmd       `cmd:"" effect:"removes" help:"Show or choose which storage classes use SSDs or hard disks."`
 	Recover     recoverCmd     `cmd:"" effect:"removes" help:"Recover metadata after a permanent loss of quorum."`
 	User        userCmd        `cmd:"" help:"Manage users and their access keys."`
+	LDAP        ldapCmd        `cmd:"" name:"ldap" help:"Let the users of LDAP or Active Directory sign in."`
 	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`
 	Lifecycle   lifecycleCmd   `cmd:"" help:"Show lifecycle activity, or simulate rules."`
 	Encrypt     encryptCmd     `cmd:"" help:"Encrypt objects that were stored unencrypted."`

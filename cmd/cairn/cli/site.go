@@ -95,15 +95,9 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 		}
 		spec.BytesPerSecond = int64(size)
 	}
-	if a.CA != "" {
-		ca, err := textfile.ReadPEM(a.CA)
-		if err != nil {
-			return nil, fmt.Errorf("--ca: %w", err)
-		}
-		if strings.Contains(string(ca), "PRIVATE KEY-----") {
-			return nil, fmt.Errorf("--ca: %s contains a private key: use a file with only the certificate", a.CA)
-		}
-		spec.CA = string(ca)
+	var err error
+	if spec.CA, err = readCA(a.CA); err != nil {
+		return nil, err
 	}
 	from := "@" + a.SecretFile
 	if a.SecretFile == "-" {
@@ -120,6 +114,21 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 		return nil, fmt.Errorf("--secret-key-file: %w", err)
 	}
 	return spec, nil
+}
+
+// readCA reads the file of the flag --ca, if there is one.
+func readCA(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	ca, err := textfile.ReadPEM(path)
+	if err != nil {
+		return "", fmt.Errorf("--ca: %w", err)
+	}
+	if strings.Contains(string(ca), "PRIVATE KEY-----") {
+		return "", fmt.Errorf("--ca: %s contains a private key: use a file with only the certificate", path)
+	}
+	return string(ca), nil
 }
 
 type siteListCmd struct {

@@ -141,6 +141,8 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 		}
 		if u.Password {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", credentialState(u, !u.Disabled))
+		} else if u.DN != "" {
+			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(directory)", credentialState(u, !u.Disabled))
 		} else if len(u.Keys) == 0 {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
 		}
@@ -163,6 +165,8 @@ func credentialState(u *admin.User, on bool) string {
 	switch {
 	case !on:
 		return "disabled"
+	case u.Blocked != "":
+		return "blocked"
 	case u.Suspended:
 		return "suspended"
 	}
@@ -175,6 +179,8 @@ func used(k *admin.UserKeyState) string {
 	}
 	return k.Used.UTC().Format(time.RFC3339)
 }
+
+const blockedByDirectory = "The user has no access, because it is %s.\n"
 
 type userShowCmd struct {
 	Flags adminFlags `embed:""`
@@ -201,6 +207,12 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	}
 	if u.Suspended {
 		terminal.Fprintf(d.Stdout, suspendedByParent+"\n", u.Parent)
+	}
+	if u.Blocked != "" {
+		terminal.Fprintf(d.Stdout, blockedByDirectory+"\n", u.Blocked)
+	}
+	if u.DN != "" {
+		terminal.Fprintf(d.Stdout, "directory %s\n", u.DN)
 	}
 	if u.Password {
 		terminal.Fprintf(d.Stdout, "password  set, for the console\n")
@@ -344,6 +356,9 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 
 // printEffects prints what the change has done, or has not done, in addition to what it names.
 func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool) {
+	if enabled && u.Blocked != "" {
+		terminal.Fprintf(d.Stdout, blockedByDirectory, u.Blocked)
+	}
 	if enabled && u.Suspended {
 		terminal.Fprintf(d.Stdout, suspendedByParent, u.Parent)
 	}

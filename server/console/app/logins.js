@@ -5,11 +5,12 @@ import { admin, iam, query } from './api.js';
 import { all } from './xml.js';
 import { ask, badge, button, card, dialog, field, form, say, shown, table } from './ui.js';
 import { can, offer } from './rights.js';
+import { directory } from './ldap.js';
 
 const change = 'cairn:ChangeGroupMappings';
 
 export async function page() {
-  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('h1', null, 'Company logins')), await mappings());
+  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('h1', null, 'Company logins')), await mappings(), await directory());
 }
 
 async function mappings() {

@@ -26,23 +26,23 @@ export async function page(at) {
     fill(box, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Users'), h('p', { class: 'quiet' }, plural(users.length, 'user'))), users.length > 0 && create()),
       users.length === 0 ? empty('users', 'No users yet', 'Create a user for each person or program, with access to only the buckets that they need.', create())
         : h('table', { class: 'list', aria: { label: 'Users' } }, h('thead', null, h('tr', null, ['Name', 'Credentials'].map((t) => h('th', { scope: 'col' }, t)), h('th', { scope: 'col', class: 'wide-only' }, 'Created'), h('th', { scope: 'col' }, h('span', { class: 'off-screen' }, 'Actions')))),
-          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], (u.disabled || u.suspended) && [' ', offBadge(u)]),
+          h('tbody', null, users.map((u) => h('tr', null, h('th', { scope: 'row' }, h('a', { class: 'with-icon', href: link('users', u.name) }, icon('users'), shown(u.name)), u.account !== 'root' && [' ', badge(u.account)], (u.disabled || u.suspended || u.blocked) && [' ', offBadge(u)]),
             h('td', null, credentialsOf(u)), h('td', { class: 'wide-only' }, ago(u.created)), h('td', { class: 'end' }, actions(u, draw)))))));
   };
   const [policies] = await Promise.all([can('iam:ListPolicies').then((yes) => yes && managedPolicies()).catch(oops), draw()]);
   return h('div', { class: 'page' }, box, policies);
 }
 
-const offBadge = (u) => badge(u.disabled ? 'disabled' : 'suspended with its user', 'warn');
+const offBadge = (u) => badge(u.disabled ? 'disabled' : u.blocked || 'suspended with its user', 'warn');
 
-function credentialsOf({ keys = [], has_password: hasPassword }) {
+function credentialsOf({ keys = [], has_password: hasPassword, dn }) {
   const off = keys.filter((k) => !k.enabled).length;
-  return [hasPassword && 'Password', keys.length > off && plural(keys.length - off, 'key'), off > 0 && plural(off, 'disabled key')].filter(Boolean).join(', ') || 'None';
+  return [dn && 'Directory', hasPassword && 'Password', keys.length > off && plural(keys.length - off, 'key'), off > 0 && plural(off, 'disabled key')].filter(Boolean).join(', ') || 'None';
 }
 
-const actions = ({ name, disabled }, draw, deleted = draw) => menu(`Actions for ${name}`, [
+const actions = ({ name, disabled, dn }, draw, deleted = draw) => menu(`Actions for ${name}`, [
   { label: 'Create key', icon: 'plus', act: () => key(name, draw), needs: [changing('iam:CreateAccessKey', name)] },
-  { label: 'Set password', icon: 'lock', act: () => password(name, draw), needs: ['iam:CreateLoginProfile', { user: name }] },
+  !dn && { label: 'Set password', icon: 'lock', act: () => password(name, draw), needs: ['iam:CreateLoginProfile', { user: name }] },
   disabled ? { label: 'Enable user', icon: 'check', act: () => change('POST', path(name) + '/enable', `${name} is enabled`, draw), needs: [changing('iam:UpdateAccessKey', name)] }
     : { label: 'Disable user', icon: 'close', needs: [changing('iam:UpdateAccessKey', name)], act: () => ask(`Disable ${name}?`,
       'The user’s keys, password, service accounts and replication rules stop working until you enable the user. Sessions and share links end permanently.', 'Disable user', () => change('POST', path(name) + '/disable', `${name} is disabled`, draw)) },
@@ -209,7 +209,7 @@ async function one(name) {
   const draw = async () => {
     const u = await admin('GET', path(name));
     const [explains, mine] = await Promise.all([can('cairn:ExplainAccess'), inAccount(u) && can(allOf(['iam:ListGroups'], ['iam:ListPolicies']))]);
-    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, (u.disabled || u.suspended) && [offBadge(u), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
+    fill(box, h('div', { class: 'head' }, h('div', null, h('p', { class: 'quiet up' }, h('a', { href: link('users') }, icon('back'), ' Users')), h('h1', null, shown(name)), h('p', { class: 'quiet' }, (u.disabled || u.suspended || u.blocked) && [offBadge(u), ' '], h('code', null, u.arn))), actions(u, draw, () => go('users'))),
       await preview(u, draw, explains).catch((err) => card('Access', h('p', { class: 'problem' }, err.message))),
       passwordCard(u, draw),
       card('Keys', keyList(u, draw)),

@@ -10,6 +10,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/s3api/credentials"
+	"cairn/s3api/directory"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
@@ -52,6 +53,8 @@ func newBench(t *testing.T) *bench {
 		Root:      func() (string, string) { return ownRoot, ownSecret },
 		HasTarget: func(_ context.Context, name string) (bool, error) { return name == "hook", nil }}
 	b.Importer = settings.New(b.cfg)
+	ldap, _ := directory.New(directory.Config{Identities: b.core.Identities, Account: root}) // root exists
+	b.cfg.Directory = ldap
 	finder := credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root, AccessKey: ownRoot, SecretKey: ownSecret}}, Identities: b.core.Identities})
 	h, err := s3api.New(s3api.Config{Accounts: finder.Account, Credentials: finder}, b.core.Objects)
 	b.must(err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/s3api/client"
+	"cairn/s3api/directory"
 	"cairn/s3api/miniopolicy"
 	"cairn/server/replication/site"
 )
@@ -118,16 +119,23 @@ func (e *export) convert(a *accounts) {
 	for _, key := range sortedKeys(e.services) {
 		if s, ok := serviceAccount(key, e.services[key]); ok {
 			a.services = append(a.services, s)
+			a.ldap.addParent(e.services[key])
 		} else {
 			a.skip(kindService, key, "cairn does not understand its entry in the export")
 		}
 	}
 	const federated = "it belongs to an identity provider: give it a role in cairn"
 	for _, name := range sortedKeys(e.ofFederated) {
-		a.skip(kindUser, name, federated)
+		if directory.IsDN(name) {
+			a.ldap.users[name] = policyNames(e.ofFederated[name].Policy)
+		} else {
+			a.skip(kindUser, name, federated)
+		}
 	}
 	for _, name := range sortedKeys(e.ofGroups) {
-		if _, own := e.groups[name]; !own {
+		if _, own := e.groups[name]; !own && directory.IsDN(name) {
+			a.ldap.groups[name] = policyNames(e.ofGroups[name].Policy)
+		} else if !own {
 			a.skip(kindGroup, name, federated)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/minioapi"
 	"cairn/server/replication/site"
@@ -63,6 +64,7 @@ type S3 func(ctx context.Context, r *site.Request) ([]byte, error)
 // Config of an Importer. All fields are required.
 type Config struct {
 	Identities *iam.Service
+	Directory  *directory.Service
 	Account    string // canonical user ID of the account that gets the users, and as which Do acts
 	Do         S3
 	Check      S3 // validates a PUT request without making it; the bucket need not exist

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
 	"cairn/server/replication/site"
@@ -22,11 +23,15 @@ type accounts struct {
 	services []miniopolicy.ServiceAccount
 	remarks  map[string][]string // differences that the reader has found, by access key
 	items    []Item              // what the reader has left out
-	guessed  bool                // the old store does not reveal its users
+	ldap     ldapAccounts
+	guessed  bool // the old store does not reveal its users
 }
 
 func newAccounts() *accounts {
-	return &accounts{policies: map[string][]byte{}, remarks: map[string][]string{}}
+	return &accounts{policies: map[string][]byte{}, remarks: map[string][]string{}, ldap: ldapAccounts{
+		users: map[string][]string{}, groups: map[string][]string{}, memberOf: map[string][]string{},
+		resolved: map[string]directory.Group{}, doubtful: map[string]bool{},
+	}}
 }
 
 func (a *accounts) skip(kind, name, why string) {
@@ -69,6 +74,9 @@ func (c *Importer) Users(ctx context.Context, link *site.Link, apply bool) ([]It
 	}
 	p := &userImport{accounts: a, d: d, m: miniopolicy.NewDirectory(d), apply: apply, usable: map[[2]string]bool{}}
 	p.rootKey, p.rootSecret = c.cfg.Root()
+	if err := p.resolveLDAP(ctx, c.cfg.Directory); err != nil {
+		return nil, err
+	}
 	if err := p.run(ctx); err != nil {
 		return nil, err
 	}
@@ -101,9 +109,15 @@ func (p *userImport) run(ctx context.Context) error {
 		if err := p.record(kindGroup, g.Name, fmt.Sprint(g.Disabled, sorted(g.Policies)))(p.importGroup(ctx, g)); err != nil {
 			return err
 		}
+		if err := p.mapLDAPGroup(ctx, g.Name); err != nil {
+			return err
+		}
 	}
 	for _, u := range p.users {
 		state := fmt.Sprint(u.Disabled, sorted(u.Policies), sorted(u.Groups))
+		if u.LDAP != nil { // cairn follows its groups in the directory
+			state = fmt.Sprint(sorted(u.Policies))
+		}
 		if slices.Contains(u.Policies, administrator) { // only an import with the root key shows it
 			state = ""
 		}
@@ -308,6 +322,9 @@ const sameAsRoot = "cairn's root has the same keys, so its clients have all perm
 const otherSecret = "cairn has a user with this name and another secret key: clients with the old one are rejected"
 
 func (p *userImport) importUser(ctx context.Context, u miniopolicy.User) (r result, err error) {
+	if u.LDAP != nil {
+		return p.importLDAPUser(ctx, u)
+	}
 	if u.Name == p.rootKey {
 		if u.Secret != p.rootSecret {
 			r.kept = "cairn's root has this access key with another secret key: clients with the old one are rejected"
@@ -339,6 +356,11 @@ func (p *userImport) importUser(ctx context.Context, u miniopolicy.User) (r resu
 	case !sameSecret:
 		return result{kept: otherSecret, unusable: true}, nil
 	}
+	return p.compareUser(ctx, u, r)
+}
+
+// compareUser completes the result for a user that cairn already has.
+func (p *userImport) compareUser(ctx context.Context, u miniopolicy.User, r result) (result, error) {
 	own, err := p.m.User(ctx, u.Name)
 	if err != nil {
 		return r, err

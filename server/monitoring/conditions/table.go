@@ -188,6 +188,11 @@ func ofNodes() []Row {
 		Title: "Node %s has failed a cryptographic self-test",
 		find:  reported("crypto-fault"),
 	}, {
+		Name: "directory", Severity: status.Warning, After: 2 * time.Minute,
+		When:  "the LDAP directory is unreachable, or returns incomplete results",
+		Title: "Node %s cannot check the users of the directory",
+		find:  reported("directory"),
+	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "audit records cannot be delivered, or were dropped",
 		Title: "Audit records of node %s are not delivered",

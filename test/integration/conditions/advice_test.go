@@ -295,7 +295,7 @@ func advisedStates() []advised {
 	failing := func(name string, cause func(*advisedStore)) advised {
 		return advised{name: name, settings: three, id: "drive-failing:DRIVE", cause: func(s *advisedStore) { s.halt(); cause(s); s.start() }}
 	}
-	return slices.Concat(keyServiceStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), rollbackStates(), []advised{
+	return slices.Concat(keyServiceStates(), directoryStates(), spaceStates(), lossStates(), siteStates(), importStates(), serviceStates(), repairStates(), rollbackStates(), []advised{
 		{name: "paused", id: "paused", cause: func(s *advisedStore) { s.do("cairn cluster pause") }},
 		failing("strange files", func(s *advisedStore) {
 			s.exchange(drive1(s), nil, "")

@@ -16,6 +16,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/ldaptest"
 )
 
 // keyService is a key service that accepts one token.
@@ -89,6 +90,18 @@ func keyServiceStates() []advised {
 		state("token revoked", "give cairn a new token", func(k *keyService) { k.token = "" }, renew),
 		state("token expires soon", "give cairn a new one", func(k *keyService) { k.expires = map[string]time.Time{"first": time.Now().Add(72 * time.Hour)} }, renew),
 	}
+}
+
+func directoryStates() []advised {
+	var directory *ldaptest.Server
+	return []advised{{name: "directory down", id: "directory:node-1", from: "Its users keep their access", fails: true,
+		before: func(m *machine) {
+			directory = ldaptest.New()
+			m.env = func(env *core.Env) { env.DialSite = directory.Dial }
+		}, cause: func(s *advisedStore) {
+			s.do("cairn ldap set " + strings.Join(directory.Arguments(s.TempDir()), " "))
+			directory.Fail(ldaptest.Down)
+		}, says: "find the cause", last: func(*advisedStore) { directory.Fail(ldaptest.None) }}}
 }
 
 // spaceStates returns the states of a store whose disk is full, or soon will be.

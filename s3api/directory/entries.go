@@ -1,0 +1,285 @@
+package directory
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"cairn/s3api/iam"
+	"cairn/storage/errs"
+)
+
+// Reasons for which a user is blocked.
+const (
+	blockedDisabled = "disabled in the directory"
+	blockedExpired  = "expired in the directory"
+	blockedMissing  = "not found in the directory"
+)
+
+const (
+	anyGroup = "(|(objectClass=group)(objectClass=groupOfNames)(objectClass=groupOfUniqueNames)(objectClass=posixGroup)" +
+		"(objectClass=groupOfMembers))"
+	anyMember = "(|(member=*)(uniqueMember=*)(memberUid=*))"
+)
+
+// user is the entry of a person.
+type user struct {
+	iam.LDAPEntry
+	groupFilter string // matches the groups that directly contain it
+	err         error  // why its state is unknown
+}
+
+// Group is a group of the directory.
+type Group struct{ ID, DN string }
+
+func (c *Conn) idAttribute() string {
+	if c.settings.ActiveDirectory {
+		return "objectGUID"
+	}
+	return "entryUUID"
+}
+
+func (c *Conn) idOf(e *ldap.Entry) (string, error) {
+	id := e.GetEqualFoldAttributeValue(c.idAttribute())
+	if c.settings.ActiveDirectory {
+		id = hex.EncodeToString([]byte(id))
+	}
+	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err != nil || len(raw) != 16 {
+		return "", unavailable("the service account cannot read %s of %s", c.idAttribute(), e.DN)
+	}
+	return strings.ToLower(id), nil
+}
+
+func (c *Conn) idFilter(id string) string {
+	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err == nil && c.settings.ActiveDirectory {
+		id = string(raw)
+	}
+	return equals(c.idAttribute(), id)
+}
+
+func (c *Conn) userAttributes() []string {
+	return []string{c.idAttribute(), c.settings.NameAttribute, "userAccountControl", "accountExpires", "objectSid", "primaryGroupID",
+		"uid", "pwdAccountLockedTime", "pwdEndTime", "nsAccountLock", "shadowExpire"}
+}
+
+func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
+	u.DN, u.Name, u.groupFilter = e.DN, e.GetEqualFoldAttributeValue(c.settings.NameAttribute), c.memberFilter(e.DN)
+	u.Blocked, u.err = c.blockedReason(e)
+	if c.settings.ActiveDirectory {
+		// The primary group does not list its members. Its SID is the user's, with another last number.
+		sid := e.GetEqualFoldRawAttributeValue("objectSid")
+		if rid, err := strconv.ParseUint(e.GetEqualFoldAttributeValue("primaryGroupID"), 10, 32); err == nil && len(sid) > 4 {
+			u.groupFilter += equals("objectSid", string(binary.LittleEndian.AppendUint32(slices.Clone(sid[:len(sid)-4]), uint32(rid))))
+		}
+	} else if uid := e.GetEqualFoldAttributeValue("uid"); uid != "" {
+		u.groupFilter += equals("memberUid", uid)
+	}
+	u.ID, err = c.idOf(e)
+	return u, err
+}
+
+// blockedReason ignores lockouts after wrong passwords. Otherwise, a stranger could stop the programs of any user.
+func (c *Conn) blockedReason(e *ldap.Entry) (string, error) {
+	const accountDisable, ticksPerSecond, secondsFrom1601, secondsPerDay = 2, 10_000_000, 11_644_473_600, 86_400
+	text := e.GetEqualFoldAttributeValue
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(text(name), 10, 64) // 0 if it is missing
+		return n
+	}
+	end, noEnd := time.Parse("20060102150405Z0700", text("pwdEndTime"))
+	switch {
+	case c.settings.ActiveDirectory && text("userAccountControl") == "":
+		return "", unavailable("the service account cannot read userAccountControl of %s", e.DN)
+	case number("userAccountControl")&accountDisable != 0, strings.HasPrefix(text("pwdAccountLockedTime"), "00000101"),
+		strings.EqualFold(text("nsAccountLock"), "true"):
+		return blockedDisabled, nil
+	case number("accountExpires") > 0 && number("accountExpires")/ticksPerSecond-secondsFrom1601 <= c.now.Unix(),
+		number("shadowExpire") > 0 && number("shadowExpire") <= c.now.Unix()/secondsPerDay, noEnd == nil && !end.After(c.now):
+		return blockedExpired, nil
+	}
+	return "", nil
+}
+
+// only returns the single entry of a result. NotFound: there is none, or there are several.
+func only(entries []*ldap.Entry, what, name string) (*ldap.Entry, error) {
+	switch len(entries) {
+	case 0:
+		return nil, errs.Newf(errs.NotFound, "", "", "the directory has no %s %q", what, name)
+	case 1:
+		return entries[0], nil
+	}
+	return nil, errs.Newf(errs.NotFound, "", "", "the %s name %q is ambiguous: it matches %s and %s", what, name, entries[0].DN, entries[1].DN)
+}
+
+func (c *Conn) onlyUser(entries []*ldap.Entry, name string) (u user, err error) {
+	e, err := only(entries, "user", name)
+	if err != nil {
+		return u, err
+	}
+	if u, err = c.parseUser(e); err != nil {
+		return u, err
+	}
+	return u, u.err
+}
+
+func (c *Conn) searchUsers(filter string) (*ldap.SearchResult, error) {
+	return c.search(c.settings.UserBase, "(&"+c.settings.UserFilter+filter+")", c.userAttributes()...)
+}
+
+func (c *Conn) userByName(name string) (user, error) {
+	result, err := c.searchUsers(equals(c.settings.NameAttribute, name))
+	if err != nil {
+		return user{}, err
+	}
+	return c.onlyUser(result.Entries, name)
+}
+
+func (c *Conn) requireUsers() error {
+	return c.requireAny("users", c.settings.UserBase, "("+c.settings.NameAttribute+"=*)")
+}
+
+// refresh returns the present state of known entries, in the same order.
+func (c *Conn) refresh(known ...iam.LDAPEntry) ([]user, error) {
+	var filter strings.Builder
+	for _, e := range known {
+		filter.WriteString(c.idFilter(e.ID))
+	}
+	result, err := c.searchUsers("(|" + filter.String() + ")")
+	if err == nil && len(result.Entries) == 0 {
+		err = c.requireUsers()
+	}
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]user{}
+	for _, e := range result.Entries {
+		u, err := c.parseUser(e)
+		if err != nil {
+			return nil, err
+		}
+		found[u.ID] = u
+	}
+	users := make([]user, len(known))
+	for i, e := range known {
+		var ok bool
+		if users[i], ok = found[e.ID]; ok {
+			continue
+		}
+		users[i].LDAPEntry, users[i].Blocked = e, blockedMissing
+		for _, referral := range result.Referrals {
+			if to, err := url.Parse(referral); err == nil && isBelow(e.DN, strings.TrimPrefix(to.Path, "/")) {
+				users[i].err = unavailable("the server refers to %s for %s, and cairn does not follow referrals", to.Host, e.DN)
+			}
+		}
+	}
+	return users, nil
+}
+
+func (c *Conn) memberFilter(dn string) string {
+	if c.settings.ActiveDirectory {
+		return equals("member", dn)
+	}
+	return equals("member", dn) + equals("uniqueMember", dn)
+}
+
+func (c *Conn) searchGroups(alternatives string) (groups []Group, err error) {
+	result, err := c.search(c.settings.GroupBase, "(&"+anyGroup+"(|"+alternatives+"))", c.idAttribute())
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range result.Entries {
+		id, err := c.idOf(e)
+		if err != nil {
+			return nil, err
+		}
+		groups = append(groups, Group{id, e.DN})
+	}
+	return groups, nil
+}
+
+// groupsOf returns all groups that contain a user, directly or through other groups. It searches upwards, so the size
+// of a group does not matter.
+func (c *Conn) groupsOf(u user) ([]Group, error) {
+	groups, err := c.searchGroups(u.groupFilter)
+	if err == nil && (len(groups) == 0 || len(groups) == 1 && c.settings.ActiveDirectory) { // a primary group proves nothing
+		err = c.requireGroups()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i := 0; i < len(groups); i++ {
+		parents, known := c.parents[groups[i].ID]
+		if !known {
+			if parents, err = c.searchGroups(c.memberFilter(groups[i].DN)); err != nil {
+				return nil, err
+			}
+			c.parents[groups[i].ID] = parents
+		}
+		for _, p := range parents {
+			if !slices.Contains(groups, p) {
+				groups = append(groups, p)
+			}
+		}
+		if len(groups) > entriesMax {
+			return nil, unavailable("%s is in more than %d groups: choose a narrower group base", u.DN, entriesMax)
+		}
+	}
+	return groups, nil
+}
+
+func (c *Conn) requireGroups() error {
+	return c.requireAny("groups with members", c.settings.GroupBase, "(&"+anyGroup+anyMember+")")
+}
+
+// result adds the groups to a user. A blocked user has none.
+func (c *Conn) result(u user) (iam.LDAPResult, error) {
+	r := iam.LDAPResult{From: c.settings, Entry: u.LDAPEntry}
+	if u.err != nil || u.Blocked != "" {
+		return r, u.err
+	}
+	groups, err := c.groupsOf(u)
+	for _, g := range groups {
+		r.Groups = append(r.Groups, g.ID)
+	}
+	slices.Sort(r.Groups)
+	return r, err
+}
+
+// User returns the user with a DN. If there is none, the result is blocked, and has an ID that no entry has.
+func (c *Conn) User(dn string) (iam.LDAPResult, error) {
+	entries, err := c.read(c.settings.UserBase, dn, c.settings.UserFilter, c.userAttributes()...)
+	if err != nil {
+		return iam.LDAPResult{}, err
+	}
+	u, err := c.onlyUser(entries, dn)
+	if errs.Is(err, errs.NotFound) {
+		u.LDAPEntry, err = iam.LDAPEntry{ID: "00000000-0000-0000-0000-" + shortHash(dn), DN: dn, Blocked: blockedMissing}, c.requireUsers()
+	}
+	u.err = err
+	return c.result(u)
+}
+
+// Group returns a group by its name or DN. NotFound: there is none, or the name is ambiguous.
+func (c *Conn) Group(nameOrDN string) (g Group, err error) {
+	result := &ldap.SearchResult{}
+	if IsDN(nameOrDN) {
+		result.Entries, err = c.read(c.settings.GroupBase, nameOrDN, anyGroup, c.idAttribute())
+	} else {
+		result, err = c.search(c.settings.GroupBase, "(&"+anyGroup+equals("cn", nameOrDN)+")", c.idAttribute())
+	}
+	if err != nil {
+		return g, err
+	}
+	e, err := only(result.Entries, "group", nameOrDN)
+	if err != nil {
+		return g, err
+	}
+	id, err := c.idOf(e)
+	return Group{id, e.DN}, err
+}

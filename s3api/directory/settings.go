@@ -1,0 +1,186 @@
+package directory
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"cairn/s3api/iam"
+	"cairn/storage/errs"
+)
+
+const (
+	urlsMax             = 4
+	defaultMaxFailures  = 4
+	defaultPauseMinutes = 30 // Active Directory forgets wrong passwords after this time, by default
+	activeDirectoryOID  = "1.2.840.113556.1.4.800"
+)
+
+// Report lists the steps of a test.
+type Report struct {
+	Steps  []Step `json:"steps"`
+	Failed bool   `json:"failed"`
+}
+
+// Step is one step of a test.
+type Step struct {
+	Name   string `json:"name"`
+	Detail string `json:"detail"`
+	Failed bool   `json:"failed,omitempty"`
+	Advice string `json:"advice,omitempty"`
+}
+
+// add adds a step, and reports whether it has succeeded.
+func (r *Report) add(name, detail string, err error, advice string) bool {
+	step := Step{Name: name, Detail: detail}
+	if err != nil {
+		r.Failed, step = true, Step{name, strings.TrimRight(errs.Message(err), ": \x00"), true, advice}
+	}
+	r.Steps = append(r.Steps, step)
+	return err == nil
+}
+
+func validate(l *iam.LDAP) error {
+	for _, address := range l.URLs {
+		u, err := url.Parse(address)
+		if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Hostname() == "" || u.User != nil || len(u.Path+u.RawQuery) > 1 {
+			return errors.New("a URL must have the form ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS")
+		}
+	}
+	for _, base := range []string{l.UserBase, l.GroupBase} {
+		if dn, err := ldap.ParseDN(base); err != nil || len(dn.RDNs) == 0 {
+			return fmt.Errorf("the base %q is not a DN, such as dc=example,dc=org", base)
+		}
+	}
+	_, badFilter := ldap.CompileFilter(cmp.Or(l.UserFilter, anyGroup))
+	switch {
+	case len(l.URLs) == 0 || len(l.URLs) > urlsMax:
+		return fmt.Errorf("specify 1 to %d URLs of the same directory", urlsMax)
+	case l.BindDN == "" || len(l.Password) == 0:
+		return errors.New("specify the DN and the password of a service account: cairn does not search anonymously")
+	case l.CA != "" && (!x509.NewCertPool().AppendCertsFromPEM([]byte(l.CA)) || strings.Contains(l.CA, "PRIVATE KEY-----")):
+		return errors.New("the CA must contain certificates in PEM format, and no private key")
+	case badFilter != nil || strings.Contains(l.UserFilter, "%s"):
+		return errors.New("the user filter must be an LDAP filter without a placeholder, such as (objectClass=person): cairn adds the name")
+	case !regexp.MustCompile(`^[A-Za-z0-9-]*$`).MatchString(l.NameAttribute):
+		return errors.New("the name attribute must be one attribute, such as uid or mail")
+	case l.MaxFailures < 1 || l.PauseMinutes < 1 || l.PauseMinutes > 24*60:
+		return errors.New("allow at least one wrong password, and choose a pause of 1 to 1440 minutes")
+	}
+	return nil
+}
+
+// Set tests settings, and saves them unless a step fails. It always needs the password, so that a caller cannot send
+// the saved one to another server.
+func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password string) (r Report, err error) {
+	l := &iam.LDAP{LDAPSettings: settings, Password: []byte(password)}
+	l.GroupBase = cmp.Or(l.GroupBase, l.UserBase)
+	l.MaxFailures, l.PauseMinutes = cmp.Or(l.MaxFailures, defaultMaxFailures), cmp.Or(l.PauseMinutes, defaultPauseMinutes)
+	if err := validate(l); err != nil {
+		return r, errs.New(errs.InvalidArgument, "", "", err.Error())
+	}
+	if s.testServers(ctx, l, &r); r.Failed {
+		return r, nil
+	}
+	return r, s.cfg.Identities.SetLDAP(ctx, l.LDAPSettings, password)
+}
+
+// Test tests the saved settings, and optionally a user and its password. A correct password ends the user's pause.
+func (s *Service) Test(ctx context.Context, name, password string) (r Report, err error) {
+	l, err := s.cfg.Identities.LDAP(ctx)
+	if err != nil {
+		return r, err
+	}
+	if s.testServers(ctx, l, &r); r.Failed || name == "" {
+		return r, nil
+	}
+	err = s.testUser(ctx, name, password, &r)
+	return r, err
+}
+
+func (s *Service) testServers(ctx context.Context, l *iam.LDAP, r *Report) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	for _, address := range l.URLs {
+		c, err := s.connect(ctx, l, address, r)
+		if err != nil {
+			continue
+		}
+		if kind, err := c.detect(); r.add("server", kind, err, "Allow the service account to read the root DSE") {
+			filter := "(&" + l.UserFilter + "(" + l.NameAttribute + "=*))"
+			r.add("users", "found in "+l.UserBase, c.requireAny("users", l.UserBase, filter),
+				"Check the user base, the user filter, the name attribute and the permissions of the service account")
+			r.add("groups", "found in "+l.GroupBase, c.requireGroups(), "Check the group base and the permissions of the service account")
+		}
+		c.Close()
+	}
+}
+
+// detect returns the kind of the server, and completes the settings with its defaults.
+func (c *Conn) detect() (kind string, err error) {
+	root, err := c.ldap.Search(&ldap.SearchRequest{Filter: "(objectClass=*)", Attributes: []string{"supportedCapabilities"}})
+	if err != nil {
+		return "", err
+	}
+	l := c.settings
+	l.ActiveDirectory = len(root.Entries) > 0 &&
+		slices.Contains(root.Entries[0].GetEqualFoldAttributeValues("supportedCapabilities"), activeDirectoryOID)
+	kind, name, filter := "LDAP", "uid", "(|(objectClass=person)(objectClass=posixAccount))"
+	if l.ActiveDirectory {
+		kind, name, filter = "Active Directory", "sAMAccountName", "(&(objectCategory=person)(objectClass=user))"
+	}
+	l.NameAttribute, l.UserFilter = cmp.Or(l.NameAttribute, name), cmp.Or(l.UserFilter, filter)
+	return kind, nil
+}
+
+func (s *Service) testUser(ctx context.Context, name, password string, r *Report) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	c, err := s.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	u, err := c.userByName(name)
+	if err == nil && u.Blocked != "" {
+		err = fmt.Errorf("%s is %s", u.DN, u.Blocked)
+	}
+	if !r.add("user", u.DN, err, "The name must be the "+c.settings.NameAttribute+" of one active entry that matches the user filter") ||
+		password != "" && !r.add("password", "correct", s.verify(ctx, c, u, password), "Check the password, and whether it has expired") {
+		return nil
+	}
+	if n, err := s.cfg.Identities.LDAPFailures(ctx, c.settings, u.ID); err != nil {
+		return err
+	} else if n >= c.settings.MaxFailures {
+		r.add("password", "", fmt.Errorf("sign-in is paused after %d wrong passwords", n), "Wait, or repeat this test with the correct password")
+	}
+	groups, err := c.groupsOf(u)
+	var ids, dns []string
+	for _, g := range groups {
+		ids, dns = append(ids, g.ID), append(dns, g.DN)
+	}
+	if !r.add("member of", cmp.Or(strings.Join(dns, "; "), "no group"), err, "Check the limits of the server for the service account") {
+		return nil
+	}
+	mapped, err := s.mappedGroups(ctx, ids)
+	e, userErr := s.users.LDAPUser(ctx, u.ID)
+	switch {
+	case err != nil || userErr != nil:
+		return cmp.Or(err, userErr)
+	case e == nil && len(mapped) == 0:
+		r.add("access", "", errors.New("none of these groups is mapped"), "Add a group mapping with the provider ldap")
+	case e != nil && e.Disabled:
+		r.add("access", "", fmt.Errorf("the user %s is disabled in cairn", e.Name), "Check its permissions, then enable it")
+	default:
+		r.add("access", "IAM groups: "+cmp.Or(strings.Join(mapped, ", "), "none"), nil, "")
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package directory
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"cairn/s3api/iam"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
+)
+
+// A user who is disabled just after a round has read it is blocked within 2*roundTimeout + syncPause: four minutes.
+const (
+	syncPause    = time.Minute
+	roundTimeout = 90 * time.Second
+	groupsTime   = 20 * time.Second // of a round: groups take a search for each user, so the next round may continue
+	batchSize    = 100              // users in one search
+)
+
+// Run checks the known users while this node leads, until ctx ends.
+func (s *Service) Run(ctx context.Context, leads func() bool) {
+	// The first round is early, because the store may have been off for long, or restored from a backup.
+	for pause := 5 * time.Second; retry.Sleep(ctx, pause); pause = syncPause {
+		var err error
+		if !leads() {
+			s.trouble.Store(nil)
+		} else if _, err = s.Sync(ctx); errs.Is(err, errs.NotFound) {
+			err = nil
+		}
+		worker.Report(ctx, err)
+	}
+}
+
+// Trouble returns why the latest round on this node failed, or "".
+func (s *Service) Trouble() string { return *cmp.Or(s.trouble.Load(), new("")) }
+
+// SyncResult describes one round.
+type SyncResult struct {
+	Users   int `json:"users"`
+	Blocked int `json:"blocked"`
+	// GroupsPending means that later rounds check the groups of the remaining users.
+	GroupsPending bool `json:"groups_pending,omitempty"`
+}
+
+// Sync compares the known users with the directory. NotFound: there is no directory.
+func (s *Service) Sync(ctx context.Context) (r SyncResult, err error) {
+	if err := s.syncing.Acquire(ctx, 1); err != nil {
+		return r, err
+	}
+	defer s.syncing.Release(1)
+	round, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	if _, err = s.cfg.Identities.LDAP(round); err != nil { // not a fault of the directory
+		s.trouble.Store(nil)
+		return r, err
+	}
+	if r, err = s.sync(round); err == nil {
+		s.trouble.Store(nil)
+	} else if ctx.Err() == nil {
+		s.trouble.Store(new(errs.Message(err)))
+	}
+	return r, err
+}
+
+// sync first blocks users, so that neither slow nor failing searches for groups can delay that.
+func (s *Service) sync(ctx context.Context) (r SyncResult, failed error) {
+	c, err := s.Open(ctx)
+	if err != nil {
+		return r, err
+	}
+	defer c.Close()
+	update := func(e *iam.Entity, u user) {
+		if err := s.update(ctx, c, e, u); !isRefusal(err, iam.ConcurrentModification, iam.NoSuchEntity) {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	_, err = s.eachUser(ctx, c, "", func(e *iam.Entity, u user) bool {
+		if r.Users++; u.Blocked != "" || u.err != nil {
+			r.Blocked++
+			update(e, u)
+		}
+		return true
+	})
+	if err != nil {
+		return r, err
+	}
+	began, resumed := time.Now(), s.cursor != ""
+	s.cursor, err = s.eachUser(ctx, c, s.cursor, func(e *iam.Entity, u user) bool {
+		update(e, u)
+		return time.Since(began) < groupsTime
+	})
+	r.GroupsPending = resumed || s.cursor != ""
+	return r, cmp.Or(failed, err)
+}
+
+// eachUser calls fn with the users after an entry, and their present entries. It returns the entry for which fn has
+// returned false, or "".
+func (s *Service) eachUser(ctx context.Context, c *Conn, after string, fn func(*iam.Entity, user) bool) (string, error) {
+	for {
+		page, next, err := s.users.LDAPUsers(ctx, iam.Page{After: after, Max: batchSize})
+		if err != nil || len(page) == 0 {
+			return "", err
+		}
+		clear(c.parents) // results must be newer than the users that they update
+		known := make([]iam.LDAPEntry, len(page))
+		for i, e := range page {
+			known[i] = e.LDAP.LDAPEntry
+		}
+		users, err := c.refresh(known...)
+		if err != nil {
+			return after, err
+		}
+		for i, e := range page {
+			if !fn(e, users[i]) {
+				return e.LDAP.ID, nil
+			}
+		}
+		if after = next; next == "" {
+			return "", nil
+		}
+	}
+}
+
+func (s *Service) update(ctx context.Context, c *Conn, e *iam.Entity, u user) error {
+	r, err := c.result(u)
+	if err != nil {
+		return err
+	}
+	changed, err := s.users.UpdateLDAPUser(ctx, e, r)
+	if changed {
+		s.reportChange(e.Name, r)
+	}
+	return err
+}

@@ -1,0 +1,180 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"cairn/s3api/rows"
+	"cairn/storage/errs"
+)
+
+// LDAPPath is the path of the users that cairn creates for a directory.
+const LDAPPath = "/ldap/"
+
+const ldapUsersPrefix = "ldapusers/"
+
+func ldapBlockKey(user string) string { return "ldapblocks/" + user }
+
+// LDAPEntry is the state of a user in the directory.
+type LDAPEntry struct {
+	ID   string `json:"id,omitempty" since:"4"` // objectGUID or entryUUID
+	DN   string `json:"dn,omitempty" since:"4"`
+	Name string `json:"name,omitempty" since:"4"` // for signing in
+	// Blocked says why the user has no access. It is independent of Entity.Disabled, so that neither the directory nor an
+	// administrator can undo the decision of the other.
+	Blocked string `json:"blocked,omitempty" since:"4"`
+}
+
+// LDAPLink connects a user with its entry.
+type LDAPLink struct {
+	LDAPEntry
+	Directory string `json:"directory,omitempty" since:"4"` // LDAP.ID at the last check
+	Revision  int    `json:"revision,omitempty" since:"4"`
+}
+
+// ldapBlockRow blocks a user in a store that cannot change users, so that a secondary does not depend on its primary
+// for that. It applies until the primary has blocked the user itself, which changes the epoch.
+type ldapBlockRow struct {
+	Why   string `json:"why,omitempty" since:"4"`
+	Epoch int    `json:"epoch,omitempty" since:"4"`
+}
+
+func ldapBlocked(t *rows.Tx, u *Entity) (why string, err error) {
+	if u.LDAP == nil {
+		return "", nil
+	}
+	switch l, err := rows.Get[LDAP](t, ldapKey); {
+	case errs.Is(err, errs.Corrupt), err == nil && (l == nil || l.ID != u.LDAP.Directory):
+		return "disconnected from the directory", nil
+	case err != nil:
+		return "", err
+	}
+	local, err := rows.Get[ldapBlockRow](t, ldapBlockKey(u.ID))
+	if err != nil || local == nil || local.Epoch != u.Epoch {
+		return u.LDAP.Blocked, err
+	}
+	return local.Why, nil
+}
+
+// LDAPBlocked returns why the directory denies a user all access, or "".
+func (d *Directory) LDAPBlocked(ctx context.Context, u *Entity) (why string, err error) {
+	if u.LDAP == nil {
+		return "", nil
+	}
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		why, err = ldapBlocked(t, u)
+		return err
+	})
+	return why, err
+}
+
+// LDAPUser returns the user for the ID of a directory entry, or nil.
+func (d *Directory) LDAPUser(ctx context.Context, entry string) (u *Entity, err error) {
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		at, err := rows.Get[nameRow](t, ldapUsersPrefix+entry)
+		if u = nil; err == nil && at != nil {
+			u, err = d.byID(t, at.ID)
+		}
+		return err
+	})
+	return u, err
+}
+
+// LDAPUsers returns a page of the directory users, like List.
+func (d *Directory) LDAPUsers(ctx context.Context, p Page) (users []*Entity, next string, err error) {
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		var ids []string
+		next, err = each(t, ldapUsersPrefix, p.After, func(key string, row []byte) (bool, error) {
+			if len(ids) == p.Max {
+				return false, nil
+			}
+			var at nameRow
+			err := decode(key, row, &at)
+			ids = append(ids, at.ID)
+			return true, err
+		})
+		if err == nil {
+			users, err = d.entities(t, ids)
+		}
+		return err
+	})
+	return users, next, err
+}
+
+// LDAPResult is the result of reading a user from the directory.
+type LDAPResult struct {
+	From   *LDAP
+	Entry  LDAPEntry
+	Groups []string // IDs, sorted
+}
+
+func staleLDAPResult() error {
+	return refuse(ConcurrentModification, "The user or the settings of the directory have just changed. Try again")
+}
+
+func (r *LDAPResult) checkSettings(t *rows.Tx) error {
+	l, err := rows.Get[LDAP](t, ldapKey)
+	if err == nil && (l == nil || l.Revision != r.From.Revision) {
+		return staleLDAPResult()
+	}
+	return err
+}
+
+// link makes a new user the only one of its entry.
+func (r *LDAPResult) link(t *rows.Tx, u *Entity) error {
+	if taken, err := t.Has(ldapUsersPrefix + r.Entry.ID); err != nil || taken {
+		return cmp.Or(err, staleLDAPResult())
+	}
+	u.LDAP, u.DirectoryGroups = &LDAPLink{LDAPEntry: r.Entry, Directory: r.From.ID}, r.Groups
+	return cmp.Or(r.checkSettings(t), t.Put(ldapUsersPrefix+r.Entry.ID, &nameRow{ID: u.ID}))
+}
+
+func unlinkLDAP(t *rows.Tx, u *Entity) error {
+	if u.LDAP == nil {
+		return nil
+	}
+	return errors.Join(t.Remove(ldapUsersPrefix+u.LDAP.ID), t.Remove(ldapBlockKey(u.ID)))
+}
+
+// UpdateLDAPUser stores a result. The caller must have read before ahead of the directory. ConcurrentModification:
+// another result, which may be newer, was stored since then. A secondary store records only whether the user is
+// blocked.
+func (d *Directory) UpdateLDAPUser(ctx context.Context, before *Entity, r LDAPResult) (changed bool, err error) {
+	blocked, err := d.LDAPBlocked(ctx, before)
+	if err != nil || blocked == r.Entry.Blocked && before.LDAP.LDAPEntry == r.Entry && slices.Equal(before.DirectoryGroups, r.Groups) {
+		return false, err
+	}
+	secondary, err := d.s.ReadOnly(ctx)
+	if err != nil {
+		return false, err
+	}
+	change := d.s.change
+	if secondary != "" {
+		change = d.s.changeLocal
+	}
+	err = change(ctx, func(t *rows.Tx) error {
+		u, err := d.byID(t, before.ID)
+		if err = cmp.Or(err, r.checkSettings(t)); err != nil {
+			return err
+		}
+		switch {
+		case u.LDAP.Revision != before.LDAP.Revision:
+			return staleLDAPResult()
+		case secondary == "":
+			if r.Entry.Blocked != "" || blocked != "" { // sessions and share links never return
+				u.Epoch++
+			}
+			u.LDAP, u.DirectoryGroups = &LDAPLink{r.Entry, r.From.ID, u.LDAP.Revision + 1}, r.Groups
+			err = errors.Join(t.Put(entityKey(u.ID), u), t.Remove(ldapBlockKey(u.ID)))
+		case r.Entry.Blocked == "":
+			err = t.Remove(ldapBlockKey(u.ID))
+		case blocked == "":
+			err = t.Put(ldapBlockKey(u.ID), &ldapBlockRow{r.Entry.Blocked, u.Epoch})
+		}
+		changed = t.Op() != nil
+		return err
+	})
+	return changed && err == nil, err
+}
