@@ -235,6 +235,7 @@ type Config struct {
 	HostID  string       // x-amz-id-2; default random
 	Logger  *slog.Logger // default none
 	Metrics Metrics      // default none
+	Usage   Usage        // default none
 }
 
 func (c *Config) setDefaults() {

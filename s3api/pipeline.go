@@ -57,6 +57,9 @@ func (q *request) finish() {
 	if m := h.cfg.Metrics; m != nil && !q.isSubrequest {
 		m.Request(q.op.name, q.status, q.bytesIn, q.bytesOut, time.Since(q.started))
 	}
+	if h.cfg.Usage != nil {
+		q.countUsage()
+	}
 	if h.cfg.Audit != nil {
 		q.auditFinish()
 	}

@@ -100,6 +100,7 @@ func siteCalls() []siteRoute {
 		{sitepb.CallKeys, service, "", of(&sitepb.KeysRequest{}, sitepb.VersionsMax), nil},
 		{sitepb.CallItems, service, "", of(&sitepb.ItemsRequest{}, sitepb.VersionsMax), nil},
 		{sitepb.CallVersions, service, "", of(&sitepb.VersionsRequest{}, sitepb.VersionsMax), nil},
+		{sitepb.CallUsage, service, "", of(&sitepb.ApplyRequest{}, sitepb.VersionsMax), nil},
 		{sitepb.CallJoin, service, "", of(&sitepb.JoinRequest{}, listedMax), nil},
 		{sitepb.CallApply, service, "", of(&sitepb.ApplyRequest{}, listedMax), nil},
 	}

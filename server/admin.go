@@ -133,6 +133,8 @@ func (s *Server) lifecycleHandlers() []admin.Handler {
 		}),
 		admin.SimulateLifecycle.Handle(s.simulate),
 		admin.GetUsage.Handle(s.core.Reports.Usage),
+		admin.GetUsageReport.Handle(s.usageReport),
+		admin.ExportUsageReport.Handle(s.exportUsage),
 		admin.GetInventory.Handle(func(ctx context.Context, q admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
 			return s.core.Reports.Inventory(ctx, reports.InventoryQuery(q), w, ready)
 		}),

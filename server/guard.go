@@ -59,6 +59,9 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 		}
 		owners = append(owners, owner)
 	}
+	if c.Action == admin.UsageReportAction && c.Bucket == "" { // see usageReport
+		owners = append(owners, who.Account)
+	}
 	var v policy.Verdict
 	for _, owner := range owners {
 		if v = policy.Decide(who, owner, nil, &ask); v.Allowed {

@@ -49,6 +49,7 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 	case acct.Request.Owner != "" && acct.Request.Owner != b.Owner && acct.Request.Owner != policy.AccountNumber(b.Owner):
 		return denied(&acct, b, key, "the bucket does not belong to whom the request expects")
 	case b.Policy == nil && !b.aclsCount() && acct.itself(b.Owner):
+		acct.Request.Seen.allow(b)
 		return nil
 	case b.defersToKeys(&acct, key):
 		return nil
@@ -91,6 +92,7 @@ func (s *Store) checkAccess(ctx context.Context, acct Account, b *Bucket, key st
 			return denied(&acct, b, key, why)
 		}
 	}
+	acct.Request.Seen.allow(b)
 	return nil
 }
 

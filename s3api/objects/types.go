@@ -73,6 +73,15 @@ type Request struct {
 type Seen struct {
 	Owner   string // account id
 	Logging string // see Bucket.Logging
+
+	AllowedBucket, AllowedOwner string // the first existing bucket in which the request was allowed to do something
+}
+
+// allow records that the request was allowed to do something in a bucket. s may be nil.
+func (s *Seen) allow(b *Bucket) {
+	if s != nil && s.AllowedBucket == "" && b.ID != 0 {
+		s.AllowedBucket, s.AllowedOwner = b.Name, b.Owner
+	}
 }
 
 // Throttle applies rate limits to one request. Busy: a limit rejects the request.

@@ -13,10 +13,10 @@ ChangeDrives
 ChangeEventTargets
 ChangeGroupMappings
 ChangeKeys
+ChangeLimits
 ChangeNodes
 ChangeProtection
 ChangeReplication
-ChangeLimits
 ChangeSites
 ChangeUsers
 CreateJoinToken
@@ -42,6 +42,7 @@ GetReplication
 GetSites
 GetStatus
 GetUsage
+GetUsageReport
 GetUsers
 GetWorkers
 Import

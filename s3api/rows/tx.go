@@ -19,6 +19,17 @@ type Meta interface {
 	Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error)
 }
 
+// Quiet returns a Meta that changes rows without making every gateway drop its caches. These rows must be read through
+// System.
+func Quiet(m Meta) Meta { return quietMeta{m} }
+
+type quietMeta struct{ Meta }
+
+func (q quietMeta) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+	cmd.GetChangeIdentities().Quiet = true
+	return q.Meta.Sys(ctx, cmd)
+}
+
 // Tx is a transaction. It takes effect only if every row that it has read is still unchanged.
 type Tx struct {
 	Reader sysstate.Reader

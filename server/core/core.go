@@ -39,6 +39,7 @@ import (
 	"cairn/server/lifecycle/reports"
 	"cairn/server/limits"
 	"cairn/server/limits/ratelimit"
+	"cairn/server/limits/usage"
 	"cairn/server/migration/importer"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
@@ -173,6 +174,7 @@ type Core struct {
 	Sites       *site.Registry
 	Replication *replicate.Service
 	Failover    *failover.Service
+	Usage       *usage.Service
 	Imports     *importer.Service
 	Escrow      *escrow.Keeper
 	Checker     *checker.Checker
@@ -290,6 +292,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	c.Objects = objects.New(oc)
 	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
 	c.makeReplication()
+	c.makeUsage()
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
 		return nil, err
@@ -609,6 +612,7 @@ func (c *Core) watch() {
 		others.Go(func() {
 			c.Directory.Run(c.Runner.Service(watch, "directory"), func() bool { return c.node == nil || c.leadsSystem() })
 		})
+		others.Go(func() { c.Usage.Run(watch, c.Runner) })
 		others.Go(func() { c.Failover.Run(watch) })
 		others.Go(func() { c.Imports.Run(c.Runner.Service(watch, "import")) })
 		c.wakeOnChange(watch)
@@ -745,6 +749,9 @@ func (c *Core) Close() error {
 	if c.Objects != nil {
 		c.flushAccesses()
 		c.quotas.Enforcer.Close()
+	}
+	if c.Usage != nil {
+		c.flushUsage()
 	}
 	if c.node != nil {
 		c.node.drain()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"cairn/proto/sitepb"
 	"cairn/s3api/credentials"
 	"cairn/s3api/ruleauth"
 	"cairn/server/migration/importer"
@@ -23,6 +24,9 @@ func (c *Core) makeReplication() {
 		Keys: c.Keys,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
+		},
+		UsagePage: func(ctx context.Context, after string, hash []byte) ([]*sitepb.Item, error) {
+			return c.Usage.Page(ctx, after, hash)
 		},
 		Replication: func() *replicate.Service { return c.Replication },
 	})

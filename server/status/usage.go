@@ -28,6 +28,7 @@ type ClassUsage struct {
 // BucketUsage is the usage of a bucket, by class. It omits classes that never contained anything.
 type BucketUsage struct {
 	Bucket  string       `json:"bucket"`
+	Owner   string       `json:"-"`                 // ID of the account
 	Deleted bool         `json:"deleted,omitempty"` // sum of all deleted buckets, without a name
 	Classes []ClassUsage `json:"classes"`
 }

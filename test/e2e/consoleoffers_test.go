@@ -70,7 +70,7 @@ func consoleOffers(t *testing.T, b *chrome, p *process, home string) {
 			{"#/buckets", "", "main", "offers/in/"},
 		}},
 		{"observer", "", false, `{"Effect":"Allow","Action":["cairn:Get*","iam:List*","s3:Get*","s3:List*"],"Resource":"*"}`, []offer{
-			{"#/store", "", "nav, .head", "Buckets|Usage|Store|Traffic|Alarms|Events|Replication|Import|Users|Company logins"},
+			{"#/store", "", "nav, .head", "Buckets|Usage|Limits|Reports|Store|Traffic|Alarms|Events|Replication|Import|Users|Company logins"},
 			{"#/users", "", ".head, td", ""},
 			{"#/users/reader", "", "main", "Users"},
 			{"#/users", "", ".card", ""},

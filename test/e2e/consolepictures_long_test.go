@@ -53,6 +53,7 @@ func TestConsolePagesFitEveryScreen(t *testing.T) {
 		view{"object", object, "About", "Storage class"}, view{"versions", object, "Versions", "current"}, view{"tags", object, "Tags", "Save"}, view{"lock", object, "Lock", "Legal hold"},
 		view{"metadata", object, "About|Change type and metadata", "Content type"}, view{"move", object, "More actions for this file|Rename or move", "New name"},
 		view{"usage", "#/usage", "", bucket}, view{"usage-folder", "#/usage/" + bucket + "?p=Trip%2F", "", "By age"},
+		view{"reports", "#/reports", "", "Requests per day"},
 		view{"settings", "#/settings/full", "", "Versioning"}, view{"lifecycle", "#/settings/full?tab=lifecycle", "", "Lifecycle rules"},
 		view{"lifecycle-rule", "#/settings/full?tab=lifecycle", "Change", "Change rule"}, view{"event-rules", "#/settings/full?tab=events", "", "Event rules"},
 		view{"event-rule", "#/settings/full?tab=events", "Change", "Change rule"}, view{"access", "#/settings/full?tab=access", "", "Bucket policy"},

@@ -25,6 +25,9 @@ func clockDecisions() map[string]string {
 		"cluster/rpc.exchange":             "it measures clocks",
 		"cluster/rpc.judge":                "it measures clocks",
 
+		// Usage reports.
+		"server/limits/usage.measure": "it dates sizes, only on a day that cluster.Time has reached, and never before the last one",
+
 		// Time of ranges and of the system group.
 		"cluster/controller.load":    dated,
 		"cluster/metaclient.NowMS":   dated,

@@ -16,6 +16,10 @@ const (
 // that shows it.
 func destroyers() map[string]proof {
 	return map[string]proof{
+		// Usage reports.
+		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
+			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},
+
 		// Files of drives and data directories.
 		"storage/vfsx.replace":               {"the file that has the name", "the new one is durable beside it; whoever may hold the only copy of a key uses ReplaceSeen", "storage/vfsx TestReplaceFile, TestReplaceSeen"},
 		"storage/vfsx.rewrite":               {"a file of metadata that is encrypted with another key", "its new form is durable beside it, nobody writes the old one, and it still exists", "storage/vfsx TestEncryptedCrash"},

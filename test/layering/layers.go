@@ -94,6 +94,7 @@ func layers() map[string]string {
 		"server/recovery/verify":       "6b",
 		"server/recovery/backup":       "6b",
 		"server/lifecycle":             "6b",
+		"server/limits/usage":          "6b",
 		"server/keys/encrypt":          "6b",
 		"cluster/controller":           "6b",
 		"cluster/splitter":             "6b",

@@ -33,6 +33,7 @@ const (
 	FalseImport    Check = "false-import"     // an import has finished without problems, but a version is missing
 	FalseRelease   Check = "false-release"    // 'salvage release' has succeeded without --force, but a version cannot be read
 	FalseSpace     Check = "false-space"      // writes get 507, but status does not say that the store is full
+	FalseUsage     Check = "false-usage"      // a usage report lacks requests, or has more than clients have sent
 	SlowMetadata   Check = "slow-metadata"    // everything has settled, but metadata is on a hard disk that an SSD could replace
 	UpgradeOutage  Check = "upgrade-outage"   // clients notice a rolling restart
 	TooCautious    Check = "too-cautious"     // everything has settled, but a claim says less than is true

@@ -137,6 +137,7 @@ func operatorOperations() []operation {
 		{name: "media", feature: growth, weight: 3, commands: "media", run: assignMedia},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
+		{name: "usage", feature: administration, weight: 1, run: checkUsage},
 		{name: "try", feature: administration, weight: 1, commands: "try", run: try},
 		{name: "audit-trail", feature: administration, weight: 2, commands: "audit on,audit off", run: switchAuditTrail},
 		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},

@@ -73,6 +73,8 @@ type world struct {
 
 	directory directoryState
 	consoles  bool // the servers run their consoles
+
+	meteredReads int64 // that checkUsage has sent to all sites
 }
 
 // errSkip is the result of an operation that is not possible in the present state. It has changed nothing.

@@ -33,7 +33,7 @@ type commands struct {
 	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`
 	Lifecycle   lifecycleCmd   `cmd:"" help:"Show lifecycle activity, or simulate rules."`
 	Encrypt     encryptCmd     `cmd:"" help:"Encrypt objects that were stored unencrypted."`
-	Usage       usageCmd       `cmd:"" effect:"reads" help:"Show storage usage by bucket and storage class."`
+	Usage       usageCmd       `cmd:"" effect:"reads" help:"Show storage usage by bucket and class, or the report of a month."`
 	Limits      limitsCmd      `cmd:"" help:"Show and set quotas and rate limits."`
 	Inventory   inventoryCmd   `cmd:"" effect:"reads" help:"List the contents of a bucket as CSV, like S3 Inventory."`
 	Backup      backupCmd      `cmd:"" help:"Back up the metadata of a running store."`

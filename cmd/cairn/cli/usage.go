@@ -11,14 +11,21 @@ import (
 type usageCmd struct {
 	Flags  adminFlags `embed:""`
 	Bucket string     `arg:"" optional:"" name:"bucket" help:"Only this bucket."`
-	JSON   bool       `name:"json" help:"Print lines of JSON, for programs: one for each bucket, then the totals."`
+	JSON   bool       `name:"json" xor:"format" help:"Print JSON, for programs: a line for each bucket and the totals, or one report."`
+
+	Month   string `placeholder:"MONTH" help:"Report stored bytes, requests and traffic of a month: 2026-12, december, this or last."`
+	By      string `placeholder:"WHAT" help:"List the report by bucket (the default), account or day."`
+	Account string `placeholder:"NAME" help:"Report only this account."`
+	CSV     bool   `name:"csv" xor:"format" help:"Print the report as CSV, for spreadsheets."`
 }
 
 // Help is shown under the usage line.
 func (usageCmd) Help() string {
 	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. Buckets are sorted by creation time.
 
-This is fast even for large stores, because cairn keeps counters. Bytes on drives are estimated from the storage classes; the last line shows the measured value. Early GB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.`
+This is fast even for large stores, because cairn keeps counters. Bytes on drives are estimated from the storage classes; the last line shows the measured value. Early GB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
+
+With --month, --by, --account or --csv, the command prints the report of a month instead, by default of the current one.`
 }
 
 // Run is called by kong.
@@ -26,6 +33,9 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 	client, err := u.Flags.client(d)
 	if err != nil {
 		return err
+	}
+	if u.Month != "" || u.By != "" || u.Account != "" || u.CSV {
+		return u.printReport(ctx, d, client)
 	}
 	if u.JSON {
 		enc := terminal.NewEncoder(d.Stdout)
@@ -53,4 +63,23 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 		total.Print(d.Stdout)
 	}
 	return nil
+}
+
+func (u *usageCmd) printReport(ctx context.Context, d Deps, client *admin.Client) error {
+	report, err := admin.GetUsageReport.Call(ctx, client, status.UsageQuery{Month: u.Month, By: u.By, Account: u.Account, Bucket: u.Bucket})
+	notes := d.Stdout
+	switch {
+	case err != nil:
+		return explain(client, err)
+	case u.JSON:
+		return terminal.NewEncoder(d.Stdout).Encode(report)
+	case u.CSV:
+		notes, err = d.Stderr, report.WriteCSV(d.Stdout)
+	default:
+		report.Print(d.Stdout)
+	}
+	for _, note := range report.Notes {
+		terminal.Fprintf(notes, "\n%s\n", note)
+	}
+	return err
 }

@@ -12,6 +12,7 @@ const pages = {
   buckets: ['Buckets', 'bucket', () => import('./buckets.js')],
   usage: ['Usage', 'usage', () => import('./usage.js'), 'cairn:GetUsage'],
   limits: ['Limits', 'limits', () => import('./limits.js'), 'cairn:GetLimits'],
+  reports: ['Reports', 'file', () => import('./reports.js'), 'cairn:GetUsageReport'],
   store: ['Store', 'store', () => import('./store.js'), 'cairn:GetStatus'],
   traffic: ['Traffic', 'traffic', () => import('./traffic.js'), 'cairn:GetStatus'],
   alarms: ['Alarms', 'alarm', () => import('./alarms.js'), 'cairn:GetAlarms'],

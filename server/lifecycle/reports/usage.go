@@ -29,6 +29,12 @@ func (rep *Reporter) Usage(ctx context.Context, name string, fn func(*status.Buc
 	return total, err
 }
 
+// EachBucket is Usage for all buckets, without the totals.
+func (rep *Reporter) EachBucket(ctx context.Context, fn func(*status.BucketUsage) error) error {
+	_, err := rep.sumUsage(ctx, "", fn)
+	return err
+}
+
 // sumUsage is Usage without the numbers of the drives.
 func (rep *Reporter) sumUsage(ctx context.Context, name string, fn func(*status.BucketUsage) error) (total status.UsageTotal, err error) {
 	u := usageScan{rep: rep, drives: rep.onDrives(), total: map[storage.StorageClass]*status.ClassUsage{}, fn: fn}
@@ -107,7 +113,7 @@ func (u *usageScan) emitWindow(ctx context.Context, first, last storage.BucketID
 			continue
 		}
 		u.buckets++
-		if err := u.emit(&status.BucketUsage{Bucket: b.Name}, sums[storage.BucketID(b.Id)]); err != nil {
+		if err := u.emit(&status.BucketUsage{Bucket: b.Name, Owner: b.Owner}, sums[storage.BucketID(b.Id)]); err != nil {
 			return err
 		}
 	}

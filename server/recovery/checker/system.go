@@ -15,6 +15,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
+	"cairn/server/limits/usage"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
@@ -91,7 +92,10 @@ func (v *verifier) checkIdentities(ctx context.Context, r pebble.Reader, found f
 	if err != nil {
 		return err
 	}
-	return s.Check(ctx, found)
+	if err := s.Check(ctx, found); err != nil {
+		return err
+	}
+	return usage.Check(ctx, cfg.Meta, found)
 }
 
 // checkKeys opens every encryption key, and one data key of each kind that objects have.

@@ -281,7 +281,7 @@ func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error
 // recordHomeTimes stores From and Until of rows, or removes them.
 func (s *Service) recordHomeTimes(ctx context.Context, news map[string]*homeRow) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(news)), sysstate.IdentityKeysMax) {
-		if err := rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+		if err := rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 			err := t.Load(keys...)
 			for _, key := range keys {
 				var row *homeRow

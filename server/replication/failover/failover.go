@@ -47,7 +47,6 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/s3api/iam"
 	"cairn/s3api/objects"
-	"cairn/s3api/rows"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
@@ -68,6 +67,8 @@ type Config struct {
 	Accounts   []iam.Account // the root account first
 	// Queues returns the state of replication of a bucket, or of all buckets for "".
 	Queues func(ctx context.Context, bucket string) ([]status.Replication, error)
+	// UsagePage is usage.Service.Page.
+	UsagePage func(ctx context.Context, after string, hash []byte) ([]*sitepb.Item, error)
 	// Replication compares buckets with other sites. It is created after this service.
 	Replication func() *replicate.Service
 	Leads       func() bool // reports whether this node does the periodic work of the store
@@ -200,6 +201,8 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, call strin
 		return serve(ctx, message, s.serveItems)
 	case sitepb.CallApply:
 		return serve(ctx, message, s.serveApply)
+	case sitepb.CallUsage:
+		return serve(ctx, message, s.serveUsage)
 	case sitepb.CallVersions:
 		return serve(ctx, message, s.serveVersions)
 	}
@@ -310,14 +313,6 @@ func forEachParallel[T any](all []T, fn func(i int, one T) error) error {
 		calls.Go(func() error { return fn(i, one) })
 	}
 	return calls.Wait()
-}
-
-// cachePreservingMeta changes rows without making every gateway drop its caches. They must be read through System.
-type cachePreservingMeta struct{ rows.Meta }
-
-func (q cachePreservingMeta) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
-	cmd.GetChangeIdentities().Quiet = true
-	return q.Meta.Sys(ctx, cmd)
 }
 
 // joinNames returns the first names as a text.

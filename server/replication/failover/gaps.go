@@ -48,7 +48,7 @@ func (s *Service) confirmLocal(ctx context.Context, snap *snapshot, theirs map[s
 	}
 	slices.Sort(row.Buckets)
 	row.Buckets = row.Buckets[:min(len(row.Buckets), localMax)]
-	return rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
+	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error { return t.Put(localKey, row) })
 }
 
 // Gaps returns the reasons why another site differs from a bucket, or for "" from the store, although the queues here

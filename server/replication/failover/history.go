@@ -169,7 +169,7 @@ func (s *Service) stamp(ctx context.Context, c fenceExchange, before uint64) (h 
 		return h, context.Cause(ctx)
 	}
 	advanced := false
-	err = rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) (err error) {
+	err = rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) (err error) {
 		if h, err = readHistory(t, c.store); err != nil {
 			return err
 		}

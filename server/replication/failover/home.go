@@ -112,7 +112,7 @@ func (s *Service) raiseHome(ctx context.Context, d siteDirectory, b *metapb.SysB
 
 // recordSuccessor records the successor of the closed home in b, unless it has one, and returns the recorded one.
 func (s *Service) recordSuccessor(ctx context.Context, d siteDirectory, b *metapb.SysBucket, want *metapb.BucketHome) (first *metapb.BucketHome, err error) {
-	err = rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+	err = rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 		row, err := rows.GetOrNew[homeRow](t, homeKey(b.Id))
 		if err != nil {
 			return err

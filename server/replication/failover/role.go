@@ -105,7 +105,7 @@ func (s *Service) changeRole(ctx context.Context, fn func(*roleRow) error) (role
 
 // changeState is like changeRole, for the state. fn must not change the role.
 func (s *Service) changeState(ctx context.Context, fn func(*roleRow, *stateRow) error) error {
-	return rows.Change(ctx, cachePreservingMeta{s.cfg.Meta}, operation, func(t *rows.Tx) error {
+	return rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 		role, state, err := readRole(t)
 		if err == nil {
 			err = fn(role, state)
