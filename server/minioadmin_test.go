@@ -145,6 +145,27 @@ func TestMinIOAdminCallsTakeEffectAndCanBeRepeated(t *testing.T) {
 	m.call(200, "GET info", "", `"onlineDisks":1`, `"buckets":{"count":1}`)
 }
 
+func TestMinIOQuotaCallsLimitABucket(t *testing.T) {
+	const set, get = "PUT set-bucket-quota?bucket=data", "GET get-bucket-quota?bucket=data"
+	m := prepared(t)
+	upload := func() error {
+		_, err := m.as(m.key, m.secret).PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("data"), Key: aws.String("k"), Body: strings.NewReader("1234")})
+		return err
+	}
+	m.call(200, set, `{"quota":3,"size":0,"rate":0,"requests":0,"quotatype":"hard"}`)
+	m.call(200, attach, `!{"policies":["readwrite"],"user":"app"}`)
+	m.mc("app", "app-secret").call(403, set, "{}", "cairn:ChangeLimits")
+	m.call(400, set, `{"quota":9,"quotatype":"fifo"}`, "hard")
+	m.call(404, set+"x", "{}", "NoSuchBucket")
+	m.call(200, get, "", `"quota":3,"size":3`, `"quotatype":"hard"`)
+	if err := upload(); err == nil || !strings.Contains(err.Error(), "XMinioAdminBucketQuotaExceeded") {
+		t.Errorf("an upload above the quota: %v, want MinIO's error", err)
+	}
+	m.call(200, set, `{"quota":0,"size":0,"rate":0,"requests":0}`)
+	m.call(200, get, "", `{"quota":0,"size":0,"rate":0,"requests":0}`)
+	m.must(nil, upload())
+}
+
 func TestMinIOAdminRejectsInvalidCalls(t *testing.T) {
 	m := prepared(t)
 	m.call(400, "PUT add-user?accessKey=new", `{"secretKey":"not-encrypted-but-long-enough-to-be-taken-for-it"}`, "cannot be decrypted")

@@ -71,7 +71,7 @@ func TestConsole(t *testing.T) {
 	b.part(t, "pictures", func(t *testing.T) { lookAtPictures(t, w, c) })
 	b.part(t, "delete", func(t *testing.T) { deleteAndBack(t, w, c) })
 	b.part(t, "rules", func(t *testing.T) { ruleAfterSimulation(t, w, c) })
-	for name, hash := range map[string]string{"buckets": "#/buckets", "store": "#/store", "traffic": "#/traffic", "alarms": "#/alarms", "events": "#/events", "replication": "#/replication", "users": "#/users",
+	for name, hash := range map[string]string{"buckets": "#/buckets", "store": "#/store", "traffic": "#/traffic", "limits": "#/limits", "alarms": "#/alarms", "events": "#/events", "replication": "#/replication", "users": "#/users",
 		"settings": "#/settings/photos", "access": "#/settings/photos?tab=access", "notifications": "#/settings/photos?tab=events", "website": "#/settings/photos?tab=website"} {
 		w.visit(hash)
 		time.Sleep(100 * time.Millisecond) // what comes after the first look

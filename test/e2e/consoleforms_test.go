@@ -137,6 +137,18 @@ func formTests() map[string]formTest {
 			{"to-hook", "false", []string{"-alarms target=hook"}},
 			{"to-other", "true", []string{"+alarms target=other"}},
 		}, ""},
+		"limits": {"#/limits", []string{"Edit"}, []edit{
+			{"size", "1,5T", nil},
+			{"objects", "900", []string{"+limits objects=900"}},
+			{"buckets", "90", []string{"+limits buckets=90"}},
+			{"bucket-size", "1 TiB", []string{"+limits bucket-size=1099511627776"}},
+			{"bucket-objects", "800", []string{"+limits bucket-objects=800"}},
+			{"read-requests", "9000", []string{"+limits read-requests=9000"}},
+			{"write-requests", "8000", []string{"+limits write-requests=8000"}},
+			{"read-bytes", "2GB", []string{"+limits read-bytes=2000000000"}},
+			{"write-bytes", "1GB", []string{"+limits write-bytes=1000000000"}},
+			{"size", "", []string{"-limits size=1000000001"}},
+		}, ""},
 		"iam-policy": {"#/users/ann", []string{"Policy bucket-full", "Edit policy bucket-full"}, []edit{
 			{"policy", `{"Statement":[{"Effect":"Maybe"}]}`, nil},
 			{"policy", `{"Version":"2012-10-17","Statement":[{"Sid":"List","Effect":"Allow","Action":"s3:ListBucket","Resource":"*"}]}`, []string{"-user statement=Bucket", "-user statement=Objects"}},
@@ -204,6 +216,9 @@ func newFormStage(t *testing.T) *formStage {
 		s.must(`forms.put({bucket: 'full'}, ` + js(doc[0]) + `, ` + js(doc[1]) + `, ` + header + `)`)
 	}
 	if code, out, errOut := p.admins("user", "add", "ann", "--bucket", full, "--read-only"); code != 0 {
+		t.Fatalf("exit %d\n%s%s", code, out, errOut)
+	}
+	if code, out, errOut := p.admins("limits", "set", "--account", "root", "--size", "1000000001"); code != 0 {
 		t.Fatalf("exit %d\n%s%s", code, out, errOut)
 	}
 	for _, group := range []string{"staff", "guests"} {
@@ -343,4 +358,23 @@ func (s *formStage) checkForm(name string, f formTest) {
 		}
 		before = after
 	}
+}
+
+func TestConsoleSetsAQuota(t *testing.T) {
+	tier.Release(t)
+	s := newFormStage(t)
+	s.visit("#/limits")
+	s.click("Set limits")
+	s.must(`document.querySelector('dialog[open] [name=name]').value = 'full'`)
+	s.click("Continue")
+	s.until("the form", `document.querySelector('form[data-form="limits"]')`)
+	s.must(`document.querySelector('[name=size]').value = '3 B'; document.querySelector('[name=read-bytes]').value = '100 MB'`)
+	if problem := s.submit("limits"); problem != "" {
+		t.Fatalf("the form reports %q, want success", problem)
+	}
+	s.until("the note on the exceeded quota", `document.body.innerText.includes('Nothing is deleted')`)
+	s.shot("limits")
+	s.click("Edit")
+	s.until("the form", `document.querySelector('dialog[open] [name=buckets]')`)
+	s.shot("limits-form")
 }

@@ -24,7 +24,7 @@ func siteNames() []string { return []string{"west", "east", "north"} }
 func Generate(seed uint64) Script {
 	g := generator{Rand: rand.New(rand.NewPCG(seed, 0x6d6f_6465_6c))}
 	hardware := []string{driveFaults, driveAbsence, driveDamage, fullDrives, growth, machineImages, machineFaults, disasters, administration}
-	store := []string{backups, siteImages, ranges, lifecycle, locks, access, encryption, bucketChanges, objectDetails, clocks}
+	store := []string{backups, siteImages, ranges, lifecycle, locks, access, encryption, bucketChanges, objectDetails, quotas, clocks}
 	all := sortedKeys(layouts())
 	cheap := append(slices.Repeat([]string{"one-drive"}, 120), all...)
 	switch kind := g.IntN(20); {

@@ -46,6 +46,7 @@ const (
 	bucketChanges = "buckets"
 	objectDetails = "object details"
 	clocks        = "clocks"
+	quotas        = "quotas"
 )
 
 // Features that need another site.
@@ -135,6 +136,8 @@ func operatorOperations() []operation {
 		{name: "protect", feature: growth, weight: 3, commands: "protect", run: protect},
 		{name: "label-drives", feature: growth, weight: 2, run: labelDrives},
 		{name: "media", feature: growth, weight: 3, commands: "media", run: assignMedia},
+		{name: "set-quota", feature: quotas, weight: 1, commands: "limits set", run: setQuota, toPrimary: true},
+		{name: "fill-quota", feature: quotas, weight: 3, commands: "limits set,limits remove", run: fillQuota},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
 		{name: "usage", feature: administration, weight: 1, run: checkUsage},

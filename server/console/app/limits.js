@@ -41,7 +41,7 @@ const describe = (l, limits) => limits.filter(([name]) => limitOf(l, name)).map(
 export async function page() {
   const el = h('div', { class: 'page' });
   const draw = async () => {
-    const all = (await read({})).sort((a, b) => fullest(b) - fullest(a));
+    const all = (await read({})).sort((a, b) => (a.kind !== 'account') - (b.kind !== 'account') || fullest(b) - fullest(a));
     const row = (l) => [
       [shown(l.name), h('br'), h('small', { class: 'quiet' }, kinds[l.kind], l.kind !== 'account' && ` in account ${l.account}`)],
       [describe(l, quotas), (l.notes || []).map((note) => h('small', { class: 'quiet' }, note, ' '))], describe(l, rates),

@@ -110,6 +110,30 @@ func exported() map[string]string {
 	}
 }
 
+func TestQuotaIsSetAtTheEndAndReplacesNone(t *testing.T) {
+	b, ctx := newBench(t), t.Context()
+	docs := settingsOf("photos")
+	docs["/minio/admin/v3/get-bucket-quota?bucket=photos"] = `{"quota":5000,"size":1000,"quotatype":"hard"}`
+	old := b.old("MinIO", docs)
+	expect := func(want int64) {
+		t.Helper()
+		if got, err := b.cfg.Quotas.BucketSize(ctx, "photos"); got != want || err != nil {
+			t.Errorf("the quota is %d (%v), want %d", got, err, want)
+		}
+	}
+	items, err := b.Bucket(ctx, old.Link, "photos", true)
+	b.lists()(settings.ExceededQuotas(items, 1000), err)
+	b.lists("quota photos: changed: accepts no more")(settings.ExceededQuotas(items, 1001), err)
+	expect(0)
+	for range 2 {
+		b.lists("quota photos: imported")(b.Quota(ctx, old.Link, "photos"))
+		expect(1000)
+	}
+	b.must(b.cfg.Quotas.SetBucketSize(ctx, "photos", 7))
+	b.lists("quota photos: kept")(b.Quota(ctx, old.Link, "photos"))
+	expect(7)
+}
+
 // The plan, the import and its repetition say the same, and no user gains permissions from what cairn
 // already has under the same name.
 func TestUsersAreImportedAsPlannedAndGainNothing(t *testing.T) {

@@ -175,12 +175,16 @@ func TestImportedUsersKeepTheirAccessOfMinIO(t *testing.T) {
 		b.must(err)
 		items = append(items, more...)
 	}
-	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed", "quota other: imported",
+	b.lists("policy diagnostics: changed", "policy writeonly: changed: PutObjectTagging", "policy onlyPutObject: changed", "bucket policy photos: changed: anonymous", "encryption other: changed",
 		"policy noGetObjectTagging: changed: copies", "policy readonly: changed: copies", "policy noPutObjectTagging: changed: uploads", "policy tagged: changed: case of tag names",
 		"policy noGetObjectVersionTagging: changed", "policy noPutObjectVersionTagging: changed", "policy noListBucket: changed: HeadBucket", "policy noListBucketVersions: changed",
 		"policy noGetBucketLocation: changed: fewer buckets", "user former: changed: group old is disabled")(
 		slices.DeleteFunc(items, func(it settings.Item) bool { return it.Outcome == settings.Imported }), nil)
 	b.gets(ownRoot, "GET locked?object-lock=", 200, "GOVERNANCE")
+	b.lists("quota other: imported")(b.Quota(ctx, old, "other"))
+	if size, err := b.cfg.Quotas.BucketSize(ctx, "other"); size != 1e9 {
+		t.Errorf("the imported quota is %d (%v), want 1 GB", size, err)
+	}
 
 	compared := 0
 	slices.Sort(keys)

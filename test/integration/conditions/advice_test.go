@@ -60,6 +60,7 @@ type advised struct {
 	first func(*advisedStore) // does what the text asks for before the command
 	last  func(*advisedStore) // does what it asks for afterwards
 	lost  bool                // the state has lost objects, too
+	fill  *strings.Replacer   // of placeholders in the command
 }
 
 // advisedStore is the store of a test, and the machine whose operator reads the text.
@@ -635,6 +636,9 @@ func (a *advised) run(t *testing.T) {
 		t.Fatalf("it does not say %q: %s", a.says, said)
 	}
 	t.Logf("%s\n-> %s", said, commands)
+	if a.fill != nil {
+		commands[0] = a.fill.Replace(commands[0])
+	}
 	if a.first != nil {
 		a.first(s)
 	}

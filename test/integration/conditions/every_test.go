@@ -26,6 +26,7 @@ func unadvised() map[string]string {
 		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
 		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
+		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",

@@ -139,6 +139,9 @@ func spaceStates() []advised {
 	return []advised{
 		full("drive full", "drive-full:DRIVE"),
 		full("store full", "zone-full"),
+		{name: "quota", id: "quota:bucket/photos", says: "--bucket photos --size LIMIT", cause: func(s *advisedStore) {
+			s.do("cairn limits set --bucket photos --size 2.6MB")
+		}, fill: strings.NewReplacer("LIMIT", "2.8MB")},
 		{name: "store full soon", nodes: []string{"a1"}, id: "room", says: "zone a: add drives there", words: true, cause: func(s *advisedStore) {
 			s.fs.SetCapacity(disk)
 			for i := range 16 {

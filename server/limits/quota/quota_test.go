@@ -1,0 +1,183 @@
+package quota
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"cairn/s3api/limit"
+	"cairn/s3api/objects"
+	"cairn/s3api/s3err"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
+)
+
+const size = 1000 // of the quota
+
+// bucket is a Source with one bucket. Each access takes a random time before and after its effect.
+type bucket struct {
+	mu         sync.Mutex
+	rnd        *rand.Rand
+	sizes      map[int]int64
+	used, peak int64
+	readings   int
+	delay      time.Duration
+	err        error
+}
+
+func withBucket(t *testing.T, test func(*testing.T, *bucket, *Enforcer)) {
+	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))
+	bubble.Test(t, func(t *testing.T) {
+		b := &bucket{rnd: rnd, sizes: map[int]int64{}}
+		e := New(b, s3err.QuotaExceeded)
+		defer e.Close()
+		test(t, b, e)
+	})
+}
+
+func (b *bucket) draw(n int) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.rnd.IntN(n)
+}
+
+func (b *bucket) access(fn func()) {
+	time.Sleep(time.Duration(1<<b.draw(8)) * time.Millisecond)
+	b.mu.Lock()
+	fn()
+	b.mu.Unlock()
+	time.Sleep(time.Duration(1<<b.draw(6)) * time.Millisecond)
+}
+
+func (b *bucket) Usage(context.Context, storage.BucketID, storage.BucketID) (usage map[storage.BucketID]limit.Quota, err error) {
+	time.Sleep(b.delay)
+	b.access(func() {
+		b.readings, usage, err = b.readings+1, map[storage.BucketID]limit.Quota{1: {Bytes: b.used}}, b.err
+	})
+	return usage, err
+}
+
+func (*bucket) Buckets(context.Context, string) ([]storage.BucketID, error) {
+	return []storage.BucketID{1}, nil
+}
+func (*bucket) ConfigMark() (uint64, bool) { return 1, true }
+
+func (b *bucket) set(key int, n int64) {
+	b.access(func() {
+		b.used += n - b.sizes[key]
+		b.sizes[key], b.peak = n, max(b.peak, b.used)
+	})
+}
+
+func (b *bucket) write(key int, n int64) objects.QuotaWrite {
+	return objects.QuotaWrite{Bucket: 1, BucketQuota: limit.Quota{Bytes: size}, Adds: limit.Quota{Bytes: n},
+		Replaces: func() (old limit.Quota, _ error) {
+			b.access(func() { old.Bytes = b.sizes[key] })
+			return old, nil
+		}}
+}
+
+// put returns the code of the response, or "".
+func (b *bucket) put(e *Enforcer, key int, n int64) string {
+	if err := e.Admit(context.Background(), b.write(key, n), func() error { b.set(key, n); return nil }); err != nil {
+		return s3err.From(err).Code.String()
+	}
+	return ""
+}
+
+func expect(t *testing.T, what, got, want string) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %q, want %q", what, got, want)
+	}
+}
+
+func TestOverwritesAndDeletesNeverExceedTheQuota(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		var wg sync.WaitGroup
+		for range 5 {
+			wg.Go(func() {
+				for range 3000 {
+					if b.draw(5) == 0 {
+						b.set(b.draw(5), 0)
+					} else {
+						b.put(e, b.draw(5), int64(100+100*b.draw(5)))
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if b.peak != size {
+			t.Errorf("the bucket had up to %d bytes, want exactly %d", b.peak, size)
+		}
+	})
+}
+
+func TestUnknownOutcomeKeepsItsSpaceWhileItCanTakeEffect(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		_ = e.Admit(t.Context(), b.write(1, 600), func() error { return errs.New(errs.OutcomeUnknown, "", "", "") })
+		time.Sleep(storage.OutcomeRetention - time.Minute)
+		expect(t, "a write into the reserved space", b.put(e, 2, 600), "SlowDown")
+		expect(t, "a write next to it", b.put(e, 3, 400), "")
+		time.Sleep(time.Minute)
+		expect(t, "a write after the reservation", b.put(e, 2, 600), "")
+	})
+}
+
+func TestLastSumAppliesWhileCountersCannotBeRead(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		fail := func(err error) { b.access(func() { b.err = err }) }
+		fail(errors.New("no leader"))
+		expect(t, "without any sum", b.put(e, 1, 500), "ServiceUnavailable")
+		fail(nil)
+		expect(t, "with a sum", b.put(e, 1, 500), "")
+		fail(errors.New("no leader"))
+		time.Sleep(time.Hour)
+		expect(t, "within the old sum", b.put(e, 2, 500), "")
+		expect(t, "beyond the old sum", b.put(e, 3, 1), "ServiceUnavailable")
+		reported := e.Sweep()
+		fail(nil)
+		expect(t, "afterwards", b.put(e, 3, 1), "QuotaExceeded")
+		if !reported || e.Sweep() {
+			t.Errorf("reported during the outage: %v, and after it: %v; want only during it", reported, e.Sweep())
+		}
+	})
+}
+
+func TestSlowCountersDoNotStopWrites(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		b.delay = 2 * MaxAge
+		expect(t, "a write that fits", b.put(e, 1, size), "")
+		expect(t, "the next one", b.put(e, 2, 1), "QuotaExceeded")
+	})
+}
+
+func TestOldSumAdmitsNothing(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		b.put(e, 1, 1)
+		b.set(2, size-1)
+		time.Sleep(MaxAge)
+		expect(t, "after another node has filled the quota", b.put(e, 3, 1), "QuotaExceeded")
+	})
+}
+
+func TestManyBucketsShareReadingsAndIdleOnesCauseNone(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		var wg sync.WaitGroup
+		for id := range storage.BucketID(5000) {
+			w := b.write(1, 1)
+			w.Bucket += id
+			wg.Go(func() { _ = e.Admit(t.Context(), w, nil) })
+		}
+		wg.Wait()
+		time.Sleep(idleMax + time.Hour)
+		if e.Sweep(); b.readings > 2 || len(e.ledgers) > 0 {
+			t.Errorf("%d readings and %d ledgers, want at most 2 and none", b.readings, len(e.ledgers))
+		}
+	})
+}
