@@ -140,6 +140,18 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} cannot be removed yet"
           action: "'cairn status' shows what to do"
+      - alert: CairnQuota
+        expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota of {{ $labels.subject }} is at least 90% full"
+          action: "'cairn status' shows what to do"
+      - alert: CairnQuotaUnknown
+        expr: max by (job, subject) (cairn_condition{condition="quota-unknown"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} cannot read the usage for quotas"
+          action: "'cairn status' shows what to do"
       - alert: CairnDataDirectoryFull
         expr: max by (job, subject) (cairn_condition{condition="data-directory-full"}) > 0
         for: 1m
