@@ -178,7 +178,7 @@ func (s *Store) reserveBucket(ctx context.Context, acct *Account, name string) (
 			}
 		}
 		if err == nil && int64(len(owned)) >= limits.Buckets {
-			return s3err.New(s3err.TooManyBuckets, "").WithLimit(limits.Buckets, "for this account")
+			return s3err.Exceeded(s3err.TooManyBuckets, limits.Buckets, "buckets for this account")
 		}
 		return err
 	})

@@ -95,7 +95,7 @@ func untold() map[string]string {
 		"the store is not ready for a directory": upgrade,
 		"the store is not ready for an import":   upgrade, "an import needs the name of the site": "TestRepeatedStartContinuesTheImport in test/integration/imports follows it",
 		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
-		"the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
+		"limits need the new data format": upgrade, "the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
 		"Its only voter is on":                       "the command is that of the state 'majority of the nodes lost'",
 		"a zone cannot be changed while node":        "the command is that of the condition node-away",
 		"the stores have not been compared yet":      "it needs two stores: TestDocsMigrationCommandsWork runs the command in such a state",
@@ -108,7 +108,7 @@ func untold() map[string]string {
 
 // shows matches commands that change nothing. TestCommandsRecommendedByOthersWork and
 // TestSiteCommandsWorkFromRegistrationToRemoval run them.
-var shows = regexp.MustCompile(`^cairn (status|alarms|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
+var shows = regexp.MustCompile(`^cairn (status|alarms|limits|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)
