@@ -74,7 +74,8 @@ func growthOf(cmd *metapb.RangeCommand) (g growth) {
 }
 
 // commit proposes a command within the quotas. All commands with which clients add data go through it.
-func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storage.Key, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storage.Key,
+	cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	w, limited := s.quotaWrite(ctx, acct, b, key, growthOf(cmd))
 	if !limited {
 		return s.cfg.Meta.Do(ctx, b.ID, key, cmd)

@@ -114,7 +114,8 @@ func (e *entry) withUsage(usage map[storage.BucketID]limit.Quota) *status.Limits
 	}
 	for _, name := range []string{"size", "objects", "buckets"} {
 		if l.Limit(name) != 0 && l.Used[name] > l.Limit(name) {
-			l.Notes = append(l.Notes, fmt.Sprintf("The %s exceeds its limit on %s. Nothing is deleted, but requests that add more are rejected.", l.Kind, name))
+			l.Notes = append(l.Notes,
+				fmt.Sprintf("The %s exceeds its limit on %s. Nothing is deleted, but requests that add more are rejected.", l.Kind, name))
 		}
 	}
 	return &l
