@@ -172,6 +172,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} has failed a cryptographic self-test"
           action: "'cairn status' shows what to do"
+      - alert: CairnDirectory
+        expr: max by (job, subject) (cairn_condition{condition="directory"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} cannot check the users of the directory"
+          action: "'cairn status' shows what to do"
       - alert: CairnAudit
         expr: max by (job, subject) (cairn_condition{condition="audit"}) > 0
         for: 10m

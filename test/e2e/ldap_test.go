@@ -194,9 +194,9 @@ func (s *ldapStore) followDirectory() sdktest.Signer {
 	s.lists(200, s.signIn(200, "anna"), ann)
 	s.signIn(403, "ann")
 
-	for _, action := range []string{"CreateUser", "CreateLoginProfile"} { // another person with her new name
+	for _, action := range [][]string{{"CreateUser"}, {"CreateLoginProfile", "Password", "hush-Local-2!"}} { // another person with her new name
 		sdktest.Signer{Key: s.access, Secret: s.secret, Service: "iam"}.PostForm(t, http.DefaultClient, s.url()+"/",
-			"Action", action, "Version", "2010-05-08", "UserName", "anna", "Password", "hush-Local-2!")
+			append([]string{"Version", "2010-05-08", "UserName", "anna", "Action"}, action...)...)
 	}
 	consoleSignIn("ldap:anna", ldaptest.Password, "user/ldap/ann")
 

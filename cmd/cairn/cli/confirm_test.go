@@ -49,6 +49,7 @@ func TestConfirm(t *testing.T) {
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
 		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside free": {"aside free b1:/mnt/disk1/state.corrupt"},
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
+		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
 	}
@@ -97,7 +98,7 @@ func TestConfirm(t *testing.T) {
 				}
 				continue
 			}
-			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ")
+			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}

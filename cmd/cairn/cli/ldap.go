@@ -183,7 +183,7 @@ type ldapRemoveCmd struct {
 }
 
 func (*ldapRemoveCmd) removal() string {
-	return "All directory users lose their access until you connect the directory again. Their sessions and share links end permanently."
+	return "This blocks all directory users until you connect the directory again. Their sessions and share links end permanently."
 }
 
 // Run is called by kong.

@@ -34,9 +34,9 @@ func TestSecondaryBlocksDirectoryUsersWithoutItsPrimary(t *testing.T) {
 		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.east.host.Dial(ctx, addr) }}}
 		root := w.west.root.link.Site
-		for _, action := range []string{"CreateGroup", "AttachGroupPolicy"} {
-			sdktest.Signer{Key: root.AccessKey, Secret: root.SecretKey, Service: "iam"}.PostForm(w.T, client, root.Endpoint+"/", "Action", action,
-				"Version", "2010-05-08", "GroupName", "readers", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess")
+		for _, action := range [][]string{{"CreateGroup"}, {"AttachGroupPolicy", "PolicyArn", "arn:aws:iam::aws:policy/ReadOnlyAccess"}} {
+			sdktest.Signer{Key: root.AccessKey, Secret: root.SecretKey, Service: "iam"}.PostForm(w.T, client, root.Endpoint+"/",
+				append([]string{"Version", "2010-05-08", "GroupName", "readers", "Action"}, action...)...)
 		}
 		w.west.do("mapping add staff --provider ldap --group readers")
 		signIn := func(s *store, name, want string) {
