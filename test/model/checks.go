@@ -28,6 +28,7 @@ const (
 	FalseTolerance Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
 	FalseUpToDate  Check = "false-up-to-date" // "up to date", but the destination lacks a version
 	NeverCaughtUp  Check = "never-caught-up"  // the same after everything has settled
+	WrongRate      Check = "wrong-rate"       // a rate limit admits too many requests, or none
 	FalseEqual     Check = "false-equal"      // "equal", but clients see a difference
 	FalseFailover  Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
 	FalseImport    Check = "false-import"     // an import has finished without problems, but a version is missing

@@ -85,6 +85,7 @@ func clientOperations() []operation {
 		{name: "versioning", feature: bucketChanges, weight: 2, run: setVersioning},
 		{name: "recreate-bucket", feature: bucketChanges, weight: 4, run: recreateBucket, disruptive: true},
 		{name: "bucket-policy", feature: access, weight: 4, run: setBucketPolicy},
+		{name: "exceed-rate-limit", feature: access, weight: 1, commands: "limits set", run: exceedRateLimit},
 		{name: "put-kms", feature: encryption, weight: 8, run: putWithKMS},
 		{name: "put-large", feature: fullDrives, weight: 10, run: putLarge},
 	}
