@@ -3,6 +3,7 @@ package s3api
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 )
@@ -39,8 +40,8 @@ func (q *request) inOnePiece(bytes int64) func(whole bool) error {
 	}
 	h.Hold()
 	return func(whole bool) error {
-		if whole {
-			if err := http.NewResponseController(q.w).Flush(); err != nil {
+		if whole { // the entry of a ZIP download cannot be flushed
+			if err := http.NewResponseController(q.w).Flush(); err != nil && !errors.Is(err, http.ErrNotSupported) {
 				return err
 			}
 		}
