@@ -78,8 +78,7 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 	opens := func(bucket string, want int) {
 		t.Helper()
 		var got int
-		testkit.Must(t, w.run(`import('./' + document.querySelector('script[src$="main.js"]').getAttribute('src').replace('main', 'api'))
-			.then((api) => api.s3('GET', {bucket: '`+bucket+`'})).then(() => 200, (err) => err.status)`, &got))
+		testkit.Must(t, w.run(`fetch('api/s3?bucket=`+bucket+`', {headers: {'X-Cairn-Console': '1'}}).then((r) => r.status)`, &got))
 		if got != want {
 			t.Errorf("bucket %s: got %d, want %d", bucket, got, want)
 		}
