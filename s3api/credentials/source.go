@@ -55,8 +55,8 @@ func (s *Session) SetGroups(groups []policy.MappedGroup) {
 	}
 }
 
-// SameCaller reports whether two sessions belong to the same caller. Users of a provider can share a role and choose the
-// same session name, so their subjects count, too.
+// SameCaller reports whether two sessions belong to the same caller. Users of a provider can share a role and choose
+// the same session name, so their subjects count, too.
 func (s *Session) SameCaller(other *Session) bool {
 	subject := func(s *Session) string {
 		for key, values := range s.Context {

@@ -4,7 +4,6 @@ import (
 	"math"
 	"regexp"
 
-	"cairn/s3api/policy"
 	"cairn/s3api/query"
 )
 
@@ -34,9 +33,8 @@ func (s *service) namesNoRole(c *query.Call, arn string) (bool, error) {
 
 // assumeSelf returns a session of the caller. Like GetSessionToken, it needs no Allow.
 func (s *service) assumeSelf(c *query.Call) (any, error) {
-	ask := &policy.Request{Principal: c.Who.Account, Action: "sts:AssumeRole", Resource: c.Who.ARN, Keys: keysOf(c)}
-	if v := policy.Decide(c.Who, c.Who.Account, nil, ask); v.Decided == policy.Deny {
-		return nil, query.Denied(c.Who, ask.Action, ask.Resource, v.By)
+	if err := checkNotDenied(c, "sts:AssumeRole", c.Who.ARN); err != nil {
+		return nil, err
 	}
 	if c.Form.Get("SerialNumber") != "" || c.Form.Get("TokenCode") != "" {
 		return nil, noDevices()

@@ -193,3 +193,12 @@ func allow(k keys, who *policy.Identity, owner string, trust *policy.Policy, act
 	}
 	return query.Denied(who, action, arn, v.By)
 }
+
+// checkNotDenied is allow for an action that needs no Allow.
+func checkNotDenied(c *query.Call, action, arn string) error {
+	v := policy.Decide(c.Who, c.Who.Account, nil, &policy.Request{Principal: c.Who.Account, Action: action, Resource: arn, Keys: keysOf(c)})
+	if v.Decided == policy.Deny {
+		return query.Denied(c.Who, action, arn, v.By)
+	}
+	return nil
+}

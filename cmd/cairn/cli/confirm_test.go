@@ -99,6 +99,7 @@ func TestConfirm(t *testing.T) {
 				continue
 			}
 			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
+			released = released && !strings.HasPrefix(line, "mapping ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}
