@@ -74,8 +74,7 @@ var (
 			c.text("node", &in.Node)
 			c.text("path", &in.Path)
 			c.byDefault("force", false)
-			c.byDefault("plan", false)
-			c.require(c.boolean("force", &in.Force) && c.boolean("plan", &in.Plan) && in.Path != "",
+			c.require(c.boolean("force", &in.Force) && (c.boolean("plan", &in.Plan) || !c.query.Has("plan")) && in.Path != "",
 				"path must be the directory of a drive, see status, and force and plan true or false")
 		},
 	}

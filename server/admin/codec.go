@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -42,10 +43,14 @@ func (o operation[Req]) encode(in Req) *codec {
 
 func (o operation[Req]) decode(r *http.Request) (Req, error) {
 	c, in := &codec{received: r, query: r.URL.Query()}, allocate[Req]()
+	_, err := url.ParseQuery(r.URL.RawQuery)
 	if o.has(formBody) {
+		err = r.ParseForm()
 		r.FormValue("") // parses both kinds of forms
 		c.query = r.Form
 	}
+	// The parser skips a malformed parameter, which may be the one that asks for a plan.
+	c.require(err == nil || r.Method == http.MethodGet, "cannot parse the parameters: %w", err)
 	if o.request != nil {
 		o.request(c, &in)
 	}
@@ -79,17 +84,28 @@ func (c *codec) param(name, text string) string {
 
 func (c *codec) text(name string, v *string) { *v = c.param(name, *v) }
 
-// flag maps a parameter for which everything but "true" means false. Clients omit false, for older servers.
+// flag maps a parameter that is false if it is missing. Clients omit false, for older servers. These read "1" and
+// "True" as false, so flag rejects them: an upgrade must not make a script force something.
 func (c *codec) flag(name string, v *bool) {
 	text := ""
 	if *v {
 		text = "true"
 	}
-	*v = c.param(name, text) == "true"
+	text = c.param(name, text)
+	on, err := strconv.ParseBool(text)
+	*v = text == "true"
+	c.require(!c.query.Has(name) || err == nil && on == *v && c.unambiguous(name), "%s must be true or false", name)
+}
+
+// unambiguous reports whether all occurrences of a parameter have the same value.
+func (c *codec) unambiguous(name string) bool {
+	return !slices.ContainsFunc(c.query[name], func(text string) bool { return text != c.query.Get(name) })
 }
 
 // boolean reports whether the parameter is present and valid, like integer, unsigned and duration.
-func (c *codec) boolean(name string, v *bool) bool { return parsed(c, name, v, strconv.ParseBool) }
+func (c *codec) boolean(name string, v *bool) bool {
+	return parsed(c, name, v, strconv.ParseBool) && c.unambiguous(name)
+}
 
 func (c *codec) integer(name string, v *int) bool { return parsed(c, name, v, strconv.Atoi) }
 
@@ -139,7 +155,7 @@ func (c *codec) planByMethod(v *bool) {
 // error does no harm.
 func (c *codec) plan(v *bool) {
 	c.planByMethod(v)
-	*v = c.param("plan", "") != "false" && c.query.Has("plan") || *v
+	*v = c.param("plan", "") != "false" && c.query.Has("plan") || !c.unambiguous("plan") || *v
 }
 
 // segment maps a variable part of the path.

@@ -24,6 +24,7 @@ func TestParametersKeepTheirReleasedMeaning(t *testing.T) {
 		echo(GetStatus), echo(GetTraffic), echo(CreateJoinToken), echo(Protect), echo(RemoveNodes), echo(RemoveDrive), echo(ReplaceDrive),
 		echo(Failover), echo(Resync), echo(EncryptBuckets), echo(ChangeKey), echo(AddUser), echo(FindRecords), echo(ExplainAccess),
 		echo(Endpoint[importer.FinishOptions, None](FinishImport)), echo(Endpoint[SilenceRequest, None](SilenceAlarm)),
+		echo(Endpoint[UserSelector, None](RemoveUser)),
 	}, Config{AccessKey: "AK", SecretKey: "SK"})
 	for _, c := range []struct {
 		request, body string
@@ -37,12 +38,17 @@ func TestParametersKeepTheirReleasedMeaning(t *testing.T) {
 		{"POST /v1/cluster/token", "valid=2h", 200, "2h0m0s"},
 		{"POST /v1/protection", "", 400, "level must be"},
 		{"POST /v1/protection?level=auto&plan", "", 200, "Plan:true"},
-		{"POST /v1/protection?level=auto&plan=false&lower=1", "", 200, "Plan:false Lower:false"},
+		{"POST /v1/protection?level=auto&plan=false&lower=0", "", 200, "Plan:false Lower:false"},
 		{"GET /v1/protection?level=auto&plan=false", "", 200, "Plan:true"},
 		{"HEAD /v1/failover?action=move", "", 200, "Plan:true"},
 		{"POST /v1/failover?action=mirror", "", 400, "/v1/mirror has the actions"},
 		{"POST /v1/failover?action=move&force=", "", 400, "force must be true or false"},
-		{"POST /v1/cluster/leave?node=a&plan=yes", "", 400, "leaving true or false"},
+		{"POST /v1/cluster/leave?node=a&plan=False", "", 400, "leaving true or false"},
+		{"POST /v1/cluster/leave?node=a&leaving=true&lost=1", "", 400, "lost must be true or false"},
+		{"POST /v1/cluster/leave?node=a&leaving=true&plan=true", "plan=false", 400, "plan must be true or false"},
+		{"POST /v1/encrypt?bucket=b&off=yes", "", 400, "off must be true or false"},
+		{"DELETE /v1/users/ann?key=", "", 400, "key is empty"},
+		{"DELETE /v1/users/ann", "", 200, "{Name:ann AccessKey:}"},
 		{"POST /v1/cluster/leave?node=a&drive=d&leaving=1", "", 200, "{Node:a Drive: Zone:}"},
 		{"POST /v1/drives/retire?node=a&leaving=true", "", 400, "drive must be"},
 		{"POST /v1/drives/replace?path=d&plan=yes", "", 400, "force and plan true or false"},
@@ -65,6 +71,24 @@ func TestParametersKeepTheirReleasedMeaning(t *testing.T) {
 		r.SetBasicAuth("AK", "SK")
 		if api.ServeHTTP(w, r); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
 			t.Errorf("%s %s: want %d with %q, got %d %s", c.request, c.body, c.status, c.want, w.Code, w.Body)
+		}
+	}
+}
+
+func TestMisspelledPlanNeverExecutes(t *testing.T) {
+	api := New([]Handler{echo(RemoveNodes), echo(RemoveDrive), echo(ReplaceDrive), echo(Recover), echo(Protect)},
+		Config{AccessKey: "AK", SecretKey: "SK"})
+	for _, path := range []string{
+		"cluster/leave?node=a&leaving=true", "drives/retire?drive=d&leaving=true", "drives/replace?path=d", "recover?lost=a",
+		"protection?level=none",
+	} {
+		for _, value := range []string{"=false", "", "=", "=True", "=1", "=yes", "=true%20", "=true;", "=true%", "=false&plan=true"} {
+			r, w := httptest.NewRequest(http.MethodPost, "/v1/"+path+"&plan"+value, nil), httptest.NewRecorder()
+			r.SetBasicAuth("AK", "SK")
+			api.ServeHTTP(w, r)
+			if executes := w.Code != 400 && !strings.Contains(w.Body.String(), "Plan:true"); executes != (value == "=false") {
+				t.Errorf("%s: want only plan=false to execute, got %d %s", r.URL, w.Code, w.Body)
+			}
 		}
 	}
 }

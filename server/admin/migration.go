@@ -42,7 +42,7 @@ var (
 			c.flag("merge-late", &o.MergeLate) // older servers reject the parameter
 			c.boolean("accept-problems", &o.AcceptProblems)
 			for name, values := range c.query {
-				c.requireOf(name, slices.Contains(c.names, name) && (values[0] == "true" || values[0] == "false"),
+				c.requireOf(name, slices.Contains(c.names, name) && c.unambiguous(name) && (values[0] == "true" || values[0] == "false"),
 					"the parameters are remove-deleted, merge-late and accept-problems, each true or false")
 			}
 		},

@@ -66,6 +66,7 @@ type UserSelector struct{ Name, AccessKey string }
 func userParams(c *codec, in *UserSelector) {
 	c.segment("name", &in.Name)
 	c.text("key", &in.AccessKey)
+	c.require(in.AccessKey != "" || !c.query.Has("key"), "key is empty: specify an access key, or omit key to select the whole user")
 }
 
 // UserSpec describes the user to create.
