@@ -32,7 +32,7 @@ type backupCmd struct {
 
 // elsewhereFlags specify where a backup is.
 type elsewhereFlags struct {
-	Endpoint string `name:"endpoint" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"S3 endpoint of the store with the bucket of s3://BUCKET/PREFIX. Set its credentials with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and its region with AWS_REGION."`
+	Endpoint string `name:"endpoint" env:"AWS_ENDPOINT_URL" placeholder:"URL" help:"S3 endpoint of the store with the bucket of s3://BUCKET/PREFIX. Set its credentials with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, only for temporary ones, AWS_SESSION_TOKEN. Set its region with AWS_REGION."`
 }
 
 func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Location, error) {
@@ -45,6 +45,9 @@ func (f *elsewhereFlags) place(name string, now func() time.Time) (backup.Locati
 	u, err := url.Parse(strings.TrimRight(f.Endpoint, "/"))
 	if bucket == "" || err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("%s: want s3://BUCKET/PREFIX and --endpoint URL, as in https://s3.example.com", name)
+	}
+	if u.User != nil || strings.ContainsAny(f.Endpoint, "?#") {
+		return nil, errors.New("--endpoint must not contain credentials, a query or a fragment: use a URL like https://s3.example.com")
 	}
 	keys := sigv4.Keys{
 		AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"), Token: os.Getenv("AWS_SESSION_TOKEN"),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,5 +59,16 @@ func TestBackupToS3SignsLikeTheAWSSDK(t *testing.T) {
 				t.Error(err)
 			}
 		})
+	}
+}
+
+func TestBackupEndpointRejectsCredentialsAndQueries(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	for _, rest := range []string{"ann:hidden@s3.example.com", "s3.example.com?hidden", "s3.example.com/#hidden"} {
+		_, err := (&elsewhereFlags{Endpoint: "https://" + rest}).place("s3://backups", time.Now)
+		if err == nil || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: want an error that does not repeat the URL, got %v", rest, err)
+		}
 	}
 }

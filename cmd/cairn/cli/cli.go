@@ -132,6 +132,9 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 }
 
 func carryOut(ctx context.Context, parsed *kong.Context, d Deps) error {
+	if err := rejectEmpty(parsed); err != nil {
+		return usage(err)
+	}
 	if err := confirm(ctx, parsed, d); err != nil {
 		return err
 	}

@@ -36,11 +36,11 @@ type userAddCmd struct {
 	Flags      adminFlags `embed:""`
 	Name       string     `arg:"" name:"name" help:"The user's name: letters, digits and +=,.@_- ."`
 	Bucket     string     `name:"bucket" required:"" placeholder:"BUCKET" help:"The bucket that the user is allowed to use."`
-	Prefix     string     `name:"prefix" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
+	Prefix     string     `name:"prefix" allowempty:"" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
 	ReadOnly   bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
 	ReadWrite  bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
-	AccessKey  string     `name:"access-key" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
-	SecretFile string     `name:"secret-key-file" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
+	AccessKey  string     `name:"access-key" allowempty:"" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
+	SecretFile string     `name:"secret-key-file" allowempty:"" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
 }
 
