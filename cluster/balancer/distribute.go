@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 const (
@@ -67,6 +68,7 @@ func (b *Balancer) distribute(ctx context.Context, t *cluster.Topology) (done in
 		if failures[i] == nil {
 			done++
 		} else if ctx.Err() == nil {
+			worker.Fail(ctx, failures[i])
 			b.cfg.Logger.Info("failed to adapt range to its load, will retry", "group", s.Group, "err", failures[i])
 		}
 	}

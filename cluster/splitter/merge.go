@@ -12,6 +12,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // The leader of the left range conducts a merge (design rule 38):
@@ -78,6 +79,7 @@ func (s *Splitter) Merge(ctx context.Context, g cluster.GroupID) error {
 		err = errors.Join(s.putRange(ctx, own), s.tick(ctx, g))
 	}
 	if err != nil { // the next step publishes them
+		worker.Fail(ctx, err)
 		s.cfg.Logger.Warn("failed to publish the bounds of a merged range, will retry", "group", g, "err", err)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // finishMerges finishes or undoes the merges that were interrupted in ranges whose leaders are in this process, and
@@ -37,6 +38,7 @@ func (s *Splitter) finishMerges(ctx context.Context) {
 	}
 	failed = append(failed, s.cfg.Host.DropMerged(s.cfg.Topology()))
 	if err := errors.Join(failed...); err != nil && ctx.Err() == nil {
+		worker.Fail(ctx, err)
 		s.cfg.Logger.Warn("failed to finish a merge of ranges, will retry", "err", err)
 	}
 }

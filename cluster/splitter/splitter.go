@@ -36,6 +36,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Host is the metadata plane of this process: *multiraft.Host.
@@ -399,6 +400,7 @@ func (s *Splitter) Split(ctx context.Context, g cluster.GroupID, at cluster.Pos)
 		err = s.publish(ctx, g)
 	}
 	if err != nil { // the next step publishes them
+		worker.Fail(ctx, err)
 		s.cfg.Logger.Warn("failed to publish the bounds of a split range, will retry", "group", g, "child", child, "err", err)
 	}
 	return child, nil

@@ -13,7 +13,10 @@ import (
 func (c *Core) Workers(ctx context.Context) (all []status.Worker) {
 	for id, report := range c.looks(ctx, c.Controller.Topology()) {
 		if all = append(all, report.Workers...); len(report.Workers) == 0 {
-			why := cmp.Or(report.Lost, "the node is starting, or its version does not report workers")
+			why := "the node is starting, or its version does not report workers"
+			if report.Lost != "" { // it lists every address that was tried, including those of other nodes
+				why = "the node is unreachable"
+			}
 			all = append(all, status.Worker{Node: string(id), State: "unknown", LastError: why})
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"cairn/storage/placement"
 	"cairn/storage/retry"
 	"cairn/storage/rewrite"
+	"cairn/storage/worker"
 )
 
 // move is a version that must be moved to another class or tier.
@@ -101,7 +102,7 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 	}
 	for i, m := range batch {
 		if m.back {
-			w.wentBack(m, results[i].outcome, results[i].err)
+			w.wentBack(ctx, m, results[i].outcome, results[i].err)
 			continue
 		}
 		b := w.buckets[m.scan.bucket]
@@ -119,16 +120,17 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 			w.moving.failed = true // checked again later
 			w.interrupt(m)
 		default:
-			w.failed(b, m, r.err)
+			w.failed(ctx, b, m, r.err)
 		}
 	}
 	return done, nil
 }
 
 // failed records that a move failed. The move remains due.
-func (w *Worker) failed(b *bucket, m *move, err error) {
+func (w *Worker) failed(ctx context.Context, b *bucket, m *move, err error) {
 	w.moving.failed = true
 	w.status.waits(b, m.action, err)
+	worker.Fail(ctx, err)
 	w.cfg.Logger.Warn("failed to move object to another storage class, will retry", "bucket", b.Name, "key", string(m.key), "seq", m.seq, "class", m.action.Class, "err", err)
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.DriveFull, errs.DriveFailed, errs.Busy, errs.Timeout, errs.StaleEpoch:

@@ -1,10 +1,12 @@
 package lifecycle
 
 import (
+	"context"
 	"time"
 
 	rules "cairn/s3api/lifecycle"
 	"cairn/storage"
+	"cairn/storage/worker"
 )
 
 // A multipart object is moved to another class part by part, and its class changes last. If the rules change in the
@@ -34,13 +36,14 @@ func (w *Worker) resume() {
 }
 
 // wentBack handles the result of one step of moving parts back.
-func (w *Worker) wentBack(m *move, o outcome, err error) {
+func (w *Worker) wentBack(ctx context.Context, m *move, o outcome, err error) {
 	switch o {
 	case moved: // all parts have been moved back, or the version no longer exists
 	case partly:
 		w.queue = append([]*move{m}, w.queue...)
 	default:
 		if err != nil {
+			worker.Fail(ctx, err)
 			w.cfg.Logger.Warn("failed to move parts back after interrupted transition, will retry", "bucket", m.bucket.Name, "key", string(m.key), "err", err)
 		}
 		w.putBack(m)

@@ -322,7 +322,7 @@ func (k *DamageRegistry) Step(ctx context.Context) (done int64, more bool, err e
 		err = errs.New(errs.Corrupt, "", "", now.Why)
 	}
 	e.tried.failed(time.Now(), damageBackoffMin, damageBackoffMax, err)
-	k.warner.warn("damage not repaired yet", "what", chunkName(e.Owner, e.Chunk), "lost", e.Lost, "err", err)
+	k.warner.warn(ctx, "damage not repaired yet", err, "what", chunkName(e.Owner, e.Chunk), "lost", e.Lost)
 	return 0, true, nil
 }
 

@@ -60,7 +60,7 @@ func (r *Resync) doPage(ctx context.Context, run *resyncRun, until time.Time) (d
 				run.left, run.lastErr = run.left+1, x.err
 				r.bad.failed(k, x.what, x.err)
 			}
-			r.warn("failed to resync chunk, will retry", "what", x.what, "pg", run.pg.ID, "err", x.err)
+			r.warn(ctx, "failed to resync chunk, will retry", x.err, "what", x.what, "pg", run.pg.ID)
 			continue
 		}
 		r.bad.clear(k)
@@ -199,8 +199,8 @@ func probe(ctx context.Context, s storage.ShardStore, id storage.ShardID) error 
 	return storage.Behind(s).ReadAt(ctx, id, 0, nil)
 }
 
-func (r *Resync) warn(msg string, args ...any) {
+func (r *Resync) warn(ctx context.Context, msg string, err error, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.warner.warn(msg, args...)
+	r.mu.warner.warn(ctx, msg, err, args...)
 }

@@ -160,7 +160,7 @@ func (h *Healer) Step(ctx context.Context) (done int64, more bool, err error) {
 	}
 	b.tried.failed(now, healBackoffMin, healBackoffMax, err)
 	h.cfg.Damage.Found(Damage{Owner: b.Owner, Chunk: k.chunk, Shards: 1 << b.Index, Repair: true, Why: b.Err.Error()})
-	h.warner.warn("failed to repair shard, will retry", "what", b.tried.What, "drive", b.Drive.Short(), "tries", b.tried.Tries, "err", err)
+	h.warner.warn(ctx, "failed to repair shard, will retry", err, "what", b.tried.What, "drive", b.Drive.Short(), "tries", b.tried.Tries)
 	if b.tried.Tries >= h.cfg.TriesMax {
 		h.finish(k, true)
 	} else {

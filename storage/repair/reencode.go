@@ -333,7 +333,7 @@ func (l *Reencoder) batch(ctx context.Context, run *reencodePass, batch []chunk)
 		if r.err != nil {
 			run.count.Chunks, run.count.Bytes = run.count.Chunks+1, run.count.Bytes+size
 			run.inRow, run.err = run.inRow+1, r.err
-			l.warner.warn("failed to rewrite chunk, will retry", "chunk", batch[i].id, "pg", run.pg.ID, "err", r.err)
+			l.warner.warn(ctx, "failed to rewrite chunk, will retry", r.err, "chunk", batch[i].id, "pg", run.pg.ID)
 			continue
 		}
 		if run.inRow = 0; r.reencoded {

@@ -393,7 +393,7 @@ func (r *Relink) failed(ctx context.Context, err error, args ...any) error {
 	}
 	if k := errs.KindOf(err); err != nil && k != errs.Gone && k != errs.NotFound && k != errs.Corrupt {
 		r.round.failed = err
-		r.warner.warn("failed to link data of restored object, will retry", append(args, "err", err)...)
+		r.warner.warn(ctx, "failed to link data of restored object, will retry", err, args...)
 	}
 	return nil
 }

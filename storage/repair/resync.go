@@ -210,7 +210,7 @@ func (r *Resync) Step(ctx context.Context) (done int64, more bool, err error) {
 	if !r.busyLocked() && r.pickLocked(r.cfg.Slots.Topology()) == nil {
 		return done, false, err
 	}
-	r.mu.warner.warn("placement group resync not finished, will retry", "err", err)
+	r.mu.warner.warn(ctx, "placement group resync not finished, will retry", err)
 	return done, true, nil
 }
 
@@ -243,7 +243,7 @@ func (r *Resync) work(ctx context.Context, at int, until time.Time) (done int64,
 			if ctx.Err() != nil {
 				return done, false, ctx.Err()
 			}
-			if err = r.abandon(run, err); err != nil {
+			if err = r.abandon(ctx, run, err); err != nil {
 				return done, more, err
 			}
 		}
@@ -387,7 +387,7 @@ func (run *resyncRun) targets(id storage.DriveID) bool {
 }
 
 // abandon interrupts a pass for a while. It returns an error if there is no other group to continue with.
-func (r *Resync) abandon(run *resyncRun, err error) error {
+func (r *Resync) abandon(ctx context.Context, run *resyncRun, err error) error {
 	t, name := r.cfg.Slots.Topology(), fmt.Sprintf("placement group %d", run.pg.ID)
 	r.off.prune(func(k groupKey) bool { return t.PGs[k.pg].Epoch == k.epoch })
 	r.off.failed(keyOf(&run.pg), name, err)
@@ -396,7 +396,7 @@ func (r *Resync) abandon(run *resyncRun, err error) error {
 	if r.pickLocked(t) == nil {
 		return errs.Wrap(errs.KindOf(err), "resync", name, err)
 	}
-	r.mu.warner.warn("placement group repair not finished, will retry", "pg", run.pg.ID, "err", err)
+	r.mu.warner.warn(ctx, "placement group repair not finished, will retry", err, "pg", run.pg.ID)
 	return nil
 }
 

@@ -227,7 +227,7 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 			finished = append(finished, batch[i].ID)
 			continue
 		}
-		w.failed(&batch[i], r)
+		w.failed(ctx, &batch[i], r)
 	}
 	if len(finished) > 0 {
 		if err := w.cfg.Meta.DropRepair(ctx, finished); err != nil {
@@ -244,7 +244,7 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 }
 
 // failed records a row that could not be repaired.
-func (w *Rows) failed(row *Row, r result) {
+func (w *Rows) failed(ctx context.Context, row *Row, r result) {
 	tries := 1
 	if w.stuck.hasRoom(row.ID) {
 		tries = w.stuck.failed(row.ID, row.String(), r.err)
@@ -252,7 +252,7 @@ func (w *Rows) failed(row *Row, r result) {
 	} else {
 		w.round.spilled = true
 	}
-	w.warner.warn("failed to repair object, will retry", "object", row.String(), "tries", tries, "err", r.err)
+	w.warner.warn(ctx, "failed to repair object, will retry", r.err, "object", row.String(), "tries", tries)
 }
 
 // endWindow schedules the next scan when the queue is empty. It returns true if the next scan should begin immediately.

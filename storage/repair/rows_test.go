@@ -8,12 +8,14 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
@@ -425,6 +427,26 @@ func TestHealerManyFail(t *testing.T) {
 		}
 		if n := strings.Count(logged.String(), "\n"); n == 0 || n > 60 {
 			t.Fatalf("%d warnings", n)
+		}
+	})
+}
+
+func TestRunnerShowsAFailedRepairUntilItSucceeds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, runner := newWorld(3, 1), worker.New(worker.Config{})
+		defer runner.Stop()
+		w.put("a", w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3), 100, 0b10)
+		w.SetState(2, cluster.DriveDown)
+		if _, err := runner.Add(rowsWorker(w), worker.Options{Interval: 5 * time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []worker.State{worker.Backoff, worker.Waiting} {
+			time.Sleep(time.Minute)
+			synctest.Wait()
+			if got := runner.Activities()[0]; got.State != want || !strings.Contains(got.LastError, "down") {
+				t.Fatalf("got %+v, want %s with the error of the repair", got, want)
+			}
+			w.SetState(2, cluster.DriveActive)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"context"
 	"log/slog"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/worker"
 )
 
 // Problem is an item that could not be repaired yet.
@@ -142,7 +144,10 @@ type warner struct {
 	silent int // warnings suppressed since the latest one
 }
 
-func (w *warner) warn(msg string, args ...any) {
+// warn logs the failure of an item, and reports it to the runner.
+func (w *warner) warn(ctx context.Context, msg string, err error, args ...any) {
+	worker.Fail(ctx, err)
+	args = append(args, "err", err)
 	now := time.Now()
 	if now.Before(w.next) {
 		w.silent++

@@ -157,7 +157,7 @@ func (s *Sweep) Step(ctx context.Context) (done int64, more bool, err error) {
 			return done, false, ctx.Err()
 		}
 		if err != nil || last {
-			s.end(run, err)
+			s.end(ctx, run, err)
 		}
 	}
 	return done, true, nil
@@ -252,7 +252,7 @@ func (s *Sweep) begin(ctx context.Context, table *cluster.Topology, due *[]held)
 		if epoch != epochGone {
 			// From now on, the drive rejects appends that use an older table.
 			if err := run.store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{h.pg: epoch}); err != nil {
-				s.end(run, err)
+				s.end(ctx, run, err)
 				continue
 			}
 		}
@@ -262,14 +262,15 @@ func (s *Sweep) begin(ctx context.Context, table *cluster.Topology, due *[]held)
 }
 
 // end schedules the next check of the group on the drive, if any shards are left there.
-func (s *Sweep) end(run *sweepRun, err error) {
+func (s *Sweep) end(ctx context.Context, run *sweepRun, err error) {
 	s.run = nil
 	if errs.Is(err, errs.StaleEpoch) {
 		delete(s.seen, run.held) // the group returned to the drive
 		return
 	}
 	if err = cmp.Or(err, run.why); err != nil {
-		s.warner.warn("shards not released yet on drive that left the placement group", "drive", run.drive.Short(), "pg", run.pg, "shards", run.kept, "err", err)
+		s.warner.warn(ctx, "shards not released yet on drive that left the placement group", err,
+			"drive", run.drive.Short(), "pg", run.pg, "shards", run.kept)
 	}
 	s.seen[run.held] = sighting{run.epoch, s.seen[run.held].since, time.Now()}
 }

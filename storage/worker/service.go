@@ -24,7 +24,7 @@ func (a *Activity) setError(err error) {
 	a.LastError, a.LastErrorAt = strings.ToValidUTF8(text[:min(len(text), errorBytesMax)], "?"), time.Now()
 }
 
-type serviceKey struct{}
+type activityKey struct{}
 
 type service struct {
 	ctx      context.Context
@@ -43,14 +43,14 @@ func (r *Runner) Service(ctx context.Context, name string) context.Context {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.services = append(r.mu.services, s)
-	return context.WithValue(ctx, serviceKey{}, s)
+	return context.WithValue(ctx, activityKey{}, s)
 }
 
 // Report ends a round of the service that ctx belongs to, if any. The round has failed if err is not nil, or if Fail
 // recorded an error during it.
 func Report(ctx context.Context, err error) {
 	Fail(ctx, err)
-	if s, ok := ctx.Value(serviceKey{}).(*service); ok {
+	if s, ok := ctx.Value(activityKey{}).(*service); ok {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if !s.failed {
@@ -60,9 +60,19 @@ func Report(ctx context.Context, err error) {
 	}
 }
 
-// Fail records an error after which the round continues. It ignores nil, and errors of work that was canceled.
+// Fail records an error after which a service's round or a worker's step continues. It ignores nil, and errors of work
+// that was canceled.
 func Fail(ctx context.Context, err error) {
-	if s, ok := ctx.Value(serviceKey{}).(*service); ok && err != nil && ctx.Err() != context.Canceled {
+	if err == nil || ctx.Err() == context.Canceled {
+		return
+	}
+	switch s := ctx.Value(activityKey{}).(type) {
+	case *Handle:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.activity.setError(err)
+		s.retrying.Store(true)
+	case *service:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.activity.setError(err)
@@ -76,8 +86,12 @@ func (r *Runner) Activities() (all []Activity) {
 	defer r.mu.Unlock()
 	for _, h := range r.mu.handles {
 		h.mu.Lock()
-		all = append(all, h.mu.activity)
+		a := h.mu.activity
 		h.mu.Unlock()
+		if a.State == Waiting && h.retrying.Load() {
+			a.State = Backoff
+		}
+		all = append(all, a)
 	}
 	for _, s := range r.mu.services {
 		s.mu.Lock()

@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/storage/errs"
@@ -33,7 +34,7 @@ type Worker interface {
 	// is more work to do now. Otherwise, the next step runs after a wake or the interval.
 	//
 	// If err is not nil, the whole step failed, and the runner retries it after a backoff. The failure of one item among
-	// many is not an error of the step: the worker skips the item, remembers it and continues.
+	// many is not an error of the step: the worker skips the item, remembers it, calls Fail and continues.
 	Step(ctx context.Context) (done int64, more bool, err error)
 }
 
@@ -197,12 +198,13 @@ func (r *Runner) Stop() {
 
 // Handle controls one worker. It is safe for concurrent use.
 type Handle struct {
-	runner  *Runner
-	worker  Worker
-	opts    Options
-	wake    chan struct{} // there may be work
-	changed chan struct{} // paused or resumed
-	mu      struct {
+	runner   *Runner
+	worker   Worker
+	opts     Options
+	wake     chan struct{} // there may be work
+	changed  chan struct{} // paused or resumed
+	retrying atomic.Bool   // an item has failed, and no step has begun without work left since
+	mu       struct {
 		sync.Mutex
 		activity Activity
 		paused   bool
@@ -269,12 +271,15 @@ func (h *Handle) Status() Status {
 // run is the worker's goroutine.
 func (h *Handle) run() {
 	defer h.setState(Stopped)
-	ctx := h.runner.ctx
+	ctx := context.WithValue(h.runner.ctx, activityKey{}, h)
 	for ctx.Err() == nil {
 		if !h.waitAllowed(ctx) {
 			return
 		}
 		h.setState(Running)
+		if h.retrying.Load() && h.Status().Left == 0 {
+			h.retrying.Store(false)
+		}
 		start := time.Now()
 		done, more, err := h.worker.Step(ctx)
 		if ctx.Err() != nil {

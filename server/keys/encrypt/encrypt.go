@@ -29,6 +29,7 @@ import (
 	"cairn/storage/pins"
 	"cairn/storage/placement"
 	"cairn/storage/rewrite"
+	"cairn/storage/worker"
 )
 
 // Bucket is a bucket whose existing objects are to be encrypted.
@@ -285,6 +286,7 @@ func (w *Worker) encryptAll(ctx context.Context, at *walk, found []version) (don
 			switch {
 			case err != nil:
 				s.Failed, s.Why = s.Failed+1, err.Error()
+				worker.Fail(ctx, err)
 				w.cfg.Logger.Warn("failed to encrypt existing object, will retry", "bucket", at.bucket.Name, "key", string(v.key), "seq", v.seq, "err", err)
 			case ok:
 				done++

@@ -82,8 +82,8 @@ type Alarms struct {
 	wrote  map[string]time.Time // when the text of an alarm was last saved
 	times  *times               // the current leader's values; nil: use the document's
 	events status.Events
-	looked time.Time            // when the queues of events were last read
-	retry  map[string]time.Time // when failed targets are tried again
+	looked time.Time          // when the queues of events were last read
+	retry  map[string]failure // by target
 
 	mu   sync.Mutex
 	here *state // a document that could not be saved; nil: none
@@ -95,7 +95,7 @@ type Alarms struct {
 
 // New returns Alarms. Nothing is monitored before Run.
 func New(cfg Config) *Alarms {
-	return &Alarms{cfg: cfg, wrote: map[string]time.Time{}, retry: map[string]time.Time{}}
+	return &Alarms{cfg: cfg, wrote: map[string]time.Time{}, retry: map[string]failure{}}
 }
 
 // state is the contents of the document.

@@ -3,6 +3,7 @@ package alarms
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"cairn/server/monitoring/conditions"
 	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // look performs one round. It finds the current problems, updates the alarms, and sends notifications.
@@ -191,9 +193,15 @@ const tellWait = 10 * time.Second
 
 // result is the result of notifying a target.
 type result struct {
-	taken  []due
-	at     time.Time
-	failed bool
+	taken []due
+	at    time.Time
+	err   error
+}
+
+// failure is why a target could not be notified, and when it is tried again.
+type failure struct {
+	err  error
+	next time.Time
 }
 
 // tell sends targets the messages that they have not received yet, and reports whether any target accepted one. A
@@ -204,7 +212,7 @@ func (a *Alarms) tell(ctx context.Context, s *state, store string, now time.Time
 	}
 	for _, target := range s.Targets {
 		list := s.dueFor(target, now)
-		if len(list) == 0 || now.Before(a.retry[target]) || a.telling[target] != nil {
+		if len(list) == 0 || now.Before(a.retry[target].next) || a.telling[target] != nil {
 			continue
 		}
 		answer := make(chan result, 1)
@@ -218,11 +226,16 @@ func (a *Alarms) tell(ctx context.Context, s *state, store string, now time.Time
 		case r := <-answer:
 			delete(a.telling, target)
 			delete(a.retry, target)
-			if r.failed {
-				a.retry[target] = now.Add(retryAfter)
+			if r.err != nil {
+				a.retry[target] = failure{r.err, now.Add(retryAfter)}
 			}
 			told = s.took(target, r) || told
 		case <-wait.Done():
+		}
+	}
+	for _, target := range s.Targets {
+		if f, failed := a.retry[target]; failed && len(s.dueFor(target, now)) > 0 {
+			worker.Fail(ctx, f.err)
 		}
 	}
 	return told
@@ -243,7 +256,7 @@ func (a *Alarms) send(ctx context.Context, target string, list []due, store stri
 		}
 		if err != nil {
 			a.cfg.Logger.Warn("alarm notification failed, will retry", "target", target, "alarm", d.alarm.ID, "err", err)
-			r.failed = true
+			r.err = fmt.Errorf("cannot notify %s: %w", target, err)
 			return r
 		}
 		r.taken = append(r.taken, d)

@@ -2,11 +2,13 @@ package alarms
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"cairn/server/status"
+	"cairn/storage/worker"
 	"cairn/test/testkit/bubble"
 )
 
@@ -51,4 +53,25 @@ func TestSlowTarget(t *testing.T) {
 		}
 		a.tellers.Wait()
 	})
+}
+
+func TestServiceIsFailingUntilTheTargetIsNotified(t *testing.T) {
+	w, runner := newWorld(t), worker.New(worker.Config{})
+	defer runner.Stop()
+	a, ctx := w.node(), runner.Service(t.Context(), "alarms")
+	if err := a.Configure(ctx, status.Alarms{Targets: []string{"fast"}, CapacityDays: 14}); err != nil {
+		t.Fatal(err)
+	}
+	w.status.Nodes = []status.Node{{Name: "b1", State: "down", Version: "1"}}
+	a.cfg.Notify = func(context.Context, string, []byte) error { return errors.New("refused") }
+	for _, want := range []worker.State{worker.Failing, worker.Active} {
+		for round := range 60 {
+			worker.Report(ctx, a.look(ctx))
+			w.now = w.now.Add(lookEvery)
+			if got := runner.Activities()[0]; round > 40 && (got.State != want || got.LastError != "cannot notify fast: refused") {
+				t.Fatalf("round %d: got %+v, want %s with the target's error", round, got, want)
+			}
+		}
+		a.cfg.Notify = w.tell
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/sitepb"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 // Keys is the part of *kms.Service with which two stores share their KMS keys.
@@ -63,6 +64,7 @@ func (s *Service) sendKeys(ctx context.Context, role *roleRow) bool {
 		}
 	}
 	if err != nil && ctx.Err() == nil {
+		worker.Fail(ctx, err)
 		s.cfg.Logger.Debug("cannot send KMS keys to the other site, will retry", "site", role.Site, "err", err)
 	}
 	return err == nil

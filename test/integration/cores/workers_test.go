@@ -2,6 +2,7 @@ package cores
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -54,9 +55,10 @@ func TestEveryNodeShowsTheErrorOfAFailingService(t *testing.T) {
 		wait.Until(t, patience, "no service of a healthy cluster is failing", func() bool {
 			return !slices.ContainsFunc(first.Workers(ctx), func(w status.Worker) bool { return w.State == "failing" })
 		})
+		wantDocumented(t, first.Workers(ctx))
 		c.Nodes[2].Kill()
 		all := first.Workers(ctx)
-		if last := all[len(all)-1]; last.State != "unknown" || last.LastError == "" {
+		if last := all[len(all)-1]; last.State != "unknown" || last.LastError != "the node is unreachable" {
 			t.Errorf("the row of a dead node is %+v, want the state unknown and a reason", last)
 		}
 		if err := c.Nodes[2].Start(ctx); err != nil {
@@ -65,4 +67,17 @@ func TestEveryNodeShowsTheErrorOfAFailingService(t *testing.T) {
 		awaitReady(t, c.Nodes...)
 		end(t, c)
 	})
+}
+
+func wantDocumented(t *testing.T, workers []status.Worker) {
+	t.Helper()
+	manual, err := os.ReadFile("../../../docs/monitoring.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range workers {
+		if w.Node == workers[0].Node && !strings.Contains(string(manual), "`"+w.Name+"`") {
+			t.Errorf("add %q to the table of background services in docs/monitoring.md", w.Name)
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -150,6 +151,33 @@ func TestMergePlanOfSeveralPagesFindsEveryKey(t *testing.T) {
 		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket)
 		if w.east.must(err); plan.Changed != 2 || plan.Lost != 0 || plan.Keys[0].Key != "k0999" || plan.Keys[1].Key != "k2099" {
 			t.Errorf("got %+v, want k0999 and k2099 changed and nothing lost", plan)
+		}
+	})
+}
+
+func TestWorkersShowAFailedMonthlyComparisonUntilItsRetry(t *testing.T) {
+	tier.Integration(t)
+	small(t, func(t *testing.T, w *world) {
+		w.east.replicate(everything(w.west))
+		w.east.put("k", nil)
+		w.east.drain()
+		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
+			compares := strings.Contains(r.URL.RawQuery, "replica="+sitepb.CallCompare)
+			if compares {
+				rw.WriteHeader(http.StatusForbidden)
+			}
+			return compares
+		})
+		for _, p := range []*place{w.east, w.west} {
+			p.ahead.Store(int64(31 * 24 * time.Hour))
+		}
+		for round := range 2 { // the second one compares nothing
+			time.Sleep(11 * time.Minute)
+			all := w.east.core().Workers(t.Context())
+			got := all[slices.IndexFunc(all, func(w status.Worker) bool { return w.Name == "monthly comparison" })]
+			if got.State != "failing" || got.LastError == "" {
+				t.Fatalf("round %d: got %+v, want the state failing and an error", round, got)
+			}
 		}
 	})
 }
