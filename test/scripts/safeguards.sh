@@ -15,9 +15,9 @@ without 'S1 a restore keeps newer keys' test/integration/backup TestKeysSinceThe
 without 'S2 lifecycle counts versions when it deletes' test/integration/background TestVersionsThatARuleKeeps cluster/rangestate/expire.go \
   'kept.keeps(e.Key, e.Judged, row); keeps ||' 'kept.keeps(e.Key, e.Judged, row); keeps && false ||'
 without 'S2 a replica stays until its removal is committed' $m TestRemovalThatIsNotCommitted $m/members.go \
-  'leave = func() raft.Future { return lead.raft.Barrier(0) }' 'return h.DestroyReplica(Removal{id, rid})'
+  'leave = func() raft.Future { return lead.raft.Barrier(0) }' 'return h.DestroyReplica(Removal{id, rid, 1})'
 without 'S2 the last copy of a range stays' $c TestLastCopyIsNoStray $m/members.go \
-  'before, err := leaderWithout(' 'if true { return Removal{id, rid}, nil }; before, err := leaderWithout('
+  'before, err := leaderWithout(' 'if true { return Removal{id, rid, 1}, nil }; before, err := leaderWithout('
 
 without 'S3 lifecycle and locks follow the trusted time' test/integration/background TestServerIsNoWitnessOfItsClock $m/sure.go \
   'cluster.TimeOf(v.sure + time.Since(h.clocks.start).Milliseconds())' 'cluster.TimeOf(h.cfg.Now().UnixMilli())'
