@@ -104,6 +104,8 @@ func clockDecisions() map[string]string {
 		"s3api/credentials.checkSource": "rejects sessions of an expired service account by the later of the clock and the store's time, and removes nothing",
 		"s3api/credentials.holds":       expires,
 		"s3api/iam.Credential":          expires,
+		"s3api/iam.ldapFailures":        "a wrong clock only shortens or lengthens the pause after wrong passwords",
+		"s3api/directory.blockedReason": "a clock that is ahead disables an expiring user early, until it is corrected; no user or key is removed",
 		"s3api/iam.isFresh":             dated,
 		"s3api/kms.latest":              "the later time makes a deletion come later",
 		"server/console.keepTicket":     expires,
@@ -147,7 +149,6 @@ func clockDecisions() map[string]string {
 		"storage/repair.ready":                 inMemory,
 		"storage/repair.take":                  inMemory,
 		"storage/vfsx.LogResourceShortage":     inMemory,
-		"storage/worker.wait":                  inMemory,
 		"server/recovery/verify.unreferenced":  shown,
 
 		// Events, records, alarms and figures.

@@ -191,7 +191,7 @@ func TestAdvisedCommands(t *testing.T) {
 	for _, c := range all.Model.Children {
 		known[c.Name] = true
 	}
-	values := strings.NewReplacer("--%s", "--json", "%s", "b1", "%d", "7")
+	values := strings.NewReplacer("--%s %s --%s LIMIT", "--bucket b1 --size 1TB", "--%s", "--json", "%s", "b1", "%d", "7")
 	found := 0
 	texts(t, func(where, text string) {
 		if slices.ContainsFunc(mentions(), func(m string) bool { return text == m || len(m) > 20 && strings.Contains(text, m) }) {

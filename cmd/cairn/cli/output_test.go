@@ -53,6 +53,11 @@ func (a *all) handlers() []admin.Handler {
 		respond(admin.GetKey), respond(admin.CreateKey), respond(admin.GetAudit), respond(admin.Relink),
 		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms),
 		respond(admin.Failover), respond(admin.Mirror), respond(admin.ListWorkers),
+		respond(admin.ListGroupMappings), respond(admin.AddGroupMapping), succeed(admin.RemoveGroupMapping),
+		respond(admin.SetLimits, &status.Limits{}),
+		admin.ListLimits.Handle(func(_ context.Context, _ status.LimitSubject, send func(*status.Limits) error) error {
+			return send(&status.Limits{})
+		}),
 		respond(admin.SplitRange, admin.SplitResponse{Group: 3}),
 		respond(admin.GetLifecycle, []status.Lifecycle{{Node: "n1"}}),
 		respond(admin.Resync, admin.ResyncResponse{Destinations: []string{"x/b"}}),
