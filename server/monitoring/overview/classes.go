@@ -101,19 +101,26 @@ func layoutSurvives(t *cluster.Topology, pg *cluster.PG) placement.Survival {
 }
 
 // metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,
-// that does not change during an outage.
+// that does not change during an outage. A voter whose drive was replaced never returns, so it counts as lost.
 func metadataSurvives(t *cluster.Topology) placement.Survival {
 	var weakest *placement.Survival
 	for _, g := range t.Groups {
 		var voters []cluster.Drive
+		var existing [][]placement.Location
 		for _, r := range g.Replicas {
 			if r.Voter {
 				d := t.Drives[r.Drive]
+				if d.State != cluster.DriveRemoved {
+					existing = append(existing, []placement.Location{locationOf(&d)})
+				}
 				d.State = cluster.DriveActive
 				voters = append(voters, d)
 			}
 		}
 		s := placement.VotersSurvive(voters, placement.HasPairs(t))
+		if len(existing) < len(voters) {
+			s = s.And(placement.ToleranceOf(existing, placement.VotersNeeded(voters, placement.HasPairs(t))))
+		}
 		if weakest != nil {
 			s = weakest.And(s)
 		}
