@@ -21,11 +21,11 @@ var (
 	}
 	TestLDAP = Endpoint[*LDAPLogin, directory.Report]{
 		pattern: "POST /v1/ldap/test", action: "cairn:ChangeDirectory", errors: userErrors, request: jsonBody[LDAPLogin]("the user"),
-		doc: "`cairn ldap test --json`.",
+		doc: "The result of `cairn ldap test`.",
 	}
 	SyncLDAP = Endpoint[None, directory.SyncResult]{
 		pattern: "POST /v1/ldap/sync", action: "cairn:ChangeDirectory", errors: userErrors,
-		doc: "`cairn ldap sync --json`.",
+		doc: "The result of `cairn ldap sync`.",
 	}
 )
 

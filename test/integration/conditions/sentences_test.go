@@ -96,6 +96,7 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	for _, line := range []string{
 		"cairn health", "cairn try --endpoint http://a1:9000", "cairn status --all", "cairn status --json", "cairn usage --json", "cairn verify --repair",
 		"cairn cluster pause", "cairn cluster resume", "cairn workers", "cairn workers --json",
+		"cairn usage --month 2000-01 --json", "cairn mapping list --json", "cairn ldap show --json",
 		"cairn protect", "cairn protect auto --plan", "cairn protect auto", "cairn protect auto --class GLACIER",
 		"cairn audit on --file", "cairn audit on --file --when-full drop", "cairn audit status", "cairn audit off",
 		"cairn user add ann --bucket photos --read-only", "cairn user list --json", "cairn user show ann --json",
