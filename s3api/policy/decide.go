@@ -74,7 +74,7 @@ func decide(id *Identity, owner string, ofResource *Policy, r *Request) (v Verdi
 	if !byPolicy && r.Granted {
 		given = answer{grant: toAccount, by: "what its owner grants"}
 	}
-	if given.grant == direct && id != nil && id.Type == "User" && id.OfSession() && own.session.grant == ungranted {
+	if given.grant == direct && id != nil && id.isOwnSession() && own.session.grant == ungranted {
 		given.grant = toRole // the session has its user's ARN, but a grant to the user must not bypass the session policy
 	}
 	by := own.rights.by

@@ -69,3 +69,14 @@ func (id *Identity) FairShareUser() string {
 	}
 	return cmp.Or(id.RoleARN, id.ARN)
 }
+
+// AccountSessionName is the federated user that an account gets from AssumeRole with a policy and without a role.
+const AccountSessionName = "AssumeRole"
+
+// isOwnSession reports whether the caller is a session that a user or an account has requested for itself.
+func (id *Identity) isOwnSession() bool {
+	if id.Type == "FederatedUser" {
+		return id.Parent != nil && id.Parent.Root && strings.HasSuffix(id.ARN, "/"+AccountSessionName)
+	}
+	return id.Type == "User" && id.OfSession()
+}

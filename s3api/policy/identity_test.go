@@ -358,3 +358,21 @@ func TestNamesakes(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketPolicyDoesNotWidenTheSessionOfAnAccount(t *testing.T) {
+	bucket, err := Parse([]byte(`{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::photos/*"}}`),
+		Bucket{Name: "photos"})
+	session, sessionErr := ParseIdentity([]byte(`{"Statement":{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}}`))
+	if err != nil || sessionErr != nil {
+		t.Fatal(err, sessionErr)
+	}
+	for name, mayDelete := range map[string]bool{AccountSessionName: false, "bob": true} {
+		id := &Identity{Account: "ann-id", Type: "FederatedUser", ARN: "arn:aws:sts::111111111111:federated-user/" + name,
+			Session: []*Policy{session}, Parent: &Identity{Account: "ann-id", Type: "Account", Root: true}}
+		for action, want := range map[string]bool{"s3:GetObject": true, "s3:DeleteObject": mayDelete} {
+			if v := Decide(id, "ann-id", bucket, &Request{Action: action, Bucket: "photos", Key: "a"}); v.Allowed != want {
+				t.Errorf("%s by %s: got %+v, want allowed = %v", action, name, v, want)
+			}
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"regexp"
 
+	"cairn/s3api/policy"
 	"cairn/s3api/query"
 )
 
@@ -49,7 +50,7 @@ func (s *service) assumeSelf(c *query.Call) (any, error) {
 	}
 	session.Until = min(session.Until, session.Issued+int64(most))
 	if c.Who.Root && (c.Form.Get("Policy") != "" || len(c.List("PolicyArns.member", ".arn")) > 0) {
-		session.Name = "AssumeRole" // a federated user, who has none of the account's exemptions from policies
+		session.Name = policy.AccountSessionName // a federated user, who has none of the account's exemptions from policies
 	}
 	return s.assumed(c, session)
 }
