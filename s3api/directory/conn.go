@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
@@ -34,6 +35,8 @@ type Conn struct {
 	stop     func() bool
 	now      time.Time
 	parents  map[string][]Group // the groups that directly contain a group, by its ID
+	fallback bool               // the server is not the first one
+	mappings func() ([]iam.NamedMapping, error)
 }
 
 // Open connects to the first server that responds. The connection ends with ctx. NotFound: there is no directory.
@@ -43,9 +46,16 @@ func (s *Service) Open(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	var failures []string
-	for _, address := range l.URLs {
+	for i, address := range l.URLs {
 		c, err := s.connect(ctx, l, address, new(Report))
+		if err == nil && i < len(l.URLs)-1 { // a server may accept the bind, but fail to search
+			if err = c.requireUsers(); err != nil {
+				c.Close()
+			}
+		}
 		if err == nil {
+			c.fallback = i > 0
+			c.mappings = sync.OnceValues(func() ([]iam.NamedMapping, error) { return s.users.Mappings(ctx) })
 			return c, nil
 		}
 		failures = append(failures, address+": "+errs.Message(err))
@@ -150,13 +160,18 @@ func (c *Conn) read(base, dn, filter string, attributes ...string) ([]*ldap.Entr
 }
 
 // requireAny returns an error unless an entry with an ID matches. A service account that has lost its permissions gets
-// empty results without an error, which must not count as proof that users or groups are gone.
-func (c *Conn) requireAny(what, base, filter string) error {
+// empty results without an error, which must not count as proof that users or groups are gone. The DN except does not
+// count either.
+func (c *Conn) requireAny(what, base, filter, except string) error {
 	result, err := c.ldap.Search(&ldap.SearchRequest{BaseDN: base, Scope: ldap.ScopeWholeSubtree, Filter: filter,
-		Attributes: []string{c.idAttribute()}, SizeLimit: 1})
-	if result != nil && len(result.Entries) > 0 {
-		_, err = c.idOf(result.Entries[0])
-		return err
+		Attributes: []string{c.idAttribute()}, SizeLimit: 2})
+	if result != nil {
+		for _, e := range result.Entries {
+			if !SameDN(e.DN, except) {
+				_, err = c.idOf(e)
+				return err
+			}
+		}
 	}
 	return unavailable("the service account sees no %s in %s: %v", what, base, cmp.Or(err, errors.New("the result is empty")))
 }

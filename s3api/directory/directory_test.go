@@ -264,3 +264,84 @@ func TestSecondServerIsUsedWhileTheFirstHangs(t *testing.T) {
 		}
 	})
 }
+
+func TestNameStaysReservedAfterItsUserIsGone(t *testing.T) {
+	withStore(t, func(s *store) {
+		for range 2 {
+			if who := must(s.signIn("ann")); who.Name != "ann" {
+				s.Fatalf("got %s, want the same person to keep her name", who.Name)
+			}
+			testkit.Must(s, s.users.Erase(s.Context(), "ann"))
+		}
+		must(s.signIn("bob"))
+		testkit.Must(s, s.users.Rename(s.Context(), iam.KindUser, "bob", "cy", ""))
+		testkit.Must(s, s.users.Erase(s.Context(), "cy"))
+		for _, name := range []string{"ann", "bob", "cy", "root"} {
+			s.server.AddUser(name)
+			s.server.SetGroup("staff", name)
+			if who := must(s.signIn(name)); !strings.HasPrefix(who.Username, name+"-") {
+				s.Errorf("the new %s has the name %s, want a suffix", name, who.Username)
+			}
+		}
+	})
+}
+
+func TestFilterThatMatchesOnlyTheServiceAccountBlocksNoUser(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, l := must(s.signIn("ann")), s.settings()
+		l.UserFilter = "(uid=reader)"
+		must(s.Set(s.Context(), l, ldaptest.Password))
+		if _, err := s.Sync(s.Context()); err == nil || !s.mayRead(ann) {
+			s.Errorf("got %v, want an error and unchanged access", err)
+		}
+	})
+}
+
+func TestOmittedFilterIsKept(t *testing.T) {
+	withStore(t, func(s *store) {
+		l := s.settings()
+		l.UserFilter = "(uid=ann)"
+		must(s.Set(s.Context(), l, ldaptest.Password))
+		must(s.Set(s.Context(), s.settings(), ldaptest.Password))
+		if _, err := s.signIn("bob"); !errs.Is(err, errs.AccessDenied) {
+			s.Errorf("got %v, want bob to stay excluded", err)
+		}
+	})
+}
+
+func TestHiddenAttributeUnblocksNoUser(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann := must(s.signIn("ann"))
+		s.server.SetAttribute("ann", "shadowExpire", "1")
+		s.server.SetAttribute("ann", "modifyTimestamp", "20000101000000Z")
+		must(s.Sync(s.Context()))
+		s.server.SetAttribute("ann", "shadowExpire", "")
+		if _, err := s.Sync(s.Context()); err == nil || s.mayRead(ann) || !must(s.Test(s.Context(), "ann", "")).Failed {
+			s.Errorf("got %v, want an error, a failed test and no access", err)
+		}
+		s.server.SetAttribute("ann", "modifyTimestamp", "20000101000001Z")
+		must(s.signIn("ann"))
+	})
+}
+
+func TestSecondServerBlocksButDoesNotUnblock(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, l := must(s.signIn("ann")), s.settings()
+		l.URLs = []string{"ldaps://directory:1", "ldaps://directory"}
+		must(s.Set(s.Context(), l, ldaptest.Password))
+		s.cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			if s.server.Fail(ldaptest.None); address == "directory:1" {
+				s.server.Fail(ldaptest.Hidden) // it still accepts the bind
+			}
+			return s.server.Dial(ctx, address)
+		}
+		degraded := must(directory.New(s.cfg))
+		s.server.SetDisabled("ann", true)
+		must(degraded.Sync(s.Context()))
+		s.server.SetDisabled("ann", false)
+		if _, err := degraded.Sync(s.Context()); err == nil || s.mayRead(ann) {
+			s.Errorf("got %v, want an error and no access", err)
+		}
+		must(s.signIn("ann"))
+	})
+}

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"net/url"
@@ -31,8 +32,9 @@ const (
 // user is the entry of a person.
 type user struct {
 	iam.LDAPEntry
-	groupFilter string // matches the groups that directly contain it
-	err         error  // why its state is unknown
+	raw         *ldap.Entry // nil: it was not found
+	groupFilter string      // matches the groups that directly contain it
+	err         error       // why its state is unknown
 }
 
 // Group is a group of the directory.
@@ -65,12 +67,15 @@ func (c *Conn) idFilter(id string) string {
 
 func (c *Conn) userAttributes() []string {
 	return []string{c.idAttribute(), c.settings.NameAttribute, "userAccountControl", "accountExpires", "objectSid", "primaryGroupID",
-		"uid", "pwdAccountLockedTime", "pwdEndTime", "nsAccountLock", "shadowExpire"}
+		"uid", "pwdAccountLockedTime", "pwdEndTime", "nsAccountLock", "shadowExpire", "entryCSN", "modifyTimestamp"}
 }
 
 func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
 	u.DN, u.Name, u.groupFilter = e.DN, e.GetEqualFoldAttributeValue(c.settings.NameAttribute), c.memberFilter(e.DN)
-	u.Blocked, u.err = c.blockedReason(e)
+	u.raw = e
+	if u.Blocked, u.BlockedBy, u.err = c.blockedReason(e); u.BlockedBy != "" {
+		u.BlockedVersion = versionOf(e)
+	}
 	if c.settings.ActiveDirectory {
 		// The primary group does not list its members. Its SID is the user's, with another last number.
 		sid := e.GetEqualFoldRawAttributeValue("objectSid")
@@ -84,8 +89,13 @@ func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
 	return u, err
 }
 
+// versionOf returns a text that sorts by the time of the entry's last change, or "".
+func versionOf(e *ldap.Entry) string {
+	return cmp.Or(e.GetEqualFoldAttributeValue("entryCSN"), strings.TrimSuffix(e.GetEqualFoldAttributeValue("modifyTimestamp"), "Z"))
+}
+
 // blockedReason ignores lockouts after wrong passwords. Otherwise, a stranger could stop the programs of any user.
-func (c *Conn) blockedReason(e *ldap.Entry) (string, error) {
+func (c *Conn) blockedReason(e *ldap.Entry) (why, attribute string, err error) {
 	const accountDisable, ticksPerSecond, secondsFrom1601, secondsPerDay = 2, 10_000_000, 11_644_473_600, 86_400
 	text := e.GetEqualFoldAttributeValue
 	number := func(name string) int64 {
@@ -95,15 +105,19 @@ func (c *Conn) blockedReason(e *ldap.Entry) (string, error) {
 	end, noEnd := time.Parse("20060102150405Z0700", text("pwdEndTime"))
 	switch {
 	case c.settings.ActiveDirectory && text("userAccountControl") == "":
-		return "", unavailable("the service account cannot read userAccountControl of %s", e.DN)
-	case number("userAccountControl")&accountDisable != 0, strings.HasPrefix(text("pwdAccountLockedTime"), "00000101"),
-		strings.EqualFold(text("nsAccountLock"), "true"):
-		return blockedDisabled, nil
-	case number("accountExpires") > 0 && number("accountExpires")/ticksPerSecond-secondsFrom1601 <= c.now.Unix(),
-		number("shadowExpire") > 0 && number("shadowExpire") <= c.now.Unix()/secondsPerDay, noEnd == nil && !end.After(c.now):
-		return blockedExpired, nil
+		return "", "", unavailable("the service account cannot read userAccountControl of %s", e.DN)
+	case number("userAccountControl")&accountDisable != 0, strings.EqualFold(text("nsAccountLock"), "true"):
+		return blockedDisabled, "", nil // a server may compute nsAccountLock, so it can vanish from an unchanged entry
+	case strings.HasPrefix(text("pwdAccountLockedTime"), "00000101"):
+		return blockedDisabled, "pwdAccountLockedTime", nil
+	case number("accountExpires") > 0 && number("accountExpires")/ticksPerSecond-secondsFrom1601 <= c.now.Unix():
+		return blockedExpired, "accountExpires", nil
+	case number("shadowExpire") > 0 && number("shadowExpire") <= c.now.Unix()/secondsPerDay:
+		return blockedExpired, "shadowExpire", nil
+	case noEnd == nil && !end.After(c.now):
+		return blockedExpired, "pwdEndTime", nil
 	}
-	return "", nil
+	return "", "", nil
 }
 
 // only returns the single entry of a result. NotFound: there is none, or there are several.
@@ -140,8 +154,13 @@ func (c *Conn) userByName(name string) (user, error) {
 	return c.onlyUser(result.Entries, name)
 }
 
+func (c *Conn) anyUser() string {
+	return "(&" + c.settings.UserFilter + "(" + c.settings.NameAttribute + "=*))"
+}
+
+// requireUsers ignores the service account, which can usually read itself without any permissions.
 func (c *Conn) requireUsers() error {
-	return c.requireAny("users", c.settings.UserBase, "("+c.settings.NameAttribute+"=*)")
+	return c.requireAny("users", c.settings.UserBase, c.anyUser(), c.settings.BindDN)
 }
 
 // refresh returns the present state of known entries, in the same order.
@@ -172,13 +191,30 @@ func (c *Conn) refresh(known ...iam.LDAPEntry) ([]user, error) {
 			continue
 		}
 		users[i].LDAPEntry, users[i].Blocked = e, blockedMissing
-		for _, referral := range result.Referrals {
-			if to, err := url.Parse(referral); err == nil && isBelow(e.DN, strings.TrimPrefix(to.Path, "/")) {
-				users[i].err = unavailable("the server refers to %s for %s, and cairn does not follow referrals", to.Host, e.DN)
-			}
-		}
+		users[i].err = checkReferrals(result, e.DN)
 	}
 	return users, nil
+}
+
+// checkReferrals returns an error if a result leaves a DN to another server. Active Directory always sends some
+// referrals, so others are no error.
+func checkReferrals(result *ldap.SearchResult, dn string) error {
+	for _, referral := range result.Referrals {
+		if to, err := url.Parse(referral); err == nil && isBelow(dn, strings.TrimPrefix(to.Path, "/")) {
+			return unavailable("the server refers to %s for %s, and cairn does not follow referrals", to.Host, dn)
+		}
+	}
+	return nil
+}
+
+func (c *Conn) checkGroupReferrals(result *ldap.SearchResult) error {
+	mappings, err := c.mappings()
+	for _, m := range mappings {
+		if err == nil && m.Source == iam.DirectorySource {
+			err = checkReferrals(result, m.ExternalName)
+		}
+	}
+	return err
 }
 
 func (c *Conn) memberFilter(dn string) string {
@@ -190,6 +226,9 @@ func (c *Conn) memberFilter(dn string) string {
 
 func (c *Conn) searchGroups(alternatives string) (groups []Group, err error) {
 	result, err := c.search(c.settings.GroupBase, "(&"+anyGroup+"(|"+alternatives+"))", c.idAttribute())
+	if err == nil && len(result.Referrals) > 0 {
+		err = c.checkGroupReferrals(result)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +273,7 @@ func (c *Conn) groupsOf(u user) ([]Group, error) {
 }
 
 func (c *Conn) requireGroups() error {
-	return c.requireAny("groups with members", c.settings.GroupBase, "(&"+anyGroup+anyMember+")")
+	return c.requireAny("groups with members", c.settings.GroupBase, "(&"+anyGroup+anyMember+")", "")
 }
 
 // result adds the groups to a user. A blocked user has none.

@@ -22,6 +22,8 @@ const (
 	defaultMaxFailures  = 4
 	defaultPauseMinutes = 30 // Active Directory forgets wrong passwords after this time, by default
 	activeDirectoryOID  = "1.2.840.113556.1.4.800"
+	anyPerson           = "(|(objectClass=person)(objectClass=posixAccount))"
+	anyADPerson         = "(&(objectCategory=person)(objectClass=user))"
 )
 
 // Report lists the steps of a test.
@@ -87,6 +89,16 @@ func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password s
 	if err := validate(l); err != nil {
 		return r, errs.New(errs.InvalidArgument, "", "", err.Error())
 	}
+	if l.UserFilter == "" { // dropping a filter would admit the people whom it excludes
+		switch old, err := s.cfg.Identities.LDAP(ctx); {
+		case errs.Is(err, errs.NotFound), errs.Is(err, errs.Corrupt):
+		case err != nil:
+			return r, err
+		case old.UserFilter != anyPerson && old.UserFilter != anyADPerson:
+			l.UserFilter = old.UserFilter
+			r.add("filter", "keeping "+l.UserFilter, nil, "")
+		}
+	}
 	if s.testServers(ctx, l, &r); r.Failed {
 		return r, nil
 	}
@@ -115,8 +127,7 @@ func (s *Service) testServers(ctx context.Context, l *iam.LDAP, r *Report) {
 			continue
 		}
 		if kind, err := c.detect(); r.add("server", kind, err, "Allow the service account to read the root DSE") {
-			filter := "(&" + l.UserFilter + "(" + l.NameAttribute + "=*))"
-			r.add("users", "found in "+l.UserBase, c.requireAny("users", l.UserBase, filter),
+			r.add("users", "found in "+l.UserBase, c.requireAny("users", l.UserBase, c.anyUser(), ""),
 				"Check the user base, the user filter, the name attribute and the permissions of the service account")
 			r.add("groups", "found in "+l.GroupBase, c.requireGroups(), "Check the group base and the permissions of the service account")
 		}
@@ -133,9 +144,9 @@ func (c *Conn) detect() (kind string, err error) {
 	l := c.settings
 	l.ActiveDirectory = len(root.Entries) > 0 &&
 		slices.Contains(root.Entries[0].GetEqualFoldAttributeValues("supportedCapabilities"), activeDirectoryOID)
-	kind, name, filter := "LDAP", "uid", "(|(objectClass=person)(objectClass=posixAccount))"
+	kind, name, filter := "LDAP", "uid", anyPerson
 	if l.ActiveDirectory {
-		kind, name, filter = "Active Directory", "sAMAccountName", "(&(objectCategory=person)(objectClass=user))"
+		kind, name, filter = "Active Directory", "sAMAccountName", anyADPerson
 	}
 	l.NameAttribute, l.UserFilter = cmp.Or(l.NameAttribute, name), cmp.Or(l.UserFilter, filter)
 	return kind, nil
@@ -180,7 +191,7 @@ func (s *Service) testUser(ctx context.Context, name, password string, r *Report
 	case e != nil && e.Disabled:
 		r.add("access", "", fmt.Errorf("the user %s is disabled in cairn", e.Name), "Check its permissions, then enable it")
 	default:
-		r.add("access", "IAM groups: "+cmp.Or(strings.Join(mapped, ", "), "none"), nil, "")
+		r.add("access", "IAM groups: "+cmp.Or(strings.Join(mapped, ", "), "none"), s.checkUnblock(ctx, c, e, u), "Then repeat this test")
 	}
 	return nil
 }

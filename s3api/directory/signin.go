@@ -169,7 +169,7 @@ func (s *Service) mappedGroups(ctx context.Context, ids []string) (names []strin
 }
 
 // UserName returns the aws:username that the user of an entry has, or would get. It never changes, and gets a suffix if
-// another user has the name, or if it is reserved. So no person inherits the home folder of another one.
+// another user has the name, another directory user had it, or it is reserved. So no person inherits a home folder.
 func (s *Service) UserName(ctx context.Context, entry iam.LDAPEntry, reserved map[string]bool) (string, error) {
 	if e, err := s.users.LDAPUser(ctx, entry.ID); err != nil {
 		return "", err
@@ -177,11 +177,15 @@ func (s *Service) UserName(ctx context.Context, entry iam.LDAPEntry, reserved ma
 		return miniopolicy.NameOf(e), nil
 	}
 	name := strings.NewReplacer("/", "_", "*", "_", "?", "_").Replace(cmp.Or(entry.Name, entry.DN))
-	_, err := miniopolicy.NewDirectory(s.users).Entity(ctx, iam.KindUser, name)
+	taken, err := s.users.LDAPNameTaken(ctx, name, entry.ID)
+	if err != nil {
+		return "", err
+	}
+	_, err = miniopolicy.NewDirectory(s.users).Entity(ctx, iam.KindUser, name)
 	switch {
 	case err != nil && !errs.Is(err, errs.NotFound):
 		return "", err
-	case err == nil, name != entry.Name, reserved[name], s.users.IsReserved(name):
+	case err == nil, taken, name == "root", name != entry.Name, reserved[name], s.users.IsReserved(name):
 		name += "-" + shortHash(entry.ID)
 	}
 	return name, nil

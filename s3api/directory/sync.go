@@ -124,6 +124,9 @@ func (s *Service) eachUser(ctx context.Context, c *Conn, after string, fn func(*
 }
 
 func (s *Service) update(ctx context.Context, c *Conn, e *iam.Entity, u user) error {
+	if err := s.checkUnblock(ctx, c, e, u); err != nil {
+		return err
+	}
 	r, err := c.result(u)
 	if err != nil {
 		return err
@@ -133,4 +136,24 @@ func (s *Service) update(ctx context.Context, c *Conn, e *iam.Entity, u user) er
 		s.reportChange(e.Name, r)
 	}
 	return err
+}
+
+// checkUnblock returns an error if a blocked user may only seem active, because a server lags or hides an attribute.
+func (s *Service) checkUnblock(ctx context.Context, c *Conn, e *iam.Entity, u user) error {
+	if e == nil || u.Blocked != "" || u.err != nil {
+		return nil
+	}
+	old := e.LDAP
+	if old.BlockedVersion != "" && u.raw.GetEqualFoldAttributeValue(old.BlockedBy) == "" && versionOf(u.raw) <= old.BlockedVersion {
+		return unavailable("%s stays blocked, because its entry has no newer change: allow the service account to read %s",
+			u.DN, old.BlockedBy)
+	}
+	if !c.fallback {
+		return nil
+	}
+	if why, err := s.users.LDAPBlocked(ctx, e); err != nil || why == "" {
+		return err
+	}
+	return unavailable("%s stays blocked until %s confirms the change: repair that server, or name another one first",
+		u.DN, c.settings.URLs[0])
 }

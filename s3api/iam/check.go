@@ -82,6 +82,8 @@ func rowOf(key string) any {
 		return &mappingsRow{}
 	case "ldap":
 		return &LDAP{}
+	case "ldapnames":
+		return &ldapNameRow{}
 	case "ldapblocks":
 		return &ldapBlockRow{}
 	case "ldapfailures":

@@ -347,6 +347,9 @@ func (d *Directory) Rename(ctx context.Context, kind Kind, name, newName, newPat
 		before := nameKey(d.number, kind, e.Name)
 		if newName != "" {
 			e.Name = newName
+			if err := reserveLDAPName(t, e, newName); err != nil {
+				return err
+			}
 		}
 		if newPath != "" {
 			e.Path = newPath

@@ -21,6 +21,7 @@
 //	ldap/settings                the LDAP directory, and its password, sealed with the identity key
 //	ldapusers/ENTRY              the user of a directory entry, by objectGUID or entryUUID
 //	ldapfailures/ENTRY           its recent wrong passwords at this store
+//	ldapnames/HASH               the entry whose user has or had a name
 //	ldapblocks/USER              a directory user that a secondary has blocked on its own
 //	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key

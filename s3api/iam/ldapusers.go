@@ -3,7 +3,9 @@ package iam
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 
 	"cairn/s3api/rows"
@@ -25,6 +27,10 @@ type LDAPEntry struct {
 	// Blocked says why the user has no access. It is independent of Entity.Disabled, so that neither the directory nor an
 	// administrator can undo the decision of the other.
 	Blocked string `json:"blocked,omitempty" since:"4"`
+	// BlockedBy is the attribute that has caused the block, and BlockedVersion the entry's last change at that time. They
+	// distinguish a removed attribute from a hidden one.
+	BlockedBy      string `json:"blocked_by,omitempty" since:"4"`
+	BlockedVersion string `json:"blocked_version,omitempty" since:"4"`
 }
 
 // LDAPLink connects a user with its entry.
@@ -122,13 +128,46 @@ func (r *LDAPResult) checkSettings(t *rows.Tx) error {
 	return err
 }
 
+// ldapNameRow outlives its user, like the objects in a folder that is named after aws:username.
+type ldapNameRow struct {
+	Entry string `json:"entry,omitempty" since:"4"`
+}
+
+// ldapNameKey uses a hash, because a directory allows names of any length and with any characters.
+func ldapNameKey(name string) string { return fmt.Sprintf("ldapnames/%x", sha256.Sum256([]byte(name))) }
+
+func ldapNameTaken(t *rows.Tx, name, entry string) (bool, error) {
+	row, err := rows.Get[ldapNameRow](t, ldapNameKey(name))
+	return row != nil && row.Entry != entry, err
+}
+
+// LDAPNameTaken reports whether the user of another entry has or had a name.
+func (d *Directory) LDAPNameTaken(ctx context.Context, name, entry string) (taken bool, err error) {
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		taken, err = ldapNameTaken(t, name, entry)
+		return err
+	})
+	return taken, err
+}
+
+func reserveLDAPName(t *rows.Tx, u *Entity, name string) error {
+	if u.LDAP == nil {
+		return nil
+	}
+	return t.Put(ldapNameKey(name), &ldapNameRow{u.LDAP.ID})
+}
+
 // link makes a new user the only one of its entry.
 func (r *LDAPResult) link(t *rows.Tx, u *Entity) error {
 	if taken, err := t.Has(ldapUsersPrefix + r.Entry.ID); err != nil || taken {
 		return cmp.Or(err, staleLDAPResult())
 	}
+	name := cmp.Or(u.Original, u.Name)
+	if taken, err := ldapNameTaken(t, name, r.Entry.ID); err != nil || taken {
+		return cmp.Or(err, staleLDAPResult())
+	}
 	u.LDAP, u.DirectoryGroups = &LDAPLink{LDAPEntry: r.Entry, Directory: r.From.ID}, r.Groups
-	return cmp.Or(r.checkSettings(t), t.Put(ldapUsersPrefix+r.Entry.ID, &nameRow{ID: u.ID}))
+	return cmp.Or(r.checkSettings(t), reserveLDAPName(t, u, name), t.Put(ldapUsersPrefix+r.Entry.ID, &nameRow{ID: u.ID}))
 }
 
 func unlinkLDAP(t *rows.Tx, u *Entity) error {

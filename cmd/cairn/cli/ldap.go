@@ -32,7 +32,7 @@ type ldapSetCmd struct {
 	CA       string     `name:"ca" placeholder:"FILE" help:"The authority of the server's certificate, if the system does not trust it."`
 	Users    string     `name:"user-base" required:"" placeholder:"DN" help:"Where cairn searches for users."`
 	Groups   string     `name:"group-base" placeholder:"DN" help:"Where cairn searches for groups. Default: the user base."`
-	Filter   string     `name:"user-filter" placeholder:"FILTER" help:"An LDAP filter that users must match. Default: all persons."`
+	Filter   string     `name:"user-filter" placeholder:"FILTER" help:"An LDAP filter for users. Default: the saved one, or all persons."`
 	Name     string     `name:"name-attribute" placeholder:"NAME" help:"The attribute for signing in. Default: uid or sAMAccountName."`
 	Failures int        `name:"max-failures" default:"4" help:"Pause a user's sign-in after this many wrong passwords."`
 	Pause    int        `name:"pause-minutes" default:"30" help:"The length of that pause."`

@@ -116,6 +116,15 @@ func (s *Server) SetDisabled(name string, disabled bool) {
 	s.locked(func() { s.entries[DN(name)]["nsAccountLock"] = []string{fmt.Sprint(disabled)} })
 }
 
+// SetAttribute sets an attribute of an entry. An empty value removes it.
+func (s *Server) SetAttribute(name, attribute, value string) {
+	s.locked(func() {
+		if s.entries[DN(name)][attribute] = []string{value}; value == "" {
+			delete(s.entries[DN(name)], attribute)
+		}
+	})
+}
+
 // SetGroup sets the members of a group, and creates it if necessary.
 func (s *Server) SetGroup(name string, members ...string) {
 	s.locked(func() {
