@@ -131,6 +131,8 @@ func TestQuotaIsSetAtTheEndAndReplacesNone(t *testing.T) {
 	}
 	b.must(b.cfg.Quotas.SetBucketSize(ctx, "photos", 7))
 	b.lists("quota photos: kept")(b.Quota(ctx, old.Link, "photos"))
+	docs["/minio/admin/v3/get-bucket-quota?bucket=photos"] = "denied"
+	b.lists("quota photos: skipped: admin:GetBucketQuota")(b.Quota(ctx, b.old("MinIO", docs).Link, "photos"))
 	expect(7)
 }
 

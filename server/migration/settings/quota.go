@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"strings"
 
 	"cairn/s3api/sigv4"
 	"cairn/server/replication/site"
@@ -30,11 +31,14 @@ func (b *bucketImport) importQuota(ctx context.Context) error {
 		return nil
 	}
 	doc, refused, err := adminGet(ctx, b.link, "minio/admin/v3/get-bucket-quota", "bucket="+sigv4.EscapeQuery(b.name))
+	if strings.HasPrefix(refused, adminDenied) {
+		b.note(kindQuota, Skipped, "it may have a quota, which the credentials cannot read: allow admin:GetBucketQuota")
+	}
 	var q struct {
 		Quota, Size uint64
 		QuotaType   string
 	}
-	if err != nil || refused != "" || json.Unmarshal(doc, &q) != nil { // the items about users report a key without admin rights
+	if err != nil || refused != "" || json.Unmarshal(doc, &q) != nil {
 		return err
 	}
 	size := int64(min(cmp.Or(q.Size, q.Quota), math.MaxInt64))
