@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -132,9 +133,11 @@ func (c *Core) storeUse(ctx context.Context) (proof string, err error) {
 			return fmt.Sprintf("other files next to the drive: %q", beside), err
 		}
 	}
+	automatic := []string{"kms/b/", "kms/gone/", "usage/", "usagebatch/"} // rows that 'cairn try' leaves behind
 	err = sole.Meta.SysRead(ctx, func(r pebble.Reader) (err error) {
 		proof, err = sysstate.Use(r, func(key string) bool {
-			return key == "alarms" || key == "kms/ring" || key == "kms/k/store" || strings.HasPrefix(key, "kms/b/") || strings.HasPrefix(key, "kms/gone/")
+			return key == "alarms" || key == "kms/ring" || key == "kms/k/store" ||
+				slices.ContainsFunc(automatic, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 		})
 		return err
 	})
