@@ -102,7 +102,7 @@ func TestHostPort(t *testing.T) {
 func TestOnce(t *testing.T) {
 	m, again := target.Message{ID: "id"}, target.Message{ID: "id", Replay: "r1"}
 	other := target.Message{ID: "id", Replay: "r2"}
-	if all := []string{m.DeduplicationID(), again.DeduplicationID(), other.DeduplicationID()}; all[0] != "id" || len(slices.Compact(all)) != 3 || again.DeduplicationID() != again.DeduplicationID() {
+	if all := []string{m.DeduplicationID(), again.DeduplicationID(), other.DeduplicationID()}; all[0] != "id" || len(slices.Compact(all)) != 3 || all[1] != again.DeduplicationID() {
 		t.Error(all)
 	}
 }

@@ -146,7 +146,7 @@ func TestClockAheadWithOneOfThreeDown(t *testing.T) {
 		serves(t, "two of three", c.Nodes[:2]...)
 		says(t, c.Nodes[1], "a1")
 		for _, n := range c.Nodes[:2] {
-			if d := time.UnixMilli(n.Process().(cores.Node).Core.Groups.TimeMS()).Sub(time.Now()); d > 10*time.Second {
+			if d := time.Until(time.UnixMilli(n.Process().(cores.Node).Core.Groups.TimeMS())); d > 10*time.Second {
 				t.Errorf("the store's time is %v ahead, says %s", d, n.Name)
 			}
 		}

@@ -162,7 +162,7 @@ func TestWorkersShowAFailedMonthlyComparisonUntilItsRetry(t *testing.T) {
 		w.east.put("k", nil)
 		w.east.drain()
 		w.west.intercept(func(rw http.ResponseWriter, r *http.Request) bool {
-			compares := strings.Contains(r.URL.RawQuery, "replica="+sitepb.CallCompare)
+			compares := r.URL.Query().Get("replica") == sitepb.CallCompare
 			if compares {
 				rw.WriteHeader(http.StatusForbidden)
 			}
@@ -170,13 +170,15 @@ func TestWorkersShowAFailedMonthlyComparisonUntilItsRetry(t *testing.T) {
 		})
 		for _, p := range []*place{w.east, w.west} {
 			p.ahead.Store(int64(31 * 24 * time.Hour))
+			p.s3Ahead.Store(p.ahead.Load())
 		}
 		for round := range 2 { // the second one compares nothing
 			time.Sleep(11 * time.Minute)
 			all := w.east.core().Workers(t.Context())
 			got := all[slices.IndexFunc(all, func(w status.Worker) bool { return w.Name == "monthly comparison" })]
 			if got.State != "failing" || got.LastError == "" {
-				t.Fatalf("round %d: got %+v, want the state failing and an error", round, got)
+				rules, err := w.east.core().Replication.Overview(t.Context())
+				t.Fatalf("round %d: got %+v, want the state failing and an error; replication: %+v, %v", round, got, rules, err)
 			}
 		}
 	})

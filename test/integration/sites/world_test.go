@@ -41,6 +41,7 @@ type place struct {
 	name    string
 	cluster *netcluster.Cluster
 	ahead   atomic.Int64 // how far its clocks are ahead, in nanoseconds
+	s3Ahead atomic.Int64 // the same for the clock that checks the signatures of the other site
 
 	mu       sync.Mutex
 	handlers map[*core.Core]http.Handler
@@ -94,7 +95,8 @@ func (p *place) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := p.core()
 	p.mu.Lock()
 	if p.handlers[c] == nil {
-		p.handlers[c], _ = s3api.New(s3api.Config{Replicas: c.Objects, Accounts: func(key string) (string, objects.Account, bool) {
+		now := func() time.Time { return time.Now().Add(time.Duration(p.s3Ahead.Load())) }
+		p.handlers[c], _ = s3api.New(s3api.Config{Now: now, Replicas: c.Objects, Accounts: func(key string) (string, objects.Account, bool) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			return p.secret, harness.Account, key == "replicator"
