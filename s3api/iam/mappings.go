@@ -112,6 +112,9 @@ func (d *Directory) newMapping(t *rows.Tx, spec MappingSpec) (m NamedMapping, er
 	case spec.Role == "":
 		return m, refuse(InvalidInput, "Specify the role with which the users of this provider sign in.")
 	}
+	if !strings.Contains(spec.Source, "://") { // the name in the provider's ARN
+		spec.Source = "https://" + spec.Source
+	}
 	provider, err := d.provider(t, (&OIDC{Account: d.number, URL: spec.Source}).ARN())
 	if isRefusal(err) {
 		err = refuse(NoSuchEntity, "The account has no identity provider %q. Specify its URL exactly as it is registered.",

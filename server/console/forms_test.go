@@ -12,6 +12,7 @@ func TestFormsWriteOnlyChanges(t *testing.T) {
 	allowed := map[string]int{
 		"/app/changes.js":          2,
 		"/app/alarms.js":           1, // within a Resource
+		"/app/ldap.js":             1, // within a Resource
 		"/app/object.js":           1, // within a Resource
 		"/app/buckets.js":          2, // a new bucket
 		"/app/events.js":           1, // a new event target

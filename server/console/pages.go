@@ -11,7 +11,6 @@ import (
 	"io/fs"
 	"net/http"
 	"path"
-	"regexp"
 	"strings"
 )
 
@@ -81,10 +80,9 @@ func newPages(logins []string) (*pages, error) {
 		}
 	}
 	delete(texts, "/app/index.html")
-	comment := regexp.MustCompile(`(?m)^ *// .*`)
 	for name, text := range texts {
-		if path.Ext(name) == ".js" { // browsers need no comments; the line numbers of errors stay the same
-			text = comment.ReplaceAll(text, nil)
+		if path.Ext(name) == ".js" {
+			text = compactScript(text)
 		}
 		if all.files[name], err = newPage(path.Ext(name), text); err != nil {
 			return nil, err

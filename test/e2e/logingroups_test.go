@@ -62,8 +62,9 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 		iam("PutGroupPolicy", "GroupName", team[1], "PolicyName", "own", "PolicyDocument", `{"Version": "2012-10-17", "Statement":
 			{"Effect": "Allow", "Action": "s3:*", "Resource": ["arn:aws:s3:::`+team[1]+`", "arn:aws:s3:::`+team[1]+`/*"]}}`)
 		admin.click("Add mapping")
-		admin.until("suggestions", `['provider', 'group', 'role'].every((n) => document.querySelector('#known-' + n + ' [value*=s]'))`)
-		admin.fill("Provider", dex.URL)
+		admin.until("suggestions", `document.querySelector('#known-provider [value="`+host+`"]') &&
+			['group', 'role'].every((n) => document.querySelector('#known-' + n + ' [value*=s]'))`)
+		admin.fill("Provider", host)
 		admin.fill("External group", team[0])
 		admin.fill("IAM group", team[1])
 		admin.fill("Role", "staff")

@@ -2,26 +2,36 @@
 
 import { h, fill } from './dom.js';
 import { admin } from './api.js';
+import { Resource } from './changes.js';
 import { ask, badge, button, card, dialog, field, form, oops, say, shown, table } from './ui.js';
 import { plural } from './format.js';
 import { can, offer } from './rights.js';
+
+const configuration = () => new Resource(async () => {
+  const doc = await admin('GET', 'ldap');
+  return { source: JSON.stringify(doc), doc };
+}, async ({ body }) => {
+  const failed = (await admin('PUT', 'ldap', body)).steps.find((step) => step.failed);
+  if (failed) throw new Error(`The step “${failed.name}” has failed: ${failed.detail}. ${failed.advice}.`);
+});
 
 export async function directory() {
   if (!await can('cairn:GetDirectory')) return null;
   const box = h('div');
   const action = (label, work, options) => offer(button(label, work, options), 'cairn:ChangeDirectory');
   const draw = async () => {
-    const s = await admin('GET', 'ldap');
+    const resource = configuration();
+    const s = await resource.load();
     if (!s.urls) {
       fill(box, h('p', { class: 'quiet' }, 'Connect a directory, so that the members of mapped groups can sign in with their passwords.'),
-        h('div', { class: 'row' }, action('Connect directory', () => edit(s, draw))));
+        h('div', { class: 'row' }, action('Connect directory', () => edit(resource, s, draw))));
       return;
     }
     const facts = [['Servers', s.urls.join(' ')], ['Service account', s.bind_dn], ['User base', s.user_base], ['Group base', s.group_base],
       ['User filter', s.user_filter], ['Name attribute', s.name_attribute]];
     fill(box, h('dl', { class: 'facts' }, facts.map(([name, value]) => [h('dt', null, name), h('dd', null, shown(value))])),
       h('div', { class: 'row' }, action('Test directory', test), action('Check users now', sync),
-        action('Edit settings', () => edit(s, draw)), action('Disconnect', () => remove(draw))));
+        action('Edit settings', () => edit(resource, s, draw)), action('Disconnect', () => remove(draw))));
   };
   await draw();
   return card('LDAP and Active Directory', box);
@@ -30,7 +40,7 @@ export async function directory() {
 const text = (label, name, options) => field(label, name, { autocapitalize: 'none', spellcheck: 'false', ...options });
 const password = (options) => field('Password', 'password', { type: 'password', autocomplete: 'new-password', ...options });
 
-function edit(s, draw) {
+function edit(resource, s, draw) {
   const setting = (label, name, options) => text(label, name, { value: s[name] || '', ...options });
   dialog('Directory settings', (d) => form([
     text('Servers', 'urls', { value: (s.urls || []).join(' '), required: true,
@@ -40,14 +50,13 @@ function edit(s, draw) {
     password({ required: true }),
     setting('User base', 'user_base', { required: true, help: 'For example, dc=example,dc=org.' }),
     setting('Group base', 'group_base', { help: 'Default: the user base.' }),
-    setting('User filter', 'user_filter', { help: 'Default: all persons.' }),
+    setting('User filter', 'user_filter', { help: 'Default: the previous filter, or all persons.' }),
     setting('Name attribute', 'name_attribute', { help: 'Default: uid, or sAMAccountName for Active Directory.' }),
     field('Wrong passwords before a pause', 'max_failures', { type: 'number', min: '1', value: s.max_failures || 4 }),
     field('Pause in minutes', 'pause_minutes', { type: 'number', min: '1', value: s.pause_minutes || 30 }),
   ], 'Test and save', async (v) => {
     const spec = { ...v, urls: v.urls.trim().split(/\s+/), max_failures: +v.max_failures, pause_minutes: +v.pause_minutes };
-    const failed = (await admin('PUT', 'ldap', JSON.stringify(spec))).steps.find((step) => step.failed);
-    if (failed) throw new Error(`The step “${failed.name}” has failed: ${failed.detail}. ${failed.advice}.`);
+    await resource.change(() => JSON.stringify(spec));
     say('Settings saved');
     await draw();
   }, { dialog: d }));

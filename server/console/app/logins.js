@@ -50,8 +50,8 @@ function suggested(label, name, action, path, options, values = (found) => found
 function add(draw) {
   dialog('Add a group mapping', (d) => form([
     suggested('Provider', 'provider', 'ListOpenIDConnectProviders', 'OpenIDConnectProviderList/member/Arn',
-      { required: true, help: 'The URL of a registered identity provider, or ldap for the directory.' },
-      (arns) => [...arns.map((arn) => arn.replace(/^.*?:oidc-provider\//, 'https://')), 'ldap']),
+      { required: true, help: 'The URL or name of a registered identity provider, or ldap for the directory.' },
+      (arns) => [...arns.map((arn) => arn.replace(/^.*?:oidc-provider\//, '')), 'ldap']),
     field('External group', 'external', { required: true, autocapitalize: 'none', spellcheck: 'false',
       help: 'Exactly as in the provider’s tokens. For ldap, its name or DN.' }),
     suggested('IAM group', 'group', 'ListGroups', 'Groups/member/GroupName', { required: true }),

@@ -1,0 +1,40 @@
+package console
+
+import (
+	"io/fs"
+	"strings"
+	"testing"
+)
+
+func TestCompactScriptKeepsLiteralsAndLines(t *testing.T) {
+	for script, want := range map[string]string{
+		"// it's a comment\n  return f(a, b); // too": "\nreturn f(a,b);",
+		`f('a, \' // b', '\\', c)`:                    `f('a, \' // b','\\',c)`,
+		"x = `a, ${f('b')} // c`, y":                  "x=`a, ${f('b')} // c`, y",
+		`x = /a, '\//.test(y)`:                        `x=/a, '\//.test(y)`,
+		`x = "a, b"`:                                  `x="a, b"`,
+		`x = a - -b`:                                  `x=a - -b`,
+	} {
+		if got := string(compactScript([]byte(script))); got != want+"\n" {
+			t.Errorf("%q becomes %q, want %q and a newline", script, got, want)
+		}
+	}
+}
+
+func TestNoLiteralOfAScriptSpansLines(t *testing.T) {
+	names, err := fs.Glob(app, "app/*.js")
+	if err != nil || len(names) == 0 {
+		t.Fatalf("found %v (%v), want the scripts", names, err)
+	}
+	for _, name := range names {
+		text, err := app.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if strings.Count(line, "`")%2 != 0 || strings.HasSuffix(line, "\\\n") {
+				t.Errorf("%s has %q, want each literal on one line for compactScript", name, line)
+			}
+		}
+	}
+}
