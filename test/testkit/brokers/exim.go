@@ -71,6 +71,8 @@ begin transports
 box:
   driver = appendfile
   file = %[1]s/box
+  # Stop could leave a lock file behind. The fcntl lock ends with its process.
+  use_lockfile = false
 begin authenticators
 LOGIN:
   driver = plaintext
