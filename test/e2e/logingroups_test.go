@@ -76,6 +76,11 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 	admin.shot("mappings")
 
 	w := startChrome(t, "--ignore-certificate-errors").tab(1280, 800) // Dex has signed its own certificate
+	signIn := func() {
+		t.Helper()
+		w.until("the scripts have enabled the button", `document.querySelector('[data-login]:enabled')?.checkVisibility()`)
+		w.click("Sign in with Dex")
+	}
 	opens := func(bucket string, want int) {
 		t.Helper()
 		var got int
@@ -85,7 +90,7 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 		}
 	}
 	w.open(home)
-	w.click("Sign in with Dex")
+	signIn()
 	w.see("drafts")
 	opens("drafts", 200)
 	opens("proofs", 403)
@@ -104,7 +109,7 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 
 	dex.do(t, "move")
 	w.click("Sign out")
-	w.click("Sign in with Dex")
+	signIn()
 	w.see("proofs")
 	opens("drafts", 403)
 	admin.click("Remove") // the first one
@@ -119,7 +124,7 @@ func TestConsoleGroupsFollowDex(t *testing.T) {
 
 	dex.do(t, "disable")
 	w.click("Sign out")
-	w.click("Sign in with Dex")
+	signIn()
 	w.see("Failed to return user's identity")
 	w.open(home)
 	w.see("Sign in with Dex")
