@@ -59,6 +59,8 @@ type Config struct {
 	Rand      io.Reader     // source of IDs; must not fail (crypto/rand.Reader)
 	Timeout   time.Duration // of one operation, including all retries; 0 is 15 s
 	Day       time.Duration // length of a day for minimum storage times; 0 is 24 hours
+	// HistoryDay is the length of a day for the history of buckets; 0 is 24 hours.
+	HistoryDay time.Duration
 	// WroteEvents is called after each command that wrote events, wherever the leader of its range is. It must return
 	// immediately. nil: nothing waits for events.
 	WroteEvents func()
@@ -218,7 +220,8 @@ func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), 
 	if err := c.admit(ctx, cmd); err != nil {
 		return nil, err
 	}
-	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), c.dayMS(), c.cfg.Time().UnixMilli()
+	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), encodeDay(c.cfg.Day), c.cfg.Time().UnixMilli()
+	cmd.HistoryDayMs = encodeDay(c.cfg.HistoryDay)
 	cmd.Site = c.site(cmd.Version)
 	if len(cmd.Id) == 0 {
 		cmd.Id = make([]byte, 16)
@@ -237,12 +240,12 @@ func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), 
 	return res, err
 }
 
-// dayMS returns the length of a day as commands carry it: 0 for the usual 24 hours.
-func (c *Client) dayMS() int64 {
-	if c.cfg.Day == 24*time.Hour {
+// encodeDay returns the length of a day as commands carry it: 0 for the usual 24 hours.
+func encodeDay(day time.Duration) int64 {
+	if day == 24*time.Hour {
 		return 0
 	}
-	return c.cfg.Day.Milliseconds()
+	return day.Milliseconds()
 }
 
 // saw updates the client's state from a result.

@@ -118,7 +118,11 @@ func (v asked) answer(req *nodepb.QueryRequest) (*nodepb.QueryAnswer, error) {
 		row, err := v.Part(storage.BucketID(q.Part.GetBucket()), storage.Key(q.Part.GetKey()), storage.Seq(q.Part.GetSeq()), int(q.Part.GetNumber()))
 		return &nodepb.QueryAnswer{Parts: []*metapb.PartRow{row}}, err
 	case *nodepb.QueryRequest_VersionBySeq:
-		row, err := v.VersionBySeq(storage.BucketID(q.VersionBySeq.GetBucket()), storage.Key(q.VersionBySeq.GetKey()), storage.Seq(q.VersionBySeq.GetSeq()))
+		read := v.VersionBySeq
+		if q.VersionBySeq.GetHidden() {
+			read = v.StoredVersion
+		}
+		row, err := read(storage.BucketID(q.VersionBySeq.GetBucket()), storage.Key(q.VersionBySeq.GetKey()), storage.Seq(q.VersionBySeq.GetSeq()))
 		return &nodepb.QueryAnswer{Object: row}, err
 	case *nodepb.QueryRequest_Survey:
 		return v.fit(max(q.Survey.GetLimit(), 1), func(limit int) (*nodepb.QueryAnswer, error) { return v.answerSurvey(q.Survey, limit) })
@@ -136,7 +140,7 @@ func (v asked) answer(req *nodepb.QueryRequest) (*nodepb.QueryAnswer, error) {
 func (v asked) answerSurvey(q *nodepb.SurveyQuery, limit int) (*nodepb.QueryAnswer, error) {
 	page, err := v.Survey(&rangestate.SurveyQuery{
 		Bucket: storage.BucketID(q.GetBucket()), Prefix: string(q.GetPrefix()), Current: q.GetCurrent(), Uploads: q.GetUploads(),
-		After: surveyPosFromPB(q.GetAfter()), Limit: limit,
+		After: surveyPosFromPB(q.GetAfter()), Limit: limit, Hidden: q.GetHidden(),
 	})
 	ans := &nodepb.QueryAnswer{Range: boundsToPB(page.Bounds), SurveyNext: surveyPosToPB(page.Next)}
 	for i := range page.Rows {
@@ -177,6 +181,13 @@ func (v asked) answerBackground(req *nodepb.QueryRequest) (*nodepb.QueryAnswer, 
 				ans.Items = append(ans.Items, &nodepb.Listed{Bucket: uint64(it.Bucket), Key: []byte(it.Key), Seq: uint64(it.Seq), Repair: it.Row})
 			}
 			return ans, err
+		})
+	case *nodepb.QueryRequest_History:
+		return v.fit(max(q.History.GetLimit(), 1), func(limit int) (*nodepb.QueryAnswer, error) {
+			fewer := orEmpty(q.History)
+			fewer.Limit = uint32(limit)
+			page, err := v.History(fewer)
+			return &nodepb.QueryAnswer{History: page}, err
 		})
 	case *nodepb.QueryRequest_Refers:
 		owner, chunk, err := chunkFromPB(q.Refers)

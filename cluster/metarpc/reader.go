@@ -218,7 +218,14 @@ func (v *rangeReader) Part(bucket storage.BucketID, key storage.Key, upload stor
 }
 
 func (v *rangeReader) VersionBySeq(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error) {
-	q := &nodepb.SeqQuery{Bucket: uint64(bucket), Key: []byte(key), Seq: uint64(seq)}
+	return v.bySeq(&nodepb.SeqQuery{Bucket: uint64(bucket), Key: []byte(key), Seq: uint64(seq)})
+}
+
+func (v *rangeReader) StoredVersion(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error) {
+	return v.bySeq(&nodepb.SeqQuery{Bucket: uint64(bucket), Key: []byte(key), Seq: uint64(seq), Hidden: true})
+}
+
+func (v *rangeReader) bySeq(q *nodepb.SeqQuery) (*metapb.ObjectRow, error) {
 	ans, err := v.ask(1, &nodepb.QueryRequest{Of: &nodepb.QueryRequest_VersionBySeq{VersionBySeq: q}})
 	if err != nil {
 		return nil, err
@@ -350,6 +357,7 @@ func (v *rangeReader) CountersOf(first, last storage.BucketID) ([]rangestate.Cou
 func (v *rangeReader) Survey(q *rangestate.SurveyQuery) (rangestate.SurveyPage, error) {
 	ans, err := v.ask(heavyFactor, &nodepb.QueryRequest{Of: &nodepb.QueryRequest_Survey{Survey: &nodepb.SurveyQuery{
 		Bucket: uint64(q.Bucket), Prefix: []byte(q.Prefix), Current: q.Current, Uploads: q.Uploads, After: surveyPosToPB(q.After), Limit: limitOf(q.Limit),
+		Hidden: q.Hidden,
 	}}})
 	if err != nil {
 		return rangestate.SurveyPage{}, err
@@ -361,6 +369,11 @@ func (v *rangeReader) Survey(q *rangestate.SurveyQuery) (rangestate.SurveyPage, 
 		})
 	}
 	return page, nil
+}
+
+func (v *rangeReader) History(q *metapb.HistoryQuery) (*metapb.HistoryPage, error) {
+	ans, err := v.ask(heavyFactor, &nodepb.QueryRequest{Of: &nodepb.QueryRequest_History{History: q}})
+	return orEmpty(ans.GetHistory()), err
 }
 
 func surveyPosToPB(p *rangestate.LifecyclePos) *nodepb.SurveyPos {

@@ -25,6 +25,7 @@ type filling struct {
 	done     storage.UploadID // that of "big"
 	chunk    storage.ChunkID  // of part 2 of "big"
 	dead     storage.ChunkID  // a chunk of an object that was overwritten
+	hidden   storage.Seq      // of a deleted version of key "hidden"
 	seq      storage.Seq      // of the object "missing", which has a repair row
 }
 
@@ -67,6 +68,10 @@ func fill(a *node) (f filling) {
 		complete.Parts = append(complete.Parts, &metapb.ManifestPart{Number: uint32(i + 1), Size: 1000})
 	}
 	a.must("big", complete)
+	a.must("", &metapb.PutBucketOp{Row: &metapb.BucketRow{Id: 1, Generation: 2, Versioning: metapb.Versioning_VERSIONING_ENABLED, History: &metapb.BucketHistory{Days: 1}}})
+	n++
+	f.hidden = storage.Seq(a.must("hidden", putOp("hidden", n, "x")).VersionSeq)
+	a.must("hidden", &metapb.DeleteObjectsOp{Bucket: 1, Entries: []*metapb.DeleteEntry{{Key: []byte("hidden"), HasVersion: true, VersionSeq: uint64(f.hidden), VersionNonce: n}}})
 	return f
 }
 
@@ -127,6 +132,12 @@ func (f *filling) calls() map[string]func(r rangestate.Reader) (any, error) {
 		"no counters":  func(r rangestate.Reader) (any, error) { return r.CountersOf(2, 3) },
 		"survey": func(r rangestate.Reader) (any, error) {
 			return r.Survey(&rangestate.SurveyQuery{Bucket: 1, Uploads: true, Limit: 1000})
+		},
+		"hidden":  func(r rangestate.Reader) (any, error) { return r.VersionBySeq(1, "hidden", f.hidden) },
+		"stored":  func(r rangestate.Reader) (any, error) { return r.StoredVersion(1, "hidden", f.hidden) },
+		"history": func(r rangestate.Reader) (any, error) { return r.History(&metapb.HistoryQuery{Bucket: 1, Limit: 1000}) },
+		"survey hidden": func(r rangestate.Reader) (any, error) {
+			return r.Survey(&rangestate.SurveyQuery{Bucket: 1, Hidden: true, Limit: 1000})
 		},
 		"survey on": func(r rangestate.Reader) (any, error) {
 			return r.Survey(&rangestate.SurveyQuery{Bucket: 1, Prefix: "dir", After: &rangestate.LifecyclePos{Key: "dir1/key04", Seq: f.versions[9].Seq}, Limit: 5})

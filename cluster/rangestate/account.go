@@ -19,14 +19,20 @@ func EarlyMS(row *metapb.ObjectRow, nowMS, day int64) int64 {
 	if days == 0 || row.DeleteMarker {
 		return 0
 	}
-	if day <= 0 || day > dayMS {
-		day = dayMS
-	}
+	day = DayLength(day)
 	since := row.ModifiedMs
 	if row.ClassSinceMs != 0 {
 		since = row.ClassSinceMs
 	}
 	return min(max(since+int64(days)*day-nowMS, 0), int64(days)*day)
+}
+
+// DayLength returns the length of a day in milliseconds for a value of RangeCommand.day_ms.
+func DayLength(day int64) int64 {
+	if day <= 0 || day > dayMS {
+		return dayMS
+	}
+	return day
 }
 
 // early counts the bytes and the remaining minimum duration of a version that is removed or leaves its class. The sum
@@ -74,6 +80,8 @@ func AddCounters(sum, c *metapb.CounterRow) {
 	sum.UploadBytes += c.GetUploadBytes()
 	sum.Versions += c.GetVersions()
 	sum.Markers += c.GetMarkers()
+	sum.Hidden += c.GetHidden()
+	sum.HiddenBytes += c.GetHiddenBytes()
 	sum.Remote += c.GetRemote()
 	sum.RemoteBytes += c.GetRemoteBytes()
 	var carry uint64

@@ -91,8 +91,11 @@ func (m *Machine) rewriteData(cmd *metapb.RangeCommand, op *metapb.RewriteDataOp
 }
 
 // moveConflict reports whether a version must not be moved as decided, because its tags have changed or because it is
-// being restored from an archive tier.
+// being restored from an archive tier. No rule moves a hidden version.
 func (m *Machine) moveConflict(row *metapb.ObjectRow, op *metapb.RewriteDataOp) bool {
+	if Hidden(row) && (op.StorageClass != "" || op.Tier != nil) {
+		return true
+	}
 	restoring := classOf(row) == storage.IntelligentTiering && row.Restore != nil && !Readable(row, m.now())
 	return op.TagsHash != 0 && op.TagsHash != TagsHash(row.GetAttributes().GetTags()) || op.StorageClass != "" && restoring
 }
@@ -158,6 +161,10 @@ func (m *Machine) holder(op *metapb.RewriteDataOp) (*holder, error) {
 		current = false
 		key = appendSeqRow(nil, kindVersion, op.Bucket, op.Key, op.VersionSeq)
 		row, err = m.version(op.Bucket, op.Key, op.VersionSeq)
+	}
+	if err == nil && row == nil {
+		key = appendSeqRow(nil, kindHidden, op.Bucket, op.Key, op.VersionSeq)
+		row, err = m.hiddenVersion(op.Bucket, op.Key, op.VersionSeq)
 	}
 	if err != nil || row == nil {
 		return nil, err

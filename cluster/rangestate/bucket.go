@@ -94,9 +94,9 @@ func (m *Machine) putBucket(cmd *metapb.RangeCommand, op *metapb.PutBucketOp) ([
 	})
 }
 
-// keepForgotten keeps the settings that protect versions, versioning and object lock, if they were decided before the
-// system group was recovered from a copy that lacks them. The system group learns them from the result. Other decisions
-// that are missing in the copy are lost.
+// keepForgotten keeps the settings that protect versions, versioning, object lock and history, if they were decided
+// before the system group was recovered from a copy that lacks them. The system group learns them from the result.
+// Other decisions that are missing in the copy are lost.
 func keepForgotten(old, row *metapb.BucketRow) (kept bool) {
 	if old.GetDropped() || cluster.EraOf(row.Generation) <= cluster.EraOf(old.GetGeneration()) {
 		return false
@@ -108,12 +108,16 @@ func keepForgotten(old, row *metapb.BucketRow) (kept bool) {
 		row.Versioning, row.ObjectLock, kept = old.Versioning, true, true
 		row.DefaultLockMode, row.DefaultLockDays, row.DefaultLockYears = old.DefaultLockMode, old.DefaultLockDays, old.DefaultLockYears
 	}
+	if old.GetHistory().GetDays() > row.GetHistory().GetDays() {
+		row.History, kept = old.History, true
+	}
 	return kept
 }
 
 // fenceBucket fences the bucket if this range contains neither versions nor uploads of it. Uploads are allowed if they
 // are to be aborted after the fence. Rows that only wait for background work do not count. A range without a row of the
-// bucket is fenced too, so that a late command cannot create the row.
+// bucket is fenced too, so that a late command cannot create the row. Hidden versions prevent the fence, and
+// nothing can be hidden after it.
 func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp) ([]byte, error) {
 	return m.bucketCommand(cmd, op.GetBucket(), op.GetGeneration(), op.GetFrom(), func(start []byte) (*metapb.RangeResult, error) {
 		row, err := m.bucketRow(op.Bucket)
@@ -136,6 +140,11 @@ func (m *Machine) fenceBucket(cmd *metapb.RangeCommand, op *metapb.FenceBucketOp
 		}
 		if err != nil || !empty {
 			return &metapb.RangeResult{Ok: true}, err
+		}
+		one := m.bounds.within(op.Bucket)
+		span := one.span(kindHidden)
+		if hidden, err := m.exists(span.Start, span.End); hidden || err != nil {
+			return &metapb.RangeResult{Ok: true, Hidden: 1}, err
 		}
 		fenced := &metapb.BucketRow{Format: 1, Id: op.Bucket}
 		if row != nil {

@@ -160,7 +160,8 @@ func (m *Machine) renumber(b *metapb.BucketRow, key []byte) (*metapb.RangeResult
 			return nil, err
 		}
 	}
-	return &metapb.RangeResult{Ok: true, More: len(seqs) > renumberMax}, nil
+	more, err := m.renumberHidden(b.Id, key)
+	return &metapb.RangeResult{Ok: true, More: more || len(seqs) > renumberMax}, err
 }
 
 // countedRows returns the numbers of the counted versions of a key, newest first, and then those of its tombstones. It

@@ -32,6 +32,7 @@
 //	'r' B E seq(8)           RepairRow.
 //	'u' B E seq(8)           UploadRow, an upload in progress.
 //	'v' B E ^seq(8)          ObjectRow, a noncurrent version or a delete marker; newest first.
+//	'x' B E ^seq(8)          ObjectRow, a hidden version or delete marker (see History).
 //
 // Other rows stay with the group in a split. G is the group ID of 8 bytes:
 //
@@ -181,6 +182,23 @@
 // original, and could hide a newer write. An echo of an object has cairn's mark in its metadata. A delete marker has no
 // metadata, so none is imported that is dated after the key's first delete marker here.
 //
+// # History
+//
+// In a bucket with history, a version that is removed moves to an 'x' row instead of releasing its data. Its parts stay
+// where they are. Tombstones, events and outcomes are the same as without history. Reads for clients and other sites
+// never look at these rows, and work on stored data does ([View.StoredVersion], [View.FindChunk], [SurveyQuery]).
+//
+// A row records when it was hidden, so [VisibleAt] tells for each version whether a restore needs it. RestoreKeys moves
+// the rows that its proposer names back, and hides others, even if history is off. No version ever borrows the data of
+// another one. Versions that other sites may have are not hidden by it ([Movable]), and return under a new number.
+//
+// A number is never both hidden and visible. If a replica brings the number of a hidden version, that one gets the next
+// free number, and can then only be copied.
+//
+// FreeHistory releases the data of hidden versions after their end, by the proven time, or in a purge. There is no
+// index by time: it would cost every delete another row, and would not follow its keys in a split. A scan finds the
+// versions that have ended, and the time before which the next scan cannot find any.
+//
 // # Accounting
 //
 // Counters change in the same batch as the data. They count what exists, and also charges for what
@@ -240,6 +258,7 @@
 //
 // The outcome of a bucket command is stored under the key of the bucket's row. A bulk delete or an
 // Expire has one outcome for each of its keys, so that a split keeps them with the keys.
+// RestoreKeys and FreeHistory have one outcome, under their first key, and are repeated at that key.
 //
 // Some commands need no outcomes. DropGarbage and DropRepair name rows by sequence numbers that are
 // never used twice. ExpandDoomed and Sweep continue from progress that is part of the state. Touch

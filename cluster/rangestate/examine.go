@@ -221,6 +221,8 @@ func (x *Examiner) over(bucket uint64, class string) *metapb.CounterRow {
 // count subtracts a row from the counters.
 func (x *Examiner) count(it *Item) {
 	switch {
+	case it.Kind == kindHidden:
+		countHidden(x.over(uint64(it.Bucket), className(it.Object.GetAttributes().GetStorageClass())), it.Object, -1)
 	case it.Object != nil:
 		c := x.over(uint64(it.Bucket), className(it.Object.GetAttributes().GetStorageClass()))
 		c.Bytes -= int64(it.Object.Size)

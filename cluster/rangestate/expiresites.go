@@ -36,7 +36,11 @@ func (m *Machine) expiryNumber(b *metapb.BucketRow, key []byte, cur *metapb.Obje
 	}
 	for {
 		seq = uint64(storage.VersionNumber(storage.Seq(seq), 0, m.site))
-		if taken, err := m.tombstone(b.Id, key, seq); taken == nil {
+		taken, err := m.tombstone(b.Id, key, seq)
+		if taken == nil && err == nil {
+			taken, err = m.hiddenVersion(b.Id, key, seq)
+		}
+		if taken == nil {
 			return seq, err
 		}
 	}
@@ -153,6 +157,7 @@ func (m *Machine) restoreMarker(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if err := m.revive(b, key, marker); err != nil {
 		return err
 	}
+	m.stampArrival(b, marker)
 	return m.place(b, key, marker)
 }
 

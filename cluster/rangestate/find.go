@@ -136,11 +136,11 @@ func (v *View) learnNames(r pebble.Reader, id nameKey, owner storage.Owner, chun
 	return ref, at, nil
 }
 
-// keyRows calls fn with the place, the write ID and the data of each noncurrent version and each part of the owner's
-// key, until fn returns false.
+// keyRows calls fn with the place, the write ID and the data of each noncurrent or hidden version and each part of the
+// owner's key, until fn returns false.
 func keyRows(r pebble.Reader, owner storage.Owner, fn func(place, []byte, *metapb.Data) bool) error {
 	more := true
-	for _, kind := range [...]byte{kindVersion, kindPart} {
+	for _, kind := range [...]byte{kindVersion, kindPart, kindHidden} {
 		start := appendRow(nil, kind, uint64(owner.Bucket), owner.Key)
 		head := len(start)
 		err := iterate(r, start, prefixEnd(slices.Clone(start)), func(raw []byte, value func() ([]byte, error)) (bool, error) {
@@ -150,7 +150,7 @@ func keyRows(r pebble.Reader, owner storage.Owner, fn func(place, []byte, *metap
 			at := place{seq: binary.BigEndian.Uint64(raw[head:])}
 			var write []byte
 			var data *metapb.Data
-			if kind == kindVersion {
+			if kind != kindPart {
 				row := &metapb.ObjectRow{}
 				if err := decode(raw, value, row); err != nil {
 					return false, err
@@ -173,14 +173,26 @@ func keyRows(r pebble.Reader, owner storage.Owner, fn func(place, []byte, *metap
 	return nil
 }
 
-// rowData returns the data of a noncurrent version or a part of the owner's key, or nil if the row no longer exists.
+// rowData returns the data of a noncurrent or hidden version or a part of the owner's key, or nil if the row is gone.
 func rowData(r pebble.Reader, owner storage.Owner, at place) (*metapb.Data, error) {
 	if at.part != 0 {
 		row := &metapb.PartRow{}
 		_, err := getRow(r, appendUploadRow(nil, kindPart, uint64(owner.Bucket), owner.Key, at.seq, at.part), row)
 		return row.Data, err
 	}
+	row, err := numberedRow(r, owner.Bucket, owner.Key, at.seq, kindVersion, kindHidden)
+	return row.GetData(), err
+}
+
+// numberedRow returns the version with this number from the first of the kinds that has it, or nil.
+func numberedRow(r pebble.Reader, bucket storage.BucketID, key storage.Key, seq uint64, kinds ...byte) (*metapb.ObjectRow, error) {
 	row := &metapb.ObjectRow{}
-	_, err := getRow(r, appendSeqRow(nil, kindVersion, uint64(owner.Bucket), owner.Key, at.seq), row)
-	return row.Data, err
+	for _, kind := range kinds {
+		if ok, err := getRow(r, appendSeqRow(nil, kind, uint64(bucket), key, seq), row); err != nil {
+			return nil, err
+		} else if ok {
+			return row, nil
+		}
+	}
+	return nil, nil
 }

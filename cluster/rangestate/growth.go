@@ -58,8 +58,10 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 		return cluster.GrowthNone, true
 	case *metapb.RangeCommand_AbortUpload, *metapb.RangeCommand_DropGarbage, *metapb.RangeCommand_ExpandDoomed, *metapb.RangeCommand_Sweep, *metapb.RangeCommand_DropRepair,
 		*metapb.RangeCommand_FenceBucket, *metapb.RangeCommand_DropBucket, *metapb.RangeCommand_AckEvents, *metapb.RangeCommand_TrimEvents, *metapb.RangeCommand_DropDeadEvents,
-		*metapb.RangeCommand_SettleEntries:
+		*metapb.RangeCommand_SettleEntries, *metapb.RangeCommand_FreeHistory:
 		return cluster.GrowthNone, true // they remove data
+	case *metapb.RangeCommand_RestoreKeys:
+		return cluster.GrowthNone, true // it moves rows, and the damage that it undoes may have filled the store
 	case *metapb.RangeCommand_PutBucket, *metapb.RangeCommand_RewriteData, *metapb.RangeCommand_Touch, *metapb.RangeCommand_Tick, *metapb.RangeCommand_Split,
 		*metapb.RangeCommand_CheckBounds, *metapb.RangeCommand_JudgeBounds, *metapb.RangeCommand_HoldEvents, *metapb.RangeCommand_FireTimers, *metapb.RangeCommand_EventsReady,
 		*metapb.RangeCommand_Recovered, *metapb.RangeCommand_Resync,

@@ -146,6 +146,10 @@ func (s *store) command(op any) *metapb.RangeCommand {
 		cmd.Op = &metapb.RangeCommand_Walked{Walked: op}
 	case *metapb.ResyncOp:
 		cmd.Op = &metapb.RangeCommand_Resync{Resync: op}
+	case *metapb.RestoreKeysOp:
+		cmd.Op = &metapb.RangeCommand_RestoreKeys{RestoreKeys: op}
+	case *metapb.FreeHistoryOp:
+		cmd.Op = &metapb.RangeCommand_FreeHistory{FreeHistory: op}
 	case *metapb.ImportOp:
 		cmd.Op = &metapb.RangeCommand_Import{Import: op}
 	case *metapb.AmendImportOp:

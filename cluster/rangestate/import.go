@@ -408,6 +408,7 @@ func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.Ra
 		}
 	}
 	row.Origin.Store = b.Import.Store
+	in.stampArrival(b, row)
 	row.Format, row.Seq, row.NoncurrentMs, row.Sync, row.Restore, row.Tiering = 1, seq, 0, nil, nil, nil
 	in.clock.Version = max(in.clock.Version, seq) // place marks the clock as changed
 	if row.DeleteMarker {                         // an object is replicated when it has its data

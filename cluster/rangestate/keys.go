@@ -27,6 +27,7 @@ const (
 	kindRepair    byte = 'r'
 	kindUpload    byte = 'u'
 	kindVersion   byte = 'v'
+	kindHidden    byte = 'x'
 	kindEvent     byte = 'z' // above all others: see TableBounds
 )
 
@@ -54,12 +55,17 @@ const (
 // kindsInBounds contains all kinds of rows in bounds, in order.
 var kindsInBounds = [...]byte{
 	kindAlias, kindBucket, kindCurrent, kindDoomed, kindTimer, kindRemoved, kindImport, kindCompleted, kindManifest,
-	kindNull, kindOutcome, kindPart, kindRepair, kindUpload, kindVersion,
+	kindNull, kindOutcome, kindPart, kindRepair, kindUpload, kindVersion, kindHidden,
 }
 
 // rawKind reports whether the keys of rows of this kind end with the raw object key, instead of an escaped key and a
 // suffix.
 func rawKind(kind byte) bool { return kind == kindBucket || kind == kindCurrent }
+
+// newestFirst reports whether the keys of rows of this kind end with an inverted version number.
+func newestFirst(kind byte) bool {
+	return kind == kindVersion || kind == kindRemoved || kind == kindHidden
+}
 
 const (
 	escByte  byte = 0x00
@@ -140,7 +146,7 @@ func appendRow[K bytestring](dst []byte, kind byte, bucket uint64, key K) []byte
 
 // appendSeqRow is like appendRow with a suffix of 8 bytes. For versions and tombstones the suffix is ^seq.
 func appendSeqRow[K bytestring](dst []byte, kind byte, bucket uint64, key K, seq uint64) []byte {
-	if kind == kindVersion || kind == kindRemoved {
+	if newestFirst(kind) {
 		seq = ^seq
 	}
 	return binary.BigEndian.AppendUint64(appendRow(dst, kind, bucket, key), seq)
@@ -191,7 +197,7 @@ const eventHeadLen = 9
 // TableBounds returns the raw keys at which a state store should end its tables. Without them, a table with the
 // newest rows of two kinds would span all older rows in between, and its compaction would rewrite these.
 func TableBounds() [][]byte {
-	return [][]byte{{kindCurrent}, {kindCurrent + 1}, {kindOutcome}, {kindOutcome + 1}, {kindEvent}}
+	return [][]byte{{kindCurrent}, {kindCurrent + 1}, {kindOutcome}, {kindOutcome + 1}, {kindHidden}, {kindEvent}}
 }
 
 func appendTarget(dst []byte, group cluster.GroupID, target string) []byte {

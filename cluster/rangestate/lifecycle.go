@@ -46,6 +46,7 @@ type LifecyclePos struct {
 // the ranges led by this process use a type assertion to get it.
 type LifecycleReader interface {
 	Lifecycle(bucket storage.BucketID, after *LifecyclePos, limit int, fn func(*LifecycleRow) (more bool, err error)) (next *LifecyclePos, err error)
+	LifecycleWithHidden(bucket storage.BucketID, after *LifecyclePos, limit int, fn func(*LifecycleRow) (more bool, err error)) (next *LifecyclePos, err error)
 }
 
 var _ LifecycleReader = (*View)(nil)
@@ -65,6 +66,14 @@ func (v *View) Lifecycle(bucket storage.BucketID, after *LifecyclePos, limit int
 	r, done := v.frozen() // a version that moves between 'c' and 'v' must be seen exactly once
 	defer done()
 	return (&lifecycleWalk{}).run(v, r, bucket, after, limit, fn)
+}
+
+// LifecycleWithHidden is like Lifecycle, and also returns hidden versions, at the positions of their numbers. They are
+// never the newest, and do not count for the facts about other versions.
+func (v *View) LifecycleWithHidden(bucket storage.BucketID, after *LifecyclePos, limit int, fn func(*LifecycleRow) (more bool, err error)) (next *LifecyclePos, err error) {
+	r, done := v.frozen()
+	defer done()
+	return (&lifecycleWalk{withHidden: true}).run(v, r, bucket, after, limit, fn)
 }
 
 // run performs the iteration over r, which must not change.
@@ -105,8 +114,10 @@ type lifecycleWalk struct {
 	full                bool   // for a survey: decode the fields of fillFull too
 	prefix              string // only keys with this prefix
 	noOthers, noUploads bool   // noOthers: omit all versions except current ones; noUploads: omit uploads
+	withHidden          bool
 
 	cur, old, up *walker
+	hidden       *walker
 	row          LifecycleRow
 	newer        int // noncurrent versions of row.Key seen so far, up to NewerNoncurrentMax
 
@@ -136,7 +147,10 @@ func (l *lifecycleWalk) open(v *View, r pebble.Reader, bucket storage.BucketID, 
 		kind  byte
 		start string
 		not   bool
-	}{{&l.cur, kindCurrent, versions, false}, {&l.old, kindVersion, versions, l.noOthers}, {&l.up, kindUpload, string(after.Key), l.noUploads}} {
+	}{
+		{&l.cur, kindCurrent, versions, false}, {&l.old, kindVersion, versions, l.noOthers},
+		{&l.hidden, kindHidden, versions, !l.withHidden}, {&l.up, kindUpload, string(after.Key), l.noUploads},
+	} {
 		span, err := v.listing(k.kind, bucket, &fold{prefix: l.prefix}, max(k.start, l.prefix))
 		if err != nil {
 			return err
@@ -155,6 +169,7 @@ func (l *lifecycleWalk) open(v *View, r pebble.Reader, bucket storage.BucketID, 
 		l.up.skipSeqs(string(after.Key), uint64(after.Seq)+1)
 		return nil
 	}
+	l.hidden.skipSeqs(string(after.Key), ^(uint64(after.Seq) - 1))
 	return l.skipSeen(after)
 }
 
@@ -210,10 +225,24 @@ func (l *lifecycleWalk) least() *walker {
 			w = o
 		}
 	}
-	if l.cur.err != nil || w.key == nil {
+	if l.hidden.key != nil && l.hiddenIsBefore(w) {
+		w = l.hidden
+	}
+	if l.cur.err != nil || l.hidden.err != nil || w.key == nil {
 		return nil
 	}
 	return w
+}
+
+// hiddenIsBefore reports whether the next hidden version comes before the current row of w.
+func (l *lifecycleWalk) hiddenIsBefore(w *walker) bool {
+	if w == l.up || string(w.key) != string(l.hidden.key) {
+		return w.key == nil || string(l.hidden.key) <= string(w.key)
+	}
+	hidden, err1 := l.hidden.seq()
+	visible, err2 := w.seq()
+	l.hidden.err = errors.Join(err1, err2)
+	return hidden > visible
 }
 
 // read fills the row from the walker's current row, and moves the walker to the next one.
@@ -235,6 +264,10 @@ func (l *lifecycleWalk) read(w *walker) error {
 		return err
 	}
 	l.row.Object = &l.object
+	if w == l.hidden {
+		w.next()
+		return nil
+	}
 	l.row.Newest = l.object.NoncurrentMs == 0
 	l.row.NewerNoncurrent = l.newer
 	l.count()
@@ -259,7 +292,7 @@ func (l *lifecycleWalk) fill(value []byte) bool {
 	row := &l.object
 	row.Seq, row.Nonce, row.NullVersion, row.DeleteMarker, row.ModifiedMs, row.Size, row.NoncurrentMs = 0, 0, false, false, 0, 0, 0
 	row.Owner, row.WriteId, row.Attributes, row.Data, row.Restore, row.Tiering, row.ClassSinceMs = "", nil, nil, nil, nil, nil, 0
-	row.Origin = nil
+	row.Origin, row.History = nil, nil
 	if l.full {
 		row.Etag, row.Checksums = "", nil
 	}
@@ -305,6 +338,9 @@ func (l *lifecycleWalk) fill(value []byte) bool {
 		case 20:
 			row.Origin = &metapb.Origin{}
 			w.bad = row.Origin.UnmarshalVT(w.buf) != nil || w.bad
+		case 22:
+			row.History = &metapb.VersionHistory{}
+			w.bad = row.History.UnmarshalVT(w.buf) != nil || w.bad
 		default:
 			if l.full {
 				w.bad = !l.fillFull(&w) || w.bad
@@ -408,7 +444,7 @@ func (l *lifecycleWalk) pos() *LifecyclePos {
 // close ends the iteration and returns the error that stopped it early, if any.
 func (l *lifecycleWalk) close() error {
 	var all []error
-	for _, w := range [...]*walker{l.cur, l.old, l.up} {
+	for _, w := range [...]*walker{l.cur, l.old, l.hidden, l.up} {
 		if w != nil {
 			all = append(all, w.close())
 		}

@@ -61,13 +61,15 @@ type memory struct {
 	dirtyQueues []queueID
 	born        []cluster.Birth // created by the current or the last Apply
 
-	day       int64             // in milliseconds, from the current command
-	requester *metapb.Requester // of the current command; nil: none
-	sure      int64             // a time that has certainly been reached, unix ms, from the current command
-	format    cluster.Format    // version of the current command
-	site      storage.Site      // from the current command
-	mirrored  uint64            // see metapb.RangeCommand
-	queued    bool              // the current command has given a replication sender work
+	day        int64             // in milliseconds, from the current command
+	historyDay int64             // likewise
+	requester  *metapb.Requester // of the current command; nil: none
+	sure       int64             // a time that has certainly been reached, unix ms, from the current command
+	format     cluster.Format    // version of the current command
+	site       storage.Site      // from the current command
+	mirrored   uint64            // see metapb.RangeCommand
+	keepDays   uint32            // the current command hides what it removes for at least so long
+	queued     bool              // the current command has given a replication sender work
 
 	b       *pebble.Batch // of the current Apply
 	probes  probes        // of the current Apply
@@ -248,7 +250,7 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 		m.clock.TimeMs = e.TimeMS
 		m.clockDirty = true
 	}
-	m.queued = false
+	m.queued, m.keepDays = false, 0
 	var cmd metapb.RangeCommand
 	if err := cmd.UnmarshalVT(e.Data); err != nil {
 		return m.encode(refuse(errs.InvalidArgument, "malformed command"))
@@ -265,7 +267,7 @@ func (m *Machine) applyOne(e *cluster.Entry) ([]byte, error) {
 	if len(cmd.Id) != len(storage.CommandID{}) {
 		return m.encode(refuse(errs.InvalidArgument, "malformed command id"))
 	}
-	m.day, m.requester, m.sure = cmd.DayMs, cmd.Requester, m.sureOf(&cmd)
+	m.day, m.historyDay, m.requester, m.sure = cmd.DayMs, cmd.HistoryDayMs, cmd.Requester, m.sureOf(&cmd)
 	m.format, m.site, m.mirrored = cluster.Format(cmd.Version), storage.Site(cmd.Site), cmd.Mirrored
 	out, err := m.dispatch(e, &cmd)
 	if err != nil {
@@ -307,6 +309,10 @@ func (m *Machine) dispatch(e *cluster.Entry, cmd *metapb.RangeCommand) ([]byte, 
 		return m.putReplica(cmd, op.PutReplica)
 	case *metapb.RangeCommand_OrderByDate:
 		return m.orderByDate(op.OrderByDate)
+	case *metapb.RangeCommand_RestoreKeys:
+		return m.restoreKeys(cmd, op.RestoreKeys)
+	case *metapb.RangeCommand_FreeHistory:
+		return m.freeHistory(cmd, op.FreeHistory)
 	case *metapb.RangeCommand_Resync:
 		return m.resync(cmd, op.Resync)
 	case *metapb.RangeCommand_Import:

@@ -43,7 +43,7 @@ type point struct {
 	weight int64
 }
 
-var measured = [...]byte{kindCurrent, kindRemoved, kindPart, kindUpload, kindVersion}
+var measured = [...]byte{kindCurrent, kindRemoved, kindPart, kindUpload, kindVersion, kindHidden}
 
 // Step counts up to limit more rows and reports whether all rows have been counted.
 func (m *Measure) Step(v *View, limit int) (done bool, err error) {

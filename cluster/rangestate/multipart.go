@@ -200,8 +200,8 @@ func (m *Machine) tryComplete(op *metapb.CompleteUploadOp) (*metapb.RangeResult,
 	if err != nil {
 		return nil, err
 	}
-	if kind := holds(op.Conditions, h.cur); kind != 0 {
-		return refuse(kind, ""), nil
+	if refused, err := m.applyConditions(b, op.Key, op.Conditions, h.cur); refused != nil || err != nil {
+		return refused, err
 	}
 	attributes := up.Attributes
 	if d := up.DefaultLock; d != nil && b.ObjectLock {

@@ -234,7 +234,8 @@ func (m *Machine) delNull(bucket uint64, key []byte) error {
 	return m.del(m.key)
 }
 
-// remove subtracts a version from the counters, releases its data and, unless it is the current one, deletes its rows.
+// remove subtracts a version from the counters, hides it or releases its data and, unless it is the current one,
+// deletes its rows.
 func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCurrent bool) error {
 	c, err := m.count(bucket, row.GetAttributes().GetStorageClass())
 	if err != nil {
@@ -265,7 +266,7 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 	if err := m.leaveTombstone(bucket, key, row); err != nil {
 		return err
 	}
-	if err := m.free(bucket, key, row); err != nil || isCurrent {
+	if err := m.hideOrFree(bucket, key, row, c); err != nil || isCurrent {
 		return err
 	}
 	m.key = appendSeqRow(m.key[:0], kindVersion, bucket, key, row.Seq)
@@ -326,7 +327,7 @@ func (m *Machine) prepare(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	row.NullVersion = b.Versioning != metapb.Versioning_VERSIONING_ENABLED
 	row.DeleteMarker = false
 	row.NoncurrentMs = 0
-	row.Restore, row.Tiering = nil, nil
+	row.Restore, row.Tiering, row.History = nil, nil, nil
 	row.ClassSinceMs = 0
 	row.Sync, row.RemovedMs, row.Origin, row.Outcome = nil, 0, nil, 0
 	if err := m.recordClientChange(b, key, wroteObject); err != nil {
@@ -423,8 +424,8 @@ func (m *Machine) tryPut(cmd *metapb.RangeCommand, op *metapb.PutObjectOp, cur *
 	if string(h.cur.GetWriteId()) == string(row.WriteId) || string(h.null.GetWriteId()) == string(row.WriteId) {
 		return nil, true, nil
 	}
-	if kind := holds(op.Conditions, h.cur); kind != 0 {
-		return refuse(kind, ""), false, nil
+	if refused, err := m.applyConditions(b, op.Key, op.Conditions, h.cur); refused != nil || err != nil {
+		return refused, false, err
 	}
 	if row.Attributes, refused = m.lockAttributes(b, row.Attributes); refused != nil {
 		return refused, false, nil
@@ -497,6 +498,7 @@ func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry)
 	if refused != nil || err != nil {
 		return refused, err
 	}
+	m.keepDays = 0 // that of the previous entry
 	if e.HasVersion {
 		return m.deleteVersion(b, op.Bucket, e)
 	}
@@ -504,8 +506,8 @@ func (m *Machine) deleteEntry(op *metapb.DeleteObjectsOp, e *metapb.DeleteEntry)
 	if err != nil {
 		return nil, err
 	}
-	if kind := holds(e.Conditions, h.cur); kind != 0 {
-		return refuse(kind, ""), nil
+	if refused, err := m.applyConditions(b, e.Key, e.Conditions, h.cur); refused != nil || err != nil {
+		return refused, err
 	}
 	gone := h.replaced(b)
 	if gone != nil && m.locked(gone, e.BypassGovernance) {

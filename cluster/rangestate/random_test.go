@@ -579,6 +579,7 @@ func (w *world) step() {
 		cmd = w.command(w.newOp())
 		cmd.IssuedMs += int64(w.n(4000)) - 2000
 		cmd.DayMs = pick(w, []int64{0, 0, 1000, 60000, 86400000, -1, 1 << 60})
+		cmd.HistoryDayMs = cmd.DayMs
 		if w.chance(70) {
 			cmd.Requester = &metapb.Requester{Principal: "AWS:me", SourceIp: "192.0.2.1", RequestId: fmt.Sprint(w.id()), HostId: "host"}
 		}

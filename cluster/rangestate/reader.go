@@ -42,6 +42,7 @@ type Reader interface {
 	Parts(bucket storage.BucketID, key storage.Key, id storage.UploadID, after, limit int) (rows []*metapb.PartRow, more bool, err error)
 	Part(bucket storage.BucketID, key storage.Key, upload storage.Seq, number int) (*metapb.PartRow, error)
 	VersionBySeq(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error)
+	StoredVersion(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error)
 	Completed(bucket storage.BucketID, key storage.Key, id storage.UploadID) (*metapb.CompletedUploadRow, error)
 
 	Garbage(seq storage.Seq, n uint32, limit int) ([]GarbageItem, error)
@@ -59,6 +60,7 @@ type Reader interface {
 	DeadEvents(target string, after uint64, limit int) ([]DeadEvent, error)
 	EventTimers(after *metapb.EventTimerID, limit int) ([]EventTimer, error)
 	Versions(q *metapb.VersionsQuery) (*metapb.VersionsPage, error)
+	History(q *metapb.HistoryQuery) (*metapb.HistoryPage, error)
 	Queues(q *metapb.QueuesQuery) (*metapb.QueuesPage, error)
 	Entries(q *metapb.EntriesQuery) (*metapb.EntriesPage, error)
 	Walk(fn func(*Item) error) error

@@ -214,7 +214,7 @@ func (m *Machine) removeReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 			return replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN), m.overruleExpiry(b, key, have, isCurrent)
 		}
 	}
-	mergeProperties(have, tomb, rights)
+	mergeProperties(b, have, tomb, rights)
 	if refused := m.checkTombstoneLocks(have, tomb, rights); refused != nil {
 		return refused, nil
 	}
@@ -239,7 +239,7 @@ func (m *Machine) removeReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 // change of a lock, it still makes the others, which may add protection.
 func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.ObjectRow, isCurrent bool, row *metapb.ObjectRow, rights *metapb.ReplicaRights) (*metapb.RangeResult, error) {
 	tagsAt := have.GetSync().GetTagsAt()
-	changed := mergeProperties(have, row, rights)
+	changed := mergeProperties(b, have, row, rights)
 	locks := m.mergeLocks(have, row, rights)
 	res := replicaResult(metapb.ReplicaOutcome_REPLICA_KNOWN)
 	if changed = changed || locks.changed || locks.overruled; changed {
@@ -274,7 +274,7 @@ func (m *Machine) updateReplica(b *metapb.BucketRow, key []byte, have *metapb.Ob
 
 // mergeProperties gives have the later state of each mutable property except its locks, and reports whether it has
 // changed.
-func mergeProperties(have, row *metapb.ObjectRow, rights *metapb.ReplicaRights) (changed bool) {
+func mergeProperties(b *metapb.BucketRow, have, row *metapb.ObjectRow, rights *metapb.ReplicaRights) (changed bool) {
 	from, at := row.GetAttributes(), row.GetSync()
 	if at.GetKeptAt() > have.GetSync().GetKeptAt() {
 		syncOf(have).KeptAt, changed = at.KeptAt, true
@@ -284,6 +284,9 @@ func mergeProperties(have, row *metapb.ObjectRow, rights *metapb.ReplicaRights) 
 	}
 	if have.DeleteMarker {
 		if have.Nonce != row.Nonce && cmp.Or(cmp.Compare(row.ModifiedMs, have.ModifiedMs), cmp.Compare(row.Nonce, have.Nonce)) > 0 { // see sameVersion
+			if b.GetHistory().GetDays() != 0 { // see stampArrival
+				historyOf(have).ArrivedMs = CreatedMS(have)
+			}
 			have.Nonce, have.ModifiedMs, changed = row.Nonce, row.ModifiedMs, true
 		}
 		return changed
@@ -355,6 +358,7 @@ func (m *Machine) insertReplica(b *metapb.BucketRow, key []byte, row *metapb.Obj
 // localizeReplica resets the parts of a row that are local to a site, and applies the bucket's default retention.
 func (m *Machine) localizeReplica(b *metapb.BucketRow, row *metapb.ObjectRow, rights *metapb.ReplicaRights) {
 	row.Format, row.NoncurrentMs, row.ClassSinceMs, row.Restore, row.Tiering = 1, 0, 0, nil, nil
+	m.stampArrival(b, row)
 	s := row.GetSync()
 	row.Sync = &metapb.VersionSync{Replica: true, TagsAt: s.GetTagsAt(), AclAt: s.GetAclAt(), HoldAt: s.GetHoldAt(), RetentionAt: s.GetRetentionAt()}
 	if s != nil {
@@ -372,6 +376,9 @@ func (m *Machine) localizeReplica(b *metapb.BucketRow, row *metapb.ObjectRow, ri
 // place inserts a version at the position that its number defines.
 func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) error {
 	row.Outcome = 0 // that of a command at another site
+	if err := m.vacateNumber(b.Id, key, row.Seq); err != nil {
+		return err
+	}
 	cur, err := m.current(b.Id, key)
 	newest := cur
 	if err == nil && cur == nil {
@@ -380,6 +387,12 @@ func (m *Machine) place(b *metapb.BucketRow, key []byte, row *metapb.ObjectRow) 
 	if err != nil {
 		return err
 	}
+	return m.placeAmong(b, key, row, cur, newest)
+}
+
+// placeAmong is place for a caller that knows that the number is free, and has read the key's current and newest
+// version.
+func (m *Machine) placeAmong(b *metapb.BucketRow, key []byte, row, cur, newest *metapb.ObjectRow) error {
 	if newest.GetSeq() > row.Seq {
 		row.NoncurrentMs = m.since()
 	} else if err := m.supersede(b, b.Id, key, heads{cur: cur}); err != nil {

@@ -132,7 +132,7 @@ func (v *View) ObjectParts(bucket storage.BucketID, key storage.Key, row *metapb
 		rows = append(rows, part)
 	}
 	if errs.Is(err, errs.Corrupt) {
-		if _, gone := v.VersionBySeq(bucket, key, storage.Seq(row.Seq)); errs.Is(gone, errs.NotFound) {
+		if _, gone := v.StoredVersion(bucket, key, storage.Seq(row.Seq)); errs.Is(gone, errs.NotFound) {
 			err = errs.New(errs.NotFound, "rangestate.parts", "", "the version was removed meanwhile")
 		}
 	}

@@ -14,6 +14,7 @@ type SurveyQuery struct {
 	Prefix  string        // only keys with this prefix
 	Current bool          // only current versions, no noncurrent versions or delete markers
 	Uploads bool          // uploads in progress as well
+	Hidden  bool          // hidden versions as well, as in View.LifecycleWithHidden
 	After   *LifecyclePos // start after this position; nil: at the first row
 	Limit   int           // maximum number of rows; a value below 1 means 1
 }
@@ -34,7 +35,7 @@ func (v *View) Survey(q *SurveyQuery) (page SurveyPage, err error) {
 	page.Bounds = v.Bounds()
 	r, done := v.frozen()
 	defer done()
-	l := &lifecycleWalk{full: true, prefix: q.Prefix, noOthers: q.Current, noUploads: !q.Uploads}
+	l := &lifecycleWalk{full: true, prefix: q.Prefix, noOthers: q.Current, noUploads: !q.Uploads, withHidden: q.Hidden}
 	page.Next, err = l.run(v, r, q.Bucket, q.After, q.Limit, func(row *LifecycleRow) (bool, error) {
 		own := *row
 		own.Key = append([]byte(nil), row.Key...)

@@ -27,6 +27,12 @@ func mayExistOnOtherSite(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
 	return b.GetReplication() != nil || row.GetSync().GetChange() != 0 || row.GetSync().GetReplica()
 }
 
+// getsTombstone reports whether the removal of a version leaves a tombstone. Only an import sends from a bucket without
+// versioning, and never a delete. No site has a version without data.
+func getsTombstone(b *metapb.BucketRow, row *metapb.ObjectRow) bool {
+	return mayExistOnOtherSite(b, row) && b.GetVersioning() != metapb.Versioning_VERSIONING_NEVER && !Remote(row)
+}
+
 // leaveTombstone leaves a tombstone for a removed version if another site may have the version, and queues it. The
 // tombstone keeps the lock: if a client ends a legal hold and then deletes the version, the other site learns of both
 // from it.
@@ -37,12 +43,8 @@ func (m *Machine) leaveTombstone(bucket uint64, key []byte, row *metapb.ObjectRo
 // putTombstone is leaveTombstone with the choice whether other sites get the tombstone.
 func (m *Machine) putTombstone(bucket uint64, key []byte, row *metapb.ObjectRow, send bool) error {
 	b, err := m.bucketRow(bucket)
-	if err != nil || !mayExistOnOtherSite(b, row) {
+	if err != nil || !getsTombstone(b, row) {
 		return err
-	}
-	// Only an import sends from a bucket without versioning, and never a delete. No site has a version without data.
-	if b.GetVersioning() == metapb.Versioning_VERSIONING_NEVER || Remote(row) {
-		return nil
 	}
 	tomb := &metapb.ObjectRow{
 		Format: 1, Seq: row.Seq, Nonce: row.Nonce, NullVersion: row.NullVersion, DeleteMarker: row.DeleteMarker, ModifiedMs: row.ModifiedMs, RemovedMs: m.since(),

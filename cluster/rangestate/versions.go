@@ -12,11 +12,33 @@ import (
 
 // Versions returns a page of a bucket's versions, delete markers and tombstones in this range, at one point in time.
 // The key of q.After, or the start of the bucket, must be within the bounds.
-func (v *View) Versions(q *metapb.VersionsQuery) (page *metapb.VersionsPage, err error) {
-	bucket := storage.BucketID(q.GetBucket())
-	if _, err := v.at(bucket, storage.Key(q.GetAfter().GetKey())); err != nil {
+func (v *View) Versions(q *metapb.VersionsQuery) (*metapb.VersionsPage, error) {
+	if _, err := v.at(storage.BucketID(q.GetBucket()), storage.Key(q.GetAfter().GetKey())); err != nil {
 		return nil, err
 	}
+	page := &metapb.VersionsPage{}
+	err := v.walkVersions(q, "", []byte{kindCurrent, kindVersion, kindRemoved}, func(w []*walker) error { return fillVersions(page, w, q) })
+	if err != nil {
+		return nil, err
+	}
+	if !page.More {
+		page.NextKey = v.nextRangeKey(q)
+	}
+	return page, nil
+}
+
+// nextRangeKey returns the first key of the next range if the query continues there, or nil.
+func (v *View) nextRangeKey(q *metapb.VersionsQuery) []byte {
+	b := &v.config.bounds
+	if !b.unbounded && b.endBucket == q.Bucket && (q.Through == nil || bytes.Compare(b.endKey, q.Through.Key) <= 0) {
+		return bytes.Clone(b.endKey)
+	}
+	return nil
+}
+
+// walkVersions calls fn with a walker for each kind, over the keys with the prefix from q.After on.
+func (v *View) walkVersions(q *metapb.VersionsQuery, prefix string, kinds []byte, fn func([]*walker) error) (err error) {
+	bucket := storage.BucketID(q.GetBucket())
 	r, done := v.frozen() // a version that moves between kinds of rows must be listed exactly once
 	defer done()
 	var walkers []*walker
@@ -25,29 +47,21 @@ func (v *View) Versions(q *metapb.VersionsQuery) (page *metapb.VersionsPage, err
 			err = errors.Join(err, w.close())
 		}
 	}()
-	for _, kind := range []byte{kindCurrent, kindVersion, kindRemoved} {
-		span, err := v.listing(kind, bucket, &fold{}, string(q.GetAfter().GetKey()))
+	for _, kind := range kinds {
+		span, err := v.listing(kind, bucket, &fold{prefix: prefix}, string(q.GetAfter().GetKey()))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if a := q.GetAfter(); a != nil && span.End != nil && !rawKind(kind) {
 			span.Start = append(appendSeqRow(nil, kind, q.Bucket, a.Key, a.Seq), 0)
 		}
 		w, err := walk(r, kind, bucket, span)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		walkers = append(walkers, w)
 	}
-	page = &metapb.VersionsPage{}
-	if err := fillVersions(page, walkers, q); err != nil {
-		return nil, err
-	}
-	b := &v.config.bounds
-	if !page.More && !b.unbounded && b.endBucket == q.Bucket && (q.Through == nil || bytes.Compare(b.endKey, q.Through.Key) <= 0) {
-		page.NextKey = bytes.Clone(b.endKey)
-	}
-	return page, nil
+	return fn(walkers)
 }
 
 // fillVersions merges the rows of the walkers into the page.

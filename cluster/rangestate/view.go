@@ -268,8 +268,18 @@ func (v *View) Part(bucket storage.BucketID, key storage.Key, upload storage.Seq
 }
 
 // VersionBySeq returns the version of a key with this sequence, as in a repair row, whatever its version ID is. It
-// returns NotFound if the version does not exist.
+// returns NotFound if the version does not exist or is hidden.
 func (v *View) VersionBySeq(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error) {
+	return v.bySeq(bucket, key, seq, kindVersion)
+}
+
+// StoredVersion is like VersionBySeq, but also finds a hidden version. It is for work on stored data, and must not
+// serve S3 requests or other sites.
+func (v *View) StoredVersion(bucket storage.BucketID, key storage.Key, seq storage.Seq) (*metapb.ObjectRow, error) {
+	return v.bySeq(bucket, key, seq, kindVersion, kindHidden)
+}
+
+func (v *View) bySeq(bucket storage.BucketID, key storage.Key, seq storage.Seq, kinds ...byte) (*metapb.ObjectRow, error) {
 	if !contains(&v.config.bounds, uint64(bucket), key) {
 		return nil, v.wrongRange("rangestate.version", uint64(bucket), key)
 	}
@@ -279,16 +289,10 @@ func (v *View) VersionBySeq(bucket storage.BucketID, key storage.Key, seq storag
 	if err != nil || row != nil && row.Seq == uint64(seq) {
 		return row, err
 	}
-	row = &metapb.ObjectRow{}
-	v.key = appendSeqRow(v.key[:0], kindVersion, uint64(bucket), key, uint64(seq))
-	ok, err := getRow(r, v.key, row)
-	if err == nil && !ok {
+	if row, err = numberedRow(r, bucket, key, uint64(seq), kinds...); err == nil && row == nil {
 		err = errs.New(errs.NotFound, "rangestate.version", "", "")
 	}
-	if err != nil {
-		return nil, err
-	}
-	return row, nil
+	return row, err
 }
 
 // Completed returns the row that a completed upload left. It returns NoSuchUpload if there is none, or if it has

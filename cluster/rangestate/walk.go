@@ -18,7 +18,7 @@ type Item struct {
 	Key    storage.Key
 	Err    error // the row cannot be read
 
-	Object   *metapb.ObjectRow   // 'c' and 'v'
+	Object   *metapb.ObjectRow   // 'c', 'v' and 'x'
 	Upload   *metapb.UploadRow   // 'u'
 	Seq      storage.Seq         // for a part or manifest page, the sequence of its upload; for 'n', that of the null version; for a doomed, repair, garbage, upload or version row, its own
 	Number   uint32              // of a part, manifest page, or garbage row
@@ -89,7 +89,7 @@ func (it *Item) decodeInBounds(raw []byte, value func() ([]byte, error)) error {
 	}
 	if len(suffix) >= 8 && it.Kind != kindOutcome {
 		seq := binary.BigEndian.Uint64(suffix)
-		if it.Kind == kindVersion || it.Kind == kindRemoved {
+		if newestFirst(it.Kind) {
 			seq = ^seq
 		}
 		it.Seq = storage.Seq(seq)
@@ -103,7 +103,7 @@ func (it *Item) decodeInBounds(raw []byte, value func() ([]byte, error)) error {
 func (it *Item) decodeRow(raw []byte, value func() ([]byte, error)) (err error) {
 	var row decoder
 	switch it.Kind {
-	case kindCurrent, kindVersion:
+	case kindCurrent, kindVersion, kindHidden:
 		it.Object = &metapb.ObjectRow{}
 		row = it.Object
 	case kindUpload:
@@ -150,7 +150,10 @@ func (it *Item) decodeRow(raw []byte, value func() ([]byte, error)) (err error) 
 	default:
 		return errs.New(errs.Corrupt, "rangestate.walk", fmt.Sprintf("row %q", raw), "a kind of row that this release does not know")
 	}
-	if err = decode(raw, value, row); err != nil {
+	if err = decode(raw, value, row); err == nil && Hidden(it.Object) != (it.Kind == kindHidden) {
+		err = corrupt(raw, errMalformed)
+	}
+	if err != nil {
 		*it = Item{Kind: it.Kind, Bucket: it.Bucket, Key: it.Key, Seq: it.Seq, Number: it.Number}
 	}
 	return err

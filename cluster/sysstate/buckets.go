@@ -36,7 +36,7 @@ func (t *tx) createBucket(want *metapb.SysBucket) error {
 		return refuse(errs.InvalidArgument, "versioning %d is unknown", want.Versioning)
 	case len(want.Tags) > 0 && t.cmd.Version < uint32(cluster.Format2):
 		return refuse(errs.InvalidArgument, "tags are set once the bucket is there")
-	case want.DefaultLock != nil || want.PublicAccessBlock != nil || want.NoOwnershipControls || want.Lifecycle != nil || len(want.Tiering) > 0 || want.Notification != nil || want.Replication != nil || want.Home != nil || want.Import != nil || len(want.Settings) > 1:
+	case want.DefaultLock != nil || want.PublicAccessBlock != nil || want.NoOwnershipControls || want.Lifecycle != nil || len(want.Tiering) > 0 || want.Notification != nil || want.Replication != nil || want.Home != nil || want.Import != nil || want.History != nil || len(want.Settings) > 1:
 		return refuse(errs.InvalidArgument, "default retention, public access block, ownership controls, lifecycle rules, tiering, notifications and all settings but one are set once the bucket is there")
 	}
 	for _, s := range want.Settings { // its encryption: no object is older than it
@@ -154,6 +154,9 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 			return refuse(errs.InvalidState, "object lock needs versioning enabled")
 		}
 	}
+	if err := t.setHistory(bk, op); err != nil {
+		return err
+	}
 	if err := t.setReplication(bk, op); err != nil {
 		return err
 	}
@@ -216,7 +219,7 @@ func (t *tx) setBucketConfig(op *metapb.SetBucketConfigOp) error {
 // ReachesRanges reports whether a change of a bucket's configuration has to be written to its ranges.
 func ReachesRanges(op *metapb.SetBucketConfigOp) bool {
 	return op.Versioning != metapb.Versioning_VERSIONING_NEVER || op.Lock != nil || op.Lifecycle != nil || op.Tiering != nil || op.Notification != nil ||
-		op.Replication != nil || op.Home != nil || op.Import != nil
+		op.Replication != nil || op.Home != nil || op.Import != nil || op.History != nil
 }
 
 // setLifecycle replaces the bucket's rules; nil: there are none. Ranges do not know the rules, but they know that the

@@ -684,7 +684,7 @@ func (x Origin_Proof) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Origin_Proof.Descriptor instead.
 func (Origin_Proof) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18, 0}
 }
 
 type BucketImport_State int32
@@ -733,7 +733,7 @@ func (x BucketImport_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BucketImport_State.Descriptor instead.
 func (BucketImport_State) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{15, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21, 0}
 }
 
 type Tiering_Tier int32
@@ -788,7 +788,7 @@ func (x Tiering_Tier) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Tiering_Tier.Descriptor instead.
 func (Tiering_Tier) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type ExpireEntry_What int32
@@ -843,7 +843,7 @@ func (x ExpireEntry_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ExpireEntry_What.Descriptor instead.
 func (ExpireEntry_What) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97, 0}
 }
 
 // Writer is who wrote a version into the old store, as its metadata shows.
@@ -896,7 +896,7 @@ func (x ImportEntry_Writer) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ImportEntry_Writer.Descriptor instead.
 func (ImportEntry_Writer) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123, 0}
 }
 
 type NotificationRule_Kind int32
@@ -948,7 +948,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154, 0}
 }
 
 type IdentityChange_Change int32
@@ -997,7 +997,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{213, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -1903,6 +1903,7 @@ type ObjectRow struct {
 	RemovedMs     int64                  `protobuf:"varint,19,opt,name=removed_ms,json=removedMs,proto3" json:"removed_ms,omitempty"`            // only in a tombstone: range time when the version was removed; from format 3 on
 	Origin        *Origin                `protobuf:"bytes,20,opt,name=origin,proto3" json:"origin,omitempty"`                                    // absent: a client of cairn wrote the version. From format 3 on
 	Outcome       uint64                 `protobuf:"varint,21,opt,name=outcome,proto3" json:"outcome,omitempty"`                                 // not 0: this current version stands for the outcome of its PutObject (rangestate/outcome.go). From format 3 on
+	History       *VersionHistory        `protobuf:"bytes,22,opt,name=history,proto3" json:"history,omitempty"`                                  // absent: it has been visible since modified_ms. From format 4 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2084,6 +2085,456 @@ func (x *ObjectRow) GetOutcome() uint64 {
 	return 0
 }
 
+func (x *ObjectRow) GetHistory() *VersionHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// VersionHistory says when a version was visible at this site. Times are range times.
+type VersionHistory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HiddenMs      int64                  `protobuf:"varint,1,opt,name=hidden_ms,json=hiddenMs,proto3" json:"hidden_ms,omitempty"`            // 0: it is visible
+	KeepUntilMs   int64                  `protobuf:"varint,2,opt,name=keep_until_ms,json=keepUntilMs,proto3" json:"keep_until_ms,omitempty"` // only rises, and stays while the version is visible again
+	Gaps          []*HistoryGap          `protobuf:"bytes,3,rep,name=gaps,proto3" json:"gaps,omitempty"`                                     // earlier times in which it was hidden, the oldest first
+	ArrivedMs     int64                  `protobuf:"varint,4,opt,name=arrived_ms,json=arrivedMs,proto3" json:"arrived_ms,omitempty"`         // of a version whose date is from another site or store
+	ByRestore     bool                   `protobuf:"varint,5,opt,name=by_restore,json=byRestore,proto3" json:"by_restore,omitempty"`         // RestoreKeysOp has hidden it
+	CopyOnly      bool                   `protobuf:"varint,6,opt,name=copy_only,json=copyOnly,proto3" json:"copy_only,omitempty"`            // it never returns under its number
+	ForgottenMs   int64                  `protobuf:"varint,7,opt,name=forgotten_ms,json=forgottenMs,proto3" json:"forgotten_ms,omitempty"`   // there were too many gaps: those before this time are not known
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionHistory) Reset() {
+	*x = VersionHistory{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionHistory) ProtoMessage() {}
+
+func (x *VersionHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionHistory.ProtoReflect.Descriptor instead.
+func (*VersionHistory) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *VersionHistory) GetHiddenMs() int64 {
+	if x != nil {
+		return x.HiddenMs
+	}
+	return 0
+}
+
+func (x *VersionHistory) GetKeepUntilMs() int64 {
+	if x != nil {
+		return x.KeepUntilMs
+	}
+	return 0
+}
+
+func (x *VersionHistory) GetGaps() []*HistoryGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+func (x *VersionHistory) GetArrivedMs() int64 {
+	if x != nil {
+		return x.ArrivedMs
+	}
+	return 0
+}
+
+func (x *VersionHistory) GetByRestore() bool {
+	if x != nil {
+		return x.ByRestore
+	}
+	return false
+}
+
+func (x *VersionHistory) GetCopyOnly() bool {
+	if x != nil {
+		return x.CopyOnly
+	}
+	return false
+}
+
+func (x *VersionHistory) GetForgottenMs() int64 {
+	if x != nil {
+		return x.ForgottenMs
+	}
+	return 0
+}
+
+type HistoryGap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FromMs        int64                  `protobuf:"varint,1,opt,name=from_ms,json=fromMs,proto3" json:"from_ms,omitempty"`
+	ToMs          int64                  `protobuf:"varint,2,opt,name=to_ms,json=toMs,proto3" json:"to_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryGap) Reset() {
+	*x = HistoryGap{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryGap) ProtoMessage() {}
+
+func (x *HistoryGap) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
+func (*HistoryGap) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HistoryGap) GetFromMs() int64 {
+	if x != nil {
+		return x.FromMs
+	}
+	return 0
+}
+
+func (x *HistoryGap) GetToMs() int64 {
+	if x != nil {
+		return x.ToMs
+	}
+	return 0
+}
+
+// BucketHistory says for how long a bucket keeps removed versions. Ranges only use days. From format 4 on.
+type BucketHistory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Days          uint32                 `protobuf:"varint,1,opt,name=days,proto3" json:"days,omitempty"`                         // 0: history is off
+	NextDays      uint32                 `protobuf:"varint,2,opt,name=next_days,json=nextDays,proto3" json:"next_days,omitempty"` // the shorter period that begins at next_ms
+	NextMs        int64                  `protobuf:"varint,3,opt,name=next_ms,json=nextMs,proto3" json:"next_ms,omitempty"`       // 0: none waits
+	SinceMs       int64                  `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`    // history has been on since then
+	PurgedMs      int64                  `protobuf:"varint,5,opt,name=purged_ms,json=purgedMs,proto3" json:"purged_ms,omitempty"` // versions that were hidden up to this time may have been purged
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BucketHistory) Reset() {
+	*x = BucketHistory{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BucketHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BucketHistory) ProtoMessage() {}
+
+func (x *BucketHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BucketHistory.ProtoReflect.Descriptor instead.
+func (*BucketHistory) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *BucketHistory) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *BucketHistory) GetNextDays() uint32 {
+	if x != nil {
+		return x.NextDays
+	}
+	return 0
+}
+
+func (x *BucketHistory) GetNextMs() int64 {
+	if x != nil {
+		return x.NextMs
+	}
+	return 0
+}
+
+func (x *BucketHistory) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
+func (x *BucketHistory) GetPurgedMs() int64 {
+	if x != nil {
+		return x.PurgedMs
+	}
+	return 0
+}
+
+// HistoryQuery selects the visible and hidden versions of a bucket, including delete markers.
+type HistoryQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Prefix        []byte                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	Exact         bool                   `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"` // only the key that equals prefix
+	After         *VersionPos            `protobuf:"bytes,4,opt,name=after,proto3" json:"after,omitempty"`  // absent: from the first key
+	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	Due           *HistoryDue            `protobuf:"bytes,6,opt,name=due,proto3" json:"due,omitempty"` // only the hidden versions that this selects, with nothing but their numbers
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryQuery) Reset() {
+	*x = HistoryQuery{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryQuery) ProtoMessage() {}
+
+func (x *HistoryQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryQuery.ProtoReflect.Descriptor instead.
+func (*HistoryQuery) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *HistoryQuery) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *HistoryQuery) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *HistoryQuery) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *HistoryQuery) GetAfter() *VersionPos {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *HistoryQuery) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *HistoryQuery) GetDue() *HistoryDue {
+	if x != nil {
+		return x.Due
+	}
+	return nil
+}
+
+type HistoryDue struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	EndedMs       int64                  `protobuf:"varint,1,opt,name=ended_ms,json=endedMs,proto3" json:"ended_ms,omitempty"`    // those that are kept until this time at most,
+	HiddenMs      int64                  `protobuf:"varint,2,opt,name=hidden_ms,json=hiddenMs,proto3" json:"hidden_ms,omitempty"` // and those that were hidden up to this time
+	DayMs         int64                  `protobuf:"varint,3,opt,name=day_ms,json=dayMs,proto3" json:"day_ms,omitempty"`          // as RangeCommand.history_day_ms
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryDue) Reset() {
+	*x = HistoryDue{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryDue) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryDue) ProtoMessage() {}
+
+func (x *HistoryDue) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryDue.ProtoReflect.Descriptor instead.
+func (*HistoryDue) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *HistoryDue) GetEndedMs() int64 {
+	if x != nil {
+		return x.EndedMs
+	}
+	return 0
+}
+
+func (x *HistoryDue) GetHiddenMs() int64 {
+	if x != nil {
+		return x.HiddenMs
+	}
+	return 0
+}
+
+func (x *HistoryDue) GetDayMs() int64 {
+	if x != nil {
+		return x.DayMs
+	}
+	return 0
+}
+
+type HistoryPage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rows          []*KeyedRow            `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"` // of Data they have only parts
+	Next          *VersionPos            `protobuf:"bytes,2,opt,name=next,proto3" json:"next,omitempty"` // after of the next page, which may be in another range; absent: there is none
+	Bucket        *BucketRow             `protobuf:"bytes,3,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	TimeMs        int64                  `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`            // range time
+	NextEndMs     int64                  `protobuf:"varint,5,opt,name=next_end_ms,json=nextEndMs,proto3" json:"next_end_ms,omitempty"` // with due: the earliest end of the versions that were passed over; 0: none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryPage) Reset() {
+	*x = HistoryPage{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPage) ProtoMessage() {}
+
+func (x *HistoryPage) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPage.ProtoReflect.Descriptor instead.
+func (*HistoryPage) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *HistoryPage) GetRows() []*KeyedRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *HistoryPage) GetNext() *VersionPos {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *HistoryPage) GetBucket() *BucketRow {
+	if x != nil {
+		return x.Bucket
+	}
+	return nil
+}
+
+func (x *HistoryPage) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *HistoryPage) GetNextEndMs() int64 {
+	if x != nil {
+		return x.NextEndMs
+	}
+	return 0
+}
+
 // Origin describes a version that was imported from another store.
 type Origin struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2103,7 +2554,7 @@ type Origin struct {
 
 func (x *Origin) Reset() {
 	*x = Origin{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2566,7 @@ func (x *Origin) String() string {
 func (*Origin) ProtoMessage() {}
 
 func (x *Origin) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[12]
+	mi := &file_proto_metapb_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2579,7 @@ func (x *Origin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Origin.ProtoReflect.Descriptor instead.
 func (*Origin) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{12}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Origin) GetVersionId() string {
@@ -2207,7 +2658,7 @@ type AliasRow struct {
 
 func (x *AliasRow) Reset() {
 	*x = AliasRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2219,7 +2670,7 @@ func (x *AliasRow) String() string {
 func (*AliasRow) ProtoMessage() {}
 
 func (x *AliasRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[13]
+	mi := &file_proto_metapb_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2232,7 +2683,7 @@ func (x *AliasRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasRow.ProtoReflect.Descriptor instead.
 func (*AliasRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{13}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AliasRow) GetFormat() uint32 {
@@ -2281,7 +2732,7 @@ type ImportKeyRow struct {
 
 func (x *ImportKeyRow) Reset() {
 	*x = ImportKeyRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2293,7 +2744,7 @@ func (x *ImportKeyRow) String() string {
 func (*ImportKeyRow) ProtoMessage() {}
 
 func (x *ImportKeyRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[14]
+	mi := &file_proto_metapb_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2306,7 +2757,7 @@ func (x *ImportKeyRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKeyRow.ProtoReflect.Descriptor instead.
 func (*ImportKeyRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{14}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ImportKeyRow) GetFormat() uint32 {
@@ -2380,7 +2831,7 @@ type BucketImport struct {
 
 func (x *BucketImport) Reset() {
 	*x = BucketImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2843,7 @@ func (x *BucketImport) String() string {
 func (*BucketImport) ProtoMessage() {}
 
 func (x *BucketImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[15]
+	mi := &file_proto_metapb_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2856,7 @@ func (x *BucketImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketImport.ProtoReflect.Descriptor instead.
 func (*BucketImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{15}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BucketImport) GetState() BucketImport_State {
@@ -2478,7 +2929,7 @@ type VersionSync struct {
 
 func (x *VersionSync) Reset() {
 	*x = VersionSync{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2941,7 @@ func (x *VersionSync) String() string {
 func (*VersionSync) ProtoMessage() {}
 
 func (x *VersionSync) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[16]
+	mi := &file_proto_metapb_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2954,7 @@ func (x *VersionSync) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionSync.ProtoReflect.Descriptor instead.
 func (*VersionSync) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{16}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VersionSync) GetChange() uint64 {
@@ -2623,7 +3074,7 @@ type ExpiryCondition struct {
 
 func (x *ExpiryCondition) Reset() {
 	*x = ExpiryCondition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2635,7 +3086,7 @@ func (x *ExpiryCondition) String() string {
 func (*ExpiryCondition) ProtoMessage() {}
 
 func (x *ExpiryCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[17]
+	mi := &file_proto_metapb_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2648,7 +3099,7 @@ func (x *ExpiryCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpiryCondition.ProtoReflect.Descriptor instead.
 func (*ExpiryCondition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{17}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ExpiryCondition) GetSuccessor() uint64 {
@@ -2686,7 +3137,7 @@ type ReplicaRights struct {
 
 func (x *ReplicaRights) Reset() {
 	*x = ReplicaRights{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +3149,7 @@ func (x *ReplicaRights) String() string {
 func (*ReplicaRights) ProtoMessage() {}
 
 func (x *ReplicaRights) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[18]
+	mi := &file_proto_metapb_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +3162,7 @@ func (x *ReplicaRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRights.ProtoReflect.Descriptor instead.
 func (*ReplicaRights) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{18}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplicaRights) GetReleaseHold() bool {
@@ -2761,7 +3212,7 @@ type OrderByDateOp struct {
 
 func (x *OrderByDateOp) Reset() {
 	*x = OrderByDateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +3224,7 @@ func (x *OrderByDateOp) String() string {
 func (*OrderByDateOp) ProtoMessage() {}
 
 func (x *OrderByDateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[19]
+	mi := &file_proto_metapb_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +3237,7 @@ func (x *OrderByDateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderByDateOp.ProtoReflect.Descriptor instead.
 func (*OrderByDateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{19}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OrderByDateOp) GetBucket() uint64 {
@@ -2816,7 +3267,7 @@ type Tiering struct {
 
 func (x *Tiering) Reset() {
 	*x = Tiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2828,7 +3279,7 @@ func (x *Tiering) String() string {
 func (*Tiering) ProtoMessage() {}
 
 func (x *Tiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[20]
+	mi := &file_proto_metapb_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2841,7 +3292,7 @@ func (x *Tiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tiering.ProtoReflect.Descriptor instead.
 func (*Tiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{20}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Tiering) GetTier() Tiering_Tier {
@@ -2873,7 +3324,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3336,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[21]
+	mi := &file_proto_metapb_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3349,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{21}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Restore) GetRequestedMs() int64 {
@@ -2949,7 +3400,7 @@ type UploadRow struct {
 
 func (x *UploadRow) Reset() {
 	*x = UploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3412,7 @@ func (x *UploadRow) String() string {
 func (*UploadRow) ProtoMessage() {}
 
 func (x *UploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[22]
+	mi := &file_proto_metapb_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3425,7 @@ func (x *UploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadRow.ProtoReflect.Descriptor instead.
 func (*UploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{22}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UploadRow) GetFormat() uint32 {
@@ -3077,7 +3528,7 @@ type PartRow struct {
 
 func (x *PartRow) Reset() {
 	*x = PartRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3540,7 @@ func (x *PartRow) String() string {
 func (*PartRow) ProtoMessage() {}
 
 func (x *PartRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[23]
+	mi := &file_proto_metapb_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3553,7 @@ func (x *PartRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRow.ProtoReflect.Descriptor instead.
 func (*PartRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{23}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PartRow) GetFormat() uint32 {
@@ -3171,7 +3622,7 @@ type ManifestPart struct {
 
 func (x *ManifestPart) Reset() {
 	*x = ManifestPart{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3183,7 +3634,7 @@ func (x *ManifestPart) String() string {
 func (*ManifestPart) ProtoMessage() {}
 
 func (x *ManifestPart) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[24]
+	mi := &file_proto_metapb_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3196,7 +3647,7 @@ func (x *ManifestPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestPart.ProtoReflect.Descriptor instead.
 func (*ManifestPart) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{24}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ManifestPart) GetNumber() uint32 {
@@ -3226,7 +3677,7 @@ type ManifestRow struct {
 
 func (x *ManifestRow) Reset() {
 	*x = ManifestRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3689,7 @@ func (x *ManifestRow) String() string {
 func (*ManifestRow) ProtoMessage() {}
 
 func (x *ManifestRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[25]
+	mi := &file_proto_metapb_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3702,7 @@ func (x *ManifestRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestRow.ProtoReflect.Descriptor instead.
 func (*ManifestRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{25}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ManifestRow) GetFormat() uint32 {
@@ -3302,7 +3753,7 @@ type CompletedUploadRow struct {
 
 func (x *CompletedUploadRow) Reset() {
 	*x = CompletedUploadRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3765,7 @@ func (x *CompletedUploadRow) String() string {
 func (*CompletedUploadRow) ProtoMessage() {}
 
 func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[26]
+	mi := &file_proto_metapb_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3778,7 @@ func (x *CompletedUploadRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompletedUploadRow.ProtoReflect.Descriptor instead.
 func (*CompletedUploadRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{26}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CompletedUploadRow) GetFormat() uint32 {
@@ -3425,13 +3876,14 @@ type BucketRow struct {
 	Replication      *ReplicationConfig     `protobuf:"bytes,13,opt,name=replication,proto3" json:"replication,omitempty"`                                      // absent: no rules. From format 3 on
 	Home             *BucketHome            `protobuf:"bytes,14,opt,name=home,proto3" json:"home,omitempty"`                                                    // from format 3 on
 	Import           *BucketImport          `protobuf:"bytes,15,opt,name=import,proto3" json:"import,omitempty"`                                                // from format 3 on. Its rule is among those of replication
+	History          *BucketHistory         `protobuf:"bytes,16,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BucketRow) Reset() {
 	*x = BucketRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3443,7 +3895,7 @@ func (x *BucketRow) String() string {
 func (*BucketRow) ProtoMessage() {}
 
 func (x *BucketRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[27]
+	mi := &file_proto_metapb_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3456,7 +3908,7 @@ func (x *BucketRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRow.ProtoReflect.Descriptor instead.
 func (*BucketRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{27}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BucketRow) GetFormat() uint32 {
@@ -3564,6 +4016,13 @@ func (x *BucketRow) GetImport() *BucketImport {
 	return nil
 }
 
+func (x *BucketRow) GetHistory() *BucketHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 // BucketEvents is what the bucket's ranges need to write its events.
 type BucketEvents struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3578,7 +4037,7 @@ type BucketEvents struct {
 
 func (x *BucketEvents) Reset() {
 	*x = BucketEvents{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3590,7 +4049,7 @@ func (x *BucketEvents) String() string {
 func (*BucketEvents) ProtoMessage() {}
 
 func (x *BucketEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[28]
+	mi := &file_proto_metapb_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3603,7 +4062,7 @@ func (x *BucketEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketEvents.ProtoReflect.Descriptor instead.
 func (*BucketEvents) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{28}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BucketEvents) GetName() string {
@@ -3654,7 +4113,7 @@ type EventsWait struct {
 
 func (x *EventsWait) Reset() {
 	*x = EventsWait{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +4125,7 @@ func (x *EventsWait) String() string {
 func (*EventsWait) ProtoMessage() {}
 
 func (x *EventsWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[29]
+	mi := &file_proto_metapb_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +4138,7 @@ func (x *EventsWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsWait.ProtoReflect.Descriptor instead.
 func (*EventsWait) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{29}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EventsWait) GetGroup() uint64 {
@@ -3714,7 +4173,7 @@ type OutcomeRow struct {
 
 func (x *OutcomeRow) Reset() {
 	*x = OutcomeRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +4185,7 @@ func (x *OutcomeRow) String() string {
 func (*OutcomeRow) ProtoMessage() {}
 
 func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[30]
+	mi := &file_proto_metapb_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +4198,7 @@ func (x *OutcomeRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeRow.ProtoReflect.Descriptor instead.
 func (*OutcomeRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{30}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OutcomeRow) GetAtMs() int64 {
@@ -3771,7 +4230,7 @@ type DoomedRow struct {
 
 func (x *DoomedRow) Reset() {
 	*x = DoomedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +4242,7 @@ func (x *DoomedRow) String() string {
 func (*DoomedRow) ProtoMessage() {}
 
 func (x *DoomedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[31]
+	mi := &file_proto_metapb_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +4255,7 @@ func (x *DoomedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedRow.ProtoReflect.Descriptor instead.
 func (*DoomedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{31}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DoomedRow) GetFormat() uint32 {
@@ -3850,7 +4309,7 @@ type GarbageRow struct {
 
 func (x *GarbageRow) Reset() {
 	*x = GarbageRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +4321,7 @@ func (x *GarbageRow) String() string {
 func (*GarbageRow) ProtoMessage() {}
 
 func (x *GarbageRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[32]
+	mi := &file_proto_metapb_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +4334,7 @@ func (x *GarbageRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageRow.ProtoReflect.Descriptor instead.
 func (*GarbageRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{32}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GarbageRow) GetFormat() uint32 {
@@ -3943,7 +4402,7 @@ type RepairRow struct {
 
 func (x *RepairRow) Reset() {
 	*x = RepairRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3955,7 +4414,7 @@ func (x *RepairRow) String() string {
 func (*RepairRow) ProtoMessage() {}
 
 func (x *RepairRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[33]
+	mi := &file_proto_metapb_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3968,7 +4427,7 @@ func (x *RepairRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRow.ProtoReflect.Descriptor instead.
 func (*RepairRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{33}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RepairRow) GetFormat() uint32 {
@@ -4036,7 +4495,7 @@ type RangeDescriptor struct {
 
 func (x *RangeDescriptor) Reset() {
 	*x = RangeDescriptor{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4507,7 @@ func (x *RangeDescriptor) String() string {
 func (*RangeDescriptor) ProtoMessage() {}
 
 func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[34]
+	mi := &file_proto_metapb_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4520,7 @@ func (x *RangeDescriptor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeDescriptor.ProtoReflect.Descriptor instead.
 func (*RangeDescriptor) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{34}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RangeDescriptor) GetFormat() uint32 {
@@ -4132,7 +4591,7 @@ type Frozen struct {
 
 func (x *Frozen) Reset() {
 	*x = Frozen{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4144,7 +4603,7 @@ func (x *Frozen) String() string {
 func (*Frozen) ProtoMessage() {}
 
 func (x *Frozen) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[35]
+	mi := &file_proto_metapb_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4157,7 +4616,7 @@ func (x *Frozen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frozen.ProtoReflect.Descriptor instead.
 func (*Frozen) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{35}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Frozen) GetInto() uint64 {
@@ -4191,7 +4650,7 @@ type PosPB struct {
 
 func (x *PosPB) Reset() {
 	*x = PosPB{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4203,7 +4662,7 @@ func (x *PosPB) String() string {
 func (*PosPB) ProtoMessage() {}
 
 func (x *PosPB) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[36]
+	mi := &file_proto_metapb_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4216,7 +4675,7 @@ func (x *PosPB) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PosPB.ProtoReflect.Descriptor instead.
 func (*PosPB) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{36}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PosPB) GetBucket() uint64 {
@@ -4246,7 +4705,7 @@ type GroupClock struct {
 
 func (x *GroupClock) Reset() {
 	*x = GroupClock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4258,7 +4717,7 @@ func (x *GroupClock) String() string {
 func (*GroupClock) ProtoMessage() {}
 
 func (x *GroupClock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[37]
+	mi := &file_proto_metapb_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4271,7 +4730,7 @@ func (x *GroupClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupClock.ProtoReflect.Descriptor instead.
 func (*GroupClock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{37}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GroupClock) GetSeq() uint64 {
@@ -4313,7 +4772,9 @@ type CounterRow struct {
 	Versions      int64                  `protobuf:"varint,5,opt,name=versions,proto3" json:"versions,omitempty"`
 	Markers       int64                  `protobuf:"varint,6,opt,name=markers,proto3" json:"markers,omitempty"`
 	Remote        int64                  `protobuf:"varint,7,opt,name=remote,proto3" json:"remote,omitempty"`
-	RemoteBytes   int64                  `protobuf:"varint,8,opt,name=remote_bytes,json=remoteBytes,proto3" json:"remote_bytes,omitempty"`        // versions with Origin.remote, which the others count too
+	RemoteBytes   int64                  `protobuf:"varint,8,opt,name=remote_bytes,json=remoteBytes,proto3" json:"remote_bytes,omitempty"` // versions with Origin.remote, which the others count too
+	Hidden        int64                  `protobuf:"varint,13,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	HiddenBytes   int64                  `protobuf:"varint,14,opt,name=hidden_bytes,json=hiddenBytes,proto3" json:"hidden_bytes,omitempty"`       // hidden versions and delete markers, which the others do not count; from format 4 on
 	EarlyHi       uint64                 `protobuf:"varint,10,opt,name=early_hi,json=earlyHi,proto3" json:"early_hi,omitempty"`                   // byte-milliseconds that versions left before the class's minimum time was over: the high 64 bits
 	EarlyLo       uint64                 `protobuf:"varint,11,opt,name=early_lo,json=earlyLo,proto3" json:"early_lo,omitempty"`                   // and the low ones
 	RestoredBytes uint64                 `protobuf:"varint,12,opt,name=restored_bytes,json=restoredBytes,proto3" json:"restored_bytes,omitempty"` // of the archived versions whose restore was begun
@@ -4323,7 +4784,7 @@ type CounterRow struct {
 
 func (x *CounterRow) Reset() {
 	*x = CounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4796,7 @@ func (x *CounterRow) String() string {
 func (*CounterRow) ProtoMessage() {}
 
 func (x *CounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[38]
+	mi := &file_proto_metapb_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4809,7 @@ func (x *CounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CounterRow.ProtoReflect.Descriptor instead.
 func (*CounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{38}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CounterRow) GetObjects() int64 {
@@ -4407,6 +4868,20 @@ func (x *CounterRow) GetRemoteBytes() int64 {
 	return 0
 }
 
+func (x *CounterRow) GetHidden() int64 {
+	if x != nil {
+		return x.Hidden
+	}
+	return 0
+}
+
+func (x *CounterRow) GetHiddenBytes() int64 {
+	if x != nil {
+		return x.HiddenBytes
+	}
+	return 0
+}
+
 func (x *CounterRow) GetEarlyHi() uint64 {
 	if x != nil {
 		return x.EarlyHi
@@ -4460,7 +4935,7 @@ type EventRow struct {
 
 func (x *EventRow) Reset() {
 	*x = EventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4472,7 +4947,7 @@ func (x *EventRow) String() string {
 func (*EventRow) ProtoMessage() {}
 
 func (x *EventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[39]
+	mi := &file_proto_metapb_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4485,7 +4960,7 @@ func (x *EventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventRow.ProtoReflect.Descriptor instead.
 func (*EventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{39}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *EventRow) GetFormat() uint32 {
@@ -4663,7 +5138,7 @@ type ReplicationEvent struct {
 
 func (x *ReplicationEvent) Reset() {
 	*x = ReplicationEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4675,7 +5150,7 @@ func (x *ReplicationEvent) String() string {
 func (*ReplicationEvent) ProtoMessage() {}
 
 func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[40]
+	mi := &file_proto_metapb_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4688,7 +5163,7 @@ func (x *ReplicationEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationEvent.ProtoReflect.Descriptor instead.
 func (*ReplicationEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{40}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReplicationEvent) GetRule() string {
@@ -4760,7 +5235,7 @@ type QueueRow struct {
 
 func (x *QueueRow) Reset() {
 	*x = QueueRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4772,7 +5247,7 @@ func (x *QueueRow) String() string {
 func (*QueueRow) ProtoMessage() {}
 
 func (x *QueueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[41]
+	mi := &file_proto_metapb_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4785,7 +5260,7 @@ func (x *QueueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
 func (*QueueRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{41}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QueueRow) GetFormat() uint32 {
@@ -4932,7 +5407,7 @@ type ReplicationWalk struct {
 
 func (x *ReplicationWalk) Reset() {
 	*x = ReplicationWalk{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4944,7 +5419,7 @@ func (x *ReplicationWalk) String() string {
 func (*ReplicationWalk) ProtoMessage() {}
 
 func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[42]
+	mi := &file_proto_metapb_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4957,7 +5432,7 @@ func (x *ReplicationWalk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationWalk.ProtoReflect.Descriptor instead.
 func (*ReplicationWalk) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{42}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReplicationWalk) GetFrom() uint64 {
@@ -5041,7 +5516,7 @@ type QueueEntry struct {
 
 func (x *QueueEntry) Reset() {
 	*x = QueueEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5053,7 +5528,7 @@ func (x *QueueEntry) String() string {
 func (*QueueEntry) ProtoMessage() {}
 
 func (x *QueueEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[43]
+	mi := &file_proto_metapb_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5066,7 +5541,7 @@ func (x *QueueEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueEntry.ProtoReflect.Descriptor instead.
 func (*QueueEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{43}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *QueueEntry) GetKey() []byte {
@@ -5143,7 +5618,7 @@ type VersionPos struct {
 
 func (x *VersionPos) Reset() {
 	*x = VersionPos{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5155,7 +5630,7 @@ func (x *VersionPos) String() string {
 func (*VersionPos) ProtoMessage() {}
 
 func (x *VersionPos) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[44]
+	mi := &file_proto_metapb_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5168,7 +5643,7 @@ func (x *VersionPos) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionPos.ProtoReflect.Descriptor instead.
 func (*VersionPos) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{44}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *VersionPos) GetKey() []byte {
@@ -5198,7 +5673,7 @@ type VersionsQuery struct {
 
 func (x *VersionsQuery) Reset() {
 	*x = VersionsQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5685,7 @@ func (x *VersionsQuery) String() string {
 func (*VersionsQuery) ProtoMessage() {}
 
 func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[45]
+	mi := &file_proto_metapb_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5698,7 @@ func (x *VersionsQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsQuery.ProtoReflect.Descriptor instead.
 func (*VersionsQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{45}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *VersionsQuery) GetBucket() uint64 {
@@ -5265,7 +5740,7 @@ type VersionsPage struct {
 
 func (x *VersionsPage) Reset() {
 	*x = VersionsPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5752,7 @@ func (x *VersionsPage) String() string {
 func (*VersionsPage) ProtoMessage() {}
 
 func (x *VersionsPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[46]
+	mi := &file_proto_metapb_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +5765,7 @@ func (x *VersionsPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionsPage.ProtoReflect.Descriptor instead.
 func (*VersionsPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{46}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *VersionsPage) GetRows() []*KeyedRow {
@@ -5324,7 +5799,7 @@ type KeyedRow struct {
 
 func (x *KeyedRow) Reset() {
 	*x = KeyedRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5811,7 @@ func (x *KeyedRow) String() string {
 func (*KeyedRow) ProtoMessage() {}
 
 func (x *KeyedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[47]
+	mi := &file_proto_metapb_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5824,7 @@ func (x *KeyedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyedRow.ProtoReflect.Descriptor instead.
 func (*KeyedRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{47}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *KeyedRow) GetKey() []byte {
@@ -5380,7 +5855,7 @@ type QueuesQuery struct {
 
 func (x *QueuesQuery) Reset() {
 	*x = QueuesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5392,7 +5867,7 @@ func (x *QueuesQuery) String() string {
 func (*QueuesQuery) ProtoMessage() {}
 
 func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[48]
+	mi := &file_proto_metapb_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5405,7 +5880,7 @@ func (x *QueuesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesQuery.ProtoReflect.Descriptor instead.
 func (*QueuesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{48}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *QueuesQuery) GetBucket() uint64 {
@@ -5453,7 +5928,7 @@ type QueuesPage struct {
 
 func (x *QueuesPage) Reset() {
 	*x = QueuesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5465,7 +5940,7 @@ func (x *QueuesPage) String() string {
 func (*QueuesPage) ProtoMessage() {}
 
 func (x *QueuesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[49]
+	mi := &file_proto_metapb_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5478,7 +5953,7 @@ func (x *QueuesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuesPage.ProtoReflect.Descriptor instead.
 func (*QueuesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{49}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *QueuesPage) GetQueues() []*QueueState {
@@ -5509,7 +5984,7 @@ type QueueState struct {
 
 func (x *QueueState) Reset() {
 	*x = QueueState{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5521,7 +5996,7 @@ func (x *QueueState) String() string {
 func (*QueueState) ProtoMessage() {}
 
 func (x *QueueState) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[50]
+	mi := &file_proto_metapb_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5534,7 +6009,7 @@ func (x *QueueState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueState.ProtoReflect.Descriptor instead.
 func (*QueueState) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{50}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *QueueState) GetBucket() uint64 {
@@ -5593,7 +6068,7 @@ type EntriesQuery struct {
 
 func (x *EntriesQuery) Reset() {
 	*x = EntriesQuery{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5605,7 +6080,7 @@ func (x *EntriesQuery) String() string {
 func (*EntriesQuery) ProtoMessage() {}
 
 func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[51]
+	mi := &file_proto_metapb_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5618,7 +6093,7 @@ func (x *EntriesQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesQuery.ProtoReflect.Descriptor instead.
 func (*EntriesQuery) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{51}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *EntriesQuery) GetBucket() uint64 {
@@ -5667,7 +6142,7 @@ type EntriesPage struct {
 
 func (x *EntriesPage) Reset() {
 	*x = EntriesPage{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5679,7 +6154,7 @@ func (x *EntriesPage) String() string {
 func (*EntriesPage) ProtoMessage() {}
 
 func (x *EntriesPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[52]
+	mi := &file_proto_metapb_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5692,7 +6167,7 @@ func (x *EntriesPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntriesPage.ProtoReflect.Descriptor instead.
 func (*EntriesPage) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{52}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *EntriesPage) GetQueue() *QueueRow {
@@ -5729,7 +6204,7 @@ type Requester struct {
 
 func (x *Requester) Reset() {
 	*x = Requester{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5741,7 +6216,7 @@ func (x *Requester) String() string {
 func (*Requester) ProtoMessage() {}
 
 func (x *Requester) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[53]
+	mi := &file_proto_metapb_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5754,7 +6229,7 @@ func (x *Requester) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Requester.ProtoReflect.Descriptor instead.
 func (*Requester) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{53}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Requester) GetPrincipal() string {
@@ -5801,7 +6276,7 @@ type EventTargetRow struct {
 
 func (x *EventTargetRow) Reset() {
 	*x = EventTargetRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5813,7 +6288,7 @@ func (x *EventTargetRow) String() string {
 func (*EventTargetRow) ProtoMessage() {}
 
 func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[54]
+	mi := &file_proto_metapb_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5826,7 +6301,7 @@ func (x *EventTargetRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTargetRow.ProtoReflect.Descriptor instead.
 func (*EventTargetRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{54}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *EventTargetRow) GetFormat() uint32 {
@@ -5892,7 +6367,7 @@ type EventCounterRow struct {
 
 func (x *EventCounterRow) Reset() {
 	*x = EventCounterRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +6379,7 @@ func (x *EventCounterRow) String() string {
 func (*EventCounterRow) ProtoMessage() {}
 
 func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[55]
+	mi := &file_proto_metapb_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +6392,7 @@ func (x *EventCounterRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventCounterRow.ProtoReflect.Descriptor instead.
 func (*EventCounterRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{55}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *EventCounterRow) GetQueued() int64 {
@@ -5974,7 +6449,7 @@ type EventLogRow struct {
 
 func (x *EventLogRow) Reset() {
 	*x = EventLogRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5986,7 +6461,7 @@ func (x *EventLogRow) String() string {
 func (*EventLogRow) ProtoMessage() {}
 
 func (x *EventLogRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[56]
+	mi := &file_proto_metapb_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5999,7 +6474,7 @@ func (x *EventLogRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventLogRow.ProtoReflect.Descriptor instead.
 func (*EventLogRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{56}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *EventLogRow) GetFormat() uint32 {
@@ -6069,7 +6544,7 @@ type MergedOutboxes struct {
 
 func (x *MergedOutboxes) Reset() {
 	*x = MergedOutboxes{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6081,7 +6556,7 @@ func (x *MergedOutboxes) String() string {
 func (*MergedOutboxes) ProtoMessage() {}
 
 func (x *MergedOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[57]
+	mi := &file_proto_metapb_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6094,7 +6569,7 @@ func (x *MergedOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergedOutboxes.ProtoReflect.Descriptor instead.
 func (*MergedOutboxes) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{57}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *MergedOutboxes) GetRanges() []*MergedOutbox {
@@ -6114,7 +6589,7 @@ type MergedOutbox struct {
 
 func (x *MergedOutbox) Reset() {
 	*x = MergedOutbox{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6126,7 +6601,7 @@ func (x *MergedOutbox) String() string {
 func (*MergedOutbox) ProtoMessage() {}
 
 func (x *MergedOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[58]
+	mi := &file_proto_metapb_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6139,7 +6614,7 @@ func (x *MergedOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergedOutbox.ProtoReflect.Descriptor instead.
 func (*MergedOutbox) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{58}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *MergedOutbox) GetGroup() uint64 {
@@ -6169,7 +6644,7 @@ type DeadEventRow struct {
 
 func (x *DeadEventRow) Reset() {
 	*x = DeadEventRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6181,7 +6656,7 @@ func (x *DeadEventRow) String() string {
 func (*DeadEventRow) ProtoMessage() {}
 
 func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[59]
+	mi := &file_proto_metapb_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6194,7 +6669,7 @@ func (x *DeadEventRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEventRow.ProtoReflect.Descriptor instead.
 func (*DeadEventRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{59}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeadEventRow) GetFormat() uint32 {
@@ -6238,7 +6713,7 @@ type EventTimerRow struct {
 
 func (x *EventTimerRow) Reset() {
 	*x = EventTimerRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6250,7 +6725,7 @@ func (x *EventTimerRow) String() string {
 func (*EventTimerRow) ProtoMessage() {}
 
 func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[60]
+	mi := &file_proto_metapb_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6263,7 +6738,7 @@ func (x *EventTimerRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerRow.ProtoReflect.Descriptor instead.
 func (*EventTimerRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{60}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *EventTimerRow) GetFormat() uint32 {
@@ -6301,13 +6776,17 @@ type Conditions struct {
 	IfMatchModifiedMs int64                  `protobuf:"varint,3,opt,name=if_match_modified_ms,json=ifMatchModifiedMs,proto3" json:"if_match_modified_ms,omitempty"` // DeleteObject(s); 0 is absent
 	IfMatchSize       int64                  `protobuf:"varint,4,opt,name=if_match_size,json=ifMatchSize,proto3" json:"if_match_size,omitempty"`                     // DeleteObject(s); valid if has_match_size
 	HasMatchSize      bool                   `protobuf:"varint,5,opt,name=has_match_size,json=hasMatchSize,proto3" json:"has_match_size,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// For writes and deletes without a version ID that restore a key by copying. From format 4 on.
+	IfNewest      *uint64         `protobuf:"varint,6,opt,name=if_newest,json=ifNewest,proto3,oneof" json:"if_newest,omitempty"`   // as in RestoreEntry
+	KeepDays      uint32          `protobuf:"varint,7,opt,name=keep_days,json=keepDays,proto3" json:"keep_days,omitempty"`         // a version that is replaced stays hidden for at least so long
+	IfUnchanged   []*VersionState `protobuf:"bytes,8,rep,name=if_unchanged,json=ifUnchanged,proto3" json:"if_unchanged,omitempty"` // as in RestoreEntry; needs if_newest
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Conditions) Reset() {
 	*x = Conditions{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6319,7 +6798,7 @@ func (x *Conditions) String() string {
 func (*Conditions) ProtoMessage() {}
 
 func (x *Conditions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[61]
+	mi := &file_proto_metapb_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6332,7 +6811,7 @@ func (x *Conditions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Conditions.ProtoReflect.Descriptor instead.
 func (*Conditions) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{61}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Conditions) GetIfMatch() []string {
@@ -6370,17 +6849,39 @@ func (x *Conditions) GetHasMatchSize() bool {
 	return false
 }
 
+func (x *Conditions) GetIfNewest() uint64 {
+	if x != nil && x.IfNewest != nil {
+		return *x.IfNewest
+	}
+	return 0
+}
+
+func (x *Conditions) GetKeepDays() uint32 {
+	if x != nil {
+		return x.KeepDays
+	}
+	return 0
+}
+
+func (x *Conditions) GetIfUnchanged() []*VersionState {
+	if x != nil {
+		return x.IfUnchanged
+	}
+	return nil
+}
+
 // RangeCommand is one Raft command of a range.
 type RangeCommand struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Version   uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                   // of the command's meaning, not of the binary
-	Id        []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                              // 16 bytes, storage.CommandID
-	IssuedMs  int64                  `protobuf:"varint,3,opt,name=issued_ms,json=issuedMs,proto3" json:"issued_ms,omitempty"` // range time the gateway knew when it first sent it
-	DayMs     int64                  `protobuf:"varint,6,opt,name=day_ms,json=dayMs,proto3" json:"day_ms,omitempty"`          // how long a day is to minimum storage times; 0: 24 hours
-	Requester *Requester             `protobuf:"bytes,7,opt,name=requester,proto3" json:"requester,omitempty"`                // for events; absent where nobody asked, or nobody wants events of the bucket
-	SureMs    int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`       // a time that has surely come (cluster.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
-	Site      uint32                 `protobuf:"varint,9,opt,name=site,proto3" json:"site,omitempty"`                         // storage.SiteOf the store, for version numbers; from version 3 on
-	Mirrored  uint64                 `protobuf:"varint,100,opt,name=mirrored,proto3" json:"mirrored,omitempty"`               // of a replica: the bucket that replicated with the whole store when its call was admitted; from version 4 on
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Version      uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                                   // of the command's meaning, not of the binary
+	Id           []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                              // 16 bytes, storage.CommandID
+	IssuedMs     int64                  `protobuf:"varint,3,opt,name=issued_ms,json=issuedMs,proto3" json:"issued_ms,omitempty"`                 // range time the gateway knew when it first sent it
+	DayMs        int64                  `protobuf:"varint,6,opt,name=day_ms,json=dayMs,proto3" json:"day_ms,omitempty"`                          // how long a day is to minimum storage times; 0: 24 hours
+	Requester    *Requester             `protobuf:"bytes,7,opt,name=requester,proto3" json:"requester,omitempty"`                                // for events; absent where nobody asked, or nobody wants events of the bucket
+	SureMs       int64                  `protobuf:"varint,8,opt,name=sure_ms,json=sureMs,proto3" json:"sure_ms,omitempty"`                       // a time that has surely come (cluster.Time of the proposing node); from version 3 on, retention ends by it. 0: the node does not know the time
+	Site         uint32                 `protobuf:"varint,9,opt,name=site,proto3" json:"site,omitempty"`                                         // storage.SiteOf the store, for version numbers; from version 3 on
+	Mirrored     uint64                 `protobuf:"varint,100,opt,name=mirrored,proto3" json:"mirrored,omitempty"`                               // of a replica: the bucket that replicated with the whole store when its call was admitted; from version 4 on
+	HistoryDayMs int64                  `protobuf:"varint,101,opt,name=history_day_ms,json=historyDayMs,proto3" json:"history_day_ms,omitempty"` // how long a day is to the history of a bucket; 0: 24 hours
 	// Types that are valid to be assigned to Op:
 	//
 	//	*RangeCommand_PutBucket
@@ -6422,6 +6923,8 @@ type RangeCommand struct {
 	//	*RangeCommand_Merge
 	//	*RangeCommand_SettleMerge
 	//	*RangeCommand_Thaw
+	//	*RangeCommand_RestoreKeys
+	//	*RangeCommand_FreeHistory
 	Op            isRangeCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6429,7 +6932,7 @@ type RangeCommand struct {
 
 func (x *RangeCommand) Reset() {
 	*x = RangeCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +6944,7 @@ func (x *RangeCommand) String() string {
 func (*RangeCommand) ProtoMessage() {}
 
 func (x *RangeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[62]
+	mi := &file_proto_metapb_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +6957,7 @@ func (x *RangeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeCommand.ProtoReflect.Descriptor instead.
 func (*RangeCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{62}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RangeCommand) GetVersion() uint32 {
@@ -6509,6 +7012,13 @@ func (x *RangeCommand) GetSite() uint32 {
 func (x *RangeCommand) GetMirrored() uint64 {
 	if x != nil {
 		return x.Mirrored
+	}
+	return 0
+}
+
+func (x *RangeCommand) GetHistoryDayMs() int64 {
+	if x != nil {
+		return x.HistoryDayMs
 	}
 	return 0
 }
@@ -6871,6 +7381,24 @@ func (x *RangeCommand) GetThaw() *ThawOp {
 	return nil
 }
 
+func (x *RangeCommand) GetRestoreKeys() *RestoreKeysOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_RestoreKeys); ok {
+			return x.RestoreKeys
+		}
+	}
+	return nil
+}
+
+func (x *RangeCommand) GetFreeHistory() *FreeHistoryOp {
+	if x != nil {
+		if x, ok := x.Op.(*RangeCommand_FreeHistory); ok {
+			return x.FreeHistory
+		}
+	}
+	return nil
+}
+
 type isRangeCommand_Op interface {
 	isRangeCommand_Op()
 }
@@ -7031,6 +7559,14 @@ type RangeCommand_Thaw struct {
 	Thaw *ThawOp `protobuf:"bytes,83,opt,name=thaw,proto3,oneof"`
 }
 
+type RangeCommand_RestoreKeys struct {
+	RestoreKeys *RestoreKeysOp `protobuf:"bytes,90,opt,name=restore_keys,json=restoreKeys,proto3,oneof"` // these from format 4 on
+}
+
+type RangeCommand_FreeHistory struct {
+	FreeHistory *FreeHistoryOp `protobuf:"bytes,91,opt,name=free_history,json=freeHistory,proto3,oneof"`
+}
+
 func (*RangeCommand_PutBucket) isRangeCommand_Op() {}
 
 func (*RangeCommand_FenceBucket) isRangeCommand_Op() {}
@@ -7109,6 +7645,10 @@ func (*RangeCommand_SettleMerge) isRangeCommand_Op() {}
 
 func (*RangeCommand_Thaw) isRangeCommand_Op() {}
 
+func (*RangeCommand_RestoreKeys) isRangeCommand_Op() {}
+
+func (*RangeCommand_FreeHistory) isRangeCommand_Op() {}
+
 // Commands on a bucket's row go to every range that can hold its keys, in order: from is the key at which the
 // proposer wants to go on, WrongRange if it lies elsewhere; result.ranges then says how far this range reaches.
 // Each names the generation that the bucket has in the system group by the decision that the command carries out, so that a late
@@ -7123,7 +7663,7 @@ type PutBucketOp struct {
 
 func (x *PutBucketOp) Reset() {
 	*x = PutBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7135,7 +7675,7 @@ func (x *PutBucketOp) String() string {
 func (*PutBucketOp) ProtoMessage() {}
 
 func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[63]
+	mi := &file_proto_metapb_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7148,7 +7688,7 @@ func (x *PutBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBucketOp.ProtoReflect.Descriptor instead.
 func (*PutBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{63}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *PutBucketOp) GetRow() *BucketRow {
@@ -7177,7 +7717,7 @@ type FenceBucketOp struct {
 
 func (x *FenceBucketOp) Reset() {
 	*x = FenceBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7189,7 +7729,7 @@ func (x *FenceBucketOp) String() string {
 func (*FenceBucketOp) ProtoMessage() {}
 
 func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[64]
+	mi := &file_proto_metapb_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7202,7 +7742,7 @@ func (x *FenceBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceBucketOp.ProtoReflect.Descriptor instead.
 func (*FenceBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{64}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *FenceBucketOp) GetBucket() uint64 {
@@ -7244,7 +7784,7 @@ type DropBucketOp struct {
 
 func (x *DropBucketOp) Reset() {
 	*x = DropBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7256,7 +7796,7 @@ func (x *DropBucketOp) String() string {
 func (*DropBucketOp) ProtoMessage() {}
 
 func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[65]
+	mi := &file_proto_metapb_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7269,7 +7809,7 @@ func (x *DropBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropBucketOp.ProtoReflect.Descriptor instead.
 func (*DropBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{65}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DropBucketOp) GetBucket() uint64 {
@@ -7308,7 +7848,7 @@ type SplitOp struct {
 
 func (x *SplitOp) Reset() {
 	*x = SplitOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7320,7 +7860,7 @@ func (x *SplitOp) String() string {
 func (*SplitOp) ProtoMessage() {}
 
 func (x *SplitOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[66]
+	mi := &file_proto_metapb_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7333,7 +7873,7 @@ func (x *SplitOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitOp.ProtoReflect.Descriptor instead.
 func (*SplitOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{66}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *SplitOp) GetChild() uint64 {
@@ -7383,7 +7923,7 @@ type FreezeOp struct {
 
 func (x *FreezeOp) Reset() {
 	*x = FreezeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7935,7 @@ func (x *FreezeOp) String() string {
 func (*FreezeOp) ProtoMessage() {}
 
 func (x *FreezeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[67]
+	mi := &file_proto_metapb_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7948,7 @@ func (x *FreezeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreezeOp.ProtoReflect.Descriptor instead.
 func (*FreezeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{67}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FreezeOp) GetGeneration() uint64 {
@@ -7446,7 +7986,7 @@ type MergeOp struct {
 
 func (x *MergeOp) Reset() {
 	*x = MergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7458,7 +7998,7 @@ func (x *MergeOp) String() string {
 func (*MergeOp) ProtoMessage() {}
 
 func (x *MergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[68]
+	mi := &file_proto_metapb_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7471,7 +8011,7 @@ func (x *MergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeOp.ProtoReflect.Descriptor instead.
 func (*MergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{68}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MergeOp) GetGeneration() uint64 {
@@ -7526,7 +8066,7 @@ type SettleMergeOp struct {
 
 func (x *SettleMergeOp) Reset() {
 	*x = SettleMergeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7538,7 +8078,7 @@ func (x *SettleMergeOp) String() string {
 func (*SettleMergeOp) ProtoMessage() {}
 
 func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[69]
+	mi := &file_proto_metapb_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7551,7 +8091,7 @@ func (x *SettleMergeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleMergeOp.ProtoReflect.Descriptor instead.
 func (*SettleMergeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{69}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SettleMergeOp) GetGeneration() uint64 {
@@ -7578,7 +8118,7 @@ type ThawOp struct {
 
 func (x *ThawOp) Reset() {
 	*x = ThawOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7590,7 +8130,7 @@ func (x *ThawOp) String() string {
 func (*ThawOp) ProtoMessage() {}
 
 func (x *ThawOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[70]
+	mi := &file_proto_metapb_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7603,7 +8143,7 @@ func (x *ThawOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ThawOp.ProtoReflect.Descriptor instead.
 func (*ThawOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{70}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ThawOp) GetInto() uint64 {
@@ -7633,7 +8173,7 @@ type ChildReplica struct {
 
 func (x *ChildReplica) Reset() {
 	*x = ChildReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7645,7 +8185,7 @@ func (x *ChildReplica) String() string {
 func (*ChildReplica) ProtoMessage() {}
 
 func (x *ChildReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[71]
+	mi := &file_proto_metapb_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7658,7 +8198,7 @@ func (x *ChildReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildReplica.ProtoReflect.Descriptor instead.
 func (*ChildReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{71}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ChildReplica) GetParent() string {
@@ -7703,7 +8243,7 @@ type ChildRow struct {
 
 func (x *ChildRow) Reset() {
 	*x = ChildRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7715,7 +8255,7 @@ func (x *ChildRow) String() string {
 func (*ChildRow) ProtoMessage() {}
 
 func (x *ChildRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[72]
+	mi := &file_proto_metapb_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7728,7 +8268,7 @@ func (x *ChildRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChildRow.ProtoReflect.Descriptor instead.
 func (*ChildRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{72}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ChildRow) GetFormat() uint32 {
@@ -7776,7 +8316,7 @@ type CheckBoundsOp struct {
 
 func (x *CheckBoundsOp) Reset() {
 	*x = CheckBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +8328,7 @@ func (x *CheckBoundsOp) String() string {
 func (*CheckBoundsOp) ProtoMessage() {}
 
 func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[73]
+	mi := &file_proto_metapb_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +8341,7 @@ func (x *CheckBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBoundsOp.ProtoReflect.Descriptor instead.
 func (*CheckBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{73}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CheckBoundsOp) GetVoters() []string {
@@ -7824,7 +8364,7 @@ type JudgeBoundsOp struct {
 
 func (x *JudgeBoundsOp) Reset() {
 	*x = JudgeBoundsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7836,7 +8376,7 @@ func (x *JudgeBoundsOp) String() string {
 func (*JudgeBoundsOp) ProtoMessage() {}
 
 func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[74]
+	mi := &file_proto_metapb_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7849,7 +8389,7 @@ func (x *JudgeBoundsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JudgeBoundsOp.ProtoReflect.Descriptor instead.
 func (*JudgeBoundsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{74}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *JudgeBoundsOp) GetCheck() []byte {
@@ -7886,7 +8426,7 @@ type CheckRow struct {
 
 func (x *CheckRow) Reset() {
 	*x = CheckRow{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7898,7 +8438,7 @@ func (x *CheckRow) String() string {
 func (*CheckRow) ProtoMessage() {}
 
 func (x *CheckRow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[75]
+	mi := &file_proto_metapb_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7911,7 +8451,7 @@ func (x *CheckRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRow.ProtoReflect.Descriptor instead.
 func (*CheckRow) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{75}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CheckRow) GetFormat() uint32 {
@@ -7962,7 +8502,7 @@ type PutObjectOp struct {
 
 func (x *PutObjectOp) Reset() {
 	*x = PutObjectOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7974,7 +8514,7 @@ func (x *PutObjectOp) String() string {
 func (*PutObjectOp) ProtoMessage() {}
 
 func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[76]
+	mi := &file_proto_metapb_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7987,7 +8527,7 @@ func (x *PutObjectOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutObjectOp.ProtoReflect.Descriptor instead.
 func (*PutObjectOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{76}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PutObjectOp) GetBucket() uint64 {
@@ -8036,7 +8576,7 @@ type DeleteObjectsOp struct {
 
 func (x *DeleteObjectsOp) Reset() {
 	*x = DeleteObjectsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8048,7 +8588,7 @@ func (x *DeleteObjectsOp) String() string {
 func (*DeleteObjectsOp) ProtoMessage() {}
 
 func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[77]
+	mi := &file_proto_metapb_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8061,7 +8601,7 @@ func (x *DeleteObjectsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteObjectsOp.ProtoReflect.Descriptor instead.
 func (*DeleteObjectsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{77}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeleteObjectsOp) GetBucket() uint64 {
@@ -8101,7 +8641,7 @@ type DeleteEntry struct {
 
 func (x *DeleteEntry) Reset() {
 	*x = DeleteEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8113,7 +8653,7 @@ func (x *DeleteEntry) String() string {
 func (*DeleteEntry) ProtoMessage() {}
 
 func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[78]
+	mi := &file_proto_metapb_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8126,7 +8666,7 @@ func (x *DeleteEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntry.ProtoReflect.Descriptor instead.
 func (*DeleteEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{78}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeleteEntry) GetKey() []byte {
@@ -8196,7 +8736,7 @@ type CreateUploadOp struct {
 
 func (x *CreateUploadOp) Reset() {
 	*x = CreateUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8208,7 +8748,7 @@ func (x *CreateUploadOp) String() string {
 func (*CreateUploadOp) ProtoMessage() {}
 
 func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[79]
+	mi := &file_proto_metapb_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8221,7 +8761,7 @@ func (x *CreateUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUploadOp.ProtoReflect.Descriptor instead.
 func (*CreateUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{79}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CreateUploadOp) GetBucket() uint64 {
@@ -8258,7 +8798,7 @@ type PutPartOp struct {
 
 func (x *PutPartOp) Reset() {
 	*x = PutPartOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8270,7 +8810,7 @@ func (x *PutPartOp) String() string {
 func (*PutPartOp) ProtoMessage() {}
 
 func (x *PutPartOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[80]
+	mi := &file_proto_metapb_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8283,7 +8823,7 @@ func (x *PutPartOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPartOp.ProtoReflect.Descriptor instead.
 func (*PutPartOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{80}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PutPartOp) GetBucket() uint64 {
@@ -8343,7 +8883,7 @@ type CompleteUploadOp struct {
 
 func (x *CompleteUploadOp) Reset() {
 	*x = CompleteUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8355,7 +8895,7 @@ func (x *CompleteUploadOp) String() string {
 func (*CompleteUploadOp) ProtoMessage() {}
 
 func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[81]
+	mi := &file_proto_metapb_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8368,7 +8908,7 @@ func (x *CompleteUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUploadOp.ProtoReflect.Descriptor instead.
 func (*CompleteUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{81}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CompleteUploadOp) GetBucket() uint64 {
@@ -8482,7 +9022,7 @@ type AbortUploadOp struct {
 
 func (x *AbortUploadOp) Reset() {
 	*x = AbortUploadOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8494,7 +9034,7 @@ func (x *AbortUploadOp) String() string {
 func (*AbortUploadOp) ProtoMessage() {}
 
 func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[82]
+	mi := &file_proto_metapb_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8507,7 +9047,7 @@ func (x *AbortUploadOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUploadOp.ProtoReflect.Descriptor instead.
 func (*AbortUploadOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{82}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AbortUploadOp) GetBucket() uint64 {
@@ -8571,7 +9111,7 @@ type UpdateVersionOp struct {
 
 func (x *UpdateVersionOp) Reset() {
 	*x = UpdateVersionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8583,7 +9123,7 @@ func (x *UpdateVersionOp) String() string {
 func (*UpdateVersionOp) ProtoMessage() {}
 
 func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[83]
+	mi := &file_proto_metapb_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8596,7 +9136,7 @@ func (x *UpdateVersionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersionOp.ProtoReflect.Descriptor instead.
 func (*UpdateVersionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{83}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *UpdateVersionOp) GetBucket() uint64 {
@@ -8743,7 +9283,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8755,7 +9295,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[84]
+	mi := &file_proto_metapb_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8768,7 +9308,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{84}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetACL) GetAcl() *ACL {
@@ -8789,7 +9329,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8801,7 +9341,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[85]
+	mi := &file_proto_metapb_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8814,7 +9354,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{85}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Retention) GetMode() string {
@@ -8874,7 +9414,7 @@ type RewriteDataOp struct {
 
 func (x *RewriteDataOp) Reset() {
 	*x = RewriteDataOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8886,7 +9426,7 @@ func (x *RewriteDataOp) String() string {
 func (*RewriteDataOp) ProtoMessage() {}
 
 func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[86]
+	mi := &file_proto_metapb_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8899,7 +9439,7 @@ func (x *RewriteDataOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RewriteDataOp.ProtoReflect.Descriptor instead.
 func (*RewriteDataOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{86}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RewriteDataOp) GetBucket() uint64 {
@@ -9031,7 +9571,7 @@ type ChangeTier struct {
 
 func (x *ChangeTier) Reset() {
 	*x = ChangeTier{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9043,7 +9583,7 @@ func (x *ChangeTier) String() string {
 func (*ChangeTier) ProtoMessage() {}
 
 func (x *ChangeTier) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[87]
+	mi := &file_proto_metapb_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9056,7 +9596,7 @@ func (x *ChangeTier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTier.ProtoReflect.Descriptor instead.
 func (*ChangeTier) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{87}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ChangeTier) GetTo() Tiering_Tier {
@@ -9085,7 +9625,7 @@ type TouchOp struct {
 
 func (x *TouchOp) Reset() {
 	*x = TouchOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9097,7 +9637,7 @@ func (x *TouchOp) String() string {
 func (*TouchOp) ProtoMessage() {}
 
 func (x *TouchOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[88]
+	mi := &file_proto_metapb_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9110,7 +9650,7 @@ func (x *TouchOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchOp.ProtoReflect.Descriptor instead.
 func (*TouchOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{88}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *TouchOp) GetEntries() []*TouchEntry {
@@ -9133,7 +9673,7 @@ type TouchEntry struct {
 
 func (x *TouchEntry) Reset() {
 	*x = TouchEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9145,7 +9685,7 @@ func (x *TouchEntry) String() string {
 func (*TouchEntry) ProtoMessage() {}
 
 func (x *TouchEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[89]
+	mi := &file_proto_metapb_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9158,7 +9698,7 @@ func (x *TouchEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TouchEntry.ProtoReflect.Descriptor instead.
 func (*TouchEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{89}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TouchEntry) GetBucket() uint64 {
@@ -9210,7 +9750,7 @@ type ExpireOp struct {
 
 func (x *ExpireOp) Reset() {
 	*x = ExpireOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9222,7 +9762,7 @@ func (x *ExpireOp) String() string {
 func (*ExpireOp) ProtoMessage() {}
 
 func (x *ExpireOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[90]
+	mi := &file_proto_metapb_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9235,7 +9775,7 @@ func (x *ExpireOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireOp.ProtoReflect.Descriptor instead.
 func (*ExpireOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{90}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ExpireOp) GetBucket() uint64 {
@@ -9275,7 +9815,7 @@ type ExpireEntry struct {
 
 func (x *ExpireEntry) Reset() {
 	*x = ExpireEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9287,7 +9827,7 @@ func (x *ExpireEntry) String() string {
 func (*ExpireEntry) ProtoMessage() {}
 
 func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[91]
+	mi := &file_proto_metapb_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9300,7 +9840,7 @@ func (x *ExpireEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireEntry.ProtoReflect.Descriptor instead.
 func (*ExpireEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{91}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ExpireEntry) GetWhat() ExpireEntry_What {
@@ -9373,7 +9913,7 @@ type Judged struct {
 
 func (x *Judged) Reset() {
 	*x = Judged{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9385,7 +9925,7 @@ func (x *Judged) String() string {
 func (*Judged) ProtoMessage() {}
 
 func (x *Judged) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[92]
+	mi := &file_proto_metapb_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9398,7 +9938,7 @@ func (x *Judged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judged.ProtoReflect.Descriptor instead.
 func (*Judged) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{92}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Judged) GetModifiedMs() int64 {
@@ -9438,7 +9978,7 @@ type DropGarbageOp struct {
 
 func (x *DropGarbageOp) Reset() {
 	*x = DropGarbageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9450,7 +9990,7 @@ func (x *DropGarbageOp) String() string {
 func (*DropGarbageOp) ProtoMessage() {}
 
 func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[93]
+	mi := &file_proto_metapb_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9463,7 +10003,7 @@ func (x *DropGarbageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropGarbageOp.ProtoReflect.Descriptor instead.
 func (*DropGarbageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{93}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *DropGarbageOp) GetIds() []*GarbageID {
@@ -9483,7 +10023,7 @@ type GarbageID struct {
 
 func (x *GarbageID) Reset() {
 	*x = GarbageID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9495,7 +10035,7 @@ func (x *GarbageID) String() string {
 func (*GarbageID) ProtoMessage() {}
 
 func (x *GarbageID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[94]
+	mi := &file_proto_metapb_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9508,7 +10048,7 @@ func (x *GarbageID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GarbageID.ProtoReflect.Descriptor instead.
 func (*GarbageID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{94}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GarbageID) GetSeq() uint64 {
@@ -9538,7 +10078,7 @@ type ExpandDoomedOp struct {
 
 func (x *ExpandDoomedOp) Reset() {
 	*x = ExpandDoomedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9550,7 +10090,7 @@ func (x *ExpandDoomedOp) String() string {
 func (*ExpandDoomedOp) ProtoMessage() {}
 
 func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[95]
+	mi := &file_proto_metapb_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9563,7 +10103,7 @@ func (x *ExpandDoomedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpandDoomedOp.ProtoReflect.Descriptor instead.
 func (*ExpandDoomedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{95}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ExpandDoomedOp) GetRowsMax() uint32 {
@@ -9591,7 +10131,7 @@ type DoomedID struct {
 
 func (x *DoomedID) Reset() {
 	*x = DoomedID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9603,7 +10143,7 @@ func (x *DoomedID) String() string {
 func (*DoomedID) ProtoMessage() {}
 
 func (x *DoomedID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[96]
+	mi := &file_proto_metapb_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9616,7 +10156,7 @@ func (x *DoomedID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomedID.ProtoReflect.Descriptor instead.
 func (*DoomedID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{96}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DoomedID) GetBucket() uint64 {
@@ -9649,7 +10189,7 @@ type SweepOp struct {
 
 func (x *SweepOp) Reset() {
 	*x = SweepOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9661,7 +10201,7 @@ func (x *SweepOp) String() string {
 func (*SweepOp) ProtoMessage() {}
 
 func (x *SweepOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[97]
+	mi := &file_proto_metapb_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9674,7 +10214,7 @@ func (x *SweepOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepOp.ProtoReflect.Descriptor instead.
 func (*SweepOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{97}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SweepOp) GetRowsMax() uint32 {
@@ -9693,7 +10233,7 @@ type DropRepairOp struct {
 
 func (x *DropRepairOp) Reset() {
 	*x = DropRepairOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9705,7 +10245,7 @@ func (x *DropRepairOp) String() string {
 func (*DropRepairOp) ProtoMessage() {}
 
 func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[98]
+	mi := &file_proto_metapb_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9718,7 +10258,7 @@ func (x *DropRepairOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropRepairOp.ProtoReflect.Descriptor instead.
 func (*DropRepairOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{98}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *DropRepairOp) GetIds() []*RepairID {
@@ -9739,7 +10279,7 @@ type RepairID struct {
 
 func (x *RepairID) Reset() {
 	*x = RepairID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9751,7 +10291,7 @@ func (x *RepairID) String() string {
 func (*RepairID) ProtoMessage() {}
 
 func (x *RepairID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[99]
+	mi := &file_proto_metapb_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9764,7 +10304,7 @@ func (x *RepairID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairID.ProtoReflect.Descriptor instead.
 func (*RepairID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{99}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RepairID) GetBucket() uint64 {
@@ -9796,7 +10336,7 @@ type TickOp struct {
 
 func (x *TickOp) Reset() {
 	*x = TickOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9808,7 +10348,7 @@ func (x *TickOp) String() string {
 func (*TickOp) ProtoMessage() {}
 
 func (x *TickOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[100]
+	mi := &file_proto_metapb_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9821,7 +10361,7 @@ func (x *TickOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickOp.ProtoReflect.Descriptor instead.
 func (*TickOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{100}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
 }
 
 // AckEventsOp moves the cursor of a target on. Conflict: it is not at from any more, or to lies behind the newest event.
@@ -9838,7 +10378,7 @@ type AckEventsOp struct {
 
 func (x *AckEventsOp) Reset() {
 	*x = AckEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9850,7 +10390,7 @@ func (x *AckEventsOp) String() string {
 func (*AckEventsOp) ProtoMessage() {}
 
 func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[101]
+	mi := &file_proto_metapb_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9863,7 +10403,7 @@ func (x *AckEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEventsOp.ProtoReflect.Descriptor instead.
 func (*AckEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{101}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AckEventsOp) GetTarget() string {
@@ -9911,7 +10451,7 @@ type DeadEvent struct {
 
 func (x *DeadEvent) Reset() {
 	*x = DeadEvent{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +10463,7 @@ func (x *DeadEvent) String() string {
 func (*DeadEvent) ProtoMessage() {}
 
 func (x *DeadEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[102]
+	mi := &file_proto_metapb_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +10476,7 @@ func (x *DeadEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadEvent.ProtoReflect.Descriptor instead.
 func (*DeadEvent) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{102}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DeadEvent) GetSeq() uint64 {
@@ -9963,7 +10503,7 @@ type HoldEventsOp struct {
 
 func (x *HoldEventsOp) Reset() {
 	*x = HoldEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9975,7 +10515,7 @@ func (x *HoldEventsOp) String() string {
 func (*HoldEventsOp) ProtoMessage() {}
 
 func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[103]
+	mi := &file_proto_metapb_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9988,7 +10528,7 @@ func (x *HoldEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEventsOp.ProtoReflect.Descriptor instead.
 func (*HoldEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{103}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *HoldEventsOp) GetTarget() string {
@@ -10015,7 +10555,7 @@ type TrimEventsOp struct {
 
 func (x *TrimEventsOp) Reset() {
 	*x = TrimEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10027,7 +10567,7 @@ func (x *TrimEventsOp) String() string {
 func (*TrimEventsOp) ProtoMessage() {}
 
 func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[104]
+	mi := &file_proto_metapb_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10040,7 +10580,7 @@ func (x *TrimEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimEventsOp.ProtoReflect.Descriptor instead.
 func (*TrimEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{104}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TrimEventsOp) GetTo() uint64 {
@@ -10066,7 +10606,7 @@ type FireTimersOp struct {
 
 func (x *FireTimersOp) Reset() {
 	*x = FireTimersOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10078,7 +10618,7 @@ func (x *FireTimersOp) String() string {
 func (*FireTimersOp) ProtoMessage() {}
 
 func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[105]
+	mi := &file_proto_metapb_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10091,7 +10631,7 @@ func (x *FireTimersOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FireTimersOp.ProtoReflect.Descriptor instead.
 func (*FireTimersOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{105}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *FireTimersOp) GetIds() []*EventTimerID {
@@ -10112,7 +10652,7 @@ type EventTimerID struct {
 
 func (x *EventTimerID) Reset() {
 	*x = EventTimerID{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10124,7 +10664,7 @@ func (x *EventTimerID) String() string {
 func (*EventTimerID) ProtoMessage() {}
 
 func (x *EventTimerID) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[106]
+	mi := &file_proto_metapb_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10137,7 +10677,7 @@ func (x *EventTimerID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventTimerID.ProtoReflect.Descriptor instead.
 func (*EventTimerID) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{106}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *EventTimerID) GetBucket() uint64 {
@@ -10171,7 +10711,7 @@ type DropDeadEventsOp struct {
 
 func (x *DropDeadEventsOp) Reset() {
 	*x = DropDeadEventsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10183,7 +10723,7 @@ func (x *DropDeadEventsOp) String() string {
 func (*DropDeadEventsOp) ProtoMessage() {}
 
 func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[107]
+	mi := &file_proto_metapb_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10196,7 +10736,7 @@ func (x *DropDeadEventsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropDeadEventsOp.ProtoReflect.Descriptor instead.
 func (*DropDeadEventsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{107}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *DropDeadEventsOp) GetTarget() string {
@@ -10223,7 +10763,7 @@ type EventsReadyOp struct {
 
 func (x *EventsReadyOp) Reset() {
 	*x = EventsReadyOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10235,7 +10775,7 @@ func (x *EventsReadyOp) String() string {
 func (*EventsReadyOp) ProtoMessage() {}
 
 func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[108]
+	mi := &file_proto_metapb_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10248,7 +10788,7 @@ func (x *EventsReadyOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReadyOp.ProtoReflect.Descriptor instead.
 func (*EventsReadyOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{108}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *EventsReadyOp) GetWaitSeq() uint64 {
@@ -10275,7 +10815,7 @@ type RecoveredOp struct {
 
 func (x *RecoveredOp) Reset() {
 	*x = RecoveredOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10287,7 +10827,7 @@ func (x *RecoveredOp) String() string {
 func (*RecoveredOp) ProtoMessage() {}
 
 func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[109]
+	mi := &file_proto_metapb_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10300,7 +10840,7 @@ func (x *RecoveredOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveredOp.ProtoReflect.Descriptor instead.
 func (*RecoveredOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{109}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RecoveredOp) GetEra() uint64 {
@@ -10323,7 +10863,7 @@ type PutReplicaOp struct {
 
 func (x *PutReplicaOp) Reset() {
 	*x = PutReplicaOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10335,7 +10875,7 @@ func (x *PutReplicaOp) String() string {
 func (*PutReplicaOp) ProtoMessage() {}
 
 func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[110]
+	mi := &file_proto_metapb_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10348,7 +10888,7 @@ func (x *PutReplicaOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutReplicaOp.ProtoReflect.Descriptor instead.
 func (*PutReplicaOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{110}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *PutReplicaOp) GetBucket() uint64 {
@@ -10396,7 +10936,7 @@ type SettleEntriesOp struct {
 
 func (x *SettleEntriesOp) Reset() {
 	*x = SettleEntriesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10408,7 +10948,7 @@ func (x *SettleEntriesOp) String() string {
 func (*SettleEntriesOp) ProtoMessage() {}
 
 func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[111]
+	mi := &file_proto_metapb_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10421,7 +10961,7 @@ func (x *SettleEntriesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleEntriesOp.ProtoReflect.Descriptor instead.
 func (*SettleEntriesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{111}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SettleEntriesOp) GetBucket() uint64 {
@@ -10490,7 +11030,7 @@ type FailedEntry struct {
 
 func (x *FailedEntry) Reset() {
 	*x = FailedEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10502,7 +11042,7 @@ func (x *FailedEntry) String() string {
 func (*FailedEntry) ProtoMessage() {}
 
 func (x *FailedEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[112]
+	mi := &file_proto_metapb_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10515,7 +11055,7 @@ func (x *FailedEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedEntry.ProtoReflect.Descriptor instead.
 func (*FailedEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{112}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *FailedEntry) GetSeq() uint64 {
@@ -10548,7 +11088,7 @@ type WalkedOp struct {
 
 func (x *WalkedOp) Reset() {
 	*x = WalkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10560,7 +11100,7 @@ func (x *WalkedOp) String() string {
 func (*WalkedOp) ProtoMessage() {}
 
 func (x *WalkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[113]
+	mi := &file_proto_metapb_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10573,7 +11113,7 @@ func (x *WalkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WalkedOp.ProtoReflect.Descriptor instead.
 func (*WalkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{113}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *WalkedOp) GetBucket() uint64 {
@@ -10639,7 +11179,7 @@ type ResyncOp struct {
 
 func (x *ResyncOp) Reset() {
 	*x = ResyncOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10651,7 +11191,7 @@ func (x *ResyncOp) String() string {
 func (*ResyncOp) ProtoMessage() {}
 
 func (x *ResyncOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[114]
+	mi := &file_proto_metapb_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10664,7 +11204,7 @@ func (x *ResyncOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResyncOp.ProtoReflect.Descriptor instead.
 func (*ResyncOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{114}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ResyncOp) GetBucket() uint64 {
@@ -10715,7 +11255,7 @@ type ImportOp struct {
 
 func (x *ImportOp) Reset() {
 	*x = ImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10727,7 +11267,7 @@ func (x *ImportOp) String() string {
 func (*ImportOp) ProtoMessage() {}
 
 func (x *ImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[115]
+	mi := &file_proto_metapb_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10740,7 +11280,7 @@ func (x *ImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportOp.ProtoReflect.Descriptor instead.
 func (*ImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{115}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ImportOp) GetBucket() uint64 {
@@ -10775,7 +11315,7 @@ type ImportKey struct {
 
 func (x *ImportKey) Reset() {
 	*x = ImportKey{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10787,7 +11327,7 @@ func (x *ImportKey) String() string {
 func (*ImportKey) ProtoMessage() {}
 
 func (x *ImportKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[116]
+	mi := &file_proto_metapb_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10800,7 +11340,7 @@ func (x *ImportKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKey.ProtoReflect.Descriptor instead.
 func (*ImportKey) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{116}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ImportKey) GetKey() []byte {
@@ -10836,7 +11376,7 @@ type ImportEntry struct {
 
 func (x *ImportEntry) Reset() {
 	*x = ImportEntry{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10848,7 +11388,7 @@ func (x *ImportEntry) String() string {
 func (*ImportEntry) ProtoMessage() {}
 
 func (x *ImportEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[117]
+	mi := &file_proto_metapb_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10861,7 +11401,7 @@ func (x *ImportEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportEntry.ProtoReflect.Descriptor instead.
 func (*ImportEntry) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{117}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ImportEntry) GetRow() *ObjectRow {
@@ -10911,7 +11451,7 @@ type AmendImportOp struct {
 
 func (x *AmendImportOp) Reset() {
 	*x = AmendImportOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10923,7 +11463,7 @@ func (x *AmendImportOp) String() string {
 func (*AmendImportOp) ProtoMessage() {}
 
 func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[118]
+	mi := &file_proto_metapb_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10936,7 +11476,7 @@ func (x *AmendImportOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AmendImportOp.ProtoReflect.Descriptor instead.
 func (*AmendImportOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{118}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *AmendImportOp) GetBucket() uint64 {
@@ -11002,6 +11542,293 @@ func (x *AmendImportOp) GetBaseline() []uint64 {
 	return nil
 }
 
+// RestoreKeysOp hides visible versions and shows hidden ones, at most 1000 together. It goes to the range of the first key.
+// Only the entries within that range have a result, whose version_seq is the if_newest of the key afterwards.
+// A rejected entry changes nothing. Conflict: the key has changed. NotFound: a hidden version is gone.
+// ObjectLocked, InvalidState: only a copy can restore the key.
+type RestoreKeysOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bucket        uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Entries       []*RestoreEntry        `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`                          // in ascending order of their keys
+	KeepDays      uint32                 `protobuf:"varint,3,opt,name=keep_days,json=keepDays,proto3" json:"keep_days,omitempty"`       // versions stay hidden for at least so long, the bucket's period, and one day
+	KeepPublic    bool                   `protobuf:"varint,4,opt,name=keep_public,json=keepPublic,proto3" json:"keep_public,omitempty"` // versions that return or become current keep their public grants
+	AfterMs       int64                  `protobuf:"varint,5,opt,name=after_ms,json=afterMs,proto3" json:"after_ms,omitempty"`          // Unavailable until range time is later, so that a restore to this time undoes the command
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreKeysOp) Reset() {
+	*x = RestoreKeysOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreKeysOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreKeysOp) ProtoMessage() {}
+
+func (x *RestoreKeysOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreKeysOp.ProtoReflect.Descriptor instead.
+func (*RestoreKeysOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+}
+
+func (x *RestoreKeysOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *RestoreKeysOp) GetEntries() []*RestoreEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *RestoreKeysOp) GetKeepDays() uint32 {
+	if x != nil {
+		return x.KeepDays
+	}
+	return 0
+}
+
+func (x *RestoreKeysOp) GetKeepPublic() bool {
+	if x != nil {
+		return x.KeepPublic
+	}
+	return false
+}
+
+func (x *RestoreKeysOp) GetAfterMs() int64 {
+	if x != nil {
+		return x.AfterMs
+	}
+	return 0
+}
+
+type RestoreEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	IfNewest      uint64                 `protobuf:"varint,2,opt,name=if_newest,json=ifNewest,proto3" json:"if_newest,omitempty"`         // number of the newest visible version or delete marker; 0: there is none
+	Hide          []uint64               `protobuf:"varint,3,rep,packed,name=hide,proto3" json:"hide,omitempty"`                          // numbers, in ascending order
+	Show          []uint64               `protobuf:"varint,4,rep,packed,name=show,proto3" json:"show,omitempty"`                          // likewise
+	IfUnchanged   []*VersionState        `protobuf:"bytes,5,rep,name=if_unchanged,json=ifUnchanged,proto3" json:"if_unchanged,omitempty"` // at most two: the newest version, and the one that replaces it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreEntry) Reset() {
+	*x = RestoreEntry{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreEntry) ProtoMessage() {}
+
+func (x *RestoreEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreEntry.ProtoReflect.Descriptor instead.
+func (*RestoreEntry) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+}
+
+func (x *RestoreEntry) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *RestoreEntry) GetIfNewest() uint64 {
+	if x != nil {
+		return x.IfNewest
+	}
+	return 0
+}
+
+func (x *RestoreEntry) GetHide() []uint64 {
+	if x != nil {
+		return x.Hide
+	}
+	return nil
+}
+
+func (x *RestoreEntry) GetShow() []uint64 {
+	if x != nil {
+		return x.Show
+	}
+	return nil
+}
+
+func (x *RestoreEntry) GetIfUnchanged() []*VersionState {
+	if x != nil {
+		return x.IfUnchanged
+	}
+	return nil
+}
+
+// VersionState is a version as a restore has read it.
+type VersionState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	Hidden        bool                   `protobuf:"varint,2,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	TagsAt        uint64                 `protobuf:"varint,3,opt,name=tags_at,json=tagsAt,proto3" json:"tags_at,omitempty"` // as in VersionSync
+	AclAt         uint64                 `protobuf:"varint,4,opt,name=acl_at,json=aclAt,proto3" json:"acl_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VersionState) Reset() {
+	*x = VersionState{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VersionState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VersionState) ProtoMessage() {}
+
+func (x *VersionState) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VersionState.ProtoReflect.Descriptor instead.
+func (*VersionState) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+}
+
+func (x *VersionState) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *VersionState) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
+func (x *VersionState) GetTagsAt() uint64 {
+	if x != nil {
+		return x.TagsAt
+	}
+	return 0
+}
+
+func (x *VersionState) GetAclAt() uint64 {
+	if x != nil {
+		return x.AclAt
+	}
+	return 0
+}
+
+// FreeHistoryOp frees those of at most 1000 hidden versions whose time has ended by sure_ms. It goes to the range of the
+// first one. The result counts them in hidden and size, and has more if some are in another range.
+type FreeHistoryOp struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Bucket         uint64                 `protobuf:"varint,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
+	Versions       []*VersionPos          `protobuf:"bytes,2,rep,name=versions,proto3" json:"versions,omitempty"`
+	PurgeThroughMs int64                  `protobuf:"varint,3,opt,name=purge_through_ms,json=purgeThroughMs,proto3" json:"purge_through_ms,omitempty"` // versions that were hidden up to this time are freed before their end
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FreeHistoryOp) Reset() {
+	*x = FreeHistoryOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FreeHistoryOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FreeHistoryOp) ProtoMessage() {}
+
+func (x *FreeHistoryOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FreeHistoryOp.ProtoReflect.Descriptor instead.
+func (*FreeHistoryOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+}
+
+func (x *FreeHistoryOp) GetBucket() uint64 {
+	if x != nil {
+		return x.Bucket
+	}
+	return 0
+}
+
+func (x *FreeHistoryOp) GetVersions() []*VersionPos {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *FreeHistoryOp) GetPurgeThroughMs() int64 {
+	if x != nil {
+		return x.PurgeThroughMs
+	}
+	return 0
+}
+
 // RangeResult answers a RangeCommand.
 type RangeResult struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -11035,6 +11862,7 @@ type RangeResult struct {
 	Imported      ImportOutcome  `protobuf:"varint,26,opt,name=imported,proto3,enum=cairn.meta.v1.ImportOutcome" json:"imported,omitempty"`
 	ByDate        bool           `protobuf:"varint,33,opt,name=by_date,json=byDate,proto3" json:"by_date,omitempty"` // PutReplica, and CompleteUpload of a replica: the key is ordered by date, see OrderByDateOp
 	Unsent        bool           `protobuf:"varint,34,opt,name=unsent,proto3" json:"unsent,omitempty"`               // FenceBucket: the range has no version of the bucket, but changes that wait for replication
+	Hidden        uint64         `protobuf:"varint,35,opt,name=hidden,proto3" json:"hidden,omitempty"`               // FreeHistory: versions freed. FenceBucket: 1 if only hidden versions prevent the fence
 	Merged        bool           `protobuf:"varint,40,opt,name=merged,proto3" json:"merged,omitempty"`               // SettleMerge: the right range is a part of this one
 	Kept          *BucketRow     `protobuf:"bytes,60,opt,name=kept,proto3" json:"kept,omitempty"`                    // PutBucket: the row before, of which more was kept than the system group knows since it was recovered
 	unknownFields protoimpl.UnknownFields
@@ -11043,7 +11871,7 @@ type RangeResult struct {
 
 func (x *RangeResult) Reset() {
 	*x = RangeResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11055,7 +11883,7 @@ func (x *RangeResult) String() string {
 func (*RangeResult) ProtoMessage() {}
 
 func (x *RangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[119]
+	mi := &file_proto_metapb_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11068,7 +11896,7 @@ func (x *RangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangeResult.ProtoReflect.Descriptor instead.
 func (*RangeResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{119}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RangeResult) GetKind() uint32 {
@@ -11267,6 +12095,13 @@ func (x *RangeResult) GetUnsent() bool {
 	return false
 }
 
+func (x *RangeResult) GetHidden() uint64 {
+	if x != nil {
+		return x.Hidden
+	}
+	return 0
+}
+
 func (x *RangeResult) GetMerged() bool {
 	if x != nil {
 		return x.Merged
@@ -11299,7 +12134,7 @@ type SysDrive struct {
 
 func (x *SysDrive) Reset() {
 	*x = SysDrive{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11311,7 +12146,7 @@ func (x *SysDrive) String() string {
 func (*SysDrive) ProtoMessage() {}
 
 func (x *SysDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[120]
+	mi := &file_proto_metapb_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11324,7 +12159,7 @@ func (x *SysDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysDrive.ProtoReflect.Descriptor instead.
 func (*SysDrive) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{120}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *SysDrive) GetId() []byte {
@@ -11415,7 +12250,7 @@ type SysPG struct {
 
 func (x *SysPG) Reset() {
 	*x = SysPG{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11427,7 +12262,7 @@ func (x *SysPG) String() string {
 func (*SysPG) ProtoMessage() {}
 
 func (x *SysPG) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[121]
+	mi := &file_proto_metapb_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11440,7 +12275,7 @@ func (x *SysPG) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysPG.ProtoReflect.Descriptor instead.
 func (*SysPG) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{121}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SysPG) GetId() uint32 {
@@ -11529,7 +12364,7 @@ type SysGroup struct {
 
 func (x *SysGroup) Reset() {
 	*x = SysGroup{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11541,7 +12376,7 @@ func (x *SysGroup) String() string {
 func (*SysGroup) ProtoMessage() {}
 
 func (x *SysGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[122]
+	mi := &file_proto_metapb_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11554,7 +12389,7 @@ func (x *SysGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGroup.ProtoReflect.Descriptor instead.
 func (*SysGroup) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{122}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SysGroup) GetId() uint64 {
@@ -11625,7 +12460,7 @@ type SysReplica struct {
 
 func (x *SysReplica) Reset() {
 	*x = SysReplica{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11637,7 +12472,7 @@ func (x *SysReplica) String() string {
 func (*SysReplica) ProtoMessage() {}
 
 func (x *SysReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[123]
+	mi := &file_proto_metapb_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11650,7 +12485,7 @@ func (x *SysReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysReplica.ProtoReflect.Descriptor instead.
 func (*SysReplica) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{123}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SysReplica) GetId() string {
@@ -11700,7 +12535,7 @@ type SysNode struct {
 
 func (x *SysNode) Reset() {
 	*x = SysNode{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11712,7 +12547,7 @@ func (x *SysNode) String() string {
 func (*SysNode) ProtoMessage() {}
 
 func (x *SysNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[124]
+	mi := &file_proto_metapb_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11725,7 +12560,7 @@ func (x *SysNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysNode.ProtoReflect.Descriptor instead.
 func (*SysNode) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{124}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *SysNode) GetId() string {
@@ -11811,7 +12646,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11823,7 +12658,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[125]
+	mi := &file_proto_metapb_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11836,7 +12671,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{125}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -11886,7 +12721,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -11898,7 +12733,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[126]
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11911,7 +12746,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{126}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -11992,7 +12827,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12004,7 +12839,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[127]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12017,7 +12852,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{127}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -12089,13 +12924,14 @@ type SysBucket struct {
 	Replication         *ReplicationConfig     `protobuf:"bytes,113,opt,name=replication,proto3" json:"replication,omitempty"`                                              // as in BucketRow
 	Home                *BucketHome            `protobuf:"bytes,114,opt,name=home,proto3" json:"home,omitempty"`                                                            // as in BucketRow
 	Import              *BucketImport          `protobuf:"bytes,115,opt,name=import,proto3" json:"import,omitempty"`                                                        // its rule is not among those of replication
+	History             *BucketHistory         `protobuf:"bytes,116,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12107,7 +12943,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[128]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12120,7 +12956,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{128}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -12298,6 +13134,13 @@ func (x *SysBucket) GetImport() *BucketImport {
 	return nil
 }
 
+func (x *SysBucket) GetHistory() *BucketHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 // ReplicationConfig is S3's ReplicationConfiguration, checked when it was put.
 type ReplicationConfig struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12310,7 +13153,7 @@ type ReplicationConfig struct {
 
 func (x *ReplicationConfig) Reset() {
 	*x = ReplicationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12322,7 +13165,7 @@ func (x *ReplicationConfig) String() string {
 func (*ReplicationConfig) ProtoMessage() {}
 
 func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[129]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12335,7 +13178,7 @@ func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
 func (*ReplicationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{129}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ReplicationConfig) GetRole() string {
@@ -12391,7 +13234,7 @@ type ReplicationRule struct {
 
 func (x *ReplicationRule) Reset() {
 	*x = ReplicationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12403,7 +13246,7 @@ func (x *ReplicationRule) String() string {
 func (*ReplicationRule) ProtoMessage() {}
 
 func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[130]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12416,7 +13259,7 @@ func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
 func (*ReplicationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{130}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *ReplicationRule) GetId() string {
@@ -12593,7 +13436,7 @@ type BucketHome struct {
 
 func (x *BucketHome) Reset() {
 	*x = BucketHome{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12605,7 +13448,7 @@ func (x *BucketHome) String() string {
 func (*BucketHome) ProtoMessage() {}
 
 func (x *BucketHome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[131]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12618,7 +13461,7 @@ func (x *BucketHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
 func (*BucketHome) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{131}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *BucketHome) GetNumber() uint64 {
@@ -12660,7 +13503,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12672,7 +13515,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[132]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12685,7 +13528,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{132}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -12713,7 +13556,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12725,7 +13568,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[133]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12738,7 +13581,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{133}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -12775,7 +13618,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12787,7 +13630,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[134]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12800,7 +13643,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{134}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -12891,7 +13734,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12903,7 +13746,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[135]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12916,7 +13759,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{135}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *SealedKV) GetName() string {
@@ -12948,7 +13791,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12960,7 +13803,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12973,7 +13816,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -13029,7 +13872,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13041,7 +13884,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13054,7 +13897,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -13087,7 +13930,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13099,7 +13942,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13112,7 +13955,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -13190,7 +14033,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13202,7 +14045,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13215,7 +14058,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -13293,7 +14136,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13305,7 +14148,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13318,7 +14161,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -13360,7 +14203,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13372,7 +14215,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13385,7 +14228,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -13419,7 +14262,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13431,7 +14274,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13444,7 +14287,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -13472,7 +14315,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13484,7 +14327,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13497,7 +14340,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -13528,7 +14371,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13540,7 +14383,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13553,7 +14396,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -13611,7 +14454,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13623,7 +14466,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13636,7 +14479,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -13679,7 +14522,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13691,7 +14534,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13704,7 +14547,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -13750,7 +14593,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13762,7 +14605,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13775,7 +14618,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -13892,7 +14735,7 @@ type SysLevel struct {
 
 func (x *SysLevel) Reset() {
 	*x = SysLevel{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13904,7 +14747,7 @@ func (x *SysLevel) String() string {
 func (*SysLevel) ProtoMessage() {}
 
 func (x *SysLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13917,7 +14760,7 @@ func (x *SysLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysLevel.ProtoReflect.Descriptor instead.
 func (*SysLevel) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *SysLevel) GetStorageClass() string {
@@ -13980,7 +14823,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13992,7 +14835,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14005,7 +14848,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -14080,7 +14923,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14092,7 +14935,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14105,7 +14948,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -14816,7 +15659,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14828,7 +15671,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14841,7 +15684,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -14909,7 +15752,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14921,7 +15764,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14934,7 +15777,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -14954,7 +15797,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14966,7 +15809,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14979,7 +15822,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -15006,7 +15849,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15018,7 +15861,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15031,7 +15874,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -15062,7 +15905,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15074,7 +15917,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15087,7 +15930,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -15125,7 +15968,7 @@ type ReadmitImageOp struct {
 
 func (x *ReadmitImageOp) Reset() {
 	*x = ReadmitImageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15137,7 +15980,7 @@ func (x *ReadmitImageOp) String() string {
 func (*ReadmitImageOp) ProtoMessage() {}
 
 func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15150,7 +15993,7 @@ func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadmitImageOp.ProtoReflect.Descriptor instead.
 func (*ReadmitImageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *ReadmitImageOp) GetDrive() []byte {
@@ -15191,7 +16034,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15203,7 +16046,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15216,7 +16059,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -15245,7 +16088,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15257,7 +16100,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15270,7 +16113,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -15304,7 +16147,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15316,7 +16159,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15329,7 +16172,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -15355,7 +16198,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15367,7 +16210,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15380,7 +16223,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -15400,7 +16243,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15412,7 +16255,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15425,7 +16268,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -15456,7 +16299,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15468,7 +16311,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15481,7 +16324,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -15517,7 +16360,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15529,7 +16372,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15542,7 +16385,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -15573,7 +16416,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15585,7 +16428,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15598,7 +16441,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -15650,7 +16493,7 @@ type SetZoneOp struct {
 
 func (x *SetZoneOp) Reset() {
 	*x = SetZoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15662,7 +16505,7 @@ func (x *SetZoneOp) String() string {
 func (*SetZoneOp) ProtoMessage() {}
 
 func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15675,7 +16518,7 @@ func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetZoneOp.ProtoReflect.Descriptor instead.
 func (*SetZoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *SetZoneOp) GetNode() string {
@@ -15717,7 +16560,7 @@ type SetProtectionOp struct {
 
 func (x *SetProtectionOp) Reset() {
 	*x = SetProtectionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15729,7 +16572,7 @@ func (x *SetProtectionOp) String() string {
 func (*SetProtectionOp) ProtoMessage() {}
 
 func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15742,7 +16585,7 @@ func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProtectionOp.ProtoReflect.Descriptor instead.
 func (*SetProtectionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *SetProtectionOp) GetProtection() []*SysLevel {
@@ -15768,7 +16611,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15780,7 +16623,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15793,7 +16636,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -15812,7 +16655,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15824,7 +16667,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15837,7 +16680,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -15858,7 +16701,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15870,7 +16713,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15883,7 +16726,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -15918,7 +16761,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15930,7 +16773,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15943,7 +16786,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *LostOne) GetNode() string {
@@ -15969,7 +16812,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15981,7 +16824,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15994,7 +16837,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -16013,7 +16856,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16025,7 +16868,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16038,7 +16881,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -16060,7 +16903,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16072,7 +16915,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16085,7 +16928,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -16126,7 +16969,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16138,7 +16981,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16151,7 +16994,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -16182,19 +17025,21 @@ type SetBucketConfigOp struct {
 	Lifecycle         *SetLifecycle          `protobuf:"bytes,7,opt,name=lifecycle,proto3" json:"lifecycle,omitempty"`
 	Tiering           *SetTiering            `protobuf:"bytes,8,opt,name=tiering,proto3" json:"tiering,omitempty"`
 	Notification      *SetNotification       `protobuf:"bytes,9,opt,name=notification,proto3" json:"notification,omitempty"`
-	Setting           *SetSetting            `protobuf:"bytes,10,opt,name=setting,proto3" json:"setting,omitempty"`                          // from format 2 on
-	Acl               *SetACL                `protobuf:"bytes,110,opt,name=acl,proto3" json:"acl,omitempty"`                                 // from format 2 on. InvalidState: the bucket's ownership is BucketOwnerEnforced
-	ChangeTags        *ChangeTags            `protobuf:"bytes,160,opt,name=change_tags,json=changeTags,proto3" json:"change_tags,omitempty"` // from format 2 on
-	Replication       *ReplicationConfig     `protobuf:"bytes,170,opt,name=replication,proto3" json:"replication,omitempty"`                 // replaces the rules, or removes them if it has none; InvalidState: versioning is not enabled. From format 3 on
-	Home              *BucketHome            `protobuf:"bytes,171,opt,name=home,proto3" json:"home,omitempty"`                               // Conflict: the bucket has a home with a higher number, or with the same number and a higher store ID. From format 3 on
-	Import            *SetImport             `protobuf:"bytes,172,opt,name=import,proto3" json:"import,omitempty"`                           // from format 3 on
+	Setting           *SetSetting            `protobuf:"bytes,10,opt,name=setting,proto3" json:"setting,omitempty"`                                 // from format 2 on
+	Acl               *SetACL                `protobuf:"bytes,110,opt,name=acl,proto3" json:"acl,omitempty"`                                        // from format 2 on. InvalidState: the bucket's ownership is BucketOwnerEnforced
+	ChangeTags        *ChangeTags            `protobuf:"bytes,160,opt,name=change_tags,json=changeTags,proto3" json:"change_tags,omitempty"`        // from format 2 on
+	Replication       *ReplicationConfig     `protobuf:"bytes,170,opt,name=replication,proto3" json:"replication,omitempty"`                        // replaces the rules, or removes them if it has none; InvalidState: versioning is not enabled. From format 3 on
+	Home              *BucketHome            `protobuf:"bytes,171,opt,name=home,proto3" json:"home,omitempty"`                                      // Conflict: the bucket has a home with a higher number, or with the same number and a higher store ID. From format 3 on
+	Import            *SetImport             `protobuf:"bytes,172,opt,name=import,proto3" json:"import,omitempty"`                                  // from format 3 on
+	History           *BucketHistory         `protobuf:"bytes,173,opt,name=history,proto3" json:"history,omitempty"`                                // from format 4 on
+	IfGeneration      uint64                 `protobuf:"varint,174,opt,name=if_generation,json=ifGeneration,proto3" json:"if_generation,omitempty"` // with history: that of the bucket, else Conflict
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16206,7 +17051,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16219,7 +17064,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -16327,6 +17172,20 @@ func (x *SetBucketConfigOp) GetImport() *SetImport {
 	return nil
 }
 
+func (x *SetBucketConfigOp) GetHistory() *BucketHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *SetBucketConfigOp) GetIfGeneration() uint64 {
+	if x != nil {
+		return x.IfGeneration
+	}
+	return 0
+}
+
 type SetImport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Import        *BucketImport          `protobuf:"bytes,1,opt,name=import,proto3" json:"import,omitempty"`
@@ -16336,7 +17195,7 @@ type SetImport struct {
 
 func (x *SetImport) Reset() {
 	*x = SetImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16348,7 +17207,7 @@ func (x *SetImport) String() string {
 func (*SetImport) ProtoMessage() {}
 
 func (x *SetImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16361,7 +17220,7 @@ func (x *SetImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImport.ProtoReflect.Descriptor instead.
 func (*SetImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *SetImport) GetImport() *BucketImport {
@@ -16382,7 +17241,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16394,7 +17253,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16407,7 +17266,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -16436,7 +17295,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16448,7 +17307,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16461,7 +17320,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *SetSetting) GetName() string {
@@ -16495,7 +17354,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16507,7 +17366,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16520,7 +17379,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -16542,7 +17401,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16554,7 +17413,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16567,7 +17426,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -16593,7 +17452,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16605,7 +17464,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16618,7 +17477,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -16637,7 +17496,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16649,7 +17508,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16662,7 +17521,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -16683,7 +17542,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16695,7 +17554,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16708,7 +17567,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -16735,7 +17594,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16747,7 +17606,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16760,7 +17619,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -16787,7 +17646,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16799,7 +17658,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16812,7 +17671,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -16839,7 +17698,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16851,7 +17710,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16864,7 +17723,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -16895,7 +17754,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16907,7 +17766,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16920,7 +17779,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -16974,7 +17833,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16986,7 +17845,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16999,7 +17858,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -17019,7 +17878,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17031,7 +17890,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17044,7 +17903,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -17071,7 +17930,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17083,7 +17942,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17096,7 +17955,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -17125,7 +17984,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17137,7 +17996,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17150,7 +18009,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -17184,7 +18043,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17196,7 +18055,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17209,7 +18068,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -17236,7 +18095,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17248,7 +18107,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17261,7 +18120,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -17293,7 +18152,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17305,7 +18164,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17318,7 +18177,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -17373,7 +18232,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17385,7 +18244,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17398,7 +18257,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -17419,7 +18278,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17431,7 +18290,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17444,7 +18303,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{206}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -17463,7 +18322,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17475,7 +18334,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17488,7 +18347,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{207}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -17508,7 +18367,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17520,7 +18379,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17533,7 +18392,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -17560,7 +18419,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17572,7 +18431,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17585,7 +18444,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -17612,7 +18471,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17624,7 +18483,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17637,7 +18496,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -17666,7 +18525,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17678,7 +18537,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17691,7 +18550,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -17719,7 +18578,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17731,7 +18590,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17744,7 +18603,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -17774,7 +18633,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17786,7 +18645,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17799,7 +18658,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -17846,7 +18705,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17858,7 +18717,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17871,7 +18730,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{214}
 }
 
 type NewGroupOp struct {
@@ -17882,7 +18741,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[205]
+	mi := &file_proto_metapb_meta_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17894,7 +18753,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[205]
+	mi := &file_proto_metapb_meta_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17907,7 +18766,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{205}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{215}
 }
 
 type PutRangesOp struct {
@@ -17919,7 +18778,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	mi := &file_proto_metapb_meta_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17931,7 +18790,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	mi := &file_proto_metapb_meta_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17944,7 +18803,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{206}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -17972,7 +18831,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	mi := &file_proto_metapb_meta_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17984,7 +18843,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	mi := &file_proto_metapb_meta_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17997,7 +18856,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{207}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -18180,7 +19039,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05WRITE\x10\x02\x12\f\n" +
 	"\bREAD_ACP\x10\x03\x12\r\n" +
 	"\tWRITE_ACP\x10\x04\x12\x10\n" +
-	"\fFULL_CONTROL\x10\x05\"\xef\x05\n" +
+	"\fFULL_CONTROL\x10\x05\"\xa8\x06\n" +
 	"\tObjectRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -18207,7 +19066,46 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"removed_ms\x18\x13 \x01(\x03R\tremovedMs\x12-\n" +
 	"\x06origin\x18\x14 \x01(\v2\x15.cairn.meta.v1.OriginR\x06origin\x12\x18\n" +
-	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\"\xdd\x02\n" +
+	"\aoutcome\x18\x15 \x01(\x04R\aoutcome\x127\n" +
+	"\ahistory\x18\x16 \x01(\v2\x1d.cairn.meta.v1.VersionHistoryR\ahistory\"\xfe\x01\n" +
+	"\x0eVersionHistory\x12\x1b\n" +
+	"\thidden_ms\x18\x01 \x01(\x03R\bhiddenMs\x12\"\n" +
+	"\rkeep_until_ms\x18\x02 \x01(\x03R\vkeepUntilMs\x12-\n" +
+	"\x04gaps\x18\x03 \x03(\v2\x19.cairn.meta.v1.HistoryGapR\x04gaps\x12\x1d\n" +
+	"\n" +
+	"arrived_ms\x18\x04 \x01(\x03R\tarrivedMs\x12\x1d\n" +
+	"\n" +
+	"by_restore\x18\x05 \x01(\bR\tbyRestore\x12\x1b\n" +
+	"\tcopy_only\x18\x06 \x01(\bR\bcopyOnly\x12!\n" +
+	"\fforgotten_ms\x18\a \x01(\x03R\vforgottenMs\":\n" +
+	"\n" +
+	"HistoryGap\x12\x17\n" +
+	"\afrom_ms\x18\x01 \x01(\x03R\x06fromMs\x12\x13\n" +
+	"\x05to_ms\x18\x02 \x01(\x03R\x04toMs\"\x91\x01\n" +
+	"\rBucketHistory\x12\x12\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\x12\x1b\n" +
+	"\tnext_days\x18\x02 \x01(\rR\bnextDays\x12\x17\n" +
+	"\anext_ms\x18\x03 \x01(\x03R\x06nextMs\x12\x19\n" +
+	"\bsince_ms\x18\x04 \x01(\x03R\asinceMs\x12\x1b\n" +
+	"\tpurged_ms\x18\x05 \x01(\x03R\bpurgedMs\"\xc8\x01\n" +
+	"\fHistoryQuery\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x14\n" +
+	"\x05exact\x18\x03 \x01(\bR\x05exact\x12/\n" +
+	"\x05after\x18\x04 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x05after\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\x12+\n" +
+	"\x03due\x18\x06 \x01(\v2\x19.cairn.meta.v1.HistoryDueR\x03due\"[\n" +
+	"\n" +
+	"HistoryDue\x12\x19\n" +
+	"\bended_ms\x18\x01 \x01(\x03R\aendedMs\x12\x1b\n" +
+	"\thidden_ms\x18\x02 \x01(\x03R\bhiddenMs\x12\x15\n" +
+	"\x06day_ms\x18\x03 \x01(\x03R\x05dayMs\"\xd4\x01\n" +
+	"\vHistoryPage\x12+\n" +
+	"\x04rows\x18\x01 \x03(\v2\x17.cairn.meta.v1.KeyedRowR\x04rows\x12-\n" +
+	"\x04next\x18\x02 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x04next\x120\n" +
+	"\x06bucket\x18\x03 \x01(\v2\x18.cairn.meta.v1.BucketRowR\x06bucket\x12\x17\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\x12\x1e\n" +
+	"\vnext_end_ms\x18\x05 \x01(\x03R\tnextEndMs\"\xdd\x02\n" +
 	"\x06Origin\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
@@ -18357,7 +19255,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\fparts_digest\x18\t \x01(\fR\vpartsDigest\x12\x12\n" +
 	"\x04size\x18\n" +
 	" \x01(\x04R\x04size\x12!\n" +
-	"\fpart_numbers\x18\v \x03(\rR\vpartNumbers\"\xe8\x04\n" +
+	"\fpart_numbers\x18\v \x03(\rR\vpartNumbers\"\xa0\x05\n" +
 	"\tBucketRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x1e\n" +
@@ -18379,7 +19277,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06events\x18\f \x01(\v2\x1b.cairn.meta.v1.BucketEventsR\x06events\x12B\n" +
 	"\vreplication\x18\r \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12-\n" +
 	"\x04home\x18\x0e \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\x123\n" +
-	"\x06import\x18\x0f \x01(\v2\x1b.cairn.meta.v1.BucketImportR\x06import\"\xbc\x01\n" +
+	"\x06import\x18\x0f \x01(\v2\x1b.cairn.meta.v1.BucketImportR\x06import\x126\n" +
+	"\ahistory\x18\x10 \x01(\v2\x1c.cairn.meta.v1.BucketHistoryR\ahistory\"\xbc\x01\n" +
 	"\fBucketEvents\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
@@ -18444,7 +19343,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x16\n" +
 	"\x06config\x18\x03 \x01(\x04R\x06config\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x04R\aversion\"\xc7\x02\n" +
+	"\aversion\x18\x04 \x01(\x04R\aversion\"\x82\x03\n" +
 	"\n" +
 	"CounterRow\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x14\n" +
@@ -18454,7 +19353,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x01(\x03R\bversions\x12\x18\n" +
 	"\amarkers\x18\x06 \x01(\x03R\amarkers\x12\x16\n" +
 	"\x06remote\x18\a \x01(\x03R\x06remote\x12!\n" +
-	"\fremote_bytes\x18\b \x01(\x03R\vremoteBytes\x12\x19\n" +
+	"\fremote_bytes\x18\b \x01(\x03R\vremoteBytes\x12\x16\n" +
+	"\x06hidden\x18\r \x01(\x03R\x06hidden\x12!\n" +
+	"\fhidden_bytes\x18\x0e \x01(\x03R\vhiddenBytes\x12\x19\n" +
 	"\bearly_hi\x18\n" +
 	" \x01(\x04R\aearlyHi\x12\x19\n" +
 	"\bearly_lo\x18\v \x01(\x04R\aearlyLo\x12%\n" +
@@ -18629,14 +19530,19 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"versionSeq\x12\x19\n" +
 	"\bready_ms\x18\x03 \x01(\x03R\areadyMs\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\x04 \x01(\x03R\texpiresMs\"\xc6\x01\n" +
+	"expires_ms\x18\x04 \x01(\x03R\texpiresMs\"\xd3\x02\n" +
 	"\n" +
 	"Conditions\x12\x19\n" +
 	"\bif_match\x18\x01 \x03(\tR\aifMatch\x12\"\n" +
 	"\rif_none_match\x18\x02 \x03(\tR\vifNoneMatch\x12/\n" +
 	"\x14if_match_modified_ms\x18\x03 \x01(\x03R\x11ifMatchModifiedMs\x12\"\n" +
 	"\rif_match_size\x18\x04 \x01(\x03R\vifMatchSize\x12$\n" +
-	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\"\xd5\x14\n" +
+	"\x0ehas_match_size\x18\x05 \x01(\bR\fhasMatchSize\x12 \n" +
+	"\tif_newest\x18\x06 \x01(\x04H\x00R\bifNewest\x88\x01\x01\x12\x1b\n" +
+	"\tkeep_days\x18\a \x01(\rR\bkeepDays\x12>\n" +
+	"\fif_unchanged\x18\b \x03(\v2\x1b.cairn.meta.v1.VersionStateR\vifUnchangedB\f\n" +
+	"\n" +
+	"_if_newest\"\x81\x16\n" +
 	"\fRangeCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1b\n" +
@@ -18645,7 +19551,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\trequester\x18\a \x01(\v2\x18.cairn.meta.v1.RequesterR\trequester\x12\x17\n" +
 	"\asure_ms\x18\b \x01(\x03R\x06sureMs\x12\x12\n" +
 	"\x04site\x18\t \x01(\rR\x04site\x12\x1a\n" +
-	"\bmirrored\x18d \x01(\x04R\bmirrored\x12;\n" +
+	"\bmirrored\x18d \x01(\x04R\bmirrored\x12$\n" +
+	"\x0ehistory_day_ms\x18e \x01(\x03R\fhistoryDayMs\x12;\n" +
 	"\n" +
 	"put_bucket\x18\n" +
 	" \x01(\v2\x1a.cairn.meta.v1.PutBucketOpH\x00R\tputBucket\x12A\n" +
@@ -18694,7 +19601,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06freeze\x18P \x01(\v2\x17.cairn.meta.v1.FreezeOpH\x00R\x06freeze\x12.\n" +
 	"\x05merge\x18Q \x01(\v2\x16.cairn.meta.v1.MergeOpH\x00R\x05merge\x12A\n" +
 	"\fsettle_merge\x18R \x01(\v2\x1c.cairn.meta.v1.SettleMergeOpH\x00R\vsettleMerge\x12+\n" +
-	"\x04thaw\x18S \x01(\v2\x15.cairn.meta.v1.ThawOpH\x00R\x04thawB\x04\n" +
+	"\x04thaw\x18S \x01(\v2\x15.cairn.meta.v1.ThawOpH\x00R\x04thaw\x12A\n" +
+	"\frestore_keys\x18Z \x01(\v2\x1c.cairn.meta.v1.RestoreKeysOpH\x00R\vrestoreKeys\x12A\n" +
+	"\ffree_history\x18[ \x01(\v2\x1c.cairn.meta.v1.FreeHistoryOpH\x00R\vfreeHistoryB\x04\n" +
 	"\x02op\"M\n" +
 	"\vPutBucketOp\x12*\n" +
 	"\x03row\x18\x01 \x01(\v2\x18.cairn.meta.v1.BucketRowR\x03row\x12\x12\n" +
@@ -19038,7 +19947,29 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04fill\x18\x06 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x04fill\x12\x16\n" +
 	"\x06forget\x18\a \x01(\bR\x06forget\x12\x18\n" +
 	"\adiscard\x18\b \x01(\bR\adiscard\x12\x1a\n" +
-	"\bbaseline\x18\t \x03(\x04R\bbaseline\"\xe0\a\n" +
+	"\bbaseline\x18\t \x03(\x04R\bbaseline\"\xb7\x01\n" +
+	"\rRestoreKeysOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x125\n" +
+	"\aentries\x18\x02 \x03(\v2\x1b.cairn.meta.v1.RestoreEntryR\aentries\x12\x1b\n" +
+	"\tkeep_days\x18\x03 \x01(\rR\bkeepDays\x12\x1f\n" +
+	"\vkeep_public\x18\x04 \x01(\bR\n" +
+	"keepPublic\x12\x19\n" +
+	"\bafter_ms\x18\x05 \x01(\x03R\aafterMs\"\xa5\x01\n" +
+	"\fRestoreEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
+	"\tif_newest\x18\x02 \x01(\x04R\bifNewest\x12\x12\n" +
+	"\x04hide\x18\x03 \x03(\x04R\x04hide\x12\x12\n" +
+	"\x04show\x18\x04 \x03(\x04R\x04show\x12>\n" +
+	"\fif_unchanged\x18\x05 \x03(\v2\x1b.cairn.meta.v1.VersionStateR\vifUnchanged\"h\n" +
+	"\fVersionState\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06hidden\x18\x02 \x01(\bR\x06hidden\x12\x17\n" +
+	"\atags_at\x18\x03 \x01(\x04R\x06tagsAt\x12\x15\n" +
+	"\x06acl_at\x18\x04 \x01(\x04R\x05aclAt\"\x88\x01\n" +
+	"\rFreeHistoryOp\x12\x16\n" +
+	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x125\n" +
+	"\bversions\x18\x02 \x03(\v2\x19.cairn.meta.v1.VersionPosR\bversions\x12(\n" +
+	"\x10purge_through_ms\x18\x03 \x01(\x03R\x0epurgeThroughMs\"\xf8\a\n" +
 	"\vRangeResult\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02ok\x18\x02 \x01(\bR\x02ok\x12\x16\n" +
@@ -19072,6 +20003,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bimported\x18\x1a \x01(\x0e2\x1c.cairn.meta.v1.ImportOutcomeR\bimported\x12\x17\n" +
 	"\aby_date\x18! \x01(\bR\x06byDate\x12\x16\n" +
 	"\x06unsent\x18\" \x01(\bR\x06unsent\x12\x16\n" +
+	"\x06hidden\x18# \x01(\x04R\x06hidden\x12\x16\n" +
 	"\x06merged\x18( \x01(\bR\x06merged\x12,\n" +
 	"\x04kept\x18< \x01(\v2\x18.cairn.meta.v1.BucketRowR\x04kept\"\xfe\x01\n" +
 	"\bSysDrive\x12\x0e\n" +
@@ -19150,7 +20082,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06drives\x18\x03 \x03(\v2\x17.cairn.meta.v1.SysDriveR\x06drives\x12&\n" +
 	"\x03pgs\x18\x04 \x03(\v2\x14.cairn.meta.v1.SysPGR\x03pgs\x12/\n" +
 	"\x06groups\x18\x05 \x03(\v2\x17.cairn.meta.v1.SysGroupR\x06groups\x12$\n" +
-	"\x02ca\x18\x14 \x01(\v2\x14.cairn.meta.v1.SysCAR\x02ca\"\xe8\b\n" +
+	"\x02ca\x18\x14 \x01(\v2\x14.cairn.meta.v1.SysCAR\x02ca\"\xa0\t\n" +
 	"\tSysBucket\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x12\n" +
@@ -19183,7 +20115,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\fevents_after\x18p \x03(\v2\x19.cairn.meta.v1.EventsWaitR\veventsAfter\x12B\n" +
 	"\vreplication\x18q \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12-\n" +
 	"\x04home\x18r \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\x123\n" +
-	"\x06import\x18s \x01(\v2\x1b.cairn.meta.v1.BucketImportR\x06import\"z\n" +
+	"\x06import\x18s \x01(\v2\x1b.cairn.meta.v1.BucketImportR\x06import\x126\n" +
+	"\ahistory\x18t \x01(\v2\x1c.cairn.meta.v1.BucketHistoryR\ahistory\"z\n" +
 	"\x11ReplicationConfig\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x124\n" +
 	"\x05rules\x18\x02 \x03(\v2\x1e.cairn.meta.v1.ReplicationRuleR\x05rules\x12\x1b\n" +
@@ -19519,7 +20452,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\rif_generation\x18\x04 \x01(\x04R\fifGeneration\"Y\n" +
 	"\x0eRemoveBucketOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12/\n" +
-	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\xde\x06\n" +
+	"\x05waits\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\x05waits\"\xbd\a\n" +
 	"\x11SetBucketConfigOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x129\n" +
 	"\n" +
@@ -19539,7 +20472,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"changeTags\x12C\n" +
 	"\vreplication\x18\xaa\x01 \x01(\v2 .cairn.meta.v1.ReplicationConfigR\vreplication\x12.\n" +
 	"\x04home\x18\xab\x01 \x01(\v2\x19.cairn.meta.v1.BucketHomeR\x04home\x121\n" +
-	"\x06import\x18\xac\x01 \x01(\v2\x18.cairn.meta.v1.SetImportR\x06import\"@\n" +
+	"\x06import\x18\xac\x01 \x01(\v2\x18.cairn.meta.v1.SetImportR\x06import\x127\n" +
+	"\ahistory\x18\xad\x01 \x01(\v2\x1c.cairn.meta.v1.BucketHistoryR\ahistory\x12$\n" +
+	"\rif_generation\x18\xae\x01 \x01(\x04R\fifGeneration\"@\n" +
 	"\tSetImport\x123\n" +
 	"\x06import\x18\x01 \x01(\v2\x1b.cairn.meta.v1.BucketImportR\x06import\"I\n" +
 	"\n" +
@@ -19728,7 +20663,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 208)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 218)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
@@ -19760,202 +20695,212 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(*ACL)(nil),                           // 27: cairn.meta.v1.ACL
 	(*Grant)(nil),                         // 28: cairn.meta.v1.Grant
 	(*ObjectRow)(nil),                     // 29: cairn.meta.v1.ObjectRow
-	(*Origin)(nil),                        // 30: cairn.meta.v1.Origin
-	(*AliasRow)(nil),                      // 31: cairn.meta.v1.AliasRow
-	(*ImportKeyRow)(nil),                  // 32: cairn.meta.v1.ImportKeyRow
-	(*BucketImport)(nil),                  // 33: cairn.meta.v1.BucketImport
-	(*VersionSync)(nil),                   // 34: cairn.meta.v1.VersionSync
-	(*ExpiryCondition)(nil),               // 35: cairn.meta.v1.ExpiryCondition
-	(*ReplicaRights)(nil),                 // 36: cairn.meta.v1.ReplicaRights
-	(*OrderByDateOp)(nil),                 // 37: cairn.meta.v1.OrderByDateOp
-	(*Tiering)(nil),                       // 38: cairn.meta.v1.Tiering
-	(*Restore)(nil),                       // 39: cairn.meta.v1.Restore
-	(*UploadRow)(nil),                     // 40: cairn.meta.v1.UploadRow
-	(*PartRow)(nil),                       // 41: cairn.meta.v1.PartRow
-	(*ManifestPart)(nil),                  // 42: cairn.meta.v1.ManifestPart
-	(*ManifestRow)(nil),                   // 43: cairn.meta.v1.ManifestRow
-	(*CompletedUploadRow)(nil),            // 44: cairn.meta.v1.CompletedUploadRow
-	(*BucketRow)(nil),                     // 45: cairn.meta.v1.BucketRow
-	(*BucketEvents)(nil),                  // 46: cairn.meta.v1.BucketEvents
-	(*EventsWait)(nil),                    // 47: cairn.meta.v1.EventsWait
-	(*OutcomeRow)(nil),                    // 48: cairn.meta.v1.OutcomeRow
-	(*DoomedRow)(nil),                     // 49: cairn.meta.v1.DoomedRow
-	(*GarbageRow)(nil),                    // 50: cairn.meta.v1.GarbageRow
-	(*RepairRow)(nil),                     // 51: cairn.meta.v1.RepairRow
-	(*RangeDescriptor)(nil),               // 52: cairn.meta.v1.RangeDescriptor
-	(*Frozen)(nil),                        // 53: cairn.meta.v1.Frozen
-	(*PosPB)(nil),                         // 54: cairn.meta.v1.PosPB
-	(*GroupClock)(nil),                    // 55: cairn.meta.v1.GroupClock
-	(*CounterRow)(nil),                    // 56: cairn.meta.v1.CounterRow
-	(*EventRow)(nil),                      // 57: cairn.meta.v1.EventRow
-	(*ReplicationEvent)(nil),              // 58: cairn.meta.v1.ReplicationEvent
-	(*QueueRow)(nil),                      // 59: cairn.meta.v1.QueueRow
-	(*ReplicationWalk)(nil),               // 60: cairn.meta.v1.ReplicationWalk
-	(*QueueEntry)(nil),                    // 61: cairn.meta.v1.QueueEntry
-	(*VersionPos)(nil),                    // 62: cairn.meta.v1.VersionPos
-	(*VersionsQuery)(nil),                 // 63: cairn.meta.v1.VersionsQuery
-	(*VersionsPage)(nil),                  // 64: cairn.meta.v1.VersionsPage
-	(*KeyedRow)(nil),                      // 65: cairn.meta.v1.KeyedRow
-	(*QueuesQuery)(nil),                   // 66: cairn.meta.v1.QueuesQuery
-	(*QueuesPage)(nil),                    // 67: cairn.meta.v1.QueuesPage
-	(*QueueState)(nil),                    // 68: cairn.meta.v1.QueueState
-	(*EntriesQuery)(nil),                  // 69: cairn.meta.v1.EntriesQuery
-	(*EntriesPage)(nil),                   // 70: cairn.meta.v1.EntriesPage
-	(*Requester)(nil),                     // 71: cairn.meta.v1.Requester
-	(*EventTargetRow)(nil),                // 72: cairn.meta.v1.EventTargetRow
-	(*EventCounterRow)(nil),               // 73: cairn.meta.v1.EventCounterRow
-	(*EventLogRow)(nil),                   // 74: cairn.meta.v1.EventLogRow
-	(*MergedOutboxes)(nil),                // 75: cairn.meta.v1.MergedOutboxes
-	(*MergedOutbox)(nil),                  // 76: cairn.meta.v1.MergedOutbox
-	(*DeadEventRow)(nil),                  // 77: cairn.meta.v1.DeadEventRow
-	(*EventTimerRow)(nil),                 // 78: cairn.meta.v1.EventTimerRow
-	(*Conditions)(nil),                    // 79: cairn.meta.v1.Conditions
-	(*RangeCommand)(nil),                  // 80: cairn.meta.v1.RangeCommand
-	(*PutBucketOp)(nil),                   // 81: cairn.meta.v1.PutBucketOp
-	(*FenceBucketOp)(nil),                 // 82: cairn.meta.v1.FenceBucketOp
-	(*DropBucketOp)(nil),                  // 83: cairn.meta.v1.DropBucketOp
-	(*SplitOp)(nil),                       // 84: cairn.meta.v1.SplitOp
-	(*FreezeOp)(nil),                      // 85: cairn.meta.v1.FreezeOp
-	(*MergeOp)(nil),                       // 86: cairn.meta.v1.MergeOp
-	(*SettleMergeOp)(nil),                 // 87: cairn.meta.v1.SettleMergeOp
-	(*ThawOp)(nil),                        // 88: cairn.meta.v1.ThawOp
-	(*ChildReplica)(nil),                  // 89: cairn.meta.v1.ChildReplica
-	(*ChildRow)(nil),                      // 90: cairn.meta.v1.ChildRow
-	(*CheckBoundsOp)(nil),                 // 91: cairn.meta.v1.CheckBoundsOp
-	(*JudgeBoundsOp)(nil),                 // 92: cairn.meta.v1.JudgeBoundsOp
-	(*CheckRow)(nil),                      // 93: cairn.meta.v1.CheckRow
-	(*PutObjectOp)(nil),                   // 94: cairn.meta.v1.PutObjectOp
-	(*DeleteObjectsOp)(nil),               // 95: cairn.meta.v1.DeleteObjectsOp
-	(*DeleteEntry)(nil),                   // 96: cairn.meta.v1.DeleteEntry
-	(*CreateUploadOp)(nil),                // 97: cairn.meta.v1.CreateUploadOp
-	(*PutPartOp)(nil),                     // 98: cairn.meta.v1.PutPartOp
-	(*CompleteUploadOp)(nil),              // 99: cairn.meta.v1.CompleteUploadOp
-	(*AbortUploadOp)(nil),                 // 100: cairn.meta.v1.AbortUploadOp
-	(*UpdateVersionOp)(nil),               // 101: cairn.meta.v1.UpdateVersionOp
-	(*SetACL)(nil),                        // 102: cairn.meta.v1.SetACL
-	(*Retention)(nil),                     // 103: cairn.meta.v1.Retention
-	(*RewriteDataOp)(nil),                 // 104: cairn.meta.v1.RewriteDataOp
-	(*ChangeTier)(nil),                    // 105: cairn.meta.v1.ChangeTier
-	(*TouchOp)(nil),                       // 106: cairn.meta.v1.TouchOp
-	(*TouchEntry)(nil),                    // 107: cairn.meta.v1.TouchEntry
-	(*ExpireOp)(nil),                      // 108: cairn.meta.v1.ExpireOp
-	(*ExpireEntry)(nil),                   // 109: cairn.meta.v1.ExpireEntry
-	(*Judged)(nil),                        // 110: cairn.meta.v1.Judged
-	(*DropGarbageOp)(nil),                 // 111: cairn.meta.v1.DropGarbageOp
-	(*GarbageID)(nil),                     // 112: cairn.meta.v1.GarbageID
-	(*ExpandDoomedOp)(nil),                // 113: cairn.meta.v1.ExpandDoomedOp
-	(*DoomedID)(nil),                      // 114: cairn.meta.v1.DoomedID
-	(*SweepOp)(nil),                       // 115: cairn.meta.v1.SweepOp
-	(*DropRepairOp)(nil),                  // 116: cairn.meta.v1.DropRepairOp
-	(*RepairID)(nil),                      // 117: cairn.meta.v1.RepairID
-	(*TickOp)(nil),                        // 118: cairn.meta.v1.TickOp
-	(*AckEventsOp)(nil),                   // 119: cairn.meta.v1.AckEventsOp
-	(*DeadEvent)(nil),                     // 120: cairn.meta.v1.DeadEvent
-	(*HoldEventsOp)(nil),                  // 121: cairn.meta.v1.HoldEventsOp
-	(*TrimEventsOp)(nil),                  // 122: cairn.meta.v1.TrimEventsOp
-	(*FireTimersOp)(nil),                  // 123: cairn.meta.v1.FireTimersOp
-	(*EventTimerID)(nil),                  // 124: cairn.meta.v1.EventTimerID
-	(*DropDeadEventsOp)(nil),              // 125: cairn.meta.v1.DropDeadEventsOp
-	(*EventsReadyOp)(nil),                 // 126: cairn.meta.v1.EventsReadyOp
-	(*RecoveredOp)(nil),                   // 127: cairn.meta.v1.RecoveredOp
-	(*PutReplicaOp)(nil),                  // 128: cairn.meta.v1.PutReplicaOp
-	(*SettleEntriesOp)(nil),               // 129: cairn.meta.v1.SettleEntriesOp
-	(*FailedEntry)(nil),                   // 130: cairn.meta.v1.FailedEntry
-	(*WalkedOp)(nil),                      // 131: cairn.meta.v1.WalkedOp
-	(*ResyncOp)(nil),                      // 132: cairn.meta.v1.ResyncOp
-	(*ImportOp)(nil),                      // 133: cairn.meta.v1.ImportOp
-	(*ImportKey)(nil),                     // 134: cairn.meta.v1.ImportKey
-	(*ImportEntry)(nil),                   // 135: cairn.meta.v1.ImportEntry
-	(*AmendImportOp)(nil),                 // 136: cairn.meta.v1.AmendImportOp
-	(*RangeResult)(nil),                   // 137: cairn.meta.v1.RangeResult
-	(*SysDrive)(nil),                      // 138: cairn.meta.v1.SysDrive
-	(*SysPG)(nil),                         // 139: cairn.meta.v1.SysPG
-	(*SysGroup)(nil),                      // 140: cairn.meta.v1.SysGroup
-	(*SysReplica)(nil),                    // 141: cairn.meta.v1.SysReplica
-	(*SysNode)(nil),                       // 142: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 143: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 144: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 145: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 146: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 147: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 148: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 149: cairn.meta.v1.BucketHome
-	(*SysGone)(nil),                       // 150: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 151: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 152: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 153: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 154: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 155: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 156: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 157: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 158: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 159: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 160: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 161: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 162: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 163: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 164: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 165: cairn.meta.v1.SysStore
-	(*SysLevel)(nil),                      // 166: cairn.meta.v1.SysLevel
-	(*SysIdentity)(nil),                   // 167: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 168: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 169: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 170: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 171: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 172: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 173: cairn.meta.v1.ReturnDriveOp
-	(*ReadmitImageOp)(nil),                // 174: cairn.meta.v1.ReadmitImageOp
-	(*LeaveDriveOp)(nil),                  // 175: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 176: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 177: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 178: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 179: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 180: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 181: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 182: cairn.meta.v1.StepCAOp
-	(*SetZoneOp)(nil),                     // 183: cairn.meta.v1.SetZoneOp
-	(*SetProtectionOp)(nil),               // 184: cairn.meta.v1.SetProtectionOp
-	(*PauseMovesOp)(nil),                  // 185: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 186: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 187: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 188: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 189: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 190: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 191: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 192: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 193: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 194: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 195: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 196: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 197: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 198: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 199: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 200: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 201: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 202: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 203: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 204: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 205: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 206: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 207: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 208: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 209: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 210: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 211: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 212: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 213: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 214: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 215: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 216: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 217: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 218: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 219: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 220: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 221: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 222: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 223: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 224: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 225: cairn.meta.v1.SysResult
+	(*VersionHistory)(nil),                // 30: cairn.meta.v1.VersionHistory
+	(*HistoryGap)(nil),                    // 31: cairn.meta.v1.HistoryGap
+	(*BucketHistory)(nil),                 // 32: cairn.meta.v1.BucketHistory
+	(*HistoryQuery)(nil),                  // 33: cairn.meta.v1.HistoryQuery
+	(*HistoryDue)(nil),                    // 34: cairn.meta.v1.HistoryDue
+	(*HistoryPage)(nil),                   // 35: cairn.meta.v1.HistoryPage
+	(*Origin)(nil),                        // 36: cairn.meta.v1.Origin
+	(*AliasRow)(nil),                      // 37: cairn.meta.v1.AliasRow
+	(*ImportKeyRow)(nil),                  // 38: cairn.meta.v1.ImportKeyRow
+	(*BucketImport)(nil),                  // 39: cairn.meta.v1.BucketImport
+	(*VersionSync)(nil),                   // 40: cairn.meta.v1.VersionSync
+	(*ExpiryCondition)(nil),               // 41: cairn.meta.v1.ExpiryCondition
+	(*ReplicaRights)(nil),                 // 42: cairn.meta.v1.ReplicaRights
+	(*OrderByDateOp)(nil),                 // 43: cairn.meta.v1.OrderByDateOp
+	(*Tiering)(nil),                       // 44: cairn.meta.v1.Tiering
+	(*Restore)(nil),                       // 45: cairn.meta.v1.Restore
+	(*UploadRow)(nil),                     // 46: cairn.meta.v1.UploadRow
+	(*PartRow)(nil),                       // 47: cairn.meta.v1.PartRow
+	(*ManifestPart)(nil),                  // 48: cairn.meta.v1.ManifestPart
+	(*ManifestRow)(nil),                   // 49: cairn.meta.v1.ManifestRow
+	(*CompletedUploadRow)(nil),            // 50: cairn.meta.v1.CompletedUploadRow
+	(*BucketRow)(nil),                     // 51: cairn.meta.v1.BucketRow
+	(*BucketEvents)(nil),                  // 52: cairn.meta.v1.BucketEvents
+	(*EventsWait)(nil),                    // 53: cairn.meta.v1.EventsWait
+	(*OutcomeRow)(nil),                    // 54: cairn.meta.v1.OutcomeRow
+	(*DoomedRow)(nil),                     // 55: cairn.meta.v1.DoomedRow
+	(*GarbageRow)(nil),                    // 56: cairn.meta.v1.GarbageRow
+	(*RepairRow)(nil),                     // 57: cairn.meta.v1.RepairRow
+	(*RangeDescriptor)(nil),               // 58: cairn.meta.v1.RangeDescriptor
+	(*Frozen)(nil),                        // 59: cairn.meta.v1.Frozen
+	(*PosPB)(nil),                         // 60: cairn.meta.v1.PosPB
+	(*GroupClock)(nil),                    // 61: cairn.meta.v1.GroupClock
+	(*CounterRow)(nil),                    // 62: cairn.meta.v1.CounterRow
+	(*EventRow)(nil),                      // 63: cairn.meta.v1.EventRow
+	(*ReplicationEvent)(nil),              // 64: cairn.meta.v1.ReplicationEvent
+	(*QueueRow)(nil),                      // 65: cairn.meta.v1.QueueRow
+	(*ReplicationWalk)(nil),               // 66: cairn.meta.v1.ReplicationWalk
+	(*QueueEntry)(nil),                    // 67: cairn.meta.v1.QueueEntry
+	(*VersionPos)(nil),                    // 68: cairn.meta.v1.VersionPos
+	(*VersionsQuery)(nil),                 // 69: cairn.meta.v1.VersionsQuery
+	(*VersionsPage)(nil),                  // 70: cairn.meta.v1.VersionsPage
+	(*KeyedRow)(nil),                      // 71: cairn.meta.v1.KeyedRow
+	(*QueuesQuery)(nil),                   // 72: cairn.meta.v1.QueuesQuery
+	(*QueuesPage)(nil),                    // 73: cairn.meta.v1.QueuesPage
+	(*QueueState)(nil),                    // 74: cairn.meta.v1.QueueState
+	(*EntriesQuery)(nil),                  // 75: cairn.meta.v1.EntriesQuery
+	(*EntriesPage)(nil),                   // 76: cairn.meta.v1.EntriesPage
+	(*Requester)(nil),                     // 77: cairn.meta.v1.Requester
+	(*EventTargetRow)(nil),                // 78: cairn.meta.v1.EventTargetRow
+	(*EventCounterRow)(nil),               // 79: cairn.meta.v1.EventCounterRow
+	(*EventLogRow)(nil),                   // 80: cairn.meta.v1.EventLogRow
+	(*MergedOutboxes)(nil),                // 81: cairn.meta.v1.MergedOutboxes
+	(*MergedOutbox)(nil),                  // 82: cairn.meta.v1.MergedOutbox
+	(*DeadEventRow)(nil),                  // 83: cairn.meta.v1.DeadEventRow
+	(*EventTimerRow)(nil),                 // 84: cairn.meta.v1.EventTimerRow
+	(*Conditions)(nil),                    // 85: cairn.meta.v1.Conditions
+	(*RangeCommand)(nil),                  // 86: cairn.meta.v1.RangeCommand
+	(*PutBucketOp)(nil),                   // 87: cairn.meta.v1.PutBucketOp
+	(*FenceBucketOp)(nil),                 // 88: cairn.meta.v1.FenceBucketOp
+	(*DropBucketOp)(nil),                  // 89: cairn.meta.v1.DropBucketOp
+	(*SplitOp)(nil),                       // 90: cairn.meta.v1.SplitOp
+	(*FreezeOp)(nil),                      // 91: cairn.meta.v1.FreezeOp
+	(*MergeOp)(nil),                       // 92: cairn.meta.v1.MergeOp
+	(*SettleMergeOp)(nil),                 // 93: cairn.meta.v1.SettleMergeOp
+	(*ThawOp)(nil),                        // 94: cairn.meta.v1.ThawOp
+	(*ChildReplica)(nil),                  // 95: cairn.meta.v1.ChildReplica
+	(*ChildRow)(nil),                      // 96: cairn.meta.v1.ChildRow
+	(*CheckBoundsOp)(nil),                 // 97: cairn.meta.v1.CheckBoundsOp
+	(*JudgeBoundsOp)(nil),                 // 98: cairn.meta.v1.JudgeBoundsOp
+	(*CheckRow)(nil),                      // 99: cairn.meta.v1.CheckRow
+	(*PutObjectOp)(nil),                   // 100: cairn.meta.v1.PutObjectOp
+	(*DeleteObjectsOp)(nil),               // 101: cairn.meta.v1.DeleteObjectsOp
+	(*DeleteEntry)(nil),                   // 102: cairn.meta.v1.DeleteEntry
+	(*CreateUploadOp)(nil),                // 103: cairn.meta.v1.CreateUploadOp
+	(*PutPartOp)(nil),                     // 104: cairn.meta.v1.PutPartOp
+	(*CompleteUploadOp)(nil),              // 105: cairn.meta.v1.CompleteUploadOp
+	(*AbortUploadOp)(nil),                 // 106: cairn.meta.v1.AbortUploadOp
+	(*UpdateVersionOp)(nil),               // 107: cairn.meta.v1.UpdateVersionOp
+	(*SetACL)(nil),                        // 108: cairn.meta.v1.SetACL
+	(*Retention)(nil),                     // 109: cairn.meta.v1.Retention
+	(*RewriteDataOp)(nil),                 // 110: cairn.meta.v1.RewriteDataOp
+	(*ChangeTier)(nil),                    // 111: cairn.meta.v1.ChangeTier
+	(*TouchOp)(nil),                       // 112: cairn.meta.v1.TouchOp
+	(*TouchEntry)(nil),                    // 113: cairn.meta.v1.TouchEntry
+	(*ExpireOp)(nil),                      // 114: cairn.meta.v1.ExpireOp
+	(*ExpireEntry)(nil),                   // 115: cairn.meta.v1.ExpireEntry
+	(*Judged)(nil),                        // 116: cairn.meta.v1.Judged
+	(*DropGarbageOp)(nil),                 // 117: cairn.meta.v1.DropGarbageOp
+	(*GarbageID)(nil),                     // 118: cairn.meta.v1.GarbageID
+	(*ExpandDoomedOp)(nil),                // 119: cairn.meta.v1.ExpandDoomedOp
+	(*DoomedID)(nil),                      // 120: cairn.meta.v1.DoomedID
+	(*SweepOp)(nil),                       // 121: cairn.meta.v1.SweepOp
+	(*DropRepairOp)(nil),                  // 122: cairn.meta.v1.DropRepairOp
+	(*RepairID)(nil),                      // 123: cairn.meta.v1.RepairID
+	(*TickOp)(nil),                        // 124: cairn.meta.v1.TickOp
+	(*AckEventsOp)(nil),                   // 125: cairn.meta.v1.AckEventsOp
+	(*DeadEvent)(nil),                     // 126: cairn.meta.v1.DeadEvent
+	(*HoldEventsOp)(nil),                  // 127: cairn.meta.v1.HoldEventsOp
+	(*TrimEventsOp)(nil),                  // 128: cairn.meta.v1.TrimEventsOp
+	(*FireTimersOp)(nil),                  // 129: cairn.meta.v1.FireTimersOp
+	(*EventTimerID)(nil),                  // 130: cairn.meta.v1.EventTimerID
+	(*DropDeadEventsOp)(nil),              // 131: cairn.meta.v1.DropDeadEventsOp
+	(*EventsReadyOp)(nil),                 // 132: cairn.meta.v1.EventsReadyOp
+	(*RecoveredOp)(nil),                   // 133: cairn.meta.v1.RecoveredOp
+	(*PutReplicaOp)(nil),                  // 134: cairn.meta.v1.PutReplicaOp
+	(*SettleEntriesOp)(nil),               // 135: cairn.meta.v1.SettleEntriesOp
+	(*FailedEntry)(nil),                   // 136: cairn.meta.v1.FailedEntry
+	(*WalkedOp)(nil),                      // 137: cairn.meta.v1.WalkedOp
+	(*ResyncOp)(nil),                      // 138: cairn.meta.v1.ResyncOp
+	(*ImportOp)(nil),                      // 139: cairn.meta.v1.ImportOp
+	(*ImportKey)(nil),                     // 140: cairn.meta.v1.ImportKey
+	(*ImportEntry)(nil),                   // 141: cairn.meta.v1.ImportEntry
+	(*AmendImportOp)(nil),                 // 142: cairn.meta.v1.AmendImportOp
+	(*RestoreKeysOp)(nil),                 // 143: cairn.meta.v1.RestoreKeysOp
+	(*RestoreEntry)(nil),                  // 144: cairn.meta.v1.RestoreEntry
+	(*VersionState)(nil),                  // 145: cairn.meta.v1.VersionState
+	(*FreeHistoryOp)(nil),                 // 146: cairn.meta.v1.FreeHistoryOp
+	(*RangeResult)(nil),                   // 147: cairn.meta.v1.RangeResult
+	(*SysDrive)(nil),                      // 148: cairn.meta.v1.SysDrive
+	(*SysPG)(nil),                         // 149: cairn.meta.v1.SysPG
+	(*SysGroup)(nil),                      // 150: cairn.meta.v1.SysGroup
+	(*SysReplica)(nil),                    // 151: cairn.meta.v1.SysReplica
+	(*SysNode)(nil),                       // 152: cairn.meta.v1.SysNode
+	(*SysToken)(nil),                      // 153: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 154: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 155: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 156: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 157: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 158: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 159: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 160: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 161: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 162: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 163: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 164: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 165: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 166: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 167: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 168: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 169: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 170: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 171: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 172: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 173: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 174: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 175: cairn.meta.v1.SysStore
+	(*SysLevel)(nil),                      // 176: cairn.meta.v1.SysLevel
+	(*SysIdentity)(nil),                   // 177: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 178: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 179: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 180: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 181: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 182: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 183: cairn.meta.v1.ReturnDriveOp
+	(*ReadmitImageOp)(nil),                // 184: cairn.meta.v1.ReadmitImageOp
+	(*LeaveDriveOp)(nil),                  // 185: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 186: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 187: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 188: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 189: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 190: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 191: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 192: cairn.meta.v1.StepCAOp
+	(*SetZoneOp)(nil),                     // 193: cairn.meta.v1.SetZoneOp
+	(*SetProtectionOp)(nil),               // 194: cairn.meta.v1.SetProtectionOp
+	(*PauseMovesOp)(nil),                  // 195: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 196: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 197: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 198: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 199: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 200: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 201: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 202: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 203: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 204: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 205: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 206: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 207: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 208: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 209: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 210: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 211: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 212: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 213: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 214: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 215: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 216: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 217: cairn.meta.v1.NodeRef
+	(*LeaveNodeOp)(nil),                   // 218: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 219: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 220: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 221: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 222: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 223: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 224: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 225: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 226: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 227: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 228: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 229: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 230: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 231: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 232: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 233: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 234: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 235: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
@@ -19978,292 +20923,308 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	26,  // 17: cairn.meta.v1.ObjectRow.attributes:type_name -> cairn.meta.v1.Attributes
 	23,  // 18: cairn.meta.v1.ObjectRow.checksums:type_name -> cairn.meta.v1.Checksum
 	19,  // 19: cairn.meta.v1.ObjectRow.data:type_name -> cairn.meta.v1.Data
-	39,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
-	38,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
-	34,  // 22: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
-	30,  // 23: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
-	11,  // 24: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
-	12,  // 25: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	148, // 26: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
-	2,   // 27: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
-	35,  // 28: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
-	13,  // 29: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
-	26,  // 30: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	164, // 31: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
-	23,  // 32: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
-	19,  // 33: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
-	42,  // 34: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 35: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
-	3,   // 36: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
-	46,  // 37: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	147, // 38: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	149, // 39: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 40: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
-	161, // 41: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
-	47,  // 42: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
-	18,  // 43: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
-	54,  // 44: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
-	54,  // 45: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
-	53,  // 46: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
-	55,  // 47: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
-	71,  // 48: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
-	58,  // 49: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
-	60,  // 50: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
-	62,  // 51: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
-	62,  // 52: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
-	62,  // 53: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
-	65,  // 54: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	29,  // 55: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
-	68,  // 56: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
-	59,  // 57: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
-	61,  // 58: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
-	59,  // 59: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
-	61,  // 60: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
-	47,  // 61: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	76,  // 62: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
-	57,  // 63: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	71,  // 64: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	81,  // 65: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	82,  // 66: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	83,  // 67: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	94,  // 68: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	95,  // 69: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	97,  // 70: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	98,  // 71: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	99,  // 72: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	100, // 73: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	104, // 74: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	101, // 75: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	108, // 76: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	106, // 77: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	111, // 78: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	113, // 79: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	115, // 80: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	116, // 81: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	118, // 82: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	84,  // 83: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	91,  // 84: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	92,  // 85: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	119, // 86: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	121, // 87: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	122, // 88: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	123, // 89: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	125, // 90: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	126, // 91: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	127, // 92: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	128, // 93: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	129, // 94: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	131, // 95: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	132, // 96: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	133, // 97: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	136, // 98: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	37,  // 99: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
-	85,  // 100: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
-	86,  // 101: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
-	87,  // 102: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
-	88,  // 103: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
-	45,  // 104: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	54,  // 105: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	89,  // 106: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	45,  // 107: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
-	68,  // 108: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
-	54,  // 109: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	54,  // 110: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	89,  // 111: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	92,  // 112: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	29,  // 113: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	79,  // 114: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	96,  // 115: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	79,  // 116: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	40,  // 117: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	41,  // 118: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	42,  // 119: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 120: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	79,  // 121: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	29,  // 122: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	36,  // 123: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
-	136, // 124: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	25,  // 125: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	103, // 126: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	39,  // 127: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	102, // 128: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	27,  // 129: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 130: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 131: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	105, // 132: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	21,  // 133: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	110, // 134: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 135: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	107, // 136: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	109, // 137: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 138: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	110, // 139: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	112, // 140: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	114, // 141: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	117, // 142: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	120, // 143: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	124, // 144: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	47,  // 145: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 146: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	36,  // 147: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
-	130, // 148: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	62,  // 149: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	62,  // 150: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	62,  // 151: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	134, // 152: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	135, // 153: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 154: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 155: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 156: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 157: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	23,  // 158: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	137, // 159: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	140, // 160: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	47,  // 161: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 162: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 163: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	45,  // 164: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	54,  // 165: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	54,  // 166: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	141, // 167: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	165, // 168: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	142, // 169: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	138, // 170: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	139, // 171: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	140, // 172: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	144, // 173: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 174: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 175: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	164, // 176: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 177: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	163, // 178: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	155, // 179: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	154, // 180: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	161, // 181: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	151, // 182: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 183: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	47,  // 184: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	147, // 185: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	149, // 186: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	33,  // 187: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	148, // 188: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	157, // 189: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	47,  // 190: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 191: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	153, // 192: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 193: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	157, // 194: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	156, // 195: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	157, // 196: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	158, // 197: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	158, // 198: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	159, // 199: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	160, // 200: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 201: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	162, // 202: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 203: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	166, // 204: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	169, // 205: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	170, // 206: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	171, // 207: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	172, // 208: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	186, // 209: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	187, // 210: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	189, // 211: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	190, // 212: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	191, // 213: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	192, // 214: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	193, // 215: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	202, // 216: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	203, // 217: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	223, // 218: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	224, // 219: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	204, // 220: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	205, // 221: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	206, // 222: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	208, // 223: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	209, // 224: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	210, // 225: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	211, // 226: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	212, // 227: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	216, // 228: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	217, // 229: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	218, // 230: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	219, // 231: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	173, // 232: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	175, // 233: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	176, // 234: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	177, // 235: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	178, // 236: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	180, // 237: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	181, // 238: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	182, // 239: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	185, // 240: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	222, // 241: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	220, // 242: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	213, // 243: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	214, // 244: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	215, // 245: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	184, // 246: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	183, // 247: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	174, // 248: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	138, // 249: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	139, // 250: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	140, // 251: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	142, // 252: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	166, // 253: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	138, // 254: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	138, // 255: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	179, // 256: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	142, // 257: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	152, // 258: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	144, // 259: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	152, // 260: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	166, // 261: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	166, // 262: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	139, // 263: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	139, // 264: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	188, // 265: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	140, // 266: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	146, // 267: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 268: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 269: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	47,  // 270: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 271: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	164, // 272: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 273: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	200, // 274: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	201, // 275: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	199, // 276: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	198, // 277: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	197, // 278: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	196, // 279: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	102, // 280: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	195, // 281: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	147, // 282: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	149, // 283: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	194, // 284: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	33,  // 285: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 286: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	161, // 287: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	154, // 288: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	155, // 289: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	163, // 290: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	142, // 291: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	207, // 292: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	141, // 293: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	179, // 294: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	139, // 295: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	152, // 296: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	221, // 297: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 298: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	140, // 299: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	146, // 300: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	301, // [301:301] is the sub-list for method output_type
-	301, // [301:301] is the sub-list for method input_type
-	301, // [301:301] is the sub-list for extension type_name
-	301, // [301:301] is the sub-list for extension extendee
-	0,   // [0:301] is the sub-list for field type_name
+	45,  // 20: cairn.meta.v1.ObjectRow.restore:type_name -> cairn.meta.v1.Restore
+	44,  // 21: cairn.meta.v1.ObjectRow.tiering:type_name -> cairn.meta.v1.Tiering
+	40,  // 22: cairn.meta.v1.ObjectRow.sync:type_name -> cairn.meta.v1.VersionSync
+	36,  // 23: cairn.meta.v1.ObjectRow.origin:type_name -> cairn.meta.v1.Origin
+	30,  // 24: cairn.meta.v1.ObjectRow.history:type_name -> cairn.meta.v1.VersionHistory
+	31,  // 25: cairn.meta.v1.VersionHistory.gaps:type_name -> cairn.meta.v1.HistoryGap
+	68,  // 26: cairn.meta.v1.HistoryQuery.after:type_name -> cairn.meta.v1.VersionPos
+	34,  // 27: cairn.meta.v1.HistoryQuery.due:type_name -> cairn.meta.v1.HistoryDue
+	71,  // 28: cairn.meta.v1.HistoryPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	68,  // 29: cairn.meta.v1.HistoryPage.next:type_name -> cairn.meta.v1.VersionPos
+	51,  // 30: cairn.meta.v1.HistoryPage.bucket:type_name -> cairn.meta.v1.BucketRow
+	11,  // 31: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
+	12,  // 32: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
+	158, // 33: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	2,   // 34: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
+	41,  // 35: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
+	13,  // 36: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
+	26,  // 37: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
+	174, // 38: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	23,  // 39: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
+	19,  // 40: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
+	48,  // 41: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 42: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
+	3,   // 43: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
+	52,  // 44: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
+	157, // 45: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	159, // 46: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	39,  // 47: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
+	32,  // 48: cairn.meta.v1.BucketRow.history:type_name -> cairn.meta.v1.BucketHistory
+	171, // 49: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	53,  // 50: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
+	18,  // 51: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
+	60,  // 52: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 53: cairn.meta.v1.RangeDescriptor.end:type_name -> cairn.meta.v1.PosPB
+	59,  // 54: cairn.meta.v1.RangeDescriptor.frozen:type_name -> cairn.meta.v1.Frozen
+	61,  // 55: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
+	77,  // 56: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
+	64,  // 57: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
+	66,  // 58: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	68,  // 59: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	68,  // 60: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	68,  // 61: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	71,  // 62: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	29,  // 63: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	74,  // 64: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	65,  // 65: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	67,  // 66: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	65,  // 67: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	67,  // 68: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	53,  // 69: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	82,  // 70: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
+	63,  // 71: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	145, // 72: cairn.meta.v1.Conditions.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	77,  // 73: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	87,  // 74: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	88,  // 75: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	89,  // 76: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	100, // 77: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	101, // 78: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	103, // 79: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	104, // 80: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	105, // 81: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	106, // 82: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	110, // 83: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	107, // 84: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	114, // 85: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	112, // 86: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	117, // 87: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	119, // 88: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	121, // 89: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	122, // 90: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	124, // 91: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	90,  // 92: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	97,  // 93: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	98,  // 94: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	125, // 95: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	127, // 96: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	128, // 97: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	129, // 98: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	131, // 99: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	132, // 100: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	133, // 101: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	134, // 102: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	135, // 103: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	137, // 104: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	138, // 105: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	139, // 106: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	142, // 107: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	43,  // 108: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
+	91,  // 109: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	92,  // 110: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	93,  // 111: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	94,  // 112: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	143, // 113: cairn.meta.v1.RangeCommand.restore_keys:type_name -> cairn.meta.v1.RestoreKeysOp
+	146, // 114: cairn.meta.v1.RangeCommand.free_history:type_name -> cairn.meta.v1.FreeHistoryOp
+	51,  // 115: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	60,  // 116: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	95,  // 117: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	51,  // 118: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	74,  // 119: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	60,  // 120: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 121: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	95,  // 122: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	98,  // 123: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	29,  // 124: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	85,  // 125: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	102, // 126: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	85,  // 127: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	46,  // 128: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	47,  // 129: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	48,  // 130: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 131: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	85,  // 132: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 133: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	42,  // 134: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
+	142, // 135: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	25,  // 136: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	109, // 137: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	45,  // 138: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	108, // 139: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	27,  // 140: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	19,  // 141: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	18,  // 142: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	111, // 143: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	21,  // 144: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	116, // 145: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 146: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	113, // 147: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	115, // 148: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	14,  // 149: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	116, // 150: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	118, // 151: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	120, // 152: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	123, // 153: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	126, // 154: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	130, // 155: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	53,  // 156: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 157: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	42,  // 158: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
+	136, // 159: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	68,  // 160: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	68,  // 161: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	68,  // 162: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	140, // 163: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	141, // 164: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 165: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 166: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 167: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 168: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	144, // 169: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
+	145, // 170: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	68,  // 171: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
+	23,  // 172: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	147, // 173: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	150, // 174: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	53,  // 175: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 176: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 177: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	51,  // 178: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	60,  // 179: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 180: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	151, // 181: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	175, // 182: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	152, // 183: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	148, // 184: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	149, // 185: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 186: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	154, // 187: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 188: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 189: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	174, // 190: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 191: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	173, // 192: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	165, // 193: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	164, // 194: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	171, // 195: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	161, // 196: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 197: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	53,  // 198: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	157, // 199: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	159, // 200: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	39,  // 201: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	32,  // 202: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
+	158, // 203: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	167, // 204: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	53,  // 205: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 206: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	163, // 207: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 208: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	167, // 209: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	166, // 210: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	167, // 211: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	168, // 212: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	168, // 213: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	169, // 214: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	170, // 215: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 216: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	172, // 217: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 218: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	176, // 219: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	179, // 220: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	180, // 221: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	181, // 222: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	182, // 223: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	196, // 224: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	197, // 225: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	199, // 226: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	200, // 227: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	201, // 228: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	202, // 229: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	203, // 230: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	212, // 231: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	213, // 232: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	233, // 233: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	234, // 234: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	214, // 235: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	215, // 236: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	216, // 237: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	218, // 238: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	219, // 239: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	220, // 240: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	221, // 241: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	222, // 242: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	226, // 243: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	227, // 244: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	228, // 245: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	229, // 246: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	183, // 247: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	185, // 248: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	186, // 249: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	187, // 250: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	188, // 251: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	190, // 252: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	191, // 253: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	192, // 254: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	195, // 255: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	232, // 256: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	230, // 257: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	223, // 258: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	224, // 259: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	225, // 260: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	194, // 261: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	193, // 262: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	184, // 263: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	148, // 264: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	149, // 265: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 266: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	152, // 267: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	176, // 268: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	148, // 269: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	148, // 270: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	189, // 271: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	152, // 272: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	162, // 273: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	154, // 274: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	162, // 275: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	176, // 276: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	176, // 277: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	149, // 278: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	149, // 279: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	198, // 280: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	150, // 281: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	156, // 282: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 283: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 284: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	53,  // 285: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 286: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	174, // 287: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 288: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	210, // 289: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	211, // 290: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	209, // 291: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	208, // 292: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	207, // 293: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	206, // 294: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	108, // 295: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	205, // 296: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	157, // 297: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	159, // 298: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	204, // 299: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	32,  // 300: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
+	39,  // 301: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 302: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	171, // 303: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	164, // 304: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	165, // 305: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	173, // 306: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	152, // 307: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	217, // 308: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	151, // 309: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	189, // 310: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	149, // 311: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	162, // 312: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	231, // 313: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 314: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	150, // 315: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	156, // 316: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	317, // [317:317] is the sub-list for method output_type
+	317, // [317:317] is the sub-list for method input_type
+	317, // [317:317] is the sub-list for extension type_name
+	317, // [317:317] is the sub-list for extension extendee
+	0,   // [0:317] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -20271,8 +21232,9 @@ func file_proto_metapb_meta_proto_init() {
 	if File_proto_metapb_meta_proto != nil {
 		return
 	}
-	file_proto_metapb_meta_proto_msgTypes[16].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[62].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[22].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[67].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[68].OneofWrappers = []any{
 		(*RangeCommand_PutBucket)(nil),
 		(*RangeCommand_FenceBucket)(nil),
 		(*RangeCommand_DropBucket)(nil),
@@ -20312,16 +21274,18 @@ func file_proto_metapb_meta_proto_init() {
 		(*RangeCommand_Merge)(nil),
 		(*RangeCommand_SettleMerge)(nil),
 		(*RangeCommand_Thaw)(nil),
+		(*RangeCommand_RestoreKeys)(nil),
+		(*RangeCommand_FreeHistory)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[83].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[89].OneofWrappers = []any{
 		(*UpdateVersionOp_Tags)(nil),
 		(*UpdateVersionOp_Retention)(nil),
 		(*UpdateVersionOp_LegalHold)(nil),
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[130].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[150].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[140].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[160].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -20373,7 +21337,7 @@ func file_proto_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   208,
+			NumMessages:   218,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

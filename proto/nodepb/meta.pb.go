@@ -209,6 +209,7 @@ type QueryRequest struct {
 	//	*QueryRequest_Versions
 	//	*QueryRequest_Queues
 	//	*QueryRequest_Entries
+	//	*QueryRequest_History
 	//	*QueryRequest_Rows
 	Of            isQueryRequest_Of `protobuf_oneof:"of"`
 	unknownFields protoimpl.UnknownFields
@@ -547,6 +548,15 @@ func (x *QueryRequest) GetEntries() *metapb.EntriesQuery {
 	return nil
 }
 
+func (x *QueryRequest) GetHistory() *metapb.HistoryQuery {
+	if x != nil {
+		if x, ok := x.Of.(*QueryRequest_History); ok {
+			return x.History
+		}
+	}
+	return nil
+}
+
 func (x *QueryRequest) GetRows() *InfoQuery {
 	if x != nil {
 		if x, ok := x.Of.(*QueryRequest_Rows); ok {
@@ -688,6 +698,10 @@ type QueryRequest_Entries struct {
 	Entries *metapb.EntriesQuery `protobuf:"bytes,52,opt,name=entries,proto3,oneof"`
 }
 
+type QueryRequest_History struct {
+	History *metapb.HistoryQuery `protobuf:"bytes,54,opt,name=history,proto3,oneof"`
+}
+
 type QueryRequest_Rows struct {
 	Rows *InfoQuery `protobuf:"bytes,60,opt,name=rows,proto3,oneof"` // QueryAll, of the system group too
 }
@@ -755,6 +769,8 @@ func (*QueryRequest_Versions) isQueryRequest_Of() {}
 func (*QueryRequest_Queues) isQueryRequest_Of() {}
 
 func (*QueryRequest_Entries) isQueryRequest_Of() {}
+
+func (*QueryRequest_History) isQueryRequest_Of() {}
 
 func (*QueryRequest_Rows) isQueryRequest_Of() {}
 
@@ -1413,6 +1429,7 @@ type SeqQuery struct {
 	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
 	Seq           uint64                 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	Number        uint32                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	Hidden        bool                   `protobuf:"varint,5,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1473,6 +1490,13 @@ func (x *SeqQuery) GetNumber() uint32 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *SeqQuery) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 type GarbageQuery struct {
@@ -1776,6 +1800,7 @@ type SurveyQuery struct {
 	Uploads       bool                   `protobuf:"varint,4,opt,name=uploads,proto3" json:"uploads,omitempty"`
 	After         *SurveyPos             `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
 	Limit         uint32                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
+	Hidden        bool                   `protobuf:"varint,7,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1850,6 +1875,13 @@ func (x *SurveyQuery) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *SurveyQuery) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 type SurveyRow struct {
@@ -2553,7 +2585,8 @@ type QueryAnswer struct {
 	Queues            *metapb.QueuesPage         `protobuf:"bytes,51,opt,name=queues,proto3" json:"queues,omitempty"`
 	Entries           *metapb.EntriesPage        `protobuf:"bytes,52,opt,name=entries,proto3" json:"entries,omitempty"`
 	MergedOutboxes    []*metapb.MergedOutbox     `protobuf:"bytes,53,rep,name=merged_outboxes,json=mergedOutboxes,proto3" json:"merged_outboxes,omitempty"` // event_state
-	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"`                                           // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
+	History           *metapb.HistoryPage        `protobuf:"bytes,54,opt,name=history,proto3" json:"history,omitempty"`
+	Rows              []byte                     `protobuf:"bytes,60,opt,name=rows,proto3" json:"rows,omitempty"` // raw rows: length of the key (uvarint), key, length of the value (uvarint), value
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -2843,6 +2876,13 @@ func (x *QueryAnswer) GetEntries() *metapb.EntriesPage {
 func (x *QueryAnswer) GetMergedOutboxes() []*metapb.MergedOutbox {
 	if x != nil {
 		return x.MergedOutboxes
+	}
+	return nil
+}
+
+func (x *QueryAnswer) GetHistory() *metapb.HistoryPage {
+	if x != nil {
+		return x.History
 	}
 	return nil
 }
@@ -4737,7 +4777,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"'\n" +
 	"\rProposeAnswer\x12\x16\n" +
-	"\x06result\x18\x01 \x01(\fR\x06result\"\xd5\x0e\n" +
+	"\x06result\x18\x01 \x01(\fR\x06result\"\x8e\x0f\n" +
 	"\fQueryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12+\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x04info\x121\n" +
@@ -4776,7 +4816,8 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\fevent_timers\x18, \x01(\v2\x1c.cairn.node.EventTimersQueryH\x00R\veventTimers\x12:\n" +
 	"\bversions\x182 \x01(\v2\x1c.cairn.meta.v1.VersionsQueryH\x00R\bversions\x124\n" +
 	"\x06queues\x183 \x01(\v2\x1a.cairn.meta.v1.QueuesQueryH\x00R\x06queues\x127\n" +
-	"\aentries\x184 \x01(\v2\x1b.cairn.meta.v1.EntriesQueryH\x00R\aentries\x12+\n" +
+	"\aentries\x184 \x01(\v2\x1b.cairn.meta.v1.EntriesQueryH\x00R\aentries\x127\n" +
+	"\ahistory\x186 \x01(\v2\x1b.cairn.meta.v1.HistoryQueryH\x00R\ahistory\x12+\n" +
 	"\x04rows\x18< \x01(\v2\x15.cairn.node.InfoQueryH\x00R\x04rowsB\x04\n" +
 	"\x02of\"\v\n" +
 	"\tInfoQuery\"%\n" +
@@ -4825,12 +4866,13 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\"\n" +
 	"\x02id\x18\x03 \x01(\v2\x12.cairn.node.IDPairR\x02id\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\rR\x05after\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"^\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"v\n" +
 	"\bSeqQuery\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x16\n" +
-	"\x06number\x18\x04 \x01(\rR\x06number\"D\n" +
+	"\x06number\x18\x04 \x01(\rR\x06number\x12\x16\n" +
+	"\x06hidden\x18\x05 \x01(\bR\x06hidden\"D\n" +
 	"\fGarbageQuery\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\f\n" +
 	"\x01n\x18\x02 \x01(\rR\x01n\x12\x14\n" +
@@ -4850,14 +4892,15 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\tSurveyPos\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x16\n" +
-	"\x06upload\x18\x03 \x01(\bR\x06upload\"\xb4\x01\n" +
+	"\x06upload\x18\x03 \x01(\bR\x06upload\"\xcc\x01\n" +
 	"\vSurveyQuery\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x18\n" +
 	"\acurrent\x18\x03 \x01(\bR\acurrent\x12\x18\n" +
 	"\auploads\x18\x04 \x01(\bR\auploads\x12+\n" +
 	"\x05after\x18\x05 \x01(\v2\x15.cairn.node.SurveyPosR\x05after\x12\x14\n" +
-	"\x05limit\x18\x06 \x01(\rR\x05limit\"\xf0\x01\n" +
+	"\x05limit\x18\x06 \x01(\rR\x05limit\x12\x16\n" +
+	"\x06hidden\x18\a \x01(\bR\x06hidden\"\xf0\x01\n" +
 	"\tSurveyRow\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x120\n" +
 	"\x06object\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x06object\x120\n" +
@@ -4901,7 +4944,7 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"m\n" +
 	"\x0eEventTimerItem\x12+\n" +
 	"\x02id\x18\x01 \x01(\v2\x1b.cairn.meta.v1.EventTimerIDR\x02id\x12.\n" +
-	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\xeb\r\n" +
+	"\x03row\x18\x02 \x01(\v2\x1c.cairn.meta.v1.EventTimerRowR\x03row\"\xa1\x0e\n" +
 	"\vQueryAnswer\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x124\n" +
@@ -4943,7 +4986,8 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\bversions\x182 \x01(\v2\x1b.cairn.meta.v1.VersionsPageR\bversions\x121\n" +
 	"\x06queues\x183 \x01(\v2\x19.cairn.meta.v1.QueuesPageR\x06queues\x124\n" +
 	"\aentries\x184 \x01(\v2\x1a.cairn.meta.v1.EntriesPageR\aentries\x12D\n" +
-	"\x0fmerged_outboxes\x185 \x03(\v2\x1b.cairn.meta.v1.MergedOutboxR\x0emergedOutboxes\x12\x12\n" +
+	"\x0fmerged_outboxes\x185 \x03(\v2\x1b.cairn.meta.v1.MergedOutboxR\x0emergedOutboxes\x124\n" +
+	"\ahistory\x186 \x01(\v2\x1a.cairn.meta.v1.HistoryPageR\ahistory\x12\x12\n" +
 	"\x04rows\x18< \x01(\fR\x04rows\"\x94\x02\n" +
 	"\aSegment\x12\x12\n" +
 	"\x04part\x18\x01 \x01(\rR\x04part\x12\x19\n" +
@@ -5181,38 +5225,40 @@ var file_proto_nodepb_meta_proto_goTypes = []any{
 	(*metapb.VersionsQuery)(nil),      // 58: cairn.meta.v1.VersionsQuery
 	(*metapb.QueuesQuery)(nil),        // 59: cairn.meta.v1.QueuesQuery
 	(*metapb.EntriesQuery)(nil),       // 60: cairn.meta.v1.EntriesQuery
-	(*metapb.ObjectRow)(nil),          // 61: cairn.meta.v1.ObjectRow
-	(*metapb.DoomedID)(nil),           // 62: cairn.meta.v1.DoomedID
-	(*metapb.RepairID)(nil),           // 63: cairn.meta.v1.RepairID
-	(*metapb.UploadRow)(nil),          // 64: cairn.meta.v1.UploadRow
-	(*metapb.EventRow)(nil),           // 65: cairn.meta.v1.EventRow
-	(*metapb.EventTargetRow)(nil),     // 66: cairn.meta.v1.EventTargetRow
-	(*metapb.EventCounterRow)(nil),    // 67: cairn.meta.v1.EventCounterRow
-	(*metapb.DeadEventRow)(nil),       // 68: cairn.meta.v1.DeadEventRow
-	(*metapb.EventTimerID)(nil),       // 69: cairn.meta.v1.EventTimerID
-	(*metapb.EventTimerRow)(nil),      // 70: cairn.meta.v1.EventTimerRow
-	(*metapb.RangeDescriptor)(nil),    // 71: cairn.meta.v1.RangeDescriptor
-	(*metapb.BucketRow)(nil),          // 72: cairn.meta.v1.BucketRow
-	(*metapb.PartRow)(nil),            // 73: cairn.meta.v1.PartRow
-	(*metapb.CompletedUploadRow)(nil), // 74: cairn.meta.v1.CompletedUploadRow
-	(*metapb.ChunkRef)(nil),           // 75: cairn.meta.v1.ChunkRef
-	(*metapb.EventLogRow)(nil),        // 76: cairn.meta.v1.EventLogRow
-	(*metapb.RepairRow)(nil),          // 77: cairn.meta.v1.RepairRow
-	(*metapb.VersionsPage)(nil),       // 78: cairn.meta.v1.VersionsPage
-	(*metapb.QueuesPage)(nil),         // 79: cairn.meta.v1.QueuesPage
-	(*metapb.EntriesPage)(nil),        // 80: cairn.meta.v1.EntriesPage
-	(*metapb.MergedOutbox)(nil),       // 81: cairn.meta.v1.MergedOutbox
-	(*metapb.Seal)(nil),               // 82: cairn.meta.v1.Seal
-	(*metapb.GarbageRow)(nil),         // 83: cairn.meta.v1.GarbageRow
-	(*metapb.DoomedRow)(nil),          // 84: cairn.meta.v1.DoomedRow
-	(*metapb.CounterRow)(nil),         // 85: cairn.meta.v1.CounterRow
-	(*Error)(nil),                     // 86: cairn.node.Error
-	(*metapb.ManifestRow)(nil),        // 87: cairn.meta.v1.ManifestRow
-	(*metapb.SysIdentity)(nil),        // 88: cairn.meta.v1.SysIdentity
-	(*metapb.SysStore)(nil),           // 89: cairn.meta.v1.SysStore
-	(*metapb.SysBucket)(nil),          // 90: cairn.meta.v1.SysBucket
-	(*metapb.SysTarget)(nil),          // 91: cairn.meta.v1.SysTarget
-	(*metapb.MergeOp)(nil),            // 92: cairn.meta.v1.MergeOp
+	(*metapb.HistoryQuery)(nil),       // 61: cairn.meta.v1.HistoryQuery
+	(*metapb.ObjectRow)(nil),          // 62: cairn.meta.v1.ObjectRow
+	(*metapb.DoomedID)(nil),           // 63: cairn.meta.v1.DoomedID
+	(*metapb.RepairID)(nil),           // 64: cairn.meta.v1.RepairID
+	(*metapb.UploadRow)(nil),          // 65: cairn.meta.v1.UploadRow
+	(*metapb.EventRow)(nil),           // 66: cairn.meta.v1.EventRow
+	(*metapb.EventTargetRow)(nil),     // 67: cairn.meta.v1.EventTargetRow
+	(*metapb.EventCounterRow)(nil),    // 68: cairn.meta.v1.EventCounterRow
+	(*metapb.DeadEventRow)(nil),       // 69: cairn.meta.v1.DeadEventRow
+	(*metapb.EventTimerID)(nil),       // 70: cairn.meta.v1.EventTimerID
+	(*metapb.EventTimerRow)(nil),      // 71: cairn.meta.v1.EventTimerRow
+	(*metapb.RangeDescriptor)(nil),    // 72: cairn.meta.v1.RangeDescriptor
+	(*metapb.BucketRow)(nil),          // 73: cairn.meta.v1.BucketRow
+	(*metapb.PartRow)(nil),            // 74: cairn.meta.v1.PartRow
+	(*metapb.CompletedUploadRow)(nil), // 75: cairn.meta.v1.CompletedUploadRow
+	(*metapb.ChunkRef)(nil),           // 76: cairn.meta.v1.ChunkRef
+	(*metapb.EventLogRow)(nil),        // 77: cairn.meta.v1.EventLogRow
+	(*metapb.RepairRow)(nil),          // 78: cairn.meta.v1.RepairRow
+	(*metapb.VersionsPage)(nil),       // 79: cairn.meta.v1.VersionsPage
+	(*metapb.QueuesPage)(nil),         // 80: cairn.meta.v1.QueuesPage
+	(*metapb.EntriesPage)(nil),        // 81: cairn.meta.v1.EntriesPage
+	(*metapb.MergedOutbox)(nil),       // 82: cairn.meta.v1.MergedOutbox
+	(*metapb.HistoryPage)(nil),        // 83: cairn.meta.v1.HistoryPage
+	(*metapb.Seal)(nil),               // 84: cairn.meta.v1.Seal
+	(*metapb.GarbageRow)(nil),         // 85: cairn.meta.v1.GarbageRow
+	(*metapb.DoomedRow)(nil),          // 86: cairn.meta.v1.DoomedRow
+	(*metapb.CounterRow)(nil),         // 87: cairn.meta.v1.CounterRow
+	(*Error)(nil),                     // 88: cairn.node.Error
+	(*metapb.ManifestRow)(nil),        // 89: cairn.meta.v1.ManifestRow
+	(*metapb.SysIdentity)(nil),        // 90: cairn.meta.v1.SysIdentity
+	(*metapb.SysStore)(nil),           // 91: cairn.meta.v1.SysStore
+	(*metapb.SysBucket)(nil),          // 92: cairn.meta.v1.SysBucket
+	(*metapb.SysTarget)(nil),          // 93: cairn.meta.v1.SysTarget
+	(*metapb.MergeOp)(nil),            // 94: cairn.meta.v1.MergeOp
 }
 var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	4,   // 0: cairn.node.QueryRequest.info:type_name -> cairn.node.InfoQuery
@@ -5247,117 +5293,119 @@ var file_proto_nodepb_meta_proto_depIdxs = []int32{
 	58,  // 29: cairn.node.QueryRequest.versions:type_name -> cairn.meta.v1.VersionsQuery
 	59,  // 30: cairn.node.QueryRequest.queues:type_name -> cairn.meta.v1.QueuesQuery
 	60,  // 31: cairn.node.QueryRequest.entries:type_name -> cairn.meta.v1.EntriesQuery
-	4,   // 32: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
-	6,   // 33: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
-	61,  // 34: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	61,  // 35: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	61,  // 36: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
-	6,   // 37: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
-	6,   // 38: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
-	6,   // 39: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
-	62,  // 40: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
-	63,  // 41: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
-	19,  // 42: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
-	61,  // 43: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
-	64,  // 44: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
-	65,  // 45: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
-	66,  // 46: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
-	67,  // 47: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
-	26,  // 48: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
-	68,  // 49: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
-	69,  // 50: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
-	69,  // 51: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
-	70,  // 52: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
-	71,  // 53: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
-	72,  // 54: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
-	61,  // 55: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
-	33,  // 56: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
-	34,  // 57: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
-	6,   // 58: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
-	64,  // 59: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
-	73,  // 60: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
-	74,  // 61: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
-	35,  // 62: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
-	75,  // 63: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
-	36,  // 64: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
-	37,  // 65: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
-	21,  // 66: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
-	19,  // 67: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
-	24,  // 68: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
-	76,  // 69: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
-	25,  // 70: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
-	26,  // 71: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
-	26,  // 72: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
-	29,  // 73: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
-	31,  // 74: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
-	77,  // 75: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
-	78,  // 76: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
-	79,  // 77: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
-	80,  // 78: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
-	81,  // 79: cairn.node.QueryAnswer.merged_outboxes:type_name -> cairn.meta.v1.MergedOutbox
-	75,  // 80: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
-	82,  // 81: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
-	61,  // 82: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
-	64,  // 83: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
-	83,  // 84: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
-	84,  // 85: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
-	77,  // 86: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
-	85,  // 87: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
-	86,  // 88: cairn.node.WalkItem.err:type_name -> cairn.node.Error
-	61,  // 89: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
-	64,  // 90: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
-	73,  // 91: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
-	87,  // 92: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
-	83,  // 93: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
-	84,  // 94: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
-	77,  // 95: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
-	4,   // 96: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
-	4,   // 97: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
-	41,  // 98: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
-	41,  // 99: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
-	4,   // 100: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
-	41,  // 101: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
-	39,  // 102: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
-	41,  // 103: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
-	88,  // 104: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
-	89,  // 105: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
-	90,  // 106: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
-	91,  // 107: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
-	40,  // 108: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
-	0,   // 109: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
-	86,  // 110: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
-	50,  // 111: cairn.node.ReplicaStatus.outlook:type_name -> cairn.node.RangeOutlook
-	71,  // 112: cairn.node.RangeOutlook.range:type_name -> cairn.meta.v1.RangeDescriptor
-	71,  // 113: cairn.node.RangeOutlook.frozen:type_name -> cairn.meta.v1.RangeDescriptor
-	92,  // 114: cairn.node.RangeOutlook.merge:type_name -> cairn.meta.v1.MergeOp
-	49,  // 115: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
-	57,  // 116: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
-	49,  // 117: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
-	1,   // 118: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
-	3,   // 119: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
-	3,   // 120: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
-	38,  // 121: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
-	43,  // 122: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
-	47,  // 123: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
-	45,  // 124: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
-	51,  // 125: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
-	53,  // 126: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
-	55,  // 127: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
-	2,   // 128: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
-	32,  // 129: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
-	32,  // 130: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
-	42,  // 131: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
-	44,  // 132: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
-	48,  // 133: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
-	46,  // 134: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
-	52,  // 135: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
-	54,  // 136: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
-	56,  // 137: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
-	128, // [128:138] is the sub-list for method output_type
-	118, // [118:128] is the sub-list for method input_type
-	118, // [118:118] is the sub-list for extension type_name
-	118, // [118:118] is the sub-list for extension extendee
-	0,   // [0:118] is the sub-list for field type_name
+	61,  // 32: cairn.node.QueryRequest.history:type_name -> cairn.meta.v1.HistoryQuery
+	4,   // 33: cairn.node.QueryRequest.rows:type_name -> cairn.node.InfoQuery
+	6,   // 34: cairn.node.ObjectQuery.version:type_name -> cairn.node.IDPair
+	62,  // 35: cairn.node.SegmentsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	62,  // 36: cairn.node.PartExtentQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	62,  // 37: cairn.node.ObjectPartsQuery.row:type_name -> cairn.meta.v1.ObjectRow
+	6,   // 38: cairn.node.ListQuery.after_id:type_name -> cairn.node.IDPair
+	6,   // 39: cairn.node.UploadQuery.id:type_name -> cairn.node.IDPair
+	6,   // 40: cairn.node.PartsQuery.id:type_name -> cairn.node.IDPair
+	63,  // 41: cairn.node.DoomedQuery.after:type_name -> cairn.meta.v1.DoomedID
+	64,  // 42: cairn.node.RepairsQuery.after:type_name -> cairn.meta.v1.RepairID
+	19,  // 43: cairn.node.SurveyQuery.after:type_name -> cairn.node.SurveyPos
+	62,  // 44: cairn.node.SurveyRow.object:type_name -> cairn.meta.v1.ObjectRow
+	65,  // 45: cairn.node.SurveyRow.upload:type_name -> cairn.meta.v1.UploadRow
+	66,  // 46: cairn.node.EventItem.row:type_name -> cairn.meta.v1.EventRow
+	67,  // 47: cairn.node.EventTargetItem.row:type_name -> cairn.meta.v1.EventTargetRow
+	68,  // 48: cairn.node.EventCounterItem.row:type_name -> cairn.meta.v1.EventCounterRow
+	26,  // 49: cairn.node.EventCountersQuery.after:type_name -> cairn.node.EventCounterItem
+	69,  // 50: cairn.node.DeadEventItem.row:type_name -> cairn.meta.v1.DeadEventRow
+	70,  // 51: cairn.node.EventTimersQuery.after:type_name -> cairn.meta.v1.EventTimerID
+	70,  // 52: cairn.node.EventTimerItem.id:type_name -> cairn.meta.v1.EventTimerID
+	71,  // 53: cairn.node.EventTimerItem.row:type_name -> cairn.meta.v1.EventTimerRow
+	72,  // 54: cairn.node.QueryAnswer.range:type_name -> cairn.meta.v1.RangeDescriptor
+	73,  // 55: cairn.node.QueryAnswer.bucket:type_name -> cairn.meta.v1.BucketRow
+	62,  // 56: cairn.node.QueryAnswer.object:type_name -> cairn.meta.v1.ObjectRow
+	33,  // 57: cairn.node.QueryAnswer.segments:type_name -> cairn.node.Segment
+	34,  // 58: cairn.node.QueryAnswer.listed:type_name -> cairn.node.ListedRow
+	6,   // 59: cairn.node.QueryAnswer.next_id:type_name -> cairn.node.IDPair
+	65,  // 60: cairn.node.QueryAnswer.upload:type_name -> cairn.meta.v1.UploadRow
+	74,  // 61: cairn.node.QueryAnswer.parts:type_name -> cairn.meta.v1.PartRow
+	75,  // 62: cairn.node.QueryAnswer.completed:type_name -> cairn.meta.v1.CompletedUploadRow
+	35,  // 63: cairn.node.QueryAnswer.items:type_name -> cairn.node.Listed
+	76,  // 64: cairn.node.QueryAnswer.chunk:type_name -> cairn.meta.v1.ChunkRef
+	36,  // 65: cairn.node.QueryAnswer.counters:type_name -> cairn.node.CounterItem
+	37,  // 66: cairn.node.QueryAnswer.walk:type_name -> cairn.node.WalkItem
+	21,  // 67: cairn.node.QueryAnswer.survey:type_name -> cairn.node.SurveyRow
+	19,  // 68: cairn.node.QueryAnswer.survey_next:type_name -> cairn.node.SurveyPos
+	24,  // 69: cairn.node.QueryAnswer.events:type_name -> cairn.node.EventItem
+	77,  // 70: cairn.node.QueryAnswer.event_log:type_name -> cairn.meta.v1.EventLogRow
+	25,  // 71: cairn.node.QueryAnswer.event_targets:type_name -> cairn.node.EventTargetItem
+	26,  // 72: cairn.node.QueryAnswer.event_counters:type_name -> cairn.node.EventCounterItem
+	26,  // 73: cairn.node.QueryAnswer.event_counters_next:type_name -> cairn.node.EventCounterItem
+	29,  // 74: cairn.node.QueryAnswer.dead_events:type_name -> cairn.node.DeadEventItem
+	31,  // 75: cairn.node.QueryAnswer.event_timers:type_name -> cairn.node.EventTimerItem
+	78,  // 76: cairn.node.QueryAnswer.holder:type_name -> cairn.meta.v1.RepairRow
+	79,  // 77: cairn.node.QueryAnswer.versions:type_name -> cairn.meta.v1.VersionsPage
+	80,  // 78: cairn.node.QueryAnswer.queues:type_name -> cairn.meta.v1.QueuesPage
+	81,  // 79: cairn.node.QueryAnswer.entries:type_name -> cairn.meta.v1.EntriesPage
+	82,  // 80: cairn.node.QueryAnswer.merged_outboxes:type_name -> cairn.meta.v1.MergedOutbox
+	83,  // 81: cairn.node.QueryAnswer.history:type_name -> cairn.meta.v1.HistoryPage
+	76,  // 82: cairn.node.Segment.chunks:type_name -> cairn.meta.v1.ChunkRef
+	84,  // 83: cairn.node.Segment.seal:type_name -> cairn.meta.v1.Seal
+	62,  // 84: cairn.node.ListedRow.object:type_name -> cairn.meta.v1.ObjectRow
+	65,  // 85: cairn.node.ListedRow.upload:type_name -> cairn.meta.v1.UploadRow
+	85,  // 86: cairn.node.Listed.garbage:type_name -> cairn.meta.v1.GarbageRow
+	86,  // 87: cairn.node.Listed.doomed:type_name -> cairn.meta.v1.DoomedRow
+	78,  // 88: cairn.node.Listed.repair:type_name -> cairn.meta.v1.RepairRow
+	87,  // 89: cairn.node.CounterItem.row:type_name -> cairn.meta.v1.CounterRow
+	88,  // 90: cairn.node.WalkItem.err:type_name -> cairn.node.Error
+	62,  // 91: cairn.node.WalkItem.object:type_name -> cairn.meta.v1.ObjectRow
+	65,  // 92: cairn.node.WalkItem.upload:type_name -> cairn.meta.v1.UploadRow
+	74,  // 93: cairn.node.WalkItem.part:type_name -> cairn.meta.v1.PartRow
+	89,  // 94: cairn.node.WalkItem.manifest:type_name -> cairn.meta.v1.ManifestRow
+	85,  // 95: cairn.node.WalkItem.garbage:type_name -> cairn.meta.v1.GarbageRow
+	86,  // 96: cairn.node.WalkItem.doomed:type_name -> cairn.meta.v1.DoomedRow
+	78,  // 97: cairn.node.WalkItem.repair:type_name -> cairn.meta.v1.RepairRow
+	4,   // 98: cairn.node.SysQueryRequest.store:type_name -> cairn.node.InfoQuery
+	4,   // 99: cairn.node.SysQueryRequest.time:type_name -> cairn.node.InfoQuery
+	41,  // 100: cairn.node.SysQueryRequest.list_buckets:type_name -> cairn.node.SysListQuery
+	41,  // 101: cairn.node.SysQueryRequest.pending_buckets:type_name -> cairn.node.SysListQuery
+	4,   // 102: cairn.node.SysQueryRequest.count_buckets:type_name -> cairn.node.InfoQuery
+	41,  // 103: cairn.node.SysQueryRequest.targets:type_name -> cairn.node.SysListQuery
+	39,  // 104: cairn.node.SysQueryRequest.identities:type_name -> cairn.node.IdentityKeys
+	41,  // 105: cairn.node.SysQueryRequest.identity_page:type_name -> cairn.node.SysListQuery
+	90,  // 106: cairn.node.IdentityItem.row:type_name -> cairn.meta.v1.SysIdentity
+	91,  // 107: cairn.node.SysQueryAnswer.store:type_name -> cairn.meta.v1.SysStore
+	92,  // 108: cairn.node.SysQueryAnswer.buckets:type_name -> cairn.meta.v1.SysBucket
+	93,  // 109: cairn.node.SysQueryAnswer.targets:type_name -> cairn.meta.v1.SysTarget
+	40,  // 110: cairn.node.SysQueryAnswer.identities:type_name -> cairn.node.IdentityItem
+	0,   // 111: cairn.node.ChangeMemberRequest.change:type_name -> cairn.node.ChangeMemberRequest.Change
+	88,  // 112: cairn.node.ReplicaStatus.err:type_name -> cairn.node.Error
+	50,  // 113: cairn.node.ReplicaStatus.outlook:type_name -> cairn.node.RangeOutlook
+	72,  // 114: cairn.node.RangeOutlook.range:type_name -> cairn.meta.v1.RangeDescriptor
+	72,  // 115: cairn.node.RangeOutlook.frozen:type_name -> cairn.meta.v1.RangeDescriptor
+	94,  // 116: cairn.node.RangeOutlook.merge:type_name -> cairn.meta.v1.MergeOp
+	49,  // 117: cairn.node.ContentsAnswer.replicas:type_name -> cairn.node.ReplicaStatus
+	57,  // 118: cairn.node.GroupStatusAnswer.groups:type_name -> cairn.node.GroupState
+	49,  // 119: cairn.node.GroupState.replicas:type_name -> cairn.node.ReplicaStatus
+	1,   // 120: cairn.node.Meta.Propose:input_type -> cairn.node.ProposeRequest
+	3,   // 121: cairn.node.Meta.Query:input_type -> cairn.node.QueryRequest
+	3,   // 122: cairn.node.Meta.QueryAll:input_type -> cairn.node.QueryRequest
+	38,  // 123: cairn.node.Meta.SysQuery:input_type -> cairn.node.SysQueryRequest
+	43,  // 124: cairn.node.Meta.Leader:input_type -> cairn.node.LeaderRequest
+	47,  // 125: cairn.node.Meta.ChangeMember:input_type -> cairn.node.ChangeMemberRequest
+	45,  // 126: cairn.node.Meta.CreateReplica:input_type -> cairn.node.ReplicaRequest
+	51,  // 127: cairn.node.Meta.Contents:input_type -> cairn.node.ContentsRequest
+	53,  // 128: cairn.node.Meta.GroupStatus:input_type -> cairn.node.GroupStatusRequest
+	55,  // 129: cairn.node.Meta.Recover:input_type -> cairn.node.RecoverRequest
+	2,   // 130: cairn.node.Meta.Propose:output_type -> cairn.node.ProposeAnswer
+	32,  // 131: cairn.node.Meta.Query:output_type -> cairn.node.QueryAnswer
+	32,  // 132: cairn.node.Meta.QueryAll:output_type -> cairn.node.QueryAnswer
+	42,  // 133: cairn.node.Meta.SysQuery:output_type -> cairn.node.SysQueryAnswer
+	44,  // 134: cairn.node.Meta.Leader:output_type -> cairn.node.LeaderAnswer
+	48,  // 135: cairn.node.Meta.ChangeMember:output_type -> cairn.node.ChangeMemberAnswer
+	46,  // 136: cairn.node.Meta.CreateReplica:output_type -> cairn.node.ReplicaAnswer
+	52,  // 137: cairn.node.Meta.Contents:output_type -> cairn.node.ContentsAnswer
+	54,  // 138: cairn.node.Meta.GroupStatus:output_type -> cairn.node.GroupStatusAnswer
+	56,  // 139: cairn.node.Meta.Recover:output_type -> cairn.node.RecoverAnswer
+	130, // [130:140] is the sub-list for method output_type
+	120, // [120:130] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_meta_proto_init() }
@@ -5399,6 +5447,7 @@ func file_proto_nodepb_meta_proto_init() {
 		(*QueryRequest_Versions)(nil),
 		(*QueryRequest_Queues)(nil),
 		(*QueryRequest_Entries)(nil),
+		(*QueryRequest_History)(nil),
 		(*QueryRequest_Rows)(nil),
 	}
 	file_proto_nodepb_meta_proto_msgTypes[37].OneofWrappers = []any{

@@ -23,6 +23,270 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type TraceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceRequest) Reset() {
+	*x = TraceRequest{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceRequest) ProtoMessage() {}
+
+func (x *TraceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceRequest.ProtoReflect.Descriptor instead.
+func (*TraceRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *TraceRequest) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type TraceBatch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TraceBatch) Reset() {
+	*x = TraceBatch{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TraceBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TraceBatch) ProtoMessage() {}
+
+func (x *TraceBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TraceBatch.ProtoReflect.Descriptor instead.
+func (*TraceBatch) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TraceBatch) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type DiagnoseRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiagnoseRequest) Reset() {
+	*x = DiagnoseRequest{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiagnoseRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiagnoseRequest) ProtoMessage() {}
+
+func (x *DiagnoseRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiagnoseRequest.ProtoReflect.Descriptor instead.
+func (*DiagnoseRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DiagnoseRequest) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type DiagnoseResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiagnoseResponse) Reset() {
+	*x = DiagnoseResponse{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiagnoseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiagnoseResponse) ProtoMessage() {}
+
+func (x *DiagnoseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiagnoseResponse.ProtoReflect.Descriptor instead.
+func (*DiagnoseResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DiagnoseResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type ProbeLinkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Payload       []byte                 `protobuf:"bytes,1,opt,name=payload,proto3" json:"payload,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeLinkRequest) Reset() {
+	*x = ProbeLinkRequest{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeLinkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeLinkRequest) ProtoMessage() {}
+
+func (x *ProbeLinkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeLinkRequest.ProtoReflect.Descriptor instead.
+func (*ProbeLinkRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ProbeLinkRequest) GetPayload() []byte {
+	if x != nil {
+		return x.Payload
+	}
+	return nil
+}
+
+type ProbeLinkResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	UnixNanos     int64                  `protobuf:"varint,1,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeLinkResponse) Reset() {
+	*x = ProbeLinkResponse{}
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeLinkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeLinkResponse) ProtoMessage() {}
+
+func (x *ProbeLinkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeLinkResponse.ProtoReflect.Descriptor instead.
+func (*ProbeLinkResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ProbeLinkResponse) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
+}
+
 type ScrubMetadataRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -31,7 +295,7 @@ type ScrubMetadataRequest struct {
 
 func (x *ScrubMetadataRequest) Reset() {
 	*x = ScrubMetadataRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -43,7 +307,7 @@ func (x *ScrubMetadataRequest) String() string {
 func (*ScrubMetadataRequest) ProtoMessage() {}
 
 func (x *ScrubMetadataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[0]
+	mi := &file_proto_nodepb_status_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -56,7 +320,7 @@ func (x *ScrubMetadataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubMetadataRequest.ProtoReflect.Descriptor instead.
 func (*ScrubMetadataRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{0}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
 }
 
 type ScrubMetadataResponse struct {
@@ -68,7 +332,7 @@ type ScrubMetadataResponse struct {
 
 func (x *ScrubMetadataResponse) Reset() {
 	*x = ScrubMetadataResponse{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -80,7 +344,7 @@ func (x *ScrubMetadataResponse) String() string {
 func (*ScrubMetadataResponse) ProtoMessage() {}
 
 func (x *ScrubMetadataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[1]
+	mi := &file_proto_nodepb_status_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -93,7 +357,7 @@ func (x *ScrubMetadataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubMetadataResponse.ProtoReflect.Descriptor instead.
 func (*ScrubMetadataResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{1}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ScrubMetadataResponse) GetIntact() []string {
@@ -112,7 +376,7 @@ type FreeAsideRequest struct {
 
 func (x *FreeAsideRequest) Reset() {
 	*x = FreeAsideRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +388,7 @@ func (x *FreeAsideRequest) String() string {
 func (*FreeAsideRequest) ProtoMessage() {}
 
 func (x *FreeAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[2]
+	mi := &file_proto_nodepb_status_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +401,7 @@ func (x *FreeAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreeAsideRequest.ProtoReflect.Descriptor instead.
 func (*FreeAsideRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{2}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FreeAsideRequest) GetPath() string {
@@ -155,7 +419,7 @@ type FreeAsideResponse struct {
 
 func (x *FreeAsideResponse) Reset() {
 	*x = FreeAsideResponse{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	mi := &file_proto_nodepb_status_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -167,7 +431,7 @@ func (x *FreeAsideResponse) String() string {
 func (*FreeAsideResponse) ProtoMessage() {}
 
 func (x *FreeAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[3]
+	mi := &file_proto_nodepb_status_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -180,7 +444,7 @@ func (x *FreeAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreeAsideResponse.ProtoReflect.Descriptor instead.
 func (*FreeAsideResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{3}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{9}
 }
 
 type SetAsideRequest struct {
@@ -192,7 +456,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -204,7 +468,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[4]
+	mi := &file_proto_nodepb_status_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -217,7 +481,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetAsideRequest) GetReplica() string {
@@ -235,7 +499,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -247,7 +511,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[5]
+	mi := &file_proto_nodepb_status_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -260,7 +524,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{11}
 }
 
 type ScanRequest struct {
@@ -272,7 +536,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +548,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[6]
+	mi := &file_proto_nodepb_status_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +561,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ScanRequest) GetDrive() []byte {
@@ -316,7 +580,7 @@ type ScanPage struct {
 
 func (x *ScanPage) Reset() {
 	*x = ScanPage{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[7]
+	mi := &file_proto_nodepb_status_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +592,7 @@ func (x *ScanPage) String() string {
 func (*ScanPage) ProtoMessage() {}
 
 func (x *ScanPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[7]
+	mi := &file_proto_nodepb_status_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +605,7 @@ func (x *ScanPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanPage.ProtoReflect.Descriptor instead.
 func (*ScanPage) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ScanPage) GetFrames() []*ScanFrame {
@@ -363,7 +627,7 @@ type ScanFrame struct {
 
 func (x *ScanFrame) Reset() {
 	*x = ScanFrame{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[8]
+	mi := &file_proto_nodepb_status_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +639,7 @@ func (x *ScanFrame) String() string {
 func (*ScanFrame) ProtoMessage() {}
 
 func (x *ScanFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[8]
+	mi := &file_proto_nodepb_status_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +652,7 @@ func (x *ScanFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanFrame.ProtoReflect.Descriptor instead.
 func (*ScanFrame) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ScanFrame) GetHeader() *ShardHeader {
@@ -430,7 +694,7 @@ type LookRequest struct {
 
 func (x *LookRequest) Reset() {
 	*x = LookRequest{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[9]
+	mi := &file_proto_nodepb_status_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +706,7 @@ func (x *LookRequest) String() string {
 func (*LookRequest) ProtoMessage() {}
 
 func (x *LookRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[9]
+	mi := &file_proto_nodepb_status_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +719,7 @@ func (x *LookRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookRequest.ProtoReflect.Descriptor instead.
 func (*LookRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LookRequest) GetAudit() []byte {
@@ -482,7 +746,7 @@ type LookAnswer struct {
 
 func (x *LookAnswer) Reset() {
 	*x = LookAnswer{}
-	mi := &file_proto_nodepb_status_proto_msgTypes[10]
+	mi := &file_proto_nodepb_status_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -494,7 +758,7 @@ func (x *LookAnswer) String() string {
 func (*LookAnswer) ProtoMessage() {}
 
 func (x *LookAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_status_proto_msgTypes[10]
+	mi := &file_proto_nodepb_status_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -507,7 +771,7 @@ func (x *LookAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LookAnswer.ProtoReflect.Descriptor instead.
 func (*LookAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_status_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LookAnswer) GetJson() []byte {
@@ -529,7 +793,21 @@ var File_proto_nodepb_status_proto protoreflect.FileDescriptor
 const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\n" +
 	"\x19proto/nodepb/status.proto\x12\n" +
-	"cairn.node\x1a\x17proto/nodepb/node.proto\x1a\x18proto/nodepb/shard.proto\"\x16\n" +
+	"cairn.node\x1a\x17proto/nodepb/node.proto\x1a\x18proto/nodepb/shard.proto\"\"\n" +
+	"\fTraceRequest\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\" \n" +
+	"\n" +
+	"TraceBatch\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"%\n" +
+	"\x0fDiagnoseRequest\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"&\n" +
+	"\x10DiagnoseResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\",\n" +
+	"\x10ProbeLinkRequest\x12\x18\n" +
+	"\apayload\x18\x01 \x01(\fR\apayload\"2\n" +
+	"\x11ProbeLinkResponse\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\x01 \x01(\x03R\tunixNanos\"\x16\n" +
 	"\x14ScrubMetadataRequest\"/\n" +
 	"\x15ScrubMetadataResponse\x12\x16\n" +
 	"\x06intact\x18\x01 \x03(\tR\x06intact\"&\n" +
@@ -554,13 +832,16 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\n" +
 	"LookAnswer\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x15\n" +
-	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xe1\x02\n" +
+	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xaf\x04\n" +
 	"\x06Status\x127\n" +
 	"\x04Look\x12\x17.cairn.node.LookRequest\x1a\x16.cairn.node.LookAnswer\x127\n" +
 	"\x04Scan\x12\x17.cairn.node.ScanRequest\x1a\x14.cairn.node.ScanPage0\x01\x12H\n" +
 	"\tFreeAside\x12\x1c.cairn.node.FreeAsideRequest\x1a\x1d.cairn.node.FreeAsideResponse\x12T\n" +
 	"\rScrubMetadata\x12 .cairn.node.ScrubMetadataRequest\x1a!.cairn.node.ScrubMetadataResponse\x12E\n" +
-	"\bSetAside\x12\x1b.cairn.node.SetAsideRequest\x1a\x1c.cairn.node.SetAsideResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\bSetAside\x12\x1b.cairn.node.SetAsideRequest\x1a\x1c.cairn.node.SetAsideResponse\x12;\n" +
+	"\x05Trace\x12\x18.cairn.node.TraceRequest\x1a\x16.cairn.node.TraceBatch0\x01\x12E\n" +
+	"\bDiagnose\x12\x1b.cairn.node.DiagnoseRequest\x1a\x1c.cairn.node.DiagnoseResponse\x12H\n" +
+	"\tProbeLink\x12\x1c.cairn.node.ProbeLinkRequest\x1a\x1d.cairn.node.ProbeLinkResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_status_proto_rawDescOnce sync.Once
@@ -574,38 +855,50 @@ func file_proto_nodepb_status_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_status_proto_rawDescData
 }
 
-var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_proto_nodepb_status_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_proto_nodepb_status_proto_goTypes = []any{
-	(*ScrubMetadataRequest)(nil),  // 0: cairn.node.ScrubMetadataRequest
-	(*ScrubMetadataResponse)(nil), // 1: cairn.node.ScrubMetadataResponse
-	(*FreeAsideRequest)(nil),      // 2: cairn.node.FreeAsideRequest
-	(*FreeAsideResponse)(nil),     // 3: cairn.node.FreeAsideResponse
-	(*SetAsideRequest)(nil),       // 4: cairn.node.SetAsideRequest
-	(*SetAsideResponse)(nil),      // 5: cairn.node.SetAsideResponse
-	(*ScanRequest)(nil),           // 6: cairn.node.ScanRequest
-	(*ScanPage)(nil),              // 7: cairn.node.ScanPage
-	(*ScanFrame)(nil),             // 8: cairn.node.ScanFrame
-	(*LookRequest)(nil),           // 9: cairn.node.LookRequest
-	(*LookAnswer)(nil),            // 10: cairn.node.LookAnswer
-	(*ShardHeader)(nil),           // 11: cairn.node.ShardHeader
-	(*Error)(nil),                 // 12: cairn.node.Error
+	(*TraceRequest)(nil),          // 0: cairn.node.TraceRequest
+	(*TraceBatch)(nil),            // 1: cairn.node.TraceBatch
+	(*DiagnoseRequest)(nil),       // 2: cairn.node.DiagnoseRequest
+	(*DiagnoseResponse)(nil),      // 3: cairn.node.DiagnoseResponse
+	(*ProbeLinkRequest)(nil),      // 4: cairn.node.ProbeLinkRequest
+	(*ProbeLinkResponse)(nil),     // 5: cairn.node.ProbeLinkResponse
+	(*ScrubMetadataRequest)(nil),  // 6: cairn.node.ScrubMetadataRequest
+	(*ScrubMetadataResponse)(nil), // 7: cairn.node.ScrubMetadataResponse
+	(*FreeAsideRequest)(nil),      // 8: cairn.node.FreeAsideRequest
+	(*FreeAsideResponse)(nil),     // 9: cairn.node.FreeAsideResponse
+	(*SetAsideRequest)(nil),       // 10: cairn.node.SetAsideRequest
+	(*SetAsideResponse)(nil),      // 11: cairn.node.SetAsideResponse
+	(*ScanRequest)(nil),           // 12: cairn.node.ScanRequest
+	(*ScanPage)(nil),              // 13: cairn.node.ScanPage
+	(*ScanFrame)(nil),             // 14: cairn.node.ScanFrame
+	(*LookRequest)(nil),           // 15: cairn.node.LookRequest
+	(*LookAnswer)(nil),            // 16: cairn.node.LookAnswer
+	(*ShardHeader)(nil),           // 17: cairn.node.ShardHeader
+	(*Error)(nil),                 // 18: cairn.node.Error
 }
 var file_proto_nodepb_status_proto_depIdxs = []int32{
-	8,  // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
-	11, // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
-	12, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
-	9,  // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
-	6,  // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
-	2,  // 5: cairn.node.Status.FreeAside:input_type -> cairn.node.FreeAsideRequest
-	0,  // 6: cairn.node.Status.ScrubMetadata:input_type -> cairn.node.ScrubMetadataRequest
-	4,  // 7: cairn.node.Status.SetAside:input_type -> cairn.node.SetAsideRequest
-	10, // 8: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
-	7,  // 9: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
-	3,  // 10: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
-	1,  // 11: cairn.node.Status.ScrubMetadata:output_type -> cairn.node.ScrubMetadataResponse
-	5,  // 12: cairn.node.Status.SetAside:output_type -> cairn.node.SetAsideResponse
-	8,  // [8:13] is the sub-list for method output_type
-	3,  // [3:8] is the sub-list for method input_type
+	14, // 0: cairn.node.ScanPage.frames:type_name -> cairn.node.ScanFrame
+	17, // 1: cairn.node.ScanFrame.header:type_name -> cairn.node.ShardHeader
+	18, // 2: cairn.node.ScanFrame.error:type_name -> cairn.node.Error
+	15, // 3: cairn.node.Status.Look:input_type -> cairn.node.LookRequest
+	12, // 4: cairn.node.Status.Scan:input_type -> cairn.node.ScanRequest
+	8,  // 5: cairn.node.Status.FreeAside:input_type -> cairn.node.FreeAsideRequest
+	6,  // 6: cairn.node.Status.ScrubMetadata:input_type -> cairn.node.ScrubMetadataRequest
+	10, // 7: cairn.node.Status.SetAside:input_type -> cairn.node.SetAsideRequest
+	0,  // 8: cairn.node.Status.Trace:input_type -> cairn.node.TraceRequest
+	2,  // 9: cairn.node.Status.Diagnose:input_type -> cairn.node.DiagnoseRequest
+	4,  // 10: cairn.node.Status.ProbeLink:input_type -> cairn.node.ProbeLinkRequest
+	16, // 11: cairn.node.Status.Look:output_type -> cairn.node.LookAnswer
+	13, // 12: cairn.node.Status.Scan:output_type -> cairn.node.ScanPage
+	9,  // 13: cairn.node.Status.FreeAside:output_type -> cairn.node.FreeAsideResponse
+	7,  // 14: cairn.node.Status.ScrubMetadata:output_type -> cairn.node.ScrubMetadataResponse
+	11, // 15: cairn.node.Status.SetAside:output_type -> cairn.node.SetAsideResponse
+	1,  // 16: cairn.node.Status.Trace:output_type -> cairn.node.TraceBatch
+	3,  // 17: cairn.node.Status.Diagnose:output_type -> cairn.node.DiagnoseResponse
+	5,  // 18: cairn.node.Status.ProbeLink:output_type -> cairn.node.ProbeLinkResponse
+	11, // [11:19] is the sub-list for method output_type
+	3,  // [3:11] is the sub-list for method input_type
 	3,  // [3:3] is the sub-list for extension type_name
 	3,  // [3:3] is the sub-list for extension extendee
 	0,  // [0:3] is the sub-list for field type_name
@@ -624,7 +917,7 @@ func file_proto_nodepb_status_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_status_proto_rawDesc), len(file_proto_nodepb_status_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,9 @@ const (
 	Status_FreeAside_FullMethodName     = "/cairn.node.Status/FreeAside"
 	Status_ScrubMetadata_FullMethodName = "/cairn.node.Status/ScrubMetadata"
 	Status_SetAside_FullMethodName      = "/cairn.node.Status/SetAside"
+	Status_Trace_FullMethodName         = "/cairn.node.Status/Trace"
+	Status_Diagnose_FullMethodName      = "/cairn.node.Status/Diagnose"
+	Status_ProbeLink_FullMethodName     = "/cairn.node.Status/ProbeLink"
 )
 
 // StatusClient is the client API for Status service.
@@ -42,6 +45,12 @@ type StatusClient interface {
 	ScrubMetadata(ctx context.Context, in *ScrubMetadataRequest, opts ...grpc.CallOption) (*ScrubMetadataResponse, error)
 	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.
 	SetAside(ctx context.Context, in *SetAsideRequest, opts ...grpc.CallOption) (*SetAsideResponse, error)
+	// Trace sends the requests that the node finishes, until the caller cancels it.
+	Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceBatch], error)
+	// Diagnose checks the node's machine, and measures its drives or its connections to other nodes.
+	Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error)
+	// ProbeLink discards its payload and returns the node's clock.
+	ProbeLink(ctx context.Context, in *ProbeLinkRequest, opts ...grpc.CallOption) (*ProbeLinkResponse, error)
 }
 
 type statusClient struct {
@@ -111,6 +120,45 @@ func (c *statusClient) SetAside(ctx context.Context, in *SetAsideRequest, opts .
 	return out, nil
 }
 
+func (c *statusClient) Trace(ctx context.Context, in *TraceRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TraceBatch], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Status_ServiceDesc.Streams[1], Status_Trace_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TraceRequest, TraceBatch]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Status_TraceClient = grpc.ServerStreamingClient[TraceBatch]
+
+func (c *statusClient) Diagnose(ctx context.Context, in *DiagnoseRequest, opts ...grpc.CallOption) (*DiagnoseResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DiagnoseResponse)
+	err := c.cc.Invoke(ctx, Status_Diagnose_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *statusClient) ProbeLink(ctx context.Context, in *ProbeLinkRequest, opts ...grpc.CallOption) (*ProbeLinkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProbeLinkResponse)
+	err := c.cc.Invoke(ctx, Status_ProbeLink_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StatusServer is the server API for Status service.
 // All implementations must embed UnimplementedStatusServer
 // for forward compatibility.
@@ -125,6 +173,12 @@ type StatusServer interface {
 	ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error)
 	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.
 	SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error)
+	// Trace sends the requests that the node finishes, until the caller cancels it.
+	Trace(*TraceRequest, grpc.ServerStreamingServer[TraceBatch]) error
+	// Diagnose checks the node's machine, and measures its drives or its connections to other nodes.
+	Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error)
+	// ProbeLink discards its payload and returns the node's clock.
+	ProbeLink(context.Context, *ProbeLinkRequest) (*ProbeLinkResponse, error)
 	mustEmbedUnimplementedStatusServer()
 }
 
@@ -149,6 +203,15 @@ func (UnimplementedStatusServer) ScrubMetadata(context.Context, *ScrubMetadataRe
 }
 func (UnimplementedStatusServer) SetAside(context.Context, *SetAsideRequest) (*SetAsideResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetAside not implemented")
+}
+func (UnimplementedStatusServer) Trace(*TraceRequest, grpc.ServerStreamingServer[TraceBatch]) error {
+	return status.Error(codes.Unimplemented, "method Trace not implemented")
+}
+func (UnimplementedStatusServer) Diagnose(context.Context, *DiagnoseRequest) (*DiagnoseResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Diagnose not implemented")
+}
+func (UnimplementedStatusServer) ProbeLink(context.Context, *ProbeLinkRequest) (*ProbeLinkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProbeLink not implemented")
 }
 func (UnimplementedStatusServer) mustEmbedUnimplementedStatusServer() {}
 func (UnimplementedStatusServer) testEmbeddedByValue()                {}
@@ -254,6 +317,53 @@ func _Status_SetAside_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Status_Trace_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TraceRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(StatusServer).Trace(m, &grpc.GenericServerStream[TraceRequest, TraceBatch]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Status_TraceServer = grpc.ServerStreamingServer[TraceBatch]
+
+func _Status_Diagnose_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DiagnoseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StatusServer).Diagnose(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Status_Diagnose_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StatusServer).Diagnose(ctx, req.(*DiagnoseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Status_ProbeLink_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProbeLinkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StatusServer).ProbeLink(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Status_ProbeLink_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StatusServer).ProbeLink(ctx, req.(*ProbeLinkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Status_ServiceDesc is the grpc.ServiceDesc for Status service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -277,11 +387,24 @@ var Status_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "SetAside",
 			Handler:    _Status_SetAside_Handler,
 		},
+		{
+			MethodName: "Diagnose",
+			Handler:    _Status_Diagnose_Handler,
+		},
+		{
+			MethodName: "ProbeLink",
+			Handler:    _Status_ProbeLink_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
 			StreamName:    "Scan",
 			Handler:       _Status_Scan_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Trace",
+			Handler:       _Status_Trace_Handler,
 			ServerStreams: true,
 		},
 	},
