@@ -3,6 +3,7 @@ package crypt
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"log/slog"
@@ -347,9 +348,14 @@ func TestSeal(t *testing.T) {
 
 // FuzzOpen checks that any row contains either a valid encrypted key or causes an error.
 func FuzzOpen(f *testing.F) {
-	by, key := &[32]byte{1}, NewKey()
+	by := &[32]byte{1}
 	at := KeyBinding{Owner: storage.Owner{Bucket: 1, Key: "key"}, Size: 6}
-	sealed := key.Seal(by, at)
+	// A constant, because each fuzzing process would seal a different key, and take the others for forgeries.
+	sealed, _ := hex.DecodeString("0183a8f53dca1596a32cffe38307c77737f1cf00bf675af972c30f89152e24eaa9" +
+		"7faac51984f7874faddfb7c1d028437a153bba4f7acec1bb0c4a98d4d0ee98a0")
+	if _, err := Open(by, sealed, at); err != nil {
+		f.Fatalf("want the unchanged key to open, got %v", err)
+	}
 	f.Add(sealed)
 	f.Add(sealed[:20])
 	f.Add([]byte{})

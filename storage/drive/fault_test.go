@@ -598,7 +598,7 @@ func TestKilledThenPowerCut(t *testing.T) {
 		name    string
 		killed  int // number of the sync before which the process is killed: that of the append or that of the removal
 		rebuilt bool
-	}{{"append", 0, false}, {"append, index built anew", 0, true}, {"removal, index built anew", 1, true}} {
+	}{{"append", 0, false}, {"append, index rebuilt", 0, true}, {"removal, index rebuilt", 1, true}} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMem(t)
 			cfg := small(m)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -30,7 +29,7 @@ const (
 type prober struct {
 	used atomic.Int64 // number of calls at the last call of Used
 
-	mu   sync.Mutex // held during a probe; callers never wait for it
+	busy atomic.Bool // a probe or Measure is using the following fields
 	file vfsx.File
 	pgs  storage.PGID // upper limit for the random choice of a placement group
 }
@@ -48,10 +47,10 @@ func (d *Drive) AppendedBytes() int64 { return d.counters.appendBytes.Load() }
 // large is true, it reads and writes LargeProbe bytes. read is 0 if there is nothing to read. An error does not mean
 // that the drive has failed: regular reads and writes will detect that.
 func (d *Drive) Probe(_ context.Context, large bool) (read, write time.Duration, err error) {
-	if !d.probes.mu.TryLock() {
+	if !d.probes.busy.CompareAndSwap(false, true) {
 		return 0, 0, errs.New(errs.Busy, "drive.probe", d.dir, "there is a probe under way")
 	}
-	defer d.probes.mu.Unlock()
+	defer d.probes.busy.Store(false)
 	if err := d.enter(); err != nil {
 		return 0, 0, err
 	}
