@@ -56,6 +56,7 @@ type Backend interface {
 	CreateBucket(ctx context.Context, acct objects.Account, name string, opt objects.BucketOptions) error
 	HeadBucket(ctx context.Context, acct objects.Account, name string) (objects.Bucket, error)
 	DeleteBucket(ctx context.Context, acct objects.Account, name string) error
+	KeepsHistory(ctx context.Context, acct objects.Account, name string) (bool, error)
 	// HasForeignIDs reports whether a bucket may have versions with IDs of another store. It needs no permission.
 	HasForeignIDs(ctx context.Context, name string) bool
 	ListBuckets(ctx context.Context, acct objects.Account, prefix, after string, max int) (buckets []objects.Bucket, truncated bool, err error)
@@ -217,6 +218,8 @@ type Config struct {
 	RemoteSites RemoteSites
 	// MinIO enables the mode for programs that were written for MinIO; nil: cairn follows AWS.
 	MinIO *MinIO
+	// ConsoleHint returns a sentence about the web console, for a browser that opens S3 at host; nil: it gets none.
+	ConsoleHint func(host string) string
 	// RateLimiter enforces the rate limits of users, buckets and accounts; nil: they are ignored.
 	RateLimiter RateLimiter
 
@@ -224,6 +227,8 @@ type Config struct {
 	Refusals *Refusals
 	// Audit is notified of every request; nil: there is no audit.
 	Audit Audit
+	// Tracer shows requests to operators; may be nil.
+	Tracer Tracer
 
 	RequestsMax int           // requests that the store works on at the same time; beyond that: 503 SlowDown. Eight times as many may wait for their clients; default 1024
 	XMLBytesMax int64         // bytes of XML bodies and forms that all requests hold at the same time, and again of XML responses; default 64 MiB

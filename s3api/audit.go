@@ -89,7 +89,7 @@ type Call struct {
 
 	Owner, Logging             string // of the bucket: its owner's canonical ID, and the destination of its access logs; "": none, or unknown
 	SourceOwner, SourceLogging string // of a copy's source
-	// Source of a copy; set only if its bucket has access logs.
+	// Source of a copy.
 	SourceBucket, SourceKey, SourceVersion string
 }
 
@@ -201,7 +201,7 @@ func (q *request) call() *Call {
 		Status: q.status, BytesIn: q.bytesIn, BytesOut: q.bytesOut, ObjectSize: -1, Keys: t.keys,
 		Owner: t.seen.Owner, Logging: t.seen.Logging, SourceOwner: t.source.Owner, SourceLogging: t.source.Logging,
 	}
-	if t.source.Logging != "" {
+	if c.CopySource != "" {
 		if s, err := parseCopySource(c.CopySource); err == nil {
 			c.SourceBucket, c.SourceKey, c.SourceVersion = s.bucket, string(s.key), s.version
 		}
@@ -349,7 +349,7 @@ func (q *request) auditRefusal(code string, why error) {
 
 // auditDeletion records the result for one of several keys.
 func (q *request) auditDeletion(key, version string, res *objects.DeleteResult, err error) {
-	if !q.isAudited() {
+	if !q.isAudited() && !q.isTraced() {
 		return
 	}
 	d := KeyResult{Key: key, VersionID: version}
@@ -365,7 +365,7 @@ func (q *request) auditDeletion(key, version string, res *objects.DeleteResult, 
 // auditReplica records the result for a version from another site, unless that site has to send it again. A version
 // that was already here is recorded too, because the request that stored it may have ended without a record.
 func (q *request) auditReplica(v *sitepb.Version, res *sitepb.Result, err error) {
-	if outcome := res.GetOutcome(); !q.isAudited() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
+	if outcome := res.GetOutcome(); !q.isAudited() && !q.isTraced() || outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA || outcome == metapb.ReplicaOutcome_REPLICA_AHEAD {
 		return
 	}
 	key, row := v.GetKey(), v.GetRow()

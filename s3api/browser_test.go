@@ -7,7 +7,7 @@ import (
 )
 
 func TestBrowserGetsHintOfConsole(t *testing.T) {
-	h := newHarness(t)
+	h := newHarness(t, func(c *Config) { c.ConsoleHint = func(string) string { return "Open the web console." } })
 	for accept, want := range map[string]bool{"text/html,*/*": true, "*/*": false} {
 		req, err := http.NewRequest(http.MethodGet, h.srv.URL+"/", nil)
 		if err != nil {

@@ -165,6 +165,8 @@ func (f *fake) told(name, setting string) ([]byte, error) {
 	return b.Settings[setting], f.err
 }
 
+func (*fake) KeepsHistory(context.Context, objects.Account, string) (bool, error) { return false, nil }
+
 func (f *fake) DeleteBucket(_ context.Context, acct objects.Account, name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

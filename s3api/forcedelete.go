@@ -78,6 +78,15 @@ func (q *request) purge(prefix string, exact bool) error {
 	if b.Lock.Enabled {
 		return s3err.New(s3err.InvalidRequest, "x-minio-force-delete is not allowed in a bucket with object lock. Delete the versions that are not locked one by one.")
 	}
+	if prefix == "" {
+		keeps, err := q.h.backend.KeepsHistory(q.r.Context(), lister, q.bucket)
+		if err != nil {
+			return err
+		}
+		if keeps { // the bucket would be emptied, and still could not be deleted
+			return s3err.New(s3err.InvalidRequest, "x-minio-force-delete cannot delete a bucket that keeps history. Delete its objects, and wait until their period has ended.")
+		}
+	}
 	versioned := b.Versioning != metapb.Versioning_VERSIONING_NEVER
 	if versioned {
 		lister.Request.Action = "s3:ListBucketVersions"

@@ -30,6 +30,8 @@ func (q *request) serveJSON() (*response, error) {
 	}
 	if q.auditInfo.moment != 0 {
 		q.auditAction(call.Action(), paramsOfJSON(sent))
+	} else if q.isTraced() {
+		q.auditAction(call.Action(), nil)
 	}
 	if call.AccessKey, call.Who, err = q.authenticateService(call.Service(), sent, ""); err != nil {
 		return nil, err

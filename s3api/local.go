@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"net/url"
+	"slices"
 
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
@@ -83,4 +84,29 @@ func (dryRunBackend) PutBucketACL(context.Context, objects.Account, string, *obj
 
 func (dryRunBackend) PutBucketSetting(context.Context, objects.Account, string, string, []byte) error {
 	return nil
+}
+
+func (dryRunBackend) DeleteBucketSetting(context.Context, objects.Account, string, string) error {
+	return nil
+}
+
+func (dryRunBackend) PutBucketTiering(context.Context, objects.Account, string, *metapb.TieringConfig) error {
+	return nil
+}
+
+func (dryRunBackend) LogTarget(context.Context, objects.Bucket, string) error { return nil }
+
+// ValidateReplication checks a replication configuration, which a Local without a backend cannot, against the names of
+// the registered sites. present is the bucket's configuration, or nil. It returns the rules to store.
+func ValidateReplication(doc []byte, present *metapb.ReplicationConfig, sites []string) (*metapb.ReplicationConfig, error) {
+	cfg, err := replicationConfig(doc)
+	if err != nil {
+		return nil, err
+	}
+	for _, rule := range cfg.Rules {
+		if rule.Site != "" && !slices.Contains(sites, rule.Site) {
+			return nil, badRule("The site '%s' is not registered: see 'cairn site add --help'.", rule.Site)
+		}
+	}
+	return cfg, completeRules(cfg, present, sites)
 }

@@ -257,7 +257,7 @@ func TestMinIOPathsNameTheirReplacement(t *testing.T) {
 	h, plain := newHarness(t, asMinIO("*")), newHarness(t)
 	for _, h := range []*harness{h, plain} {
 		for path, want := range map[string]string{
-			"admin/v3/heal/user": "cairn verify", "admin/v3/site-replication/add": "cairn replication mirror", "admin/v3/import-iam": "cairn import", "admin/v3/add-user": "cairn user add",
+			"admin/v3/heal/user": "cairn verify", "admin/v3/site-replication/add": "cairn replication mirror", "admin/v3/import-iam": "cairn import", "admin/v3/add-user": "cairn user create",
 			"kms/v1/key/status": "cairn keys", "admin/v3/new": "cairn help",
 		} {
 			if a := h.want(h.inRegion("", "PUT", "/minio/"+path, ""), 501, "NotImplemented"); !strings.Contains(a.element("Message"), want) {

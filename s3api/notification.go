@@ -106,7 +106,7 @@ func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.Not
 	var unsupported *notification.Unsupported
 	switch {
 	case errors.As(err, &invalid) && invalid.Name == "Event" && strings.HasPrefix(invalid.Value, "s3:ObjectAccessed:"): // among mc's default events
-		return nil, badValue(invalid.Name, invalid.Value, "Events for reads (s3:ObjectAccessed) exist only at MinIO: with mc, use --event put,delete. 'cairn audit on' records reads.")
+		return nil, badValue(invalid.Name, invalid.Value, "Events for reads (s3:ObjectAccessed) exist only at MinIO: with mc, use --event put,delete. 'cairn audit start' records reads.")
 	case errors.As(err, &invalid):
 		return nil, explained(badValue(invalid.Name, invalid.Value, invalid.Message), invalid.Detail)
 	case errors.As(err, &unsupported):

@@ -63,6 +63,9 @@ func (q *request) finish() {
 	if h.cfg.Audit != nil {
 		q.auditFinish()
 	}
+	if q.isTraced() {
+		q.traceFinish()
+	}
 	q.end()
 	h.requests.Put(q)
 }
@@ -93,8 +96,8 @@ func (q *request) serve() (*response, error) {
 		if err := q.authenticate(); err != nil {
 			return nil, err
 		}
-		if q.acct.ID == "" && q.openedInBrowser() {
-			return nil, s3err.New(s3err.AccessDenied, "Access Denied. This address is for S3 clients. The web console has its own address, with port 9003 by default.")
+		if q.acct.ID == "" && q.openedInBrowser() && q.h.cfg.ConsoleHint != nil {
+			return nil, s3err.New(s3err.AccessDenied, "Access Denied. This address is for S3 clients. "+q.h.cfg.ConsoleHint(q.r.Host))
 		}
 		if q.acct.ID == "" && (parseErr != nil || q.op.handle == nil || q.bucket == "" || q.op.name == "CreateBucket") {
 			return nil, s3err.New(s3err.AccessDenied, "") // no policy could allow it, and strangers are not told what there is

@@ -35,6 +35,8 @@ func (q *request) serveQuery() (*response, error) {
 	}
 	if q.auditInfo.moment != 0 {
 		q.auditAction(call.Action(), paramsOf(call.Form))
+	} else if q.isTraced() {
+		q.auditAction(call.Action(), nil)
 	}
 	token := call.Form.Get("X-Amz-Security-Token")
 	if call.AccessKey, call.Who, err = q.authenticateService(call.Service(), form, token); err != nil {

@@ -321,6 +321,7 @@ func TestKeysAreOpaque(t *testing.T) {
 func FuzzKeys(f *testing.F) {
 	f.Add("/bucket//a%2f%zz+?versionId=x&acl=", "h.local:80")
 	f.Add("/", "[::1]")
+	f.Add("", "\xff\xff\xff\xff\xff.local")
 	hh, err := New(Config{Accounts: testAccounts, Domains: []string{"local"}}, newFake())
 	if err != nil {
 		f.Fatal(err)
@@ -331,8 +332,9 @@ func FuzzKeys(f *testing.F) {
 		q := &request{}
 		q.begin(hh.(*handler), nil, r)
 		err := q.parse()
-		if len(q.key)+len(q.bucket) > len(target)+len(host)+1 {
-			t.Fatal("grew")
+		// Lower case can take more bytes, though not for the ASCII hosts that net/http admits.
+		if len(q.key)+len(q.bucket) > len(target)+len(strings.ToLower(host))+1 {
+			t.Fatalf("got the bucket %q and the key %q, want no more than the request contains", q.bucket, q.key)
 		}
 		if err == nil && q.op == nil {
 			t.Fatal("no operation")

@@ -1,6 +1,10 @@
 package s3api
 
-import "net/http"
+import (
+	"net/http"
+
+	"cairn/s3api/s3err"
+)
 
 // Usage counts requests for the owners of buckets: *usage.Service. in and out are as in Metrics.
 type Usage interface {
@@ -12,6 +16,9 @@ type Usage interface {
 func (q *request) countUsage() {
 	seen := &q.auditInfo.seen
 	if seen.AllowedBucket == "" || q.status == 0 || q.status == http.StatusForbidden || q.status >= http.StatusInternalServerError {
+		return
+	}
+	if e := q.auditInfo.refused; e != nil && e.Code == s3err.XMinioAdminBucketQuotaExceeded { // QuotaExceeded, but with 400
 		return
 	}
 	if q.op.name != opReplicate && !q.isSubrequest {

@@ -433,7 +433,7 @@ func (l *lab) accountItself() {
 	l.policy("")
 }
 
-// oneBucket: ListBuckets shows users created with 'cairn user add' only their bucket, and the console knows their
+// oneBucket: ListBuckets shows users created with 'cairn user create' only their bucket, and the console knows their
 // prefix.
 func (l *lab) oneBucket() {
 	for _, u := range []admin.UserSpec{{Name: "viewer", Bucket: "team"}, {Name: "part", Bucket: "team", Prefix: "pub/"}} {

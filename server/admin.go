@@ -13,6 +13,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/keys"
 	"cairn/server/lifecycle/reports"
+	"cairn/server/monitoring/livetrace"
 	"cairn/server/replication"
 	"cairn/server/status"
 )
@@ -24,8 +25,8 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
 		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports), s.ldapHandlers(),
-		groupMappings{s: s}.handlers(),
-		s.userHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
+		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
+		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
 }
 
 func (s *Server) monitoringHandlers() []admin.Handler {
@@ -37,6 +38,13 @@ func (s *Server) monitoringHandlers() []admin.Handler {
 		admin.ListWorkers.Handle(func(ctx context.Context, _ admin.None) ([]status.Worker, error) {
 			return s.core.Workers(ctx), nil
 		}),
+		admin.Trace.Handle(func(ctx context.Context, filter status.TraceFilter, send func(status.TraceEvent) error) error {
+			if err := livetrace.CheckAction(filter.Action, Routes()); err != nil {
+				return err
+			}
+			return s.core.Trace(ctx, filter, send)
+		}),
+		admin.Diagnose.Handle(s.core.Diagnose),
 		admin.GetAlarms.Handle(admin.NoRequest(s.alarms.Alarms)),
 		admin.ConfigureAlarms.Handle(s.configureAlarms),
 		admin.AcknowledgeAlarm.Handle(func(ctx context.Context, id string) error {
@@ -123,6 +131,20 @@ func (s *Server) recoveryHandlers() []admin.Handler {
 		admin.FreeAside.Handle(func(ctx context.Context, in admin.AsideRequest) error {
 			return s.core.Aside.FreeDir(ctx, cluster.NodeID(in.Node), in.Path)
 		}),
+	}
+}
+
+func (s *Server) restoreHandlers() []admin.Handler {
+	restores := s.core.Restores
+	return []admin.Handler{
+		admin.GetChanges.Handle(restores.Changes),
+		admin.ListPast.Handle(restores.List),
+		admin.PlanRestore.Handle(restores.Plan),
+		admin.StartRestore.Handle(func(ctx context.Context, q status.RestoreRequest) (*status.RestoreJob, error) {
+			return restores.Start(ctx, adminCaller(ctx), q)
+		}),
+		admin.GetRestore.Handle(restores.Job),
+		admin.CancelRestore.Handle(restores.Cancel),
 	}
 }
 

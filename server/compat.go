@@ -2,7 +2,6 @@ package server
 
 import (
 	"net"
-	"net/url"
 
 	"cairn/s3api"
 	"cairn/s3api/minioapi"
@@ -28,14 +27,7 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	case s.cfg.CompatConsoleURL != "":
 		m.Console = func(string) string { return s.cfg.CompatConsoleURL }
 	case console != nil:
-		_, port, _ := net.SplitHostPort(console.Addr().String())
-		m.Console = func(host string) string {
-			u := url.URL{Scheme: "http", Host: net.JoinHostPort((&url.URL{Host: host}).Hostname(), port), Path: "/"}
-			if s.tls != nil {
-				u.Scheme = "https"
-			}
-			return u.String()
-		}
+		m.Console = func(host string) string { return s.consoleURL(console, host) }
 	}
 	return m
 }

@@ -41,6 +41,8 @@ func TestCredentialRoutes(t *testing.T) {
 	credentials := []struct{ route, path, body string }{
 		{"POST /v1/users", "/v1/users", `{"name":"new","bucket":"photos"}`},
 		{"POST /v1/users/{name}/keys", "/v1/users/boss/keys", ""},
+		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret"}`},
+		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret","plan":true}`},
 		{"POST /v1/users/{name}/password", "/v1/users/boss/password", ""},
 		{"POST /v1/users/{name}/enable", "/v1/users/boss/enable", ""},
 		{"POST /v1/users/{name}/disable", "/v1/users/boss/disable?key=KEY", ""},
@@ -64,12 +66,13 @@ func TestCredentialRoutes(t *testing.T) {
 	others := strings.Fields(`GET/v1/status POST/v1/verify POST/v1/cluster/leave POST/v1/recover POST/v1/cluster/finalize POST/v1/cluster/rotate-ca POST/v1/cluster/moves
 		POST/v1/drives/replace POST/v1/drives/retire POST/v1/ranges/split GET/v1/lifecycle POST/v1/lifecycle/simulate GET/v1/usage GET/v1/inventory GET/v1/auth/explain GET/v1/encrypt POST/v1/encrypt
 		GET/v1/cluster/zone POST/v1/cluster/zone GET/v1/drives/zone POST/v1/drives/zone POST/v1/aside/free GET/v1/workers
-		GET/v1/limits POST/v1/limits
-		GET/v1/usage/report GET/v1/usage/csv
+		GET/v1/limits POST/v1/limits GET/v1/bucket/history POST/v1/bucket/history GET/v1/bucket/purge POST/v1/bucket/purge
+		GET/v1/usage/report GET/v1/usage/csv GET/v1/trace POST/v1/doctor
 		GET/v1/alarms PUT/v1/alarms POST/v1/alarms/acknowledge POST/v1/alarms/silence GET/v1/traffic GET/v1/users GET/v1/users/{name} GET/v1/audit PUT/v1/audit DELETE/v1/audit POST/v1/audit/records
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
-		GET/v1/mappings DELETE/v1/mappings
+		GET/v1/bucket/changes GET/v1/bucket/past GET/v1/bucket/restore/plan GET/v1/bucket/restore POST/v1/bucket/restore POST/v1/bucket/restore/cancel
+		GET/v1/mappings DELETE/v1/mappings GET/v1/caller POST/v1/events/compare POST/v1/replication/check
 		GET/v1/ldap POST/v1/ldap/test POST/v1/ldap/sync
 		GET/v1/homes GET/v1/failover POST/v1/failover GET/v1/import GET/v1/import/report POST/v1/import/switched POST/v1/import/compare POST/v1/import/finish POST/v1/import/cancel
 		GET/v1/media POST/v1/media GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)

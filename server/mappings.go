@@ -81,5 +81,5 @@ func groupAuthorizer(ctx context.Context, action string) func(groupARN string) e
 
 func describeMapping(account string, m iam.NamedMapping) admin.GroupMapping {
 	return admin.GroupMapping{ID: m.ID, Account: account, Provider: m.Source, External: m.External, ExternalName: m.ExternalName,
-		Group: m.Group, Role: m.Role, Created: m.Created}
+		Missing: m.Missing, Group: m.Group, Role: m.Role, Created: m.Created}
 }

@@ -45,7 +45,7 @@ func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t
 		who, err = p.finder.SignIn(ctx, in.Name, in.Secret, remote)
 		by = credentials.ByKey(in.Name, in.Secret)
 	}
-	if !onlyKey && noKey != nil && p.isDirectoryName(ctx, in.Name) {
+	if !onlyKey && errs.Is(noKey, errs.NotFound) && p.isDirectoryName(ctx, in.Name) {
 		who, err = p.directory.SignIn(ctx, strings.TrimPrefix(in.Name, "ldap:"), in.Secret, remote)
 		by = credentials.ByDirectory
 	} else if !onlyKey && (noKey != nil || errs.Is(err, errs.AccessDenied)) {
@@ -68,10 +68,13 @@ func (p people) SignIn(ctx context.Context, remote string, in console.SignIn) (t
 	return console.Ticket{AccessKey: keys.AccessKey, Token: keys.Token, Until: until.Unix()}, err
 }
 
-// isDirectoryName reports whether the directory verifies a sign-in. It never gets the passwords of local users, who can
+// isDirectoryName reports whether the directory verifies a sign-in. It never gets the secrets of local users, who can
 // also sign in while it is down. A directory user with the same name types ldap:NAME.
 func (p people) isDirectoryName(ctx context.Context, name string) bool {
 	if _, err := p.identities.LDAP(ctx); err != nil || strings.Contains(name, "/") {
+		return false
+	}
+	if exists, err := p.identities.HasKey(ctx, name); err != nil || exists {
 		return false
 	}
 	root, err := p.identities.In(config.AccountID(config.RootName))

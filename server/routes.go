@@ -23,7 +23,7 @@ import (
 func Routes() []routing.Route {
 	queryAPI, jsonAPI := services(&core.Core{}, nil, false, nil)
 	return slices.Concat(s3api.Routes(), queryAPI.Routes(), jsonAPI.Routes(), minioapi.New(minioapi.Config{}).Routes(),
-		admin.Routes(AdminOperations()), console.Routes())
+		admin.Routes(AdminOperations()), admin.IdentityRoutes(), console.Routes())
 }
 
 // services returns the handlers of AWS's other services at the S3 address.

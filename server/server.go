@@ -127,16 +127,25 @@ func (s *Server) Run(ctx context.Context) (err error) {
 	// The admin API responds from the start, because opening the store may take minutes.
 	adminConns := conns.Limit(adminListener, s.files.Admin, "admin", s.env.Logger)
 	startup := &admin.StartupHandler{}
+	identity := admin.Identity{Directory: directoryID(s.cfg.DataDir)}
 	s.env.Waiting = startup.SetWaitReason
-	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(startup)), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
+	if len(s.cfg.Peers) > 0 {
+		s.env.FindCluster = func(ctx context.Context) (string, bool, error) { return s.findCluster(ctx, startup) }
+	}
+	adminServer := &http.Server{Handler: forwarded.Handler(s.cfg.ProxyNetworks(), routing.Deadlines(identity.Handler(startup))), MaxHeaderBytes: headerBytesMax, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, ConnState: watch(adminConns),
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
 	go func() { failed <- adminServer.Serve(adminConns) }()
-	if s.core, err = core.Open(ctx, s.cfg, s.env); err != nil {
+	if s.core, err = core.Open(ctx, s.cfg, s.env); errors.Is(err, stoppedWaiting{}) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	s.root = s.core.Root()
+	if s.env.SaveAddresses {
+		s.saveAddresses(identity.Directory, s3Listener.Addr(), adminListener.Addr())
+	}
 	defer func() { err = errors.Join(err, s.core.Close()) }()
 	defer adminServer.Close() // before the store is closed
 	return s.serve(ctx, listeners{s3Listener, websites, consoles}, adminListener.Addr(), startup, failed)
@@ -161,8 +170,9 @@ func (s *Server) shareFiles() {
 	}
 	s.files = conns.DivideFileLimit(conns.FilesMax(), len(drives), clients)
 	s.env.DriveFiles, s.env.TableFiles = s.files.Drive, s.files.Tables
+	s.env.FileLimit, s.env.FilesWanted = s.files.Limit, conns.RecommendedFileLimit(len(drives), clients)
 	if s.files.Short {
-		s.env.Logger.Warn("open file limit too low; "+moreFiles, "limit", s.files.Limit, "wanted", conns.RecommendedFileLimit(len(drives), clients),
+		s.env.Logger.Warn("open file limit too low; "+moreFiles, "limit", s.files.Limit, "wanted", s.env.FilesWanted,
 			"client connections", s.files.Clients, "files of each drive", s.files.Drive)
 	}
 }
@@ -214,6 +224,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	s3Conns := conns.Limit(s3Listener, clients, "S3", s.env.Logger)
 	s3Cfg := s.s3Config()
 	s3Cfg.MinIO = s.minio(at.console)
+	s3Cfg.ConsoleHint = func(host string) string { return s.consoleHint(at.console, host) }
 	s3Cfg.RateLimiter = s.core.NewRateLimiter(s.metrics)
 	s3Cfg.Dense = func() bool { return s3Conns.Dense() || websites.dense() || s.core.Chunks.Dense() }
 	api, err := s3api.New(s3Cfg, s.core.Objects)
@@ -224,7 +235,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	if s.tracer != nil {
 		traced = s.tracer.Wrap(api)
 	}
-	s3Server := s.clientServer(traced, s3Conns)
+	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region}
+	s3Server := s.clientServer(identity.Handler(traced), s3Conns)
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
 	}
@@ -261,6 +273,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		go s.tls.Watch(s.core.Runner.Service(watching, "TLS certificate"), 10*time.Second)
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
+	config.ReportListening(ctx, s3Listener.Addr(), adminAddr)
 	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
 
 	select {
@@ -357,6 +370,7 @@ func (s *Server) s3Config() s3api.Config {
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
 		Expiry:       s.core.Expiry,
+		Tracer:       &s.core.Tracer,
 		Destinations: s.core.Events,
 		Failover:     s.core.Failover,
 		Replicas:     s.core.Objects,

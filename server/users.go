@@ -185,7 +185,7 @@ func keysOf(ctx context.Context, d *iam.Directory, user string) (out []admin.Use
 		return nil, err
 	}
 	for _, k := range keys {
-		state := admin.UserKeyState{AccessKey: k.ID, Enabled: !k.Inactive, Created: k.Created, Expires: k.Expires}
+		state := admin.UserKeyState{AccessKey: k.ID, Enabled: !k.Inactive, Revoked: k.Revoked, Created: k.Created, Expires: k.Expires}
 		_, use, err := d.LastUse(ctx, k.ID)
 		if err != nil && !errs.Is(err, errs.NotFound) { // it may have been deleted in the meantime
 			return nil, err
@@ -214,6 +214,11 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 				if err := addLDAPState(ctx, d, e, u); err != nil {
 					return err
 				}
+				if e.Service != nil {
+					if u.Parent, err = parentName(ctx, d, e.Service.Parent, names[i]); err != nil {
+						return err
+					}
+				}
 				if u.Suspended, err = d.Suspended(ctx, e); err != nil {
 					return err
 				}
@@ -240,7 +245,7 @@ func (s *Server) createUserKey(ctx context.Context, name string) (k admin.UserKe
 	k, err = s.newUserKey(ctx, d, name)
 	var refusal *iam.Refusal
 	if errors.As(err, &refusal) && refusal.Code == iam.LimitExceeded {
-		err = errs.Newf(errs.InvalidState, "", name, "it has %d keys already: remove the old one with 'cairn user remove %s --key KEY'; 'cairn user show %s' lists them", iam.KeysMax, name, name)
+		err = errs.Newf(errs.InvalidState, "", name, "it has %d keys already: remove the old one with 'cairn user delete %s --key KEY'; 'cairn user show %s' lists them", iam.KeysMax, name, name)
 	}
 	return k, err
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -25,6 +26,7 @@ type Request struct {
 	Query       string      // encoded, see sigv4.EscapeQuery
 	Header      http.Header // with canonical names; may be nil
 	Body        []byte      // is signed as a whole
+	Service     string      // for which Body is signed; default s3
 	// Stream writes a body of exactly Size bytes instead, which is signed chunk by chunk. It has returned when Do does.
 	Stream func(w io.Writer) error
 	Size   int64
@@ -69,7 +71,7 @@ func (c *Client) sign(ctx context.Context, r *Request) (req *http.Request, finis
 		if c.Keys.AccessKey != "" {
 			sum := sha256.Sum256(r.Body)
 			signed.BodySHA256 = hex.EncodeToString(sum[:])
-			c.signer.Sign(signed, c.Keys, c.Region, "s3", c.Now())
+			c.signer.Sign(signed, c.Keys, c.Region, cmp.Or(r.Service, "s3"), c.Now())
 		}
 		if req.ContentLength = int64(len(r.Body)); len(r.Body) > 0 {
 			req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.Body)), nil }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/go-ldap/ldap/v3"
 
+	"cairn/cluster"
 	"cairn/s3api/iam"
 	"cairn/storage/errs"
 )
@@ -34,8 +35,10 @@ type Conn struct {
 	ldap     *ldap.Conn
 	stop     func() bool
 	now      time.Time
+	proven   cluster.Time
 	parents  map[string][]Group // the groups that directly contain a group, by its ID
 	fallback bool               // the server is not the first one
+	damaged  error              // why eachUser has skipped a user
 	mappings func() ([]iam.NamedMapping, error)
 }
 
@@ -55,7 +58,6 @@ func (s *Service) Open(ctx context.Context) (*Conn, error) {
 		}
 		if err == nil {
 			c.fallback = i > 0
-			c.mappings = sync.OnceValues(func() ([]iam.NamedMapping, error) { return s.users.Mappings(ctx) })
 			return c, nil
 		}
 		failures = append(failures, address+": "+errs.Message(err))
@@ -83,6 +85,8 @@ func (s *Service) connect(ctx context.Context, l *iam.LDAP, address string, repo
 	abort := func() { _ = raw.Close() } // go-ldap has no contexts
 	defer context.AfterFunc(dialing, abort)()
 	c := &Conn{settings: l, raw: raw, stop: context.AfterFunc(ctx, abort), now: s.cfg.Identities.Now(), parents: map[string][]Group{}}
+	c.proven = s.cfg.Time()
+	c.mappings = sync.OnceValues(func() ([]iam.NamedMapping, error) { return s.users.Mappings(ctx) })
 	if err = c.startTLS(u); dialing.Err() != nil {
 		err = fmt.Errorf("no response within %v", connectTimeout)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"cairn/cluster"
 	"cairn/s3api/iam"
 )
 
@@ -25,6 +26,7 @@ type Config struct {
 	Account    string                                                      // canonical user ID of the users' account
 	Dial       func(ctx context.Context, address string) (net.Conn, error) // nil: TCP
 	Changed    func(user string, r iam.LDAPResult)                         // called after a user was created or changed
+	Time       func() cluster.Time                                         // nil: unknown
 	Logger     *slog.Logger
 }
 
@@ -43,6 +45,9 @@ type Service struct {
 // New returns a Service. It reads nothing.
 func New(cfg Config) (s *Service, err error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	if cfg.Time == nil {
+		cfg.Time = func() cluster.Time { return cluster.Time{} }
+	}
 	if cfg.Dial == nil {
 		cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)

@@ -48,7 +48,7 @@ func withStore(t *testing.T, test func(*store)) {
 		s.server.AddUser("ann")
 		s.server.AddUser("bob")
 		s.server.SetGroup("staff", "ann", "bob")
-		must(s.Set(ctx, s.settings(), ldaptest.Password))
+		must(s.Set(ctx, s.settings(), ldaptest.Password, false))
 		id, _, err := s.FindGroup(ctx, "staff")
 		testkit.Must(t, err)
 		readOnly := []string{"arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"}
@@ -208,7 +208,7 @@ func TestRemovingTheDirectoryBlocksItsUsersUntilTheyAreChecked(t *testing.T) {
 		ann := must(s.signIn("ann"))
 		testkit.Must(s, s.cfg.Identities.RemoveLDAP(s.Context()))
 		removed := s.mayRead(ann)
-		if must(s.Set(s.Context(), s.settings(), ldaptest.Password)); removed || s.mayRead(ann) {
+		if must(s.Set(s.Context(), s.settings(), ldaptest.Password, false)); removed || s.mayRead(ann) {
 			s.Error("an unchecked user has access")
 		}
 		if must(s.Sync(s.Context())); !s.mayRead(ann) || s.current(ann).Source == ann.Source {
@@ -231,7 +231,7 @@ func TestBadSettingsAreRejected(t *testing.T) {
 		} {
 			l := s.settings()
 			change(&l)
-			if _, err := s.Set(s.Context(), l, ldaptest.Password); !errs.Is(err, errs.InvalidArgument) || !strings.Contains(err.Error(), want) {
+			if _, err := s.Set(s.Context(), l, ldaptest.Password, false); !errs.Is(err, errs.InvalidArgument) || !strings.Contains(err.Error(), want) {
 				s.Errorf("got %v, want a refusal with %q", err, want)
 			}
 		}
@@ -241,7 +241,7 @@ func TestBadSettingsAreRejected(t *testing.T) {
 func TestDirectoryNeedsFormat4(t *testing.T) {
 	withStore(t, func(s *store) {
 		s.meta.Format = cluster.Format3
-		if _, err := s.Set(s.Context(), s.settings(), ldaptest.Password); !errs.Is(err, errs.NotImplemented) {
+		if _, err := s.Set(s.Context(), s.settings(), ldaptest.Password, false); !errs.Is(err, errs.NotImplemented) {
 			s.Errorf("got %v, want a refusal", err)
 		}
 	})
@@ -251,7 +251,7 @@ func TestSecondServerIsUsedWhileTheFirstHangs(t *testing.T) {
 	withStore(t, func(s *store) {
 		l := s.settings()
 		l.URLs = []string{"ldaps://directory:1", "ldaps://directory"}
-		must(s.Set(s.Context(), l, ldaptest.Password))
+		must(s.Set(s.Context(), l, ldaptest.Password, false))
 		s.cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			if silent, _ := net.Pipe(); address == "directory:1" {
 				return silent, nil
@@ -290,7 +290,7 @@ func TestFilterThatMatchesOnlyTheServiceAccountBlocksNoUser(t *testing.T) {
 	withStore(t, func(s *store) {
 		ann, l := must(s.signIn("ann")), s.settings()
 		l.UserFilter = "(uid=reader)"
-		must(s.Set(s.Context(), l, ldaptest.Password))
+		must(s.Set(s.Context(), l, ldaptest.Password, true))
 		if _, err := s.Sync(s.Context()); err == nil || !s.mayRead(ann) {
 			s.Errorf("got %v, want an error and unchanged access", err)
 		}
@@ -301,8 +301,8 @@ func TestOmittedFilterIsKept(t *testing.T) {
 	withStore(t, func(s *store) {
 		l := s.settings()
 		l.UserFilter = "(uid=ann)"
-		must(s.Set(s.Context(), l, ldaptest.Password))
-		must(s.Set(s.Context(), s.settings(), ldaptest.Password))
+		must(s.Set(s.Context(), l, ldaptest.Password, false))
+		must(s.Set(s.Context(), s.settings(), ldaptest.Password, false))
 		if _, err := s.signIn("bob"); !errs.Is(err, errs.AccessDenied) {
 			s.Errorf("got %v, want bob to stay excluded", err)
 		}
@@ -328,7 +328,7 @@ func TestSecondServerBlocksButDoesNotUnblock(t *testing.T) {
 	withStore(t, func(s *store) {
 		ann, l := must(s.signIn("ann")), s.settings()
 		l.URLs = []string{"ldaps://directory:1", "ldaps://directory"}
-		must(s.Set(s.Context(), l, ldaptest.Password))
+		must(s.Set(s.Context(), l, ldaptest.Password, false))
 		s.cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			if s.server.Fail(ldaptest.None); address == "directory:1" {
 				s.server.Fail(ldaptest.Hidden) // it still accepts the bind
@@ -343,5 +343,194 @@ func TestSecondServerBlocksButDoesNotUnblock(t *testing.T) {
 			s.Errorf("got %v, want an error and no access", err)
 		}
 		must(s.signIn("ann"))
+	})
+}
+
+func TestDeletedLastPersonIsBlocked(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann := must(s.signIn("ann"))
+		s.server.Delete("bob")
+		for fault := ldaptest.Down; fault <= ldaptest.Cut; fault++ {
+			s.server.Fail(fault)
+			if _, err := s.Sync(s.Context()); err == nil || !s.mayRead(ann) {
+				s.Errorf("fault %d: got %v, want an error and unchanged access", fault, err)
+			}
+		}
+		s.server.Fail(ldaptest.None)
+		s.server.Delete("ann")
+		if _, err := s.Sync(s.Context()); err == nil || s.mayRead(ann) || s.current(ann).Source != ann.Source {
+			s.Errorf("got %v, want an alarm, and a block that ends no session", err)
+		}
+		s.server.AddUser("cy")
+		if must(s.Sync(s.Context())); s.current(ann).Source == ann.Source {
+			s.Error("the sessions can return, although another person proves the deletion")
+		}
+	})
+}
+
+func TestAllPersonsVanishingTogetherIsAFailure(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, bob := must(s.signIn("ann")), must(s.signIn("bob"))
+		s.server.Delete("ann")
+		s.server.Delete("bob")
+		if _, err := s.Sync(s.Context()); err == nil || !s.mayRead(ann) || !s.mayRead(bob) {
+			s.Errorf("got %v, want an error and unchanged access", err)
+		}
+	})
+}
+
+func TestRemovedUserStaysDisabled(t *testing.T) {
+	withStore(t, func(s *store) {
+		for _, name := range []string{"ann", "bob"} {
+			must(s.signIn(name))
+			testkit.Must(s, s.users.SetUserDisabled(s.Context(), name, true))
+			testkit.Must(s, s.users.Erase(s.Context(), name))
+		}
+		if _, err := s.signIn("ann"); !errs.Is(err, errs.AccessDenied) || !must(s.Test(s.Context(), "bob", "")).Failed {
+			s.Errorf("got %v, want a denial and a failed test", err)
+		}
+		testkit.Must(s, s.users.SetUserDisabled(s.Context(), "ann", false))
+		testkit.Must(s, s.users.Erase(s.Context(), "ann"))
+		must(s.signIn("ann"))
+	})
+}
+
+func TestSettingsThatTakeAccessAwayNeedForce(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, filter, base := must(s.signIn("ann")), s.settings(), s.settings()
+		s.server.SetGroup("other", "bob")
+		must(s.Sync(s.Context()))
+		filter.UserFilter, base.GroupBase = "(uid=bob)", ldaptest.DN("other")
+		for want, l := range map[string]iam.LDAPSettings{"including ann": filter, "cn=staff": base} {
+			r := must(s.Set(s.Context(), l, ldaptest.Password, false))
+			if must(s.Sync(s.Context())); !r.Failed || !strings.Contains(fmt.Sprint(r), want) || !s.mayRead(ann) {
+				s.Errorf("got %v, want a failure with %q and unchanged access", r, want)
+			}
+		}
+		must(s.Set(s.Context(), filter, ldaptest.Password, true))
+		if must(s.Sync(s.Context())); s.mayRead(ann) {
+			s.Error("the excluded user still has access")
+		}
+	})
+}
+
+func TestDuplicateUIDNeitherGainsNorTakesGroups(t *testing.T) {
+	withStore(t, func(s *store) {
+		bob := must(s.signIn("bob"))
+		s.server.SetGroup("staff", "reader")
+		s.server.SetAttribute("staff", "memberUid", "ann")
+		ann := must(s.signIn("ann"))
+		must(s.Sync(s.Context()))
+		s.server.SetAttribute("bob", "uid", "ann")
+		if must(s.Sync(s.Context())); s.mayRead(bob) || !s.mayRead(ann) {
+			s.Error("want access only for the first owner of the uid")
+		}
+		s.server.SetGroup("staff", "bob")
+		if must(s.Sync(s.Context())); !s.mayRead(bob) {
+			s.Error("a membership by DN has no effect")
+		}
+	})
+}
+
+func TestMappingsFollowRenamedAndDeletedGroups(t *testing.T) {
+	withStore(t, func(s *store) {
+		s.server.SetGroup("other", "bob")
+		s.server.Rename("staff", "crew")
+		for _, missing := range []bool{false, true} {
+			must(s.Sync(s.Context()))
+			changes := s.meta.Changes()
+			must(s.Sync(s.Context()))
+			m := must(s.users.Mappings(s.Context()))[0]
+			if m.ExternalName != ldaptest.DN("crew") || m.Missing != missing || s.meta.Changes() != changes {
+				s.Errorf("got %+v, want the new name, missing: %v, and no repeated write", m, missing)
+			}
+			s.server.Delete("crew")
+		}
+	})
+}
+
+func TestOnlyTheStoresTimeEndsTheSessionsOfAnExpiredUser(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, now := must(s.signIn("ann")), time.Now()
+		s.server.SetAttribute("ann", "pwdEndTime", now.Add(time.Hour).UTC().Format("20060102150405Z"))
+		for _, step := range []struct {
+			clock, proven  time.Duration
+			blocked, ended bool
+		}{{2 * time.Hour, 0, true, false}, {0, 0, false, false}, {2 * time.Hour, 0, true, false}, {0, 2 * time.Hour, true, true}} {
+			node, identities := s.cfg, iamtest.Config(&s.meta)
+			identities.Now = func() time.Time { return now.Add(step.clock) }
+			node.Identities = must(iam.New(identities))
+			node.Time = func() cluster.Time { return cluster.TimeOf(now.Add(step.proven).UnixMilli()) }
+			must(must(directory.New(node)).Sync(s.Context()))
+			if ended := s.current(ann).Source != ann.Source; s.mayRead(ann) == step.blocked || ended != step.ended {
+				s.Errorf("%+v: got access: %v, sessions ended: %v", step, s.mayRead(ann), ended)
+			}
+		}
+	})
+}
+
+func TestSecondServerRestoresNoGroupAndEndsNoSessionOfAMissingUser(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, bob, l := must(s.signIn("ann")), must(s.signIn("bob")), s.settings()
+		l.URLs = []string{"ldaps://directory:1", "ldaps://directory"}
+		must(s.Set(s.Context(), l, ldaptest.Password, false))
+		s.cfg.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			if address == "directory:1" {
+				return nil, net.ErrClosed
+			}
+			return s.server.Dial(ctx, address)
+		}
+		degraded := must(directory.New(s.cfg))
+		s.server.SetGroup("staff", "bob")
+		must(s.Sync(s.Context()))
+		s.server.SetGroup("staff", "ann", "bob")
+		if must(degraded.Sync(s.Context())); s.mayRead(ann) || !s.mayRead(bob) {
+			s.Error("the check has changed access")
+		}
+		if must(degraded.SignIn(s.Context(), "ann", ldaptest.Password, "client:1")); s.mayRead(ann) {
+			s.Error("the sign-in has restored the group")
+		}
+		s.server.Delete("bob")
+		if must(degraded.Sync(s.Context())); s.mayRead(bob) || s.current(bob).Source != bob.Source {
+			s.Error("want a block that ends no session")
+		}
+		if must(s.Sync(s.Context())); !s.mayRead(ann) || s.current(bob).Source == bob.Source {
+			s.Error("want the first server to confirm both changes")
+		}
+	})
+}
+
+func TestSignedInServiceAccountProvesNoDeletion(t *testing.T) {
+	withStore(t, func(s *store) {
+		s.server.SetGroup("staff", "ann", "bob", "reader")
+		ann, bob, _ := must(s.signIn("ann")), must(s.signIn("bob")), must(s.signIn("reader"))
+		s.server.Delete("ann")
+		s.server.Delete("bob")
+		if _, err := s.Sync(s.Context()); err == nil || !s.mayRead(ann) || !s.mayRead(bob) {
+			s.Errorf("got %v, want an error and unchanged access", err)
+		}
+	})
+}
+
+func TestDamagedRowIsReportedAndOtherUsersAreChecked(t *testing.T) {
+	withStore(t, func(s *store) {
+		ann, bob := must(s.signIn("ann")), must(s.signIn("bob"))
+		key := "ldapusers/" + must(s.users.Get(s.Context(), iam.KindUser, ann.Name)).LDAP.ID
+		defer s.meta.Damage(key, s.meta.Rows()[key].Value)
+		s.meta.Damage(key, []byte("\x01{"))
+		s.server.SetGroup("staff", "ann")
+		if _, err := s.Sync(s.Context()); !errs.Is(err, errs.Corrupt) || s.Trouble() == "" || s.mayRead(bob) {
+			s.Errorf("got %v, want an alarm and no access", err)
+		}
+	})
+}
+
+func TestSettingsThatDoNotFindAMappedGroupNeedForce(t *testing.T) {
+	withStore(t, func(s *store) {
+		s.server.SetGroup("other", "bob")
+		s.server.Delete("staff")
+		if r := must(s.Set(s.Context(), s.settings(), ldaptest.Password, false)); !r.Failed {
+			s.Errorf("got %v, want a failure", r)
+		}
 	})
 }

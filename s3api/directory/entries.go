@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -33,8 +34,10 @@ const (
 type user struct {
 	iam.LDAPEntry
 	raw         *ldap.Entry // nil: it was not found
-	groupFilter string      // matches the groups that directly contain it
-	err         error       // why its state is unknown
+	groupFilter string      // matches the groups that directly contain it, except by uid
+	uid         string
+	hadGroups   []string // IDs from the last check
+	err         error    // why its state is unknown
 }
 
 // Group is a group of the directory.
@@ -73,7 +76,7 @@ func (c *Conn) userAttributes() []string {
 func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
 	u.DN, u.Name, u.groupFilter = e.DN, e.GetEqualFoldAttributeValue(c.settings.NameAttribute), c.memberFilter(e.DN)
 	u.raw = e
-	if u.Blocked, u.BlockedBy, u.err = c.blockedReason(e); u.BlockedBy != "" {
+	if u.err = c.setBlock(&u.LDAPEntry, e); u.BlockedBy != "" {
 		u.BlockedVersion = versionOf(e)
 	}
 	if c.settings.ActiveDirectory {
@@ -82,8 +85,8 @@ func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
 		if rid, err := strconv.ParseUint(e.GetEqualFoldAttributeValue("primaryGroupID"), 10, 32); err == nil && len(sid) > 4 {
 			u.groupFilter += equals("objectSid", string(binary.LittleEndian.AppendUint32(slices.Clone(sid[:len(sid)-4]), uint32(rid))))
 		}
-	} else if uid := e.GetEqualFoldAttributeValue("uid"); uid != "" {
-		u.groupFilter += equals("memberUid", uid)
+	} else {
+		u.uid = e.GetEqualFoldAttributeValue("uid")
 	}
 	u.ID, err = c.idOf(e)
 	return u, err
@@ -94,30 +97,43 @@ func versionOf(e *ldap.Entry) string {
 	return cmp.Or(e.GetEqualFoldAttributeValue("entryCSN"), strings.TrimSuffix(e.GetEqualFoldAttributeValue("modifyTimestamp"), "Z"))
 }
 
-// blockedReason ignores lockouts after wrong passwords. Otherwise, a stranger could stop the programs of any user.
-func (c *Conn) blockedReason(e *ldap.Entry) (why, attribute string, err error) {
-	const accountDisable, ticksPerSecond, secondsFrom1601, secondsPerDay = 2, 10_000_000, 11_644_473_600, 86_400
+// setBlock ignores lockouts after wrong passwords. Otherwise, a stranger could stop the programs of any user.
+func (c *Conn) setBlock(u *iam.LDAPEntry, e *ldap.Entry) error {
+	const accountDisable = 2
 	text := e.GetEqualFoldAttributeValue
-	number := func(name string) int64 {
-		n, _ := strconv.ParseInt(text(name), 10, 64) // 0 if it is missing
-		return n
-	}
-	end, noEnd := time.Parse("20060102150405Z0700", text("pwdEndTime"))
-	switch {
+	switch end, attribute := expiryOf(e); {
 	case c.settings.ActiveDirectory && text("userAccountControl") == "":
-		return "", "", unavailable("the service account cannot read userAccountControl of %s", e.DN)
-	case number("userAccountControl")&accountDisable != 0, strings.EqualFold(text("nsAccountLock"), "true"):
-		return blockedDisabled, "", nil // a server may compute nsAccountLock, so it can vanish from an unchanged entry
+		return unavailable("the service account cannot read userAccountControl of %s", e.DN)
+	case number(e, "userAccountControl")&accountDisable != 0, strings.EqualFold(text("nsAccountLock"), "true"):
+		u.Blocked = blockedDisabled // a server may compute nsAccountLock, so it can vanish from an unchanged entry
 	case strings.HasPrefix(text("pwdAccountLockedTime"), "00000101"):
-		return blockedDisabled, "pwdAccountLockedTime", nil
-	case number("accountExpires") > 0 && number("accountExpires")/ticksPerSecond-secondsFrom1601 <= c.now.Unix():
-		return blockedExpired, "accountExpires", nil
-	case number("shadowExpire") > 0 && number("shadowExpire") <= c.now.Unix()/secondsPerDay:
-		return blockedExpired, "shadowExpire", nil
-	case noEnd == nil && !end.After(c.now):
-		return blockedExpired, "pwdEndTime", nil
+		u.Blocked, u.BlockedBy = blockedDisabled, "pwdAccountLockedTime"
+	case attribute != "" && (c.proven.Reached(end) || !end.After(c.now)):
+		// The node's clock may be ahead, so only the store's time ends sessions permanently.
+		u.Blocked, u.BlockedBy, u.Provisional = blockedExpired, attribute, !c.proven.Reached(end)
 	}
-	return "", "", nil
+	return nil
+}
+
+// expiryOf returns the earliest expiry of an entry, and its attribute; "": there is none.
+func expiryOf(e *ldap.Entry) (end time.Time, attribute string) {
+	const ticksPerSecond, secondsFrom1601, secondsPerDay = 10_000_000, 11_644_473_600, 86_400
+	consider := func(name string, set bool, at time.Time) {
+		if set && (attribute == "" || at.Before(end)) {
+			end, attribute = at, name
+		}
+	}
+	ticks, days := number(e, "accountExpires"), min(number(e, "shadowExpire"), math.MaxInt32)
+	at, err := time.Parse("20060102150405Z0700", e.GetEqualFoldAttributeValue("pwdEndTime"))
+	consider("accountExpires", ticks > 0, time.Unix(ticks/ticksPerSecond-secondsFrom1601, 0))
+	consider("shadowExpire", days > 0, time.Unix(days*secondsPerDay, 0))
+	consider("pwdEndTime", err == nil, at)
+	return end, attribute
+}
+
+func number(e *ldap.Entry, attribute string) int64 {
+	n, _ := strconv.ParseInt(e.GetEqualFoldAttributeValue(attribute), 10, 64) // 0 if it is missing
+	return n
 }
 
 // only returns the single entry of a result. NotFound: there is none, or there are several.
@@ -165,12 +181,16 @@ func (c *Conn) requireUsers() error {
 
 // refresh returns the present state of known entries, in the same order.
 func (c *Conn) refresh(known ...iam.LDAPEntry) ([]user, error) {
+	if len(known) == 0 {
+		return nil, nil
+	}
 	var filter strings.Builder
 	for _, e := range known {
 		filter.WriteString(c.idFilter(e.ID))
 	}
 	result, err := c.searchUsers("(|" + filter.String() + ")")
-	if err == nil && len(result.Entries) == 0 {
+	isPerson := func(e *ldap.Entry) bool { return !SameDN(e.DN, c.settings.BindDN) }
+	if err == nil && !slices.ContainsFunc(result.Entries, isPerson) {
 		err = c.requireUsers()
 	}
 	if err != nil {
@@ -191,6 +211,7 @@ func (c *Conn) refresh(known ...iam.LDAPEntry) ([]user, error) {
 			continue
 		}
 		users[i].LDAPEntry, users[i].Blocked = e, blockedMissing
+		users[i].Provisional = c.fallback && (e.Blocked == "" || e.Provisional) // the entry may not have reached this server yet
 		users[i].err = checkReferrals(result, e.DN)
 	}
 	return users, nil
@@ -242,10 +263,31 @@ func (c *Conn) searchGroups(alternatives string) (groups []Group, err error) {
 	return groups, nil
 }
 
+// directGroups returns the groups that list a user. A uid that several entries share does not say which of them a group
+// means. So it adds no group, and takes none from the person who had it first.
+func (c *Conn) directGroups(u user) ([]Group, error) {
+	if u.uid == "" {
+		return c.searchGroups(u.groupFilter)
+	}
+	groups, err := c.searchGroups(u.groupFilter + equals("memberUid", u.uid))
+	isNew := func(g Group) bool { return !slices.Contains(u.hadGroups, g.ID) }
+	if err != nil || !slices.ContainsFunc(groups, isNew) {
+		return groups, err
+	}
+	owners, err := c.search(c.settings.UserBase, equals("uid", u.uid), c.idAttribute()) // also those that the filter excludes
+	if err != nil {
+		return nil, err
+	} else if len(owners.Entries) == 1 && SameDN(owners.Entries[0].DN, u.DN) {
+		return groups, nil
+	}
+	byDN, err := c.searchGroups(u.groupFilter)
+	return slices.DeleteFunc(groups, func(g Group) bool { return isNew(g) && !slices.Contains(byDN, g) }), err
+}
+
 // groupsOf returns all groups that contain a user, directly or through other groups. It searches upwards, so the size
 // of a group does not matter.
 func (c *Conn) groupsOf(u user) ([]Group, error) {
-	groups, err := c.searchGroups(u.groupFilter)
+	groups, err := c.directGroups(u)
 	if err == nil && (len(groups) == 0 || len(groups) == 1 && c.settings.ActiveDirectory) { // a primary group proves nothing
 		err = c.requireGroups()
 	}

@@ -81,8 +81,8 @@ func validate(l *iam.LDAP) error {
 }
 
 // Set tests settings, and saves them unless a step fails. It always needs the password, so that a caller cannot send
-// the saved one to another server.
-func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password string) (r Report, err error) {
+// the saved one to another server. Settings that exclude known users or mapped groups need force.
+func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password string, force bool) (r Report, err error) {
 	l := &iam.LDAP{LDAPSettings: settings, Password: []byte(password)}
 	l.GroupBase = cmp.Or(l.GroupBase, l.UserBase)
 	l.MaxFailures, l.PauseMinutes = cmp.Or(l.MaxFailures, defaultMaxFailures), cmp.Or(l.PauseMinutes, defaultPauseMinutes)
@@ -99,7 +99,7 @@ func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password s
 			r.add("filter", "keeping "+l.UserFilter, nil, "")
 		}
 	}
-	if s.testServers(ctx, l, &r); r.Failed {
+	if s.testServers(ctx, l, !force, &r); r.Failed {
 		return r, nil
 	}
 	return r, s.cfg.Identities.SetLDAP(ctx, l.LDAPSettings, password)
@@ -111,14 +111,14 @@ func (s *Service) Test(ctx context.Context, name, password string) (r Report, er
 	if err != nil {
 		return r, err
 	}
-	if s.testServers(ctx, l, &r); r.Failed || name == "" {
+	if s.testServers(ctx, l, false, &r); r.Failed || name == "" {
 		return r, nil
 	}
 	err = s.testUser(ctx, name, password, &r)
 	return r, err
 }
 
-func (s *Service) testServers(ctx context.Context, l *iam.LDAP, r *Report) {
+func (s *Service) testServers(ctx context.Context, l *iam.LDAP, keepAccess bool, r *Report) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, address := range l.URLs {
@@ -131,8 +131,41 @@ func (s *Service) testServers(ctx context.Context, l *iam.LDAP, r *Report) {
 				"Check the user base, the user filter, the name attribute and the permissions of the service account")
 			r.add("groups", "found in "+l.GroupBase, c.requireGroups(), "Check the group base and the permissions of the service account")
 		}
+		if keepAccess && !r.Failed {
+			r.add("access", "no known user or mapped group is excluded", s.checkExclusions(ctx, c),
+				"Check the server, the bases and the filter. To save them anyway, use --force, or the checkbox in the console")
+		}
 		c.Close()
 	}
+}
+
+// checkExclusions returns an error if the settings of a connection exclude users who have access, or mapped groups.
+func (s *Service) checkExclusions(ctx context.Context, c *Conn) error {
+	const namesMax = 10
+	var names []string
+	_, err := s.eachUser(ctx, c, "", func(e *iam.Entity, u user) bool {
+		if u.Blocked == blockedMissing && (e.LDAP.Blocked == "" || e.LDAP.Provisional) {
+			names = append(names, e.Name)
+		}
+		return true
+	})
+	if err = cmp.Or(err, c.damaged); err != nil {
+		return err
+	} else if len(names) > 0 {
+		return fmt.Errorf("%d of the known users would lose access, sessions and share links, including %s",
+			len(names), strings.Join(names[:min(len(names), namesMax)], ", "))
+	}
+	dns, err := c.mappedDNs()
+	if err != nil {
+		return err
+	}
+	mappings, err := c.mappings()
+	for _, m := range mappings {
+		if m.Source == iam.DirectorySource && !m.Missing && dns[m.External] == "" {
+			return fmt.Errorf("the mapped group %s is outside the group base, hidden or deleted", cmp.Or(m.ExternalName, m.External))
+		}
+	}
+	return err
 }
 
 // detect returns the kind of the server, and completes the settings with its defaults.
@@ -173,6 +206,12 @@ func (s *Service) testUser(ctx context.Context, name, password string, r *Report
 	} else if n >= c.settings.MaxFailures {
 		r.add("password", "", fmt.Errorf("sign-in is paused after %d wrong passwords", n), "Wait, or repeat this test with the correct password")
 	}
+	e, err := s.users.LDAPUser(ctx, u.ID)
+	if err != nil {
+		return err
+	} else if e != nil {
+		u.hadGroups = e.DirectoryGroups
+	}
 	groups, err := c.groupsOf(u)
 	var ids, dns []string
 	for _, g := range groups {
@@ -182,12 +221,14 @@ func (s *Service) testUser(ctx context.Context, name, password string, r *Report
 		return nil
 	}
 	mapped, err := s.mappedGroups(ctx, ids)
-	e, userErr := s.users.LDAPUser(ctx, u.ID)
+	removed, userErr := s.users.LDAPRemovedDisabled(ctx, u.ID)
 	switch {
 	case err != nil || userErr != nil:
 		return cmp.Or(err, userErr)
 	case e == nil && len(mapped) == 0:
 		r.add("access", "", errors.New("none of these groups is mapped"), "Add a group mapping with the provider ldap")
+	case removed:
+		r.add("access", "", errors.New("the user was disabled in cairn, and then removed"), "Enable it after its next attempt to sign in")
 	case e != nil && e.Disabled:
 		r.add("access", "", fmt.Errorf("the user %s is disabled in cairn", e.Name), "Check its permissions, then enable it")
 	default:

@@ -3,6 +3,7 @@ package directory
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"cairn/s3api/iam"
@@ -56,12 +57,13 @@ func (s *Service) Sync(ctx context.Context) (r SyncResult, err error) {
 		s.trouble.Store(nil)
 		return r, err
 	}
+	unpromoted := s.cfg.Identities.PromoteLDAPBlocks(round) // first, because the directory may be down
 	if r, err = s.sync(round); err == nil {
 		s.trouble.Store(nil)
 	} else if ctx.Err() == nil {
 		s.trouble.Store(new(errs.Message(err)))
 	}
-	return r, err
+	return r, cmp.Or(err, unpromoted)
 }
 
 // sync first blocks users, so that neither slow nor failing searches for groups can delay that.
@@ -84,6 +86,9 @@ func (s *Service) sync(ctx context.Context) (r SyncResult, failed error) {
 		return true
 	})
 	if err != nil {
+		if e, u := s.deletedLastPerson(ctx, c); e != nil {
+			update(e, u)
+		}
 		return r, err
 	}
 	began, resumed := time.Now(), s.cursor != ""
@@ -92,7 +97,65 @@ func (s *Service) sync(ctx context.Context) (r SyncResult, failed error) {
 		return time.Since(began) < groupsTime
 	})
 	r.GroupsPending = resumed || s.cursor != ""
-	return r, cmp.Or(failed, err)
+	if err = cmp.Or(failed, err); err != nil {
+		return r, err
+	}
+	return r, cmp.Or(s.refreshMappings(ctx, c), c.damaged)
+}
+
+// deletedLastPerson returns the only user with access if its entry has vanished from a base that is still readable, or
+// nil. No other person proves that the service account may read persons, so the block is provisional. Several users
+// who vanish together count as a failure of the directory.
+func (s *Service) deletedLastPerson(ctx context.Context, c *Conn) (last *iam.Entity, u user) {
+	active := 0
+	err := s.users.EachLDAPUser(ctx, func(e *iam.Entity) error {
+		if e.LDAP.Blocked == "" && !SameDN(e.LDAP.DN, c.settings.BindDN) {
+			last, active = e, active+1
+		}
+		return nil
+	})
+	if err != nil || active != 1 {
+		return nil, u
+	}
+	result, err := c.search(c.settings.UserBase, c.idFilter(last.LDAP.ID), c.idAttribute())
+	if err != nil || len(result.Entries) > 0 || checkReferrals(result, last.LDAP.DN) != nil ||
+		c.requireAny("entries", c.settings.UserBase, "(objectClass=*)", c.settings.BindDN) != nil {
+		return nil, u
+	}
+	u.LDAPEntry = last.LDAP.LDAPEntry
+	u.Blocked, u.Provisional = blockedMissing, true
+	return last, u
+}
+
+// refreshMappings records which mapped groups were renamed or deleted.
+func (s *Service) refreshMappings(ctx context.Context, c *Conn) error {
+	dns, err := c.mappedDNs()
+	if err != nil || len(dns) == 0 {
+		return err
+	}
+	return s.users.SetDirectoryGroupNames(ctx, dns)
+}
+
+// mappedDNs returns the DNs of the mapped groups by their IDs; "": the group was not found.
+func (c *Conn) mappedDNs() (map[string]string, error) {
+	mappings, err := c.mappings()
+	dns, filter := map[string]string{}, ""
+	for _, m := range mappings {
+		if m.Source == iam.DirectorySource {
+			dns[m.External], filter = "", filter+c.idFilter(m.External)
+		}
+	}
+	if err != nil || len(dns) == 0 {
+		return nil, err
+	}
+	groups, err := c.searchGroups(filter)
+	if err == nil && len(groups) == 0 {
+		err = c.requireGroups()
+	}
+	for _, g := range groups {
+		dns[g.ID] = g.DN
+	}
+	return dns, err
 }
 
 // eachUser calls fn with the users after an entry, and their present entries. It returns the entry for which fn has
@@ -100,7 +163,9 @@ func (s *Service) sync(ctx context.Context) (r SyncResult, failed error) {
 func (s *Service) eachUser(ctx context.Context, c *Conn, after string, fn func(*iam.Entity, user) bool) (string, error) {
 	for {
 		page, next, err := s.users.LDAPUsers(ctx, iam.Page{After: after, Max: batchSize})
-		if err != nil || len(page) == 0 {
+		if errs.Is(err, errs.Corrupt) {
+			c.damaged = err
+		} else if err != nil {
 			return "", err
 		}
 		clear(c.parents) // results must be newer than the users that they update
@@ -127,9 +192,13 @@ func (s *Service) update(ctx context.Context, c *Conn, e *iam.Entity, u user) er
 	if err := s.checkUnblock(ctx, c, e, u); err != nil {
 		return err
 	}
+	u.hadGroups = e.DirectoryGroups
 	r, err := c.result(u)
 	if err != nil {
 		return err
+	}
+	if c.fallback { // it may lag, and still list a membership that was revoked
+		r.Groups = slices.DeleteFunc(r.Groups, func(id string) bool { return !slices.Contains(e.DirectoryGroups, id) })
 	}
 	changed, err := s.users.UpdateLDAPUser(ctx, e, r)
 	if changed {

@@ -84,6 +84,8 @@ func rowOf(key string) any {
 		return &LDAP{}
 	case "ldapnames":
 		return &ldapNameRow{}
+	case "ldapdisabled":
+		return &ldapDisabledRow{}
 	case "ldapblocks":
 		return &ldapBlockRow{}
 	case "ldapfailures":

@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -58,6 +59,28 @@ func (d *Directory) PutKey(ctx context.Context, user string, k ChosenKey) error 
 		return err
 	}
 	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error { return d.putKey(t, u, k, &seals) })
+}
+
+// PutSecret is like PutKey, but enables nothing: the user and an existing key keep their state and expiry.
+func (d *Directory) PutSecret(ctx context.Context, user string, k ChosenKey) error {
+	seals, err := d.sealsFor(ctx, k)
+	if err != nil {
+		return err
+	}
+	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+		isNew := !slices.Contains(u.Keys, k.ID)
+		if isNew {
+			if err := d.putKey(t, u, ChosenKey{ID: k.ID, Inactive: k.Inactive || u.Disabled, KeyOnly: true}, &seals); err != nil {
+				return err
+			}
+		}
+		row, err := rows.Get[keyRow](t, secretKey(k.ID))
+		if row == nil || err != nil {
+			return cmp.Or(err, noKey(k.ID))
+		}
+		row.Secret, row.Revoked = seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), row.Revoked || isNew && k.Inactive
+		return t.Put(secretKey(k.ID), row)
+	})
 }
 
 func (d *Directory) sealsFor(ctx context.Context, k ChosenKey) (seal.Key, error) {

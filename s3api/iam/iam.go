@@ -22,6 +22,7 @@
 //	ldapusers/ENTRY              the user of a directory entry, by objectGUID or entryUUID
 //	ldapfailures/ENTRY           its recent wrong passwords at this store
 //	ldapnames/HASH               the entry whose user has or had a name
+//	ldapdisabled/ENTRY           an entry whose user was disabled, and then removed
 //	ldapblocks/USER              a directory user that a secondary has blocked on its own
 //	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key

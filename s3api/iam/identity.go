@@ -42,6 +42,18 @@ func (s *Service) Credential(ctx context.Context, accessKey string) (Credential,
 	return *c, nil
 }
 
+// HasKey reports whether an access key exists, even if it is inactive, expired or damaged.
+func (s *Service) HasKey(ctx context.Context, accessKey string) (exists bool, err error) {
+	if !isAccessKey(accessKey) {
+		return false, nil
+	}
+	err = s.view(ctx, func(t *rows.Tx) error {
+		exists, err = t.Has(secretKey(accessKey))
+		return err
+	})
+	return exists, err
+}
+
 // lookUp is separate from Credential so that a remembered key needs no allocation.
 func (s *Service) lookUp(ctx context.Context, accessKey string) (*Credential, error) {
 	return rememberIn(ctx, s, &s.credentials, accessKey, func(t *rows.Tx) (*Credential, error) { return s.credential(t, accessKey) })

@@ -16,6 +16,7 @@ type AccessKey struct {
 	Inactive bool
 	Created  time.Time
 	Expires  time.Time // zero: never
+	Revoked  bool      // it stays inactive when its user is enabled
 }
 
 // Use is the last use of an access key, to the hour. The zero value means that no use is known.
@@ -174,7 +175,7 @@ func (d *Directory) Keys(ctx context.Context, user string) (list []AccessKey, er
 				return err
 			}
 			if row != nil {
-				list = append(list, AccessKey{id, o.name(), row.Inactive, row.Created, row.Expires})
+				list = append(list, AccessKey{id, o.name(), row.Inactive, row.Created, row.Expires, row.Revoked})
 			}
 		}
 		return nil

@@ -33,6 +33,7 @@ type Mapping struct {
 	Source       string    `json:"source,omitempty" since:"4"`        // DirectorySource, or the URL of a provider
 	External     string    `json:"external,omitempty" since:"4"`      // a value of the claim groups, or an immutable ID
 	ExternalName string    `json:"external_name,omitempty" since:"4"` // only for display
+	Missing      bool      `json:"missing,omitempty" since:"4"`       // from the directory; only for display
 	GroupID      string    `json:"group,omitempty" since:"4"`
 	RoleID       string    `json:"role,omitempty" since:"4"` // whose sessions get the group; "" for the directory
 	Created      time.Time `json:"created,omitzero" since:"4"`
@@ -57,10 +58,14 @@ type NamedMapping struct {
 	Group, Role string
 }
 
+func isExternalName(name string) bool {
+	return name != "" && len(name) <= externalNameMax && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
 // AddMapping creates a mapping, or returns an equal one that exists.
 func (d *Directory) AddMapping(ctx context.Context, spec MappingSpec) (m NamedMapping, err error) {
 	for _, name := range []string{spec.External, cmp.Or(spec.ExternalName, spec.External)} {
-		if name == "" || len(name) > externalNameMax || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		if !isExternalName(name) {
 			return m, refuse(InvalidInput, "The external group must have 1 to %d bytes, without control characters.", externalNameMax)
 		}
 	}
@@ -191,6 +196,54 @@ func (d *Directory) Mappings(ctx context.Context) (named []NamedMapping, err err
 		return err
 	})
 	return named, err
+}
+
+// SetDirectoryGroupNames records the present DNs of mapped groups by their IDs; "": the group is missing. A secondary
+// store gets them from its primary.
+func (d *Directory) SetDirectoryGroupNames(ctx context.Context, dns map[string]string) error {
+	if secondary, err := d.s.ReadOnly(ctx); err != nil || secondary != "" {
+		return err
+	}
+	return d.s.change(ctx, func(t *rows.Tx) error {
+		old, err := d.mappings(t)
+		list := slices.Clone(old)
+		for i, m := range list {
+			if dn, checked := dns[m.External]; checked && m.Source == DirectorySource {
+				if list[i].Missing = dn == ""; isExternalName(dn) {
+					list[i].ExternalName = dn
+				}
+			}
+		}
+		if err != nil || slices.Equal(old, list) {
+			return err
+		}
+		return t.Put(mappingsKey(d.number), &mappingsRow{list})
+	})
+}
+
+// MappedGroupsOf returns the IAM groups that a directory user has through mappings. Damaged rows grant none.
+func (d *Directory) MappedGroupsOf(ctx context.Context, u *Entity) (groups []*Entity, err error) {
+	if len(u.DirectoryGroups) == 0 {
+		return nil, nil
+	}
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		list, err := d.mappings(t)
+		if err != nil {
+			return err
+		}
+		var ids []string
+		for _, m := range list {
+			if m.Source == DirectorySource && slices.Contains(u.DirectoryGroups, m.External) && !slices.Contains(ids, m.GroupID) {
+				ids = append(ids, m.GroupID)
+			}
+		}
+		groups, err = d.entities(t, ids)
+		return err
+	})
+	if errs.Is(err, errs.Corrupt) {
+		return nil, nil
+	}
+	return groups, err
 }
 
 func (d *Directory) mappings(t *rows.Tx) ([]Mapping, error) {

@@ -111,7 +111,7 @@ func (s *Service) create(ctx context.Context, spec Spec, alias string) (*Key, er
 		return nil, err
 	}
 	id := newID()
-	if err := s.stillMay(ctx, spec.By, id, spec.Account, spec.Policy); err != nil {
+	if err := s.checkPolicyAllows(ctx, spec.By, id, spec.Account, spec.Policy); err != nil {
 		return nil, err
 	}
 	now, err := s.storeTime(ctx)
@@ -388,7 +388,7 @@ func (s *Service) SetPolicy(ctx context.Context, id, text string, who Caller) er
 			err = noKey(id)
 		}
 		if err == nil {
-			err = s.stillMay(ctx, who, id, row.Account, text)
+			err = s.checkPolicyAllows(ctx, who, id, row.Account, text)
 		}
 		if err == nil {
 			err = t.setPolicy(row, text)
@@ -401,8 +401,8 @@ func (s *Service) SetPolicy(ctx context.Context, id, text string, who Caller) er
 	})
 }
 
-// stillMay returns an error if a policy does not allow the caller's action.
-func (s *Service) stillMay(ctx context.Context, who Caller, id, account, text string) error {
+// checkPolicyAllows returns an error if a policy does not allow the caller's action.
+func (s *Service) checkPolicyAllows(ctx context.Context, who Caller, id, account, text string) error {
 	if who.Action == "" || text == "" {
 		return nil
 	}

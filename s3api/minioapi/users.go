@@ -63,7 +63,8 @@ type user struct {
 }
 
 func userOf(u miniopolicy.User) user {
-	return user{strings.Join(u.Policies, ","), formatStatus(u.Disabled, enabledWord, disabledWord), u.Groups, u.Created}
+	status := formatStatus(u.Disabled || u.Blocked != "", enabledWord, disabledWord)
+	return user{strings.Join(u.Policies, ","), status, append(u.Groups, u.MappedGroups...), u.Created}
 }
 
 func userInfo(c *Call) (any, error) {

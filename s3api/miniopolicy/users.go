@@ -18,6 +18,10 @@ type User struct {
 	Groups   []string
 	Created  time.Time       // only in results
 	LDAP     *iam.LDAPResult // only for creating a directory user, who has no key
+
+	// The directory decides these, so CreateUser ignores them.
+	Blocked      string
+	MappedGroups []string // except those in Groups
 }
 
 // user returns a user that is not a service account.
@@ -99,7 +103,7 @@ func (m Directory) userOf(ctx context.Context, e *iam.Entity) (User, error) {
 	if err != nil {
 		return u, err
 	}
-	u.Disabled = e.Disabled || len(keys) > 0 && !slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return !k.Inactive })
+	u.Disabled = e.Disabled || e.LDAP == nil && len(keys) > 0 && !slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return !k.Inactive })
 	groups, err := m.d.GroupsOf(ctx, e.Name)
 	if err != nil {
 		return u, err
@@ -108,6 +112,17 @@ func (m Directory) userOf(ctx context.Context, e *iam.Entity) (User, error) {
 		u.Groups = append(u.Groups, NameOf(g))
 	}
 	slices.Sort(u.Groups)
+	if u.Blocked, err = m.d.LDAPBlocked(ctx, e); err != nil {
+		return u, err
+	}
+	if groups, err = m.d.MappedGroupsOf(ctx, e); err != nil {
+		return u, err
+	}
+	for _, g := range groups {
+		if !slices.Contains(u.Groups, NameOf(g)) {
+			u.MappedGroups = append(u.MappedGroups, NameOf(g))
+		}
+	}
 	u.Policies, err = m.attached(ctx, e)
 	return u, err
 }

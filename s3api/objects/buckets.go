@@ -19,7 +19,7 @@ func bucketFromRow(r *metapb.SysBucket) Bucket {
 	b := Bucket{
 		Name: r.Name, ID: storage.BucketID(r.Id), Owner: r.Owner, Created: time.UnixMilli(r.CreatedMs).UTC(), Region: r.Region,
 		Versioning: r.Versioning, Tags: r.Tags, OwnershipControls: !r.NoOwnershipControls, Ownership: r.Ownership, ACL: r.Acl, Lifecycle: r.Lifecycle, Tiering: r.Tiering, Generation: r.Generation,
-		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import, Limits: LimitsOf(r),
+		Notification: r.Notification, Replication: r.Replication, Home: r.Home, Import: r.Import, HistoryDays: r.History.GetDays(), Limits: LimitsOf(r),
 		Lock: LockConfig{Enabled: r.ObjectLock, Mode: r.GetDefaultLock().GetMode(), Days: r.GetDefaultLock().GetDays(), Years: r.GetDefaultLock().GetYears()},
 	}
 	for _, s := range r.Settings {
@@ -321,7 +321,7 @@ func (s *Store) putBucketRows(ctx context.Context, row *metapb.SysBucket, genera
 			Row: &metapb.BucketRow{
 				Format: 1, Id: row.Id, Generation: generation, Versioning: row.Versioning, ObjectLock: row.ObjectLock,
 				DefaultLockMode: row.GetDefaultLock().GetMode(), DefaultLockDays: row.GetDefaultLock().GetDays(), DefaultLockYears: row.GetDefaultLock().GetYears(),
-				Events: s.events(now), Replication: replication.WithWriteBack(now), Home: now.Home, Import: now.Import,
+				Events: s.events(now), Replication: replication.WithWriteBack(now), Home: now.Home, Import: now.Import, History: now.History,
 			},
 		}}}
 	}, func(res *metapb.RangeResult, err error) (bool, error) {
@@ -339,7 +339,7 @@ func (s *Store) relearn(ctx context.Context, id uint64, kept *metapb.BucketRow) 
 	if kept == nil {
 		return nil
 	}
-	op := &metapb.SetBucketConfigOp{Bucket: id, Versioning: kept.Versioning}
+	op := &metapb.SetBucketConfigOp{Bucket: id, Versioning: kept.Versioning, History: kept.History}
 	if kept.ObjectLock {
 		op.Lock = &metapb.BucketLock{Mode: kept.DefaultLockMode, Days: kept.DefaultLockDays, Years: kept.DefaultLockYears}
 	}
@@ -572,7 +572,7 @@ const unsentChanges = "changes of the bucket have not been replicated yet: wait 
 // decides, and the others follow (see package rangestate).
 func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 	s.buckets.drop(row.Name)
-	empty, unsent, err := s.fence(ctx, row)
+	empty, why, err := s.fence(ctx, row)
 	if err != nil {
 		return err // FinishBuckets continues
 	}
@@ -593,8 +593,8 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 	if err != nil {
 		return err
 	}
-	if unsent {
-		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, unsentChanges)
+	if why != "" {
+		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, why)
 	}
 	if row.Versioning != metapb.Versioning_VERSIONING_NEVER {
 		return errs.New(errs.BucketNotEmpty, "bucket", row.Name, "versions or delete markers are left, or changes that have not been replicated yet")
@@ -603,8 +603,8 @@ func (s *Store) finishDelete(ctx context.Context, row *metapb.SysBucket) error {
 }
 
 // fence fences the bucket in all ranges. It returns false if a range is not empty, or if another gateway has lifted a
-// fence. unsent means that this range has only changes that wait for replication.
-func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty, unsent bool, err error) {
+// fence. why is the reason if this range has nothing that a client could see.
+func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty bool, why string, err error) {
 	empty = true
 	err = s.cfg.Meta.EachRange(ctx, storage.BucketID(row.Id), func(from []byte) *metapb.RangeCommand {
 		return &metapb.RangeCommand{Op: &metapb.RangeCommand_FenceBucket{FenceBucket: &metapb.FenceBucketOp{Bucket: row.Id, From: from, Generation: row.Generation, Uploads: s.fencesUploads()}}}
@@ -616,11 +616,15 @@ func (s *Store) fence(ctx context.Context, row *metapb.SysBucket) (empty, unsent
 			empty = false
 			return false, nil
 		case err == nil:
-			empty, unsent = res.Empty, res.Unsent
+			if empty = res.Empty; res.Hidden > 0 {
+				why = hiddenVersions
+			} else if res.Unsent {
+				why = unsentChanges
+			}
 		}
 		return empty, err
 	})
-	return empty, unsent, err
+	return empty, why, err
 }
 
 // remove drops the bucket from all ranges, where it is fenced, and then from the system group. Conflict: another

@@ -30,16 +30,23 @@ const Newest = 0
 // OpenOutgoing returns the version of a key with this number, or its tombstone. It needs no permission: the rules are
 // the permission. It also reads archived versions, whose drives are online. NotFound: there is no such row.
 func (s *Store) OpenOutgoing(ctx context.Context, id storage.BucketID, name string, key storage.Key, seq storage.Seq) (*Outgoing, error) {
+	return s.openVersion(ctx, Bucket{ID: id, Name: name}, key, func(v rangestate.Reader) (*metapb.ObjectRow, error) {
+		return outgoingRow(v, id, key, seq)
+	})
+}
+
+// openVersion returns the version of a key that find selects.
+func (s *Store) openVersion(ctx context.Context, bucket Bucket, key storage.Key, find func(rangestate.Reader) (*metapb.ObjectRow, error)) (*Outgoing, error) {
 	pin, err := s.beginRead(ctx)
 	if err != nil {
 		return nil, err
 	}
-	o := &Outgoing{Key: key, s: s, bucket: Bucket{ID: id, Name: name}, pin: pin}
-	err = s.cfg.Meta.Read(ctx, id, key, func(v rangestate.Reader) (err error) {
-		if o.Row, err = outgoingRow(v, id, key, seq); err != nil {
+	o := &Outgoing{Key: key, s: s, bucket: bucket, pin: pin}
+	err = s.cfg.Meta.Read(ctx, bucket.ID, key, func(v rangestate.Reader) (err error) {
+		if o.Row, err = find(v); err != nil {
 			return err
 		}
-		b, err := v.Bucket(id)
+		b, err := v.Bucket(bucket.ID)
 		o.Rules = b.GetReplication()
 		return err
 	})

@@ -98,6 +98,16 @@ func (s *Store) precheckQuota(ctx context.Context, acct *Account, b *Bucket, key
 	return nil
 }
 
+// CheckQuota returns an error if copies of this total size do not fit beside all present versions.
+func (r *Reverter) CheckQuota(ctx context.Context, adds limit.Quota) error {
+	w, limited := r.s.quotaWrite(ctx, &Account{ID: r.Bucket.Owner}, &r.Bucket, "", growth{adds: adds})
+	if !limited {
+		return nil
+	}
+	w.Replaces = func() (limit.Quota, error) { return limit.Quota{}, nil }
+	return r.s.cfg.Quotas.Admit(ctx, w, nil)
+}
+
 // quotaWrite reports whether a quota applies to a write. None applies to the store itself: a secondary store and an
 // import must take everything that another store has acknowledged.
 func (s *Store) quotaWrite(ctx context.Context, acct *Account, b *Bucket, key storage.Key, g growth) (w QuotaWrite, limited bool) {
@@ -137,14 +147,21 @@ func (s *Store) replacedBy(ctx context.Context, id storage.BucketID, key storage
 			old.Bytes = int64(part.GetSize())
 			return err
 		}
+		b, err := r.Bucket(id)
+		if err != nil {
+			return err
+		}
 		var version storage.VersionID // the null version
 		if g.replica != nil {
 			version = rangestate.IDOf(g.replica) // it may have been sent before
-		} else if b, err := r.Bucket(id); err != nil || b.Versioning == metapb.Versioning_VERSIONING_ENABLED {
-			return err
+		} else if b.Versioning == metapb.Versioning_VERSIONING_ENABLED {
+			return nil
 		}
 		row, err := r.Object(id, key, &version)
 		old = newVersion(int64(row.GetSize())).adds
+		if b.History.GetDays() > 0 && row.GetSeq() != g.replica.GetSeq() {
+			old = limit.Quota{} // history keeps it
+		}
 		return err
 	})
 	switch errs.KindOf(err) {

@@ -39,6 +39,7 @@ type Config struct {
 	// 24 h.
 	RestoreTimes func(class storage.StorageClass, tier string) time.Duration
 	Day          time.Duration
+	HistoryDay   time.Duration // the length of a day of history; 0: 24 h
 	// CheckCapacity returns DriveFull while the store accepts no more data of a class. It is called before a body is read,
 	// even one that needs no shards. Nil: there is always room.
 	CheckCapacity func(storage.StorageClass) error
@@ -95,6 +96,9 @@ func New(cfg Config) *Store {
 	}
 	if cfg.RestoreTimes == nil {
 		cfg.RestoreTimes = RestoreTime
+	}
+	if cfg.HistoryDay == 0 {
+		cfg.HistoryDay = 24 * time.Hour
 	}
 	if cfg.Day == 0 {
 		cfg.Day = 24 * time.Hour

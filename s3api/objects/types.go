@@ -119,6 +119,8 @@ type Bucket struct {
 	Limits        *limit.Set // read-only; nil: none
 	AccountLimits *limit.Set // the same of the owner's account. Only where requests are authorized
 
+	HistoryDays uint32 // for how long removed versions are kept
+
 	TagsCount bool // the tags are used for authorization: conditions of policies can refer to them
 
 	DefaultClass string // storage class of objects that are created without one; "" is STANDARD

@@ -11,6 +11,9 @@ const versionsLeft = "The bucket you tried to delete is not empty. You must dele
 // changesLeft is cairn's own, because AWS does not wait for replication. Most clients show nothing but this sentence.
 const changesLeft = "The bucket you tried to delete has changes that have not been replicated yet. Wait until they have arrived, or remove its replication rules."
 
+// historyLeft is cairn's own, too. The bucket looks empty to the client.
+const historyLeft = "The bucket you tried to delete keeps removed objects in its history. Wait until their period has ended, or ask the operator to purge them."
+
 // messages returns AWS's sentences for a code, in addition to the default message. A sentence that ends with a space
 // is the beginning of one that contains values. open means that AWS uses many sentences with the code, so that cairn's
 // own message can replace an unknown one.
@@ -19,7 +22,7 @@ func (c Code) messages() (list []string, open bool) {
 	case AccessForbidden:
 		return []string{"CORSResponse: "}, false
 	case BucketNotEmpty:
-		return []string{versionsLeft, changesLeft}, false
+		return []string{versionsLeft, changesLeft, historyLeft}, false
 	case IncompleteBody:
 		return []string{"The request body terminated unexpectedly"}, false
 	case UserKeyMustBeSpecified:
@@ -53,6 +56,8 @@ func awsMessageOf(e *errs.Error) string {
 		return "Access Denied because object protected by object lock."
 	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "changes of the bucket"):
 		return changesLeft
+	case e.Kind == errs.BucketNotEmpty && strings.HasPrefix(e.Detail, "history"):
+		return historyLeft
 	case e.Kind == errs.BucketNotEmpty && e.Detail != "":
 		return versionsLeft
 	case e.Kind == errs.InvalidRequest && e.Detail == "the bucket has no object lock configuration":

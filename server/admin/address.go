@@ -87,10 +87,14 @@ func explainTransportError(base string, err error) error {
 type StartupHandler struct {
 	api        atomic.Pointer[http.Handler]
 	waitReason atomic.Pointer[string]
+	newNode    atomic.Pointer[NewNode]
 }
 
 // SetWaitReason sets the reason for which the start is waiting. Responses include it.
 func (s *StartupHandler) SetWaitReason(why string) { s.waitReason.Store(&why) }
+
+// SetNewNode makes responses say that this node belongs to no cluster. Nil ends that.
+func (s *StartupHandler) SetNewNode(n *NewNode) { s.newNode.Store(n) }
 
 // Open passes all further requests to h.
 func (s *StartupHandler) Open(h http.Handler) { s.api.Store(&h) }
@@ -105,7 +109,10 @@ func (s *StartupHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, "live\n")
 		return
 	}
-	if why := s.waitReason.Load(); why != nil {
+	if n := s.newNode.Load(); n != nil {
+		w.Header().Set(newNodeHeader, n.encode())
+	}
+	if why := s.waitReason.Load(); why != nil && *why != "" {
 		http.Error(w, "not ready: "+*why, http.StatusServiceUnavailable)
 		return
 	}

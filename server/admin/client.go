@@ -49,15 +49,16 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 		if other := describeOtherService(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
-		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), unknown: unknown}
+		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), unknown: unknown}
 	}
 	return resp, nil
 }
 
 // RefusedError is a response of the admin API with a status other than 200, so the server is reachable.
 type RefusedError struct {
-	Status int
-	Text   string
+	Status  int
+	Text    string
+	NewNode *NewNode // nil unless the server says that it belongs to no cluster
 
 	unknown bool // the server does not have the route
 }

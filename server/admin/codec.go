@@ -117,6 +117,13 @@ func (c *codec) duration(name string, v *time.Duration) bool {
 	return parsed(c, name, v, time.ParseDuration)
 }
 
+// instant maps a required time.
+func (c *codec) instant(name string, v *time.Time) {
+	var err error
+	*v, err = time.Parse(time.RFC3339, c.param(name, v.Format(time.RFC3339Nano)))
+	c.require(err == nil, "%s is %s: want a time like 2027-01-01T00:00:00Z", name, c.query.Get(name))
+}
+
 func parsed[T any](c *codec, name string, v *T, parse func(string) (T, error)) bool {
 	var err error
 	*v, err = parse(c.param(name, fmt.Sprint(*v)))

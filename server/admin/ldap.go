@@ -33,6 +33,7 @@ var (
 type LDAPSpec struct {
 	iam.LDAPSettings
 	Password string `json:"password"`
+	Force    bool   `json:"force,omitempty"` // save settings that exclude known users or mapped groups
 }
 
 // LDAPLogin is the user to test. Both fields are optional.

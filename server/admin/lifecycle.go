@@ -53,18 +53,17 @@ type SimulateQuery struct {
 func simulateParams(c *codec, q *SimulateQuery) {
 	c.text("bucket", &q.Bucket)
 	c.text("minimum-size", &q.MinimumSize)
-	var err error
-	q.At, err = time.Parse(time.RFC3339, c.param("at", q.At.Format(time.RFC3339Nano)))
-	c.require(err == nil, "at is %s: want a time like 2027-01-01T00:00:00Z", c.query.Get("at"))
+	c.instant("at", &q.At)
 	c.require(c.integer("examples", &q.Examples) && q.Examples >= 0 && q.Examples <= ExamplesMax,
 		"examples is %s: want a number up to %d", c.query.Get("examples"), ExamplesMax)
 	if c.body = q.Rules; c.decoding() {
+		var err error
 		q.Rules, err = io.ReadAll(c.received.Body)
 		c.require(err == nil, "the rules: %w", err)
 	}
 }
 
-// RulesError reports that the rules to simulate are invalid.
+// RulesError reports that the rules to simulate or check are invalid.
 type RulesError struct{ Err error }
 
 func (e *RulesError) Error() string { return e.Err.Error() }

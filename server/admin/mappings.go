@@ -38,6 +38,7 @@ type GroupMapping struct {
 	Provider     string    `json:"provider"` // the URL of an identity provider, or ldap
 	External     string    `json:"external"` // for ldap: the name or DN in a request, the immutable ID in a response
 	ExternalName string    `json:"external_name,omitempty"`
+	Missing      bool      `json:"missing,omitempty"` // the directory no longer has the group
 	Group        string    `json:"group"`
 	Role         string    `json:"role,omitempty"`
 	Created      time.Time `json:"created"`

@@ -44,7 +44,7 @@ var (
 	}
 	FreeAside = Command[AsideRequest]{
 		pattern: "POST /v1/aside/free", action: "cairn:FreeSetAside", options: formBody | emptyResponse,
-		doc:    "`cairn aside free`. Deletes a directory with metadata that was set aside.",
+		doc:    "`cairn aside delete`. Deletes a directory with metadata that was set aside.",
 		errors: statuses{errs.NotFound: 404, errs.Conflict: 409},
 		request: func(c *codec, in *AsideRequest) {
 			c.text("node", &in.Node)

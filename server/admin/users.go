@@ -115,12 +115,17 @@ type User struct {
 	Suspended bool   `json:"suspended,omitempty"`
 	DN        string `json:"dn,omitempty"`      // of a directory user
 	Blocked   string `json:"blocked,omitempty"` // why the directory denies it all access
+	// DirectoryName is the name with which a directory user signs in.
+	DirectoryName string `json:"directory_name,omitempty"`
+	// MappedGroups are the IAM groups that a directory user has through group mappings.
+	MappedGroups []string `json:"mapped_groups,omitempty"`
 }
 
 // UserKeyState describes a key of a user.
 type UserKeyState struct {
 	AccessKey string     `json:"access_key"`
 	Enabled   bool       `json:"enabled"`
+	Revoked   bool       `json:"revoked,omitempty"` // it stays disabled when its user is enabled
 	Created   time.Time  `json:"created"`
 	Used      *time.Time `json:"used,omitempty"` // last use, to an hour
 	Expires   time.Time  `json:"expires,omitzero"`

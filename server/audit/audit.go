@@ -172,6 +172,14 @@ func (a *Audit) Record(c *s3api.Call) error {
 	return a.record(c)
 }
 
+// RecordRequired records a call even if the trail is off or drops records. It returns nil only if the record is
+// durable.
+func (a *Audit) RecordRequired(c *s3api.Call) error {
+	now := a.cfg.Now()
+	text, n := a.records.append(nil, c, now)
+	return a.journal.AppendRequired(text, n, now)
+}
+
 func (a *Audit) record(c *s3api.Call) error {
 	now := a.cfg.Now()
 	p := a.texts.Get().(*[]byte)

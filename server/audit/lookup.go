@@ -14,7 +14,7 @@ import (
 )
 
 // Service returns the part of the CloudTrail API that searches records: LookupEvents. Operators configure trails with
-// cairn audit on.
+// cairn audit start.
 func Service(a *Audit) awsjson.Service {
 	return awsjson.Service{Name: "cloudtrail", Target: "com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101", Version: "1.1", Actions: []awsjson.Action{{Name: "LookupEvents", Handle: a.lookup}}}
 }

@@ -168,7 +168,7 @@ func matches(q *Query, r *record, id string) bool {
 	switch {
 	case !is(q.Bucket, r.Params.Bucket), !is(q.Request, r.Request), !is(q.Event, id), !is(q.Source, r.Source), !is(q.Account, r.Recipient):
 		return false
-	case q.Changes != nil && *q.Changes == r.ReadOnly, q.Management && !r.Manages, q.Denied && !denied(r.Code):
+	case q.Changes != nil && *q.Changes == r.ReadOnly, q.Management && !r.Manages, q.Denied && !IsDenied(r.Code):
 		return false
 	}
 	if q.Resource != "" && !slices.ContainsFunc(r.Resources, func(one struct{ Type, ARN string }) bool { return one.Type == q.Resource }) {
@@ -190,8 +190,8 @@ func matches(q *Query, r *record, id string) bool {
 	return q.User == "" || slices.Contains([]string{w.UserName, w.ARN, w.PrincipalID, w.AccessKeyID, w.AccountID}, q.User) || strings.HasSuffix(w.ARN, "/"+q.User)
 }
 
-// denied reports whether an error code means that the caller lacks a permission or failed to authenticate.
-func denied(code string) bool {
+// IsDenied reports whether an error code means that the caller lacks a permission or failed to authenticate.
+func IsDenied(code string) bool {
 	switch code {
 	case "AccessDenied", "AccessDeniedException", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "ExpiredToken", "ExpiredTokenException", "RequestTimeTooSkewed", "InvalidClientTokenId",
 		"UnrecognizedClientException", "InvalidSignatureException", "MissingAuthenticationToken", "MissingAuthenticationTokenException", "Unauthorized", "AuthorizationHeaderMalformed":

@@ -89,7 +89,7 @@ func (a *Audit) look(mark uint64) *knownTrail {
 func readTrail(t *rows.Tx) (status.Trail, error) {
 	row, err := rows.GetOrNew[status.Trail](t, trailKey)
 	if errs.Is(err, errs.Corrupt) {
-		err = &errs.Error{Kind: errs.Corrupt, Op: operation, Subject: trailKey, Detail: "cannot read where records go: set the trail again with 'cairn audit on --bucket BUCKET'", Err: err}
+		err = &errs.Error{Kind: errs.Corrupt, Op: operation, Subject: trailKey, Detail: "cannot read where records go: set the trail again with 'cairn audit start --bucket BUCKET'", Err: err}
 	}
 	if err != nil {
 		return status.Trail{}, err
@@ -113,7 +113,7 @@ func (a *Audit) SetTrail(ctx context.Context, t status.Trail) error {
 func (a *Audit) EndTrail(ctx context.Context) error {
 	return a.change(ctx, func(t *status.Trail) error {
 		if !t.On {
-			return errs.New(errs.NotFound, operation, "", "nothing is recorded: 'cairn audit on --bucket BUCKET' begins it")
+			return errs.New(errs.NotFound, operation, "", "nothing is recorded: 'cairn audit start --bucket BUCKET' begins it")
 		}
 		t.On = false
 		return nil

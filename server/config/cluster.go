@@ -19,9 +19,12 @@ const ClusterListenDefault = ":9002"
 // JoinMax is how many addresses to join may be named.
 const JoinMax = 64
 
+// PeersMax is how many peers may be named.
+const PeersMax = 256
+
 // InCluster reports whether this process is a node of a cluster, which it is if any setting of that section is set.
 func (c *Config) InCluster() bool {
-	return c.Node != "" || c.Zone != "" || c.ClusterInit || len(c.Join) > 0 || c.JoinToken != "" ||
+	return c.Node != "" || c.Zone != "" || c.ClusterInit || len(c.Join) > 0 || c.JoinToken != "" || len(c.Peers) > 0 ||
 		c.ClusterListen != "" || c.ClusterAdvertise != "" || c.ClusterPlaintext || c.SimulateNetwork != ""
 }
 
@@ -120,6 +123,7 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 			bad("join names %s twice", addr)
 		}
 	}
+	c.checkPeers(bad)
 	if c.Zones > 1 {
 		bad("zones is %d on a node of a cluster: it is in one zone; zones simulates several in one process", c.Zones)
 	}
@@ -128,6 +132,33 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 			bad("drive %s: its zone %q is not the node's, %q: leave the drive's zone out", d.Path, d.Zone, c.NodeZone())
 		}
 	}
+}
+
+func (c *Config) checkPeers(bad func(string, ...any)) {
+	if len(c.Peers) == 0 {
+		return
+	}
+	if c.ClusterInit || c.JoinToken != "" {
+		bad("peers replaces cluster-init and join-token: remove them, or remove peers")
+	}
+	if len(c.Peers) > PeersMax {
+		bad("peers names %d addresses: %d at most", len(c.Peers), PeersMax)
+		return
+	}
+	for i, addr := range c.Peers {
+		checkAddress("peers", addr, "admin addresses, as in 10.0.0.1:9001, with commas between several", bad)
+		if slices.Contains(c.Peers[:i], addr) {
+			bad("peers names %s twice", addr)
+		}
+	}
+}
+
+// checkPeerCredentials is not part of Validate, which also runs before the credentials are read.
+func (c *Config) checkPeerCredentials() error {
+	if len(c.Peers) > 0 && c.RootAccessKey == "" {
+		return errors.New("peers needs the same root credentials on every node: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY")
+	}
+	return nil
 }
 
 // checkReachable checks an address that others dial: it needs a host and a fixed port.

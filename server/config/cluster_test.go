@@ -112,3 +112,23 @@ func TestClusterRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestPeersAreChecked(t *testing.T) {
+	const keys = "root-access-key: admin\nroot-secret-key: secret-of-the-pods\n"
+	c, err := load(t, "--config", file(t, keys+"node: a\npeers: [a:9001, b:9001]\n"))
+	if err != nil || len(c.Peers) != 2 {
+		t.Errorf("want two peers: %v %v", c.Peers, err)
+	}
+	for text, want := range map[string]string{
+		"node: a\npeers: a:9001":                            "root credentials",
+		keys + "peers: a:9001":                              "needs a name",
+		keys + "node: a\npeers: a:9001\ncluster-init: true": "peers replaces",
+		keys + "node: a\npeers: a:9001\njoin-token: x":      "peers replaces",
+		keys + "node: a\npeers: a:9001, a:9001":             "twice",
+		keys + "node: a\npeers: a":                          "admin addresses",
+	} {
+		if _, err := load(t, "--config", file(t, text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: want an error with %q, got %v", text, want, err)
+		}
+	}
+}

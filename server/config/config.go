@@ -42,6 +42,8 @@ const (
 type Config struct {
 	File FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" group:"start" help:"Configuration file (YAML). Its keys are the names of these flags; unknown keys are an error."`
 
+	Apply string `name:"apply" env:"CAIRN_APPLY" placeholder:"FILE" group:"start" help:"After each start, set up the buckets, users and policies of this file, like 'cairn apply'."`
+
 	DataDir string `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" group:"start" help:"Directory for credentials.json and, without --drive, for the drives (default ${data_dir}). Created if missing."`
 	Listen  string `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" group:"start" help:"Address of the S3 API (default ${listen}). Use :9000 to listen on all interfaces."`
 
@@ -60,6 +62,7 @@ type Config struct {
 	ClusterInit      bool     `name:"cluster-init" env:"CAIRN_CLUSTER_INIT" group:"cluster" help:"Create a new cluster with this as its first node. Has no effect after the node belongs to that cluster. Rejected if the node has other data or, with --join, if a node of a cluster responds."`
 	Join             []string `name:"join" env:"CAIRN_JOIN" placeholder:"HOST:PORT,..." group:"cluster" help:"Cluster addresses of existing nodes, as many as you know. Required for the first start, useful afterwards."`
 	JoinToken        string   `name:"join-token" env:"CAIRN_JOIN_TOKEN" placeholder:"TOKEN|@FILE" group:"cluster" help:"Join token from 'cairn cluster token' on an existing node, or @ and a file that contains it. Required only for the first start."`
+	Peers            []string `name:"peers" env:"CAIRN_PEERS" placeholder:"HOST:PORT,..." group:"cluster" help:"Admin addresses of all nodes, including this one. A new node joins their cluster with the root credentials. A cluster is created only if all of them respond that they have none. Replaces --cluster-init and --join-token."`
 	ClusterListen    string   `name:"cluster-listen" env:"CAIRN_CLUSTER_LISTEN" placeholder:"HOST:PORT" group:"cluster" help:"Address for connections from other nodes (:9002 in a cluster)."`
 	ClusterAdvertise string   `name:"cluster-advertise" env:"CAIRN_CLUSTER_ADVERTISE" placeholder:"HOST:PORT" group:"cluster" help:"Address that other nodes use to reach this one, if it differs from the host name and the port of --cluster-listen."`
 	ClusterPlaintext bool     `name:"cluster-plaintext" env:"CAIRN_CLUSTER_PLAINTEXT" group:"cluster" help:"Disable TLS between nodes. Every client that can reach the cluster address can then read and change all data. Use the same value on every node."`
@@ -248,7 +251,7 @@ func (c *Config) Complete() error {
 			a.ID = AccountID(a.Name)
 		}
 	}
-	return errors.Join(c.checkFirst(), c.Validate())
+	return errors.Join(c.checkFirst(), c.Validate(), c.checkPeerCredentials())
 }
 
 // Entries returns the entries of a list as people write it: with a space after each comma, or with a trailing comma.
@@ -270,10 +273,11 @@ func (c *Config) trim() {
 		*text = strings.TrimSpace(*text)
 	}
 	c.Join, c.Domains, c.TrustedProxies = Entries(c.Join), Entries(c.Domains), Entries(c.TrustedProxies)
+	c.Peers = Entries(c.Peers)
 	c.trimCompat()
 	c.Drives = slices.DeleteFunc(c.Drives, func(d DriveSpec) bool { return d == DriveSpec{} })
 	c.ConsoleLogins = slices.DeleteFunc(c.ConsoleLogins, func(l LoginSpec) bool { return l == LoginSpec{} })
-	paths := []*string{&c.DataDir, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.SealKeyFile}
+	paths := []*string{&c.DataDir, &c.Apply, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.SealKeyFile}
 	for i := range c.Drives {
 		paths = append(paths, &c.Drives[i].Path)
 	}

@@ -61,7 +61,7 @@ func (FileFlag) BeforeResolve(ctx *kong.Context, trace *kong.Path) error {
 		for _, env := range flag.Envs {
 			// An empty list of nodes to join says nothing, and must not hide the file's: the node might begin a cluster of its
 			// own.
-			if v, ok := os.LookupEnv(env); ok && (flag.Name != "join" || strings.Trim(v, ", ") != "") {
+			if v, ok := os.LookupEnv(env); ok && (flag.Name != "join" && flag.Name != "peers" || strings.Trim(v, ", ") != "") {
 				return nil, nil
 			}
 		}
@@ -248,7 +248,7 @@ func (f *FileFlag) set(key string, pair *ast.MappingValueNode) error {
 		accounts, err := accountNodes(pair.Value, before)
 		f.accs = accounts
 		return err
-	case "domains", "join", "compat-cors-origins", "trusted-proxies":
+	case "domains", "join", "peers", "compat-cors-origins", "trusted-proxies":
 		var list []string
 		if _, ok := pair.Value.(*ast.SequenceNode); !ok {
 			list = make([]string, 1)

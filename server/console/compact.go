@@ -2,13 +2,13 @@ package console
 
 import (
 	"bytes"
+	"regexp"
 	"strings"
 )
 
 // compactScript removes comments and spaces that browsers do not need. The line numbers of errors stay the same.
 //
-// It knows only strings in single quotes, and keeps the rest of a line after any other quote or a slash. No literal may
-// span lines.
+// It keeps the rest of a line after a double quote, a slash or a nested template. No literal may span lines.
 func compactScript(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for line := range bytes.Lines(text) {
@@ -18,22 +18,42 @@ func compactScript(text []byte) []byte {
 }
 
 func appendCompactLine(out, line []byte) []byte {
-	separates := func(c byte) bool { return strings.IndexByte(",:;={}()?&|", c) >= 0 }
+	separates := func(c byte) bool { return strings.IndexByte(",:;={}()[]?&|<>*", c) >= 0 }
 	quoted, escaped := false, false
 	for i, c := range line {
-		switch {
+		switch rest := line[i:]; {
 		case quoted:
 			quoted, escaped = escaped || c != '\'', !escaped && c == '\\'
 		case c == '\'':
 			quoted = true
-		case bytes.HasPrefix(line[i:], []byte("//")):
+		case bytes.HasPrefix(rest, []byte("//")):
 			return out
-		case c == '`' || c == '"' || c == '/':
-			return append(out, line[i:]...)
-		case c == ' ' && (separates(line[i-1]) || separates(line[i+1])):
+		case c == '`':
+			n := templateLength(rest)
+			return appendCompactLine(append(out, rest[:n]...), rest[n:])
+		case c == '"' || c == '/':
+			return append(out, rest...)
+		case bytes.HasPrefix(rest, []byte("; }")):
+			continue
+		case c == ' ' && (i == 0 || separates(line[i-1]) || separates(line[i+1]) || (line[i-1] == '+') != (line[i+1] == '+')):
 			continue
 		}
 		out = append(out, c)
 	}
 	return out
+}
+
+// templateLength returns the length of the template literal at the start of text, or that of the whole text if the next
+// backtick may not be its end.
+func templateLength(text []byte) int {
+	body, _, closed := bytes.Cut(text[1:], []byte("`"))
+	if !closed || bytes.ContainsRune(body, '\\') || bytes.Count(body, []byte("{")) != bytes.Count(body, []byte("}")) {
+		return len(text)
+	}
+	return len(body) + 2
+}
+
+// compactStyle removes comments, spaces and semicolons that browsers do not need. The line numbers stay the same.
+func compactStyle(text []byte) []byte {
+	return regexp.MustCompile(`(?m)("[^"]*"|'[^']*')|/\*.*?\*/|^ +|; (\})| *([{};,>]) *|(:) `).ReplaceAll(text, []byte("$1$2$3$4"))
 }

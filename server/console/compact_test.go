@@ -10,7 +10,10 @@ func TestCompactScriptKeepsLiteralsAndLines(t *testing.T) {
 	for script, want := range map[string]string{
 		"// it's a comment\n  return f(a, b); // too": "\nreturn f(a,b);",
 		`f('a, \' // b', '\\', c)`:                    `f('a, \' // b','\\',c)`,
-		"x = `a, ${f('b')} // c`, y":                  "x=`a, ${f('b')} // c`, y",
+		"x = `a, ${f('b')} // c`, y":                  "x=`a, ${f('b')} // c`,y",
+		"x = `a ${b ? `c, d` : e}, f`, y":             "x=`a ${b ? `c, d` : e}, f`, y",
+		"x = `a\\`, b`, y":                            "x=`a\\`, b`, y",
+		`if (a > b) { x = a + +b + 'c; }'; }`:         `if(a>b){x=a+ +b+'c; }'}`,
 		`x = /a, '\//.test(y)`:                        `x=/a, '\//.test(y)`,
 		`x = "a, b"`:                                  `x="a, b"`,
 		`x = a - -b`:                                  `x=a - -b`,
@@ -18,6 +21,14 @@ func TestCompactScriptKeepsLiteralsAndLines(t *testing.T) {
 		if got := string(compactScript([]byte(script))); got != want+"\n" {
 			t.Errorf("%q becomes %q, want %q and a newline", script, got, want)
 		}
+	}
+}
+
+func TestCompactStyleKeepsStringsAndDescendantSelectors(t *testing.T) {
+	const style = `/* it's */.a :hover, .b > i { content: "x, y"; top: calc(1px + 2px); }`
+	const want = `.a :hover,.b>i{content:"x, y";top:calc(1px + 2px)}`
+	if got := string(compactStyle([]byte(style))); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

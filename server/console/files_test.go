@@ -40,6 +40,14 @@ func (f fakeLinks) Revoke(_ context.Context, _ sigv4.Keys, _ links.Scope, id str
 	return errs.New(errs.NotFound, "", id, "there is no such link")
 }
 
+func (f fakeLinks) Renew(context.Context, sigv4.Keys) error {
+	for token, l := range f {
+		l.Renewed = time.Now()
+		f[token] = l
+	}
+	return nil
+}
+
 func (f fakeLinks) Preview(_ context.Context, by sigv4.Keys) (sigv4.Keys, error) { return by, nil }
 
 func (f fakeLinks) Open(_ context.Context, token string) (links.Link, sigv4.Keys, error) {

@@ -10,15 +10,15 @@ import (
 // what the user changed. These are all places that write in another way, and why.
 func TestFormsWriteOnlyChanges(t *testing.T) {
 	allowed := map[string]int{
-		"/app/changes.js":          2,
-		"/app/alarms.js":           1, // within a Resource
-		"/app/ldap.js":             1, // within a Resource
-		"/app/object.js":           1, // within a Resource
-		"/app/buckets.js":          2, // a new bucket
-		"/app/events.js":           1, // a new event target
-		"/app/objects.js":          1, // a new folder
-		"/app/replicationsetup.js": 1, // a new site
-		"/app/uploader.js":         1, // a new object
+		"/app/changes.js":     2,
+		"/app/alarms.js":      1, // within a Resource
+		"/app/logins.js":      1, // within a Resource
+		"/app/object.js":      1, // within a Resource
+		"/app/buckets.js":     2, // a new bucket
+		"/app/events.js":      1, // a new event target
+		"/app/objects.js":     1, // a new folder
+		"/app/replication.js": 1, // a new site
+		"/app/uploader.js":    1, // a new object
 	}
 	all, err := newPages(nil)
 	if err != nil {

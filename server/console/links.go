@@ -18,6 +18,7 @@ type Links interface {
 	Create(ctx context.Context, by sigv4.Keys, l links.Link, lasts time.Duration) (links.Link, string, error)
 	List(ctx context.Context, by sigv4.Keys, scope links.Scope) ([]links.Link, error)
 	Revoke(ctx context.Context, by sigv4.Keys, scope links.Scope, id string) error
+	Renew(ctx context.Context, by sigv4.Keys) error
 	Preview(ctx context.Context, by sigv4.Keys) (sigv4.Keys, error)
 	Open(ctx context.Context, token string) (links.Link, sigv4.Keys, error)
 }
@@ -41,11 +42,23 @@ type linkView struct {
 	Until     time.Time `json:"until"`
 	By        string    `json:"by"`
 	Suspended bool      `json:"suspended,omitempty"`
+	Renewed   time.Time `json:"renewed,omitzero"`
 	Path      string    `json:"path,omitempty"` // of a new link, relative to the console's address; unknown later
 }
 
 func newLinkView(l *links.Link) linkView {
-	return linkView{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended}
+	return linkView{ID: l.ID, Bucket: l.Bucket, Key: l.Key, Folder: l.Folder, Created: l.Created, Until: l.Until, By: l.By, Suspended: l.Suspended,
+		Renewed: l.Renewed}
+}
+
+// renewLinks follows a sign-in at an identity provider, which its failure must not prevent.
+func (c *console) renewLinks(ctx context.Context, t Ticket) {
+	if c.cfg.Links == nil {
+		return
+	}
+	if err := c.cfg.Links.Renew(ctx, sigv4.Keys{AccessKey: t.AccessKey, Token: t.Token}); err != nil {
+		c.cfg.Logger.Warn("cannot renew share links", "err", err)
+	}
 }
 
 // linkParams names a link in an event. It omits the secret, if a client has sent the whole token.

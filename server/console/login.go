@@ -153,6 +153,7 @@ func (c *console) finishLogin(w http.ResponseWriter, r *http.Request) (aside boo
 		err = c.keepTicket(w, r, t, time.Unix(t.Until, 0))
 	}
 	if err == nil {
+		c.renewLinks(r.Context(), t)
 		return aside, ""
 	}
 	c.cfg.Logger.Warn("login with identity provider failed", "login", login.Name, "err", err)

@@ -44,8 +44,9 @@ func (p *provider) redeem(_ context.Context, params url.Values) (string, error) 
 // TestLoginElsewhere follows a browser to an identity provider and back, and tries logins that must fail.
 func TestLoginElsewhere(t *testing.T) {
 	p := &provider{}
-	refused := false
+	refused, shared := false, fakeLinks{"TOKEN": {}}
 	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func() About { return About{} }, Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
+		Links: shared,
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "ann@example.com" || r.Header.Get("Authorization") != "" {
 				t.Errorf("STS is asked %v %v", r.Form, err)
@@ -112,6 +113,9 @@ func TestLoginElsewhere(t *testing.T) {
 	c, q := login()
 	if to, session := back(c, q); to != "../" || !strings.HasPrefix(session, "ASIAONE.") || !strings.HasSuffix(session, ".to.ken") {
 		t.Errorf("sent to %q with %q", to, session)
+	}
+	if shared["TOKEN"].Renewed.IsZero() {
+		t.Error("the sign-in has not renewed the share links")
 	}
 	for what, test := range map[string]struct {
 		change func(c *[]*http.Cookie, q url.Values)

@@ -81,8 +81,11 @@ func newPages(logins []string) (*pages, error) {
 	}
 	delete(texts, "/app/index.html")
 	for name, text := range texts {
-		if path.Ext(name) == ".js" {
+		switch path.Ext(name) {
+		case ".js":
 			text = compactScript(text)
+		case ".css":
+			text = compactStyle(text)
 		}
 		if all.files[name], err = newPage(path.Ext(name), text); err != nil {
 			return nil, err

@@ -32,7 +32,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
 	add("audit", "", auditTrouble(c.Audit.Here()))
-	for _, t := range c.quotas.Troubles() {
+	for _, t := range slices.Concat(c.quotas.Troubles(), c.History.Troubles()) {
 		add(t.Name, t.Subject, t.Text)
 	}
 	for node, addresses := range c.Controller.Clones() {

@@ -33,6 +33,7 @@ import (
 	"cairn/server/events"
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
+	"cairn/server/history"
 	"cairn/server/keys/encrypt"
 	"cairn/server/keys/escrow"
 	"cairn/server/lifecycle"
@@ -41,6 +42,7 @@ import (
 	"cairn/server/limits/ratelimit"
 	"cairn/server/limits/usage"
 	"cairn/server/migration/importer"
+	"cairn/server/monitoring/livetrace"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
 	"cairn/server/recovery"
@@ -81,6 +83,8 @@ type Env struct {
 	ListenClients Listen
 	DriveFiles    int // number of extents that each drive keeps open; 0 is the drive's default
 	TableFiles    int // number of metadata tables that all drives together keep open; 0 is multiraft's default
+	FileLimit     int // number of files that the process may open; 0: unknown
+	FilesWanted   int // the lowest FileLimit that is enough for everything
 	// Kinds are the kinds that event targets can have; nil: those that need no client library, log and webhook.
 	Kinds catalog.Catalog
 	// Traffic returns the recent traffic of this process's clients. If it is nil or returns nil, the traffic is not known.
@@ -94,6 +98,9 @@ type Env struct {
 	// Waiting is called with what the start is waiting for, as a text for operators: drives without which the store cannot
 	// start. Nil: only the log contains it.
 	Waiting func(why string)
+	// FindCluster is called for a node that belongs to no cluster yet. It returns a join token, or that the node must
+	// create the cluster. Nil: the configuration decides.
+	FindCluster func(ctx context.Context) (token string, create bool, err error)
 	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
 	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// Tune may change the settings of the parts: tests need small extents and short intervals.
@@ -101,6 +108,8 @@ type Env struct {
 	// MustExist makes Open reject, before it writes anything, a start that would create a store or a drive, and the start
 	// of a cluster node, which other nodes would notice.
 	MustExist bool
+	// SaveAddresses writes config.AddressesFile, by which commands on this machine find the server.
+	SaveAddresses bool
 }
 
 // Tuning contains the settings of the parts that operators do not need to change.
@@ -125,6 +134,9 @@ type Tuning struct {
 	RelinkHeld int
 	// ScrubMetadataAfter is the time from the start to the first scrub of the metadata; 0 is 15 minutes.
 	ScrubMetadataAfter time.Duration
+	// HistoryDay is the length of a day of a bucket's history. No setting changes it, because that would free versions
+	// before the promised time.
+	HistoryDay time.Duration
 }
 
 // SetDefaults sets missing values.
@@ -165,11 +177,14 @@ type Core struct {
 	Repair      RepairWorkers
 	Lifecycle   *lifecycle.Worker
 	Encrypt     *encrypt.Worker
+	History     *history.Keeper
+	Restores    *history.Restorer
 	Splits      *splitter.Splitter
 	Events      *events.Events
 	Identities  *iam.Service
 	Directory   *directory.Service
 	Audit       *audit.Audit
+	Tracer      livetrace.Hub
 	Keys        *kms.Service
 	Sites       *site.Registry
 	Replication *replicate.Service
@@ -237,7 +252,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 		return nil, err
 	}
 	if !env.MustExist { // before anything reads the directories
-		if err := c.setUnusedAside(ctx, cfg.InCluster() && cfg.JoinToken != "" && !cfg.ClusterInit); err != nil {
+		if err := c.setUnusedAside(ctx, cfg.InCluster() && (cfg.JoinToken != "" || len(cfg.Peers) > 0) && !cfg.ClusterInit); err != nil {
 			return nil, err
 		}
 	}
@@ -280,7 +295,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			h.Wake()
 		}
 	}
-	oc.CheckCapacity = c.admitUpload
+	oc.CheckCapacity, oc.HistoryDay = c.admitUpload, tune.HistoryDay
 	if c.node != nil {
 		oc.MayRead, oc.AwaitRead = c.Controller.InSession, c.Controller.AwaitSession
 	}
@@ -293,6 +308,10 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
 	c.makeReplication()
 	c.makeUsage()
+	c.Restores = history.NewRestorer(history.RestorerConfig{
+		Meta: c.Meta, Objects: c.Objects, Leads: c.leadsSystem, Day: tune.HistoryDay, LifecycleDay: c.LifecycleDay(), Logger: c.env.Logger,
+		LostWrites: c.lostWrites, VersionOf: c.versionOf,
+	})
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
 		return nil, err
@@ -342,7 +361,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		return err
 	}
 	c.formats.store.Store(c.Controller)
-	meta := metaclient.Config{Groups: c.metered(), Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay()}
+	meta := metaclient.Config{Groups: c.metered(), Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(), HistoryDay: tune.HistoryDay}
 	meta.WroteEvents = func() { c.Events.Poke() }
 	meta.Queued = func() {
 		if c.made.Load() {
@@ -442,7 +461,7 @@ func (c *Core) tuning() (Tuning, error) {
 		return Tuning{}, err
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs) // above the encryption, too, which lets only one caller use a drive's keys at a time
-	t := Tuning{Workers: true, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
+	t := Tuning{Workers: true, HistoryDay: 24 * time.Hour, SplitEvery: 5 * time.Second, Load: balancer.Config{Threshold: float64(c.cfg.SplitLoad)}}
 	t.Controller = controller.Config{
 		Runner:  c.Runner,
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
@@ -543,6 +562,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
 	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
 	c.dataDir.c = c
+	expirer := c.makeHistoryKeeper(tune.HistoryDay)
 	if err := c.makeAudit(tune.OpenTarget); err != nil {
 		return err
 	}
@@ -578,6 +598,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
 		{c.Encrypt, encOptions},
+		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
 		{metadataEncrypter{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},
@@ -590,6 +611,11 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 			return err
 		}
 	}
+	return c.startServices()
+}
+
+// startServices starts the background work that has its own schedule.
+func (c *Core) startServices() error {
 	if err := c.Events.Start(); err != nil {
 		return err
 	}
@@ -615,6 +641,7 @@ func (c *Core) watch() {
 		others.Go(func() { c.Usage.Run(watch, c.Runner) })
 		others.Go(func() { c.Failover.Run(watch) })
 		others.Go(func() { c.Imports.Run(c.Runner.Service(watch, "import")) })
+		others.Go(func() { c.Restores.Run(c.Runner.Service(watch, "bucket restore")) })
 		c.wakeOnChange(watch)
 		others.Wait()
 	}()

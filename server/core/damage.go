@@ -85,7 +85,7 @@ func (n *named) Named(ctx context.Context, after repair.Cursor) (chunks []repair
 		}
 		id = n.buckets[i]
 	}
-	rows, pos, err := n.c.Reports.Survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true})
+	rows, pos, err := n.c.Reports.Survey(ctx, rangestate.SurveyQuery{Bucket: id, After: from, Uploads: true, Hidden: true})
 	next = repair.Cursor{Bucket: id}
 	if errs.Is(err, errs.NoSuchBucket) {
 		return nil, next, nil // deleted meanwhile
@@ -125,7 +125,7 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 	key, begin := storage.Key(row.Key), len(chunks)
 	err := n.c.Meta.Read(ctx, b, key, func(v rangestate.Reader) error {
 		chunks = chunks[:begin]
-		object, err := v.VersionBySeq(b, key, storage.Seq(row.Object.Seq))
+		object, err := v.StoredVersion(b, key, storage.Seq(row.Object.Seq))
 		if err != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (c *Core) damageHere() *overview.DamageReport {
 	for i := range s.Damage {
 		d := &s.Damage[i]
 		if d.Lost && len(l.Lost) < lostLooksMax {
-			l.Lost = append(l.Lost, overview.LostChunk{Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why})
+			l.Lost = append(l.Lost, overview.LostChunk{Bucket: uint64(d.Owner.Bucket), Key: []byte(d.Owner.Key), Since: d.Since, Why: d.Why, Write: d.Owner.Write[:]})
 		}
 		h := uint64(14695981039346656037)
 		for _, b := range d.Chunk {
@@ -219,6 +219,20 @@ func (c *Core) damageHere() *overview.DamageReport {
 		Shards: st.LastPass.Shards, Bad: st.LastPass.Bad, Repaired: st.LastPass.Healed, BadNow: st.Pass.Bad, RepairedNow: st.Pass.Healed,
 	}
 	return l
+}
+
+// lostWrites returns the writes that the responding nodes know to have lost data.
+func (c *Core) lostWrites(ctx context.Context) (owners []storage.Owner) {
+	for _, chunk := range overview.LostChunks(c.looks(ctx, c.Controller.Topology())) {
+		owners = append(owners, chunk.Owner())
+	}
+	return owners
+}
+
+// inHistory reports whether a write is known to belong to a hidden version.
+func (c *Core) inHistory(ctx context.Context, owner storage.Owner) bool {
+	row, err := c.versionOf(ctx, owner)
+	return err == nil && rangestate.Hidden(row)
 }
 
 // keysWait limits how long a status waits for the rows of keys.

@@ -13,7 +13,7 @@ import (
 
 func (c *Core) makeDirectory() (err error) {
 	c.Directory, err = directory.New(directory.Config{Identities: c.Identities, Account: config.AccountID(config.RootName),
-		Dial: c.env.DialSite, Changed: c.recordDirectoryChange, Logger: c.env.Logger})
+		Time: c.Meta.Time, Dial: c.env.DialSite, Changed: c.recordDirectoryChange, Logger: c.env.Logger})
 	return err
 }
 
@@ -33,7 +33,7 @@ func (c *Core) recordDirectoryChange(user string, r iam.LDAPResult) {
 
 func (c *Core) directoryTrouble() string {
 	if why := c.Directory.Trouble(); why != "" {
-		return "Its users keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause: " + why
+		return "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause: " + why
 	}
 	return ""
 }

@@ -25,7 +25,8 @@ import (
 // lifecycleMeta provides the metadata plane to the lifecycle worker.
 type lifecycleMeta struct {
 	ranges
-	c *Core
+	c      *Core
+	hidden bool // Scan and Version include the versions in history
 }
 
 // systemWait limits how long a read waits until this node's copy of the configuration has caught up.
@@ -172,7 +173,11 @@ func (m lifecycleMeta) Scan(ctx context.Context, g cluster.GroupID, b storage.Bu
 			return errs.New(errs.WrongRange, "lifecycle.scan", "", "the range is led elsewhere")
 		}
 		begin(v.TimeMS())
-		next, err = here.Lifecycle(b, after, limit, func(r *rangestate.LifecycleRow) (bool, error) { return row(r), nil })
+		scan := here.Lifecycle
+		if m.hidden {
+			scan = here.LifecycleWithHidden
+		}
+		next, err = scan(b, after, limit, func(r *rangestate.LifecycleRow) (bool, error) { return row(r), nil })
 		return err
 	})
 	return next, err
@@ -188,7 +193,11 @@ func (m lifecycleMeta) Expire(ctx context.Context, g cluster.GroupID, op *metapb
 
 func (m lifecycleMeta) Version(ctx context.Context, b storage.BucketID, key storage.Key, seq storage.Seq) (row *metapb.ObjectRow, err error) {
 	err = m.meta.Read(ctx, b, key, func(v rangestate.Reader) (err error) {
-		row, err = v.VersionBySeq(b, key, seq)
+		if m.hidden {
+			row, err = v.StoredVersion(b, key, seq)
+		} else {
+			row, err = v.VersionBySeq(b, key, seq)
+		}
 		return err
 	})
 	if isGone(err) {
@@ -236,7 +245,7 @@ const lifecycleRulesMax = 1000
 func (c *Core) makeLifecycle(m ranges) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
-		Meta: lifecycleMeta{m, c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
+		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger,
 		Opened:     func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm:    c.Failover.Confirmer().Confirm,

@@ -114,7 +114,7 @@ func (m ranges) Data(ctx context.Context, row repair.Row) (data *metapb.Data, er
 			}
 			data, write = part.Data, part.WriteId
 		} else {
-			object, err := v.VersionBySeq(row.ID.Bucket, row.ID.Key, storage.Seq(row.Row.VersionSeq))
+			object, err := v.StoredVersion(row.ID.Bucket, row.ID.Key, storage.Seq(row.Row.VersionSeq))
 			if err != nil {
 				return err
 			}

@@ -93,6 +93,11 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		LeaderCooldown: tune.LeadersRest,
 		PlacedByLoad:   func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
 	}
+	if c.env.FindCluster != nil {
+		if cfg.Cluster.Init, err = n.creationInterrupted(); err != nil {
+			return nil, err
+		}
+	}
 	known, err := controller.InspectNode(*cfg)
 	if err != nil {
 		return nil, err
@@ -121,10 +126,10 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	case known != nil:
 		n.storeID = known.StoreID
 		err = n.loadIdentity()
-	case c.cfg.ClusterInit:
+	case cfg.Cluster.Init:
 		err = n.begin(ctx, tune)
 	default:
-		err = n.join(ctx, cfg, advertise)
+		err = n.joinOrCreate(ctx, tune, advertise)
 	}
 	if err != nil {
 		return nil, err
@@ -389,12 +394,36 @@ func (n *node) made() {
 	}
 }
 
-// join asks a cluster to admit this node.
-func (n *node) join(ctx context.Context, cfg *controller.Config, advertise string) error {
-	text, err := n.c.cfg.Token()
+// creationInterrupted reports whether an earlier start has begun to create a new cluster in the data directory.
+func (n *node) creationInterrupted() (bool, error) {
+	pending, err := controller.PendingStore(n.c.env.FS, n.c.cfg.DataDir)
+	if err != nil || pending == "" {
+		return false, err
+	}
+	sole, err := controller.SingleNodeStoreID(n.c.env.FS, n.c.cfg.DataDir)
+	return sole == "", err
+}
+
+// joinOrCreate joins a cluster with the configured token, or acts on the responses of the peers.
+func (n *node) joinOrCreate(ctx context.Context, tune *Tuning, advertise string) (err error) {
+	cfg := &tune.Controller
+	var token string
+	if find := n.c.env.FindCluster; find != nil {
+		token, cfg.Cluster.Init, err = find(ctx)
+	} else {
+		token, err = n.c.cfg.Token()
+	}
 	if err != nil {
 		return err
 	}
+	if cfg.Cluster.Init {
+		return n.begin(ctx, tune)
+	}
+	return n.join(ctx, cfg, advertise, token)
+}
+
+// join asks a cluster to admit this node with the token in text.
+func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string) error {
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
 			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (--cluster-init)", n.self)

@@ -3,12 +3,15 @@ package core
 import (
 	"context"
 	"log/slog"
+	"time"
 
 	"cairn/cluster"
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
+	"cairn/server/history"
 	"cairn/server/lifecycle/reports"
+	"cairn/server/limits/quota"
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
 	"cairn/server/status"
@@ -27,6 +30,15 @@ func (c *Core) makeReports() {
 	}
 }
 
+// makeHistoryKeeper creates the service for the periods of history, and returns its worker.
+func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
+	c.History = &history.Keeper{
+		Meta: c.Meta, Objects: c.Objects, Sums: quota.Counters{Client: c.Meta}.Sums, Day: day,
+		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger,
+	}
+	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
+}
+
 // makeRecovery creates the services that check the store and recover its metadata.
 func (c *Core) makeRecovery(m ranges) {
 	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, Logger: c.env.Logger}
@@ -37,7 +49,7 @@ func (c *Core) makeRecovery(m ranges) {
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
 		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
-		IsEmpty: c.holdsNothing, VerifyImport: c.Imports.Verify,
+		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify,
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
 			KMS:    kms.Config{Region: region, Root: c.cfg.SealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},

@@ -78,6 +78,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	within(func(ctx context.Context) { s.Removals = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
 	within(func(ctx context.Context) { s.Usage = c.Reports.Totals(ctx) })
+	within(func(ctx context.Context) { c.markLostInHistory(ctx, looks, &s.Usage) })
 	within(func(ctx context.Context) { overview.AddDamage(t, looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { overview.AddStuck(looks, c.Meta.BucketNames(ctx), &s) })
 	within(func(ctx context.Context) { s.Import = c.importStatus(ctx) })
@@ -107,6 +108,13 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s, evidence
+}
+
+// markLostInHistory marks the lost chunks of hidden versions in the reports.
+func (c *Core) markLostInHistory(ctx context.Context, looks map[cluster.NodeID]*overview.NodeReport, u *status.Usage) {
+	for _, chunk := range overview.LostChunks(looks) {
+		chunk.InHistory = u.HistoryBytes > 0 && c.inHistory(ctx, chunk.Owner())
+	}
 }
 
 // statusPart is how long one part of status may take, so that a slow part does not take the time of the others.

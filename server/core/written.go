@@ -31,7 +31,7 @@ func (m ranges) Written(ctx context.Context, owner storage.Owner) (w repair.Writ
 			}
 			return err
 		}
-		row, err := v.VersionBySeq(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
+		row, err := v.StoredVersion(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
 		if err == nil {
 			a := row.GetAttributes()
 			w = repair.WrittenRow{Row: holder, Data: row.Data, Class: objects.PlacementClass(a, row.GetTiering()), Size: row.Size, ETag: rangestate.ContentETag(row), Encryption: a.GetEncryption()}
@@ -55,27 +55,8 @@ func isRemoved(err error) bool {
 
 // objectOfUpload returns the attributes and the tiering of the object that an upload has created or will create.
 func objectOfUpload(v rangestate.Reader, owner storage.Owner, upload uint64) (*metapb.Attributes, *metapb.Tiering, error) {
-	after := (*storage.VersionID)(nil)
-	for key := ""; ; {
-		page, err := v.ListVersions(owner.Bucket, string(owner.Key), "", key, after, listedVersions)
-		if err != nil {
-			return nil, nil, err
-		}
-		for _, listed := range page.Rows {
-			if listed.Key != owner.Key {
-				break // those of the key itself come first
-			}
-			row, err := v.VersionBySeq(owner.Bucket, owner.Key, storage.Seq(listed.Row.Seq))
-			if err != nil && !isRemoved(err) { // the caller must not take the object for one without a class
-				return nil, nil, err
-			}
-			if row.GetData().GetUploadSeq() == upload {
-				return row.GetAttributes(), row.GetTiering(), nil
-			}
-		}
-		if key, after = page.NextKey, page.NextVersion; !page.Truncated || key != string(owner.Key) {
-			break
-		}
+	if row, err := versionOfUpload(v, owner, upload); row != nil || err != nil {
+		return row.GetAttributes(), row.GetTiering(), err
 	}
 	page, err := v.ListUploads(owner.Bucket, string(owner.Key), "", "", 0, listedVersions)
 	for _, u := range page.Uploads {
@@ -87,3 +68,48 @@ func objectOfUpload(v rangestate.Reader, owner storage.Owner, upload uint64) (*m
 }
 
 const listedVersions = 1000
+
+// versionOfUpload returns the visible or hidden version that an upload has created, or nil.
+func versionOfUpload(v rangestate.Reader, owner storage.Owner, upload uint64) (*metapb.ObjectRow, error) {
+	for q := (rangestate.SurveyQuery{Bucket: owner.Bucket, Prefix: string(owner.Key), Hidden: true, Limit: listedVersions}); ; {
+		page, err := v.Survey(&q)
+		if err != nil {
+			return nil, err
+		}
+		for _, listed := range page.Rows {
+			if storage.Key(listed.Key) != owner.Key {
+				break // those of the key itself come first
+			}
+			row, err := v.StoredVersion(owner.Bucket, owner.Key, storage.Seq(listed.Object.Seq))
+			if err != nil && !isRemoved(err) { // the caller must not take the object for one without a class
+				return nil, err
+			}
+			if row.GetData().GetUploadSeq() == upload {
+				return row, nil
+			}
+		}
+		if q.After = page.Next; q.After == nil || q.After.Key != owner.Key {
+			return nil, nil
+		}
+	}
+}
+
+// versionOf returns the visible or hidden version that has the data of a write, or nil.
+func (c *Core) versionOf(ctx context.Context, owner storage.Owner) (row *metapb.ObjectRow, err error) {
+	err = c.Meta.Read(ctx, owner.Bucket, owner.Key, func(v rangestate.Reader) error {
+		_, holder, err := v.FindHolder(owner, storage.ChunkID{})
+		switch {
+		case err != nil || holder == nil:
+			row = nil
+		case holder.UploadSeq != 0:
+			row, err = versionOfUpload(v, owner, holder.UploadSeq)
+		default:
+			row, err = v.StoredVersion(owner.Bucket, owner.Key, storage.Seq(holder.VersionSeq))
+		}
+		return err
+	})
+	if isRemoved(err) {
+		return nil, nil
+	}
+	return row, err
+}

@@ -6,6 +6,7 @@ package events
 import (
 	"context"
 	"crypto/rand"
+	"crypto/subtle"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -159,6 +160,24 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	}
 	e.Poke()
 	return err
+}
+
+// HasSecrets reports whether a target has these secrets, and perhaps others.
+func (e *Events) HasSecrets(ctx context.Context, name string, secrets map[string]string) (bool, error) {
+	t, err := e.target(ctx, name)
+	if err != nil || len(t.Secrets) == 0 {
+		return len(secrets) == 0, err
+	}
+	key, err := e.cfg.Key(false)
+	if err != nil {
+		return false, err
+	}
+	stored, err := catalog.Unseal(key, t)
+	same := 1
+	for name, secret := range secrets {
+		same &= subtle.ConstantTimeCompare([]byte(secret), []byte(stored[name]))
+	}
+	return same == 1, err
 }
 
 // RemoveTarget removes a target. Without force, it returns Conflict while events are queued for the target, dead

@@ -276,7 +276,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	if !slices.Equal(led, w.led) {
 		for _, g := range led {
 			if !slices.Contains(w.led, g) { // this node has not scanned its rows yet
-				w.lookAt(func(s *scan) bool { return s.group == g }, led)
+				w.scheduleScans(func(s *scan) bool { return s.group == g }, led)
 			}
 		}
 		w.led = led
@@ -288,7 +288,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	w.ends, w.moves = slices.DeleteFunc(w.ends, gone), slices.DeleteFunc(w.moves, gone)
 	if w.due() {
 		w.retryAt, w.nextMS = time.Time{}, w.nextDue()
-		w.lookAt(func(*scan) bool { return true }, led)
+		w.scheduleScans(func(*scan) bool { return true }, led)
 	}
 	if !tieredKnown && w.retryAt.IsZero() {
 		w.retryAt = time.Now().Add(w.cfg.RoundMax)
@@ -348,15 +348,15 @@ func (w *Worker) read(ctx context.Context) error {
 		}
 	}
 	w.buckets, w.tieredOther = fresh, false
-	w.lookAt(func(s *scan) bool { return changed[s.bucket] }, w.led)
+	w.scheduleScans(func(s *scan) bool { return changed[s.bucket] }, w.led)
 	if next := w.nextDue(); !w.known || next < w.nextMS {
 		w.nextMS = next
 	}
 	return nil
 }
 
-// lookAt adds scans, from the start, for every pair of bucket and range that which selects.
-func (w *Worker) lookAt(which func(*scan) bool, led []cluster.GroupID) {
+// scheduleScans adds scans, from the start, for every pair of bucket and range that which selects.
+func (w *Worker) scheduleScans(which func(*scan) bool, led []cluster.GroupID) {
 	fresh := false
 	for id, b := range w.buckets {
 		for _, g := range led {

@@ -64,7 +64,7 @@ func (s *Service) Set(ctx context.Context, of Subject, texts map[string]string) 
 		if texts[f.Name] == "" {
 			continue
 		}
-		if values[f.Name], err = parse(f, strings.TrimSpace(texts[f.Name])); err != nil {
+		if values[f.Name], err = Parse(f, strings.TrimSpace(texts[f.Name])); err != nil {
 			return nil, err
 		}
 		if values[f.Name] != 0 && f.Kinds != "" && !strings.Contains(f.Kinds, kind) {
@@ -83,10 +83,13 @@ func (s *Service) Set(ctx context.Context, of Subject, texts map[string]string) 
 	})
 }
 
-// parse rejects 0, which means "unlimited" in some products and "nothing" in others. It also rejects commas: 1,500G has
-// two meanings.
-func parse(f limit.Field, text string) (n int64, err error) {
+// Parse reads a limit. It rejects 0, which means "unlimited" in some products and "nothing" in others. It also rejects
+// commas: 1,500G has two meanings.
+func Parse(f limit.Field, text string) (n int64, err error) {
 	example := "a whole number without separators, such as 5000"
+	if strings.HasPrefix(f.Name, "read-") || strings.HasPrefix(f.Name, "write-") {
+		text = strings.TrimSuffix(text, "/s")
+	}
 	switch {
 	case strings.EqualFold(text, "none"):
 		return 0, nil
@@ -134,7 +137,11 @@ func (s *Service) Get(ctx context.Context, of Subject) (*status.Limits, error) {
 		return nil, err
 	}
 	usage, _ := s.usage(ctx, []entry{e}) // limits must be adjustable during an outage
-	return e.withUsage(usage), nil
+	l := e.withUsage(usage)
+	if e.accountIsLimited {
+		l.Notes = append(l.Notes, "The limits of its account also apply: see 'cairn limits'.")
+	}
+	return l, nil
 }
 
 // BucketSize returns a bucket's own quota of bytes, which is all that MinIO knows; 0: none.

@@ -30,6 +30,8 @@ type entry struct {
 	status.Limits
 	buckets   []storage.BucketID // that count for it
 	directory *iam.Directory     // nil for a bucket
+
+	accountIsLimited bool // for a bucket: it shares a quota or a rate limit with the other buckets of its account
 }
 
 func newEntry(kind, name, account string, set *limit.Set) entry {
@@ -53,7 +55,8 @@ func (s *Service) bucketEntry(ctx context.Context, row *metapb.SysBucket) (entry
 		e.Account = s.Accounts[i].Name
 	}
 	account, err := s.Identities.AccountLimits(ctx, row.Owner)
-	inForce, _ := limit.Quotas(own, account)
+	inForce, ofAccount := limit.Quotas(own, account)
+	e.accountIsLimited = ofAccount != (limit.Quota{}) || account != nil && account.Rates != (limit.Rates{})
 	e.Inherited, e.buckets = byName(&limit.Set{Quota: inForce.Minus(own.Quota)}), []storage.BucketID{storage.BucketID(row.Id)}
 	return e, err
 }
@@ -77,7 +80,7 @@ func entityEntry(a iam.Account, d *iam.Directory, of *iam.Entity) entry {
 }
 
 // usage reads the counters for some entries. It returns nil with an error.
-func (s *Service) usage(ctx context.Context, entries []entry) (map[storage.BucketID]limit.Quota, error) {
+func (s *Service) usage(ctx context.Context, entries []entry) (map[storage.BucketID]*metapb.CounterRow, error) {
 	first, last := storage.BucketID(math.MaxUint64), storage.BucketID(0)
 	for i := range entries {
 		for _, id := range entries[i].buckets {
@@ -85,18 +88,18 @@ func (s *Service) usage(ctx context.Context, entries []entry) (map[storage.Bucke
 		}
 	}
 	if first > last {
-		return map[storage.BucketID]limit.Quota{}, nil
+		return map[storage.BucketID]*metapb.CounterRow{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	usage, err := quota.Counters{Client: s.Meta}.Usage(ctx, first, last)
+	usage, err := quota.Counters{Client: s.Meta}.Sums(ctx, first, last)
 	if err != nil {
 		return nil, err
 	}
 	return usage, nil
 }
 
-func (e *entry) withUsage(usage map[storage.BucketID]limit.Quota) *status.Limits {
+func (e *entry) withUsage(usage map[storage.BucketID]*metapb.CounterRow) *status.Limits {
 	l := e.Limits
 	if l.Kind != "bucket" && l.Kind != "account" {
 		return &l
@@ -106,11 +109,20 @@ func (e *entry) withUsage(usage map[storage.BucketID]limit.Quota) *status.Limits
 		return &l
 	}
 	var sum limit.Quota
+	var history, hidden int64
 	for _, id := range e.buckets {
-		sum = sum.Plus(usage[id])
+		sum, history = sum.Plus(quota.Used(usage[id])), history+usage[id].GetHiddenBytes()
+		hidden += usage[id].GetHidden()
 	}
 	if l.Used = map[string]int64{"size": sum.Bytes, "objects": sum.Objects}; l.Kind == "account" {
 		l.Used["buckets"] = int64(len(e.buckets))
+	}
+	if history > 0 {
+		l.Used["history"] = history
+		l.Notes = append(l.Notes, fmt.Sprintf("History takes %s, which count toward the size.", status.Bytes(history)))
+	}
+	if hidden > 0 && l.Limit("objects") != 0 {
+		l.Notes = append(l.Notes, fmt.Sprintf("History accounts for %d of the objects.", hidden))
 	}
 	for _, name := range []string{"size", "objects", "buckets"} {
 		if l.Limit(name) != 0 && l.Used[name] > l.Limit(name) {

@@ -83,6 +83,7 @@ func (w *Watcher) findFull(ctx context.Context) (full []status.Trouble, err erro
 		full = append(full, status.Trouble{Name: "quota", Subject: l.Kind + "/" + l.Name, Text: fmt.Sprintf(
 			"The usage is %s, and uploads above the quota are rejected. Delete objects, or raise it with 'cairn limits set --%s %s --%s LIMIT'",
 			l.Describe(f), l.Kind, cluster.ShellArgument(l.Name), f.Name)})
+		full[len(full)-1].Text = status.WithHistoryAdvice(full[len(full)-1].Text, l.Used["history"])
 	}
 	return full, nil
 }

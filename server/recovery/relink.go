@@ -148,5 +148,5 @@ func (r *Relinker) Warnings(t *cluster.Topology) []string {
 	if text := r.progressText(t); text != "" {
 		return []string{text}
 	}
-	return []string{"the metadata was restored from a backup or recovered, or a newer copy of it was given up, so recent writes may be missing. Data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --to DIRECTORY DRIVE...' copies it, and 'cairn salvage release' deletes it"}
+	return []string{"the metadata was restored from a backup or recovered, or a newer copy of it was given up, so recent writes may be missing. Data that no object names is kept on the drives. 'cairn salvage list DRIVE...' shows it, 'cairn salvage get --output DIRECTORY DRIVE...' copies it, and 'cairn salvage release' deletes it"}
 }

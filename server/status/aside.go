@@ -23,7 +23,7 @@ func FreeCommand(node, path string) string {
 	if strings.ContainsAny(path, " \t\n'\"\\$`&|;<>()[]{}*?!#~") {
 		path = "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 	}
-	return "cairn aside free " + path
+	return "cairn aside delete " + path
 }
 
 // asidePrintedMax is the maximum number of directories that the summary lists.

@@ -83,7 +83,7 @@ type AuditQuery struct {
 func (a *Audit) Print(w io.Writer, now time.Time) {
 	t := &a.Trail
 	if t.Bucket == "" && t.Target == "" && !t.File {
-		fmt.Fprintln(w, "not recording: to start, run 'cairn audit on --bucket BUCKET' (docs/audit.md)")
+		fmt.Fprintln(w, "not recording: to start, run 'cairn audit start --bucket BUCKET' (docs/audit.md)")
 		return
 	}
 	state := "recording every request"

@@ -19,7 +19,8 @@ type Limits struct {
 	Limits map[string]int64 `json:"limits"`
 	// Inherited contains the defaults of the account that apply to a bucket.
 	Inherited map[string]int64 `json:"inherited,omitempty"`
-	// Used contains what counts against size, objects and buckets. It is missing if that cannot be read now.
+	// Used contains what counts against size, objects and buckets, and the part of size that is history. It is missing
+	// if that cannot be read now.
 	Used  map[string]int64 `json:"used,omitempty"`
 	Notes []string         `json:"notes,omitempty"`
 }

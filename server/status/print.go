@@ -25,7 +25,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printCertificates(w)
 	s.printNodes(w)
 	s.printZones(w)
-	s.printDrives(w)
+	s.PrintDrives(w)
 	s.printDisks(w)
 	s.printRemovals(w)
 	s.printGroups(w)
@@ -139,6 +139,9 @@ func (s *Status) down() string {
 func (s *Status) stored() string {
 	u := &s.Usage
 	buckets, objects := count(int(u.Buckets), "bucket"), fmt.Sprintf("%s, %s", count(int(u.Objects), "object"), Bytes(u.Bytes))
+	if u.HistoryBytes > 0 {
+		objects += fmt.Sprintf(", %s of history", Bytes(u.HistoryBytes))
+	}
 	if slices.Contains(u.Unknown, "buckets") {
 		buckets = "buckets unknown"
 	}

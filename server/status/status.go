@@ -73,6 +73,8 @@ type Usage struct {
 	Objects int64 `json:"objects"` // current versions
 	Bytes   int64 `json:"bytes"`   // of them, as users count them
 
+	HistoryBytes int64 `json:"history_bytes,omitempty"` // in addition to Bytes
+
 	Classes []ClassUsage `json:"classes,omitempty"`
 	Partial bool         `json:"partial,omitempty"` // some ranges could not be read: the sums are too low
 	Unknown []string     `json:"unknown,omitempty"` // "buckets", "objects": what could not be read at all, so that 0 means nothing

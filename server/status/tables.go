@@ -41,7 +41,8 @@ func (s *Status) printZones(w io.Writer) {
 	})
 }
 
-func (s *Status) printDrives(w io.Writer) {
+// PrintDrives writes a line for each drive.
+func (s *Status) PrintDrives(w io.Writer) {
 	table(w, "DRIVES", func(w io.Writer) {
 		for _, d := range s.Drives {
 			state := loud(d.State, "active")

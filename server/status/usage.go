@@ -18,7 +18,11 @@ type ClassUsage struct {
 	Bytes       int64  `json:"bytes"`    // of all versions, as users count them
 	Uploads     int64  `json:"uploads"`  // multipart uploads in progress
 	UploadBytes int64  `json:"upload_bytes"`
-	DriveBytes  int64  `json:"drive_bytes"` // of both on drives, estimated from the current plan of the class
+	DriveBytes  int64  `json:"drive_bytes"` // of both and of history on drives, estimated from the current plan of the class
+
+	// Removed versions and delete markers that history keeps, in addition to those above.
+	HistoryVersions int64 `json:"history_versions,omitempty"`
+	HistoryBytes    int64 `json:"history_bytes,omitempty"`
 
 	// Values that only increase.
 	EarlyByteDays float64 `json:"early_byte_days"` // bytes that left the class before its minimum number of days, times the days that were left
@@ -57,6 +61,8 @@ func (c *ClassUsage) Add(o *ClassUsage) {
 	c.Bytes += o.Bytes
 	c.Uploads += o.Uploads
 	c.UploadBytes += o.UploadBytes
+	c.HistoryVersions += o.HistoryVersions
+	c.HistoryBytes += o.HistoryBytes
 	c.DriveBytes += o.DriveBytes
 	c.EarlyByteDays += o.EarlyByteDays
 	c.RestoredBytes += o.RestoredBytes
@@ -86,7 +92,7 @@ func (t *UsageTotal) Print(w io.Writer) {
 	if d := t.Drives; d != nil {
 		bytes := int64(0)
 		for _, c := range t.Classes {
-			bytes += c.Bytes + c.UploadBytes
+			bytes += c.Bytes + c.UploadBytes + c.HistoryBytes
 		}
 		terminal.Fprintf(w, "\nmeasured on drives: %s of shards", Bytes(d.Live))
 		if bytes > 0 {
@@ -115,6 +121,10 @@ func printClasses(w io.Writer, name string, classes []ClassUsage) {
 		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, Bytes(c.Bytes), uploads, Bytes(c.DriveBytes),
 			gbDays(c.EarlyByteDays), Bytes(int64(c.RestoredBytes)))
 		terminal.Fprintln(w, strings.TrimRight(line, " \n"))
+		if c.HistoryVersions != 0 {
+			line = fmt.Sprintf(usageFormat, "", "  + history", "", fmt.Sprint(c.HistoryVersions), Bytes(c.HistoryBytes), "", "", "", "")
+			terminal.Fprintln(w, strings.TrimRight(line, " \n"))
+		}
 		name = ""
 	}
 }

@@ -13,8 +13,8 @@ import (
 // between.
 func TestTroubleEnds(t *testing.T) {
 	for name, before := range map[string]Limits{
-		"records were dropped before": {Wait: true},             // cairn audit on --when-full drop
-		"the trail was off meanwhile": {Wait: true, Hold: true}, // requests are rejected: cairn audit off, free space, cairn audit on
+		"records were dropped before": {Wait: true},             // cairn audit start --when-full drop
+		"the trail was off meanwhile": {Wait: true, Hold: true}, // requests are rejected: cairn audit stop, free space, cairn audit start
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

@@ -122,5 +122,13 @@ export async function stream(method, path, fn, { body, signal, whole = true } = 
 // lines is stream for the admin API, whose responses have different last lines.
 export const lines = (method, path, fn, options) => stream(method, 'admin/v1/' + path, fn, { whole: false, ...options });
 
+// scan returns the result of a long read of the admin API, which is the field name of its last line.
+export async function scan(path, name, { signal, onProgress }) {
+  let result;
+  await lines('GET', path, (line) => { if (line.progress) onProgress(line.progress); else result = line[name]; }, { signal });
+  if (!result) throw cutOff();
+  return result;
+}
+
 export const fileURL = (bucket, key, { version, show } = {}) => 'api/file?' + query({ bucket, key, version, show });
 export const zipURL = (bucket, prefix) => 'api/zip?' + query({ bucket, prefix });

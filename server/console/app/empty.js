@@ -2,9 +2,9 @@
 
 import { h, fill } from './dom.js';
 import { expired, lines, query, s3xml, stream } from './api.js';
-import { text } from './xml.js';
+import { one, text } from './xml.js';
 import { button, dialog, field, form, shown } from './ui.js';
-import { bytes, count, plural } from './format.js';
+import { bytes, count, plural, when } from './format.js';
 import { allOf, can, inFolder, offer, restorePermission } from './rights.js';
 
 // sweep runs one of the server's operations on everything below a prefix (see EmptyRequest in empty.go) and returns what was done. With file, prefix is the key of one file. If the session expires, it continues after a new sign-in.
@@ -76,10 +76,11 @@ function plan(body, d, of) {
   const { bucket, sum, kept, destroys, first } = of;
   const files = sum ? plural(sum.objects, 'file') : 'all files';
   const versions = sum ? plural(sum.versions, 'previous version') : 'all previous versions';
+  const noUndo = 'You can’t undo this unless the bucket has history, which keeps the data until its period ends.';
   const texts = {
     delete: kept ? [`Deletes ${files}. The bucket keeps them as previous versions, so you can restore them.`, false] : [`Deletes ${files}. You may not be able to restore them.`, true],
-    previous: [`Permanently deletes ${versions}. Deleted files can’t be restored afterwards. Current files stay.`, true],
-    all: [sum ? `Permanently deletes ${files} and ${versions}, ${bytes(sum.bytes)}. You can’t undo this.` : 'Permanently deletes all files and all previous versions. You can’t undo this.', true],
+    previous: [`Permanently deletes ${versions}, including deleted files. Current files stay. ${noUndo}`, true],
+    all: [sum ? `Permanently deletes ${files} and ${versions}, ${bytes(sum.bytes)}. ${noUndo}` : `Permanently deletes all files and all previous versions. ${noUndo}`, true],
   };
   const options = [kept ? ['delete', 'Files, with a way to restore them'] : !destroys && ['delete', 'All files'], destroys && ['previous', 'Previous versions only'], destroys && ['all', 'Everything, permanently']].filter(Boolean);
   const said = h('p', { role: 'status' });
@@ -119,4 +120,35 @@ async function run(body, d, of, what, undo) {
     if (err.name !== 'AbortError') fill(body, h('p', { class: 'problem' }, err.message), h('footer', null, button('Close', () => d.close())));
   }
   done();
+}
+
+// Restoring deleted folders without the files that were deleted before them.
+
+// isDeleted reports whether a folder has no current file. Listings of versions don't say that.
+export async function isDeleted(bucket, prefix, signal) {
+  let token;
+  do {
+    const doc = await s3xml('GET', { bucket, signal, ask: { 'list-type': 2, delimiter: '/', 'encoding-type': 'url', prefix, 'max-keys': 1, 'continuation-token': token } });
+    if (one(doc, 'Contents') || one(doc, 'CommonPrefixes')) return false;
+    token = text(doc, 'NextContinuationToken');
+  } while (token);
+  return true;
+}
+
+// chooseDeletions calls restore with a map from each folder to the time from which its files are restored. If a folder has several deletions, the user chooses first.
+export async function chooseDeletions(bucket, folders, restore) {
+  const lists = [];
+  for (const folder of folders) lists.push(await deletions(bucket, folder));
+  const since = (n) => new Map(folders.map((folder, i) => [folder, lists[i].slice(0, n).at(-1)?.since]));
+  const files = (n) => lists.flatMap((l) => l.slice(0, n)).reduce((sum, d) => sum + d.files, 0);
+  const most = Math.max(0, ...lists.map((l) => l.length));
+  if (most <= 1) { await restore(since(1)); return; }
+  const single = folders.length === 1 && lists[0];
+  const options = [['1', `Only the ${plural(files(1), 'file')} deleted last`],
+    ...(single || []).slice(1, -1).map((d, i) => [String(i + 2), `${plural(files(i + 2), 'file')} deleted since ${when(d.since)}`]),
+    [String(most), `All ${plural(files(most), 'deleted file')}`]];
+  dialog(single ? 'Restore folder' : 'Restore folders', (d) => form([
+    h('p', null, `The last deletion removed ${plural(files(1), 'file')}`, single && ` on ${when(single[0].since)}`, `. ${plural(files(most) - files(1), 'other file was', 'other files were')} deleted earlier.`),
+    field('What to restore', 'deletions', { value: '1', options }),
+  ], 'Restore', (v) => restore(since(Number(v.deletions))), { dialog: d }));
 }

@@ -29,6 +29,9 @@ export function when(t) {
   return isNaN(d) ? '–' : formatter(Intl.DateTimeFormat, { dateStyle: 'medium', timeStyle: 'short' }).format(d);
 }
 
+// exactTime includes the seconds and the time zone.
+export const exactTime = (t) => formatter(Intl.DateTimeFormat, { dateStyle: 'medium', timeStyle: 'long' }).format(new Date(t));
+
 export const clock = (t) => formatter(Intl.DateTimeFormat, { hour: '2-digit', minute: '2-digit' }).format(new Date(t));
 
 export function ago(t) {

@@ -22,6 +22,7 @@ const pages = {
   users: ['Users', 'users', () => import('./users.js'), 'cairn:GetUsers'],
   logins: ['Company logins', 'lock', () => import('./logins.js'), 'cairn:GetGroupMappings'],
   b: ['', '', () => import('./objects.js')],
+  history: ['', '', () => import('./history.js')],
   settings: ['', '', () => import('./settings.js')],
 };
 
@@ -40,7 +41,7 @@ async function show() {
   const at = place();
   const mine = ++turn;
   for (const a of document.querySelectorAll('nav a')) {
-    const here = a.dataset.page === at.page || a.dataset.page === 'buckets' && (at.page === 'b' || at.page === 'settings');
+    const here = a.dataset.page === at.page || a.dataset.page === 'buckets' && !pages[at.page][0];
     if (here) a.setAttribute('aria-current', 'page'); else a.removeAttribute('aria-current');
   }
   document.body.classList.remove('nav-open');

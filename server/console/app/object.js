@@ -4,9 +4,8 @@ import { h, fill, icon } from './dom.js';
 import { call, fileURL, query, s3, s3xml } from './api.js';
 import { all, one, put, text, x } from './xml.js';
 import { ask, badge, button, dialog, field, form, menu, oops, panel, say, shown, tabs } from './ui.js';
-import { changeForm, Resource, setting } from './changes.js';
+import { Resource, changeForm, setting } from './changes.js';
 import { bytes, when } from './format.js';
-import { preview } from './preview.js';
 import { allOf, can, offer, restorePermission } from './rights.js';
 import { share } from './share.js';
 import { sweep } from './empty.js';
@@ -23,7 +22,7 @@ async function partsOf({ bucket, key }) {
 // afterDelete says whether deleted files can be restored. versioned is undefined if the user can't view that setting.
 export function afterDelete(versioned) {
   if (versioned === undefined) return 'You may not be able to undo this.';
-  return versioned ? 'You can restore deleted files: select “Show deleted”.' : 'This bucket keeps no previous versions, so you can’t undo this.';
+  return versioned ? 'You can restore deleted files: select “Show deleted”.' : 'This bucket keeps no previous versions, so you can’t undo this unless it has history.';
 }
 
 // details fills the side of the page. of has bucket, key, versioned, close() and changed().
@@ -200,7 +199,7 @@ async function versions(body, of) {
     h('div', { class: 'row' }, gone && latest && offer(button('Restore', () => act(undelete, 'Object restored'), { small: true }), restorePermission(at)),
       !gone && offer(h('a', { class: 'button plain only small', href: fileURL(of.bucket, of.key, { version: id }), download: true, title: 'Download this version', aria: { label: 'Download this version' } }, icon('download')), 's3:GetObjectVersion', at),
       !gone && !latest && offer(button('Restore this version', () => act(() => copy({ bucket: of.bucket, key: of.key, version: id, to: of.key }), 'Version restored'), { icon: 'history', only: true, small: true, kind: 'plain' }), allOf(['s3:GetObjectVersion', at], ['s3:PutObject', at])),
-      offer(button('Delete this version permanently', () => ask('Delete this version permanently?', 'You can’t restore it.', 'Delete', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Deleted')), { icon: 'trash', only: true, small: true, kind: 'plain' }), 's3:DeleteObjectVersion', at)));
+      offer(button('Delete this version permanently', () => ask('Delete this version permanently?', 'You can’t undo this unless the bucket has history, which keeps the data until its period ends.', 'Delete', () => act(() => s3('DELETE', { bucket: of.bucket, key: of.key, ask: { versionId: id } }), 'Deleted')), { icon: 'trash', only: true, small: true, kind: 'plain' }), 's3:DeleteObjectVersion', at)));
   }))));
 }
 
@@ -235,4 +234,46 @@ async function lock(body, of) {
       },
       mode: (doc, v) => put(doc, 'Mode', v),
     }, { label: 'Protect', saved: 'Object protected', done: again }), ...retention.needs)));
+}
+
+// Previews of objects. The server sends them with one of a few types that can't run scripts in this page, whatever their stored type is.
+
+const byName = {
+  png: 'image/png', jpg: 'image/jpeg', jpeg: 'image/jpeg', gif: 'image/gif', webp: 'image/webp', avif: 'image/avif', bmp: 'image/bmp', ico: 'image/x-icon', svg: 'image/svg+xml',
+  mp4: 'video/mp4', m4v: 'video/mp4', webm: 'video/webm', ogv: 'video/ogg', mov: 'video/quicktime', mp3: 'audio/mpeg', m4a: 'audio/mp4', ogg: 'audio/ogg', oga: 'audio/ogg', opus: 'audio/ogg', wav: 'audio/wav', flac: 'audio/flac',
+  pdf: 'application/pdf',
+};
+const texts = /\.(txt|md|csv|tsv|log|json|jsonl|xml|ya?ml|toml|ini|conf|cfg|html?|css|m?js|ts|go|py|rb|rs|c|h|cpp|java|kt|sh|sql|env|lock|tex|srt|vtt|diff|patch)$/i;
+const textMax = 256 << 10;
+
+function preview(bucket, key, type, size) {
+  const ext = key.split('.').pop().toLowerCase();
+  const known = Object.values(byName);
+  const plain = type.split(';')[0].trim().toLowerCase();
+  const show = known.includes(plain) ? plain : byName[ext];
+  const box = h('figure', { class: 'preview' });
+  if (size === 0) return null;
+  if (show?.startsWith('image/')) {
+    box.append(h('img', { src: fileURL(bucket, key, { show }), alt: `Preview of ${key.split('/').pop()}`, onerror: () => box.remove() }));
+  } else if (show?.startsWith('video/')) {
+    box.append(h('video', { src: fileURL(bucket, key, { show }), controls: true, preload: 'metadata', aria: { label: 'Video' } }));
+  } else if (show?.startsWith('audio/')) {
+    box.append(h('audio', { src: fileURL(bucket, key, { show }), controls: true, preload: 'metadata', aria: { label: 'Audio' } }));
+  } else if (show === 'application/pdf') {
+    box.append(button('Show PDF', () => fill(box, h('iframe', { src: fileURL(bucket, key, { show }), title: 'PDF' })), { small: true }));
+  } else if (plain.startsWith('text/') || plain === 'application/json' || texts.test(key)) {
+    const pre = h('pre', { tabindex: '0', aria: { label: 'Preview of the text' } }, '…');
+    box.append(pre);
+    begin(bucket, key, size).then((t) => fill(pre, new Text(t)), () => box.remove()); // a file is shown as it is, in a box of its own
+  } else {
+    return null;
+  }
+  return box;
+}
+
+// begin reads the first part of a text file.
+async function begin(bucket, key, size) {
+  const resp = await call('GET', 'file?' + query({ bucket, key, show: 'text/plain' }), { headers: { Range: 'bytes=0-' + (textMax - 1) } });
+  const bytes = await resp.arrayBuffer();
+  return new TextDecoder().decode(bytes) + (size > textMax ? '\n…' : '');
 }

@@ -10,8 +10,7 @@ import { go, link } from './route.js';
 import { add, dropped, onUploaded } from './uploads.js';
 import { afterDelete, details } from './object.js';
 import { allLinks, share } from './share.js';
-import { emptyBucket, emptyPermission, sweep, undoSince, versioning } from './empty.js';
-import { chooseDeletions, isDeleted } from './restore.js';
+import { chooseDeletions, emptyBucket, emptyPermission, isDeleted, sweep, undoSince, versioning } from './empty.js';
 import { can, inFolder, offer, restorePermission } from './rights.js';
 
 // The first page is small, so that a bucket opens fast, whatever its size. Rows requests the next ones.
@@ -121,6 +120,7 @@ class Browser {
       { label: 'Share folder…', icon: 'link', act: () => share(bucket, prefix, true), needs: ['s3:GetObject', here] },
       { label: 'Share links…', icon: 'link', act: allLinks },
       { label: 'Storage usage', icon: 'usage', act: () => go('usage', bucket, prefix && { p: prefix }) },
+      { label: 'History and restore', icon: 'history', act: () => go('history', bucket, prefix && { p: prefix }), needs: ['cairn:ListBucketHistory', { bucket }] },
       { label: 'Bucket settings', icon: 'settings', act: () => go('settings', bucket), needs: ['s3:GetLifecycleConfiguration', { bucket }] },
       { label: 'Empty bucket…', icon: 'trash', bad: true, act: () => emptyBucket(bucket, reload), needs: [emptyPermission(bucket)] },
       { label: 'Delete bucket…', icon: 'trash', bad: true, act: () => this.dropBucket(), needs: ['s3:DeleteBucket', { bucket }] },
@@ -389,7 +389,7 @@ class Browser {
 
   dropBucket() {
     ask(`Delete ${this.bucket}?`, 'Only an empty bucket can be deleted. If it has files or previous versions, first choose “Empty bucket”.', 'Delete bucket', async () => {
-      await s3('DELETE', { bucket: this.bucket }).catch((err) => { throw err.code === 'BucketNotEmpty' ? new Error('The bucket has files or previous versions. Choose “Empty bucket” and “Everything, permanently” first.') : err; });
+      await s3('DELETE', { bucket: this.bucket }).catch((err) => { throw err.code === 'BucketNotEmpty' && !err.message.includes('history') ? new Error('The bucket has files or previous versions. Choose “Empty bucket” and “Everything, permanently” first.') : err; });
       go('buckets');
     }, { word: this.bucket });
   }

@@ -1,12 +1,16 @@
 // Replication: how far each destination of each bucket is behind, and the registered sites.
 
 import { h, fill } from './dom.js';
-import { admin } from './api.js';
-import { badge, button, card, empty, every, oops, say, shown } from './ui.js';
+import { admin, iam, query } from './api.js';
+import { ask, badge, button, card, dialog, empty, every, field, form, oops, say, shown, table, tick } from './ui.js';
 import { bytes, count, ms, plural, rate, span, when } from './format.js';
 import { allOf, can, offer } from './rights.js';
 import { link } from './route.js';
-import { addSite, receive, removeSite, replicate, stopReplication } from './replicationsetup.js';
+import { all, put, text } from './xml.js';
+import { setting } from './changes.js';
+import { versioning } from './empty.js';
+import { iamName } from './policies.js';
+import { bucketNames, showKeys } from './users.js';
 
 const shownMax = 200; // destinations
 
@@ -84,3 +88,134 @@ async function test(name) {
   const found = await admin('POST', `sites/${encodeURIComponent(name)}/test`);
   say([`${name} responded in ${ms(found.round_trip_seconds)}`, ...found.notes || []].join('. '), { bad: found.notes?.length > 0 });
 }
+
+// Setting up replication: a key at the destination, then a site and a rule at the source.
+
+const exact = { autocapitalize: 'none', spellcheck: 'false' };
+const sitePath = (name) => 'sites/' + encodeURIComponent(name);
+const choice = (label, name, values, value) => field(label, name, { value, options: values.map((v) => [v, v]) });
+
+async function bucketField() {
+  const names = await bucketNames();
+  if (!names.length) throw new Error('Create a bucket first.');
+  return choice('Bucket', 'bucket', names);
+}
+
+// versioningField returns a checkbox that appears if a bucket lacks versioning, and a function that enables it once the box is checked.
+function versioningField() {
+  const box = tick('Enable versioning', 'versioning');
+  box.hidden = true;
+  return [box, async (v) => {
+    if (!['Off', 'Suspended'].includes(await versioning(v.bucket))) return;
+    box.hidden = false;
+    if (!v.versioning) throw new Error(`Replication needs versioning, so that ${v.bucket} keeps previous versions of its objects. Select “Enable versioning”.`);
+    const resource = setting({ bucket: v.bucket }, 'versioning', 'VersioningConfiguration');
+    await resource.load();
+    await resource.change((doc) => put(doc, 'Status', 'Enabled'));
+  }];
+}
+
+// receive creates the user with which another store replicates into a bucket here.
+async function receive() {
+  const bucket = await bucketField();
+  const [box, needVersioning] = versioningField();
+  dialog('Receive from another store', (d) => form([
+    h('p', null, 'This creates a user that can replicate into one bucket here. It can’t read objects.'),
+    bucket, field('Name of the user', 'name', { required: true, placeholder: 'from-west', ...exact }), tick('Allow permanent deletes', 'deletes'), box,
+  ], 'Create key', async (v) => {
+    const UserName = iamName(v.name, 64);
+    const arn = 'arn:aws:s3:::' + v.bucket;
+    const Statement = [{ Effect: 'Allow', Action: 's3:ListBucketVersions', Resource: arn }, { Effect: 'Allow', Action: ['s3:ReplicateObject', 's3:ReplicateTags', 's3:ReplicateDelete'], Resource: arn + '/*' }];
+    if (v.deletes) Statement[1].Action.push('s3:DeleteObjectVersion');
+    await needVersioning(v);
+    await iam('CreateUser', { UserName });
+    await iam('PutUserPolicy', { UserName, PolicyName: 'replicate', PolicyDocument: JSON.stringify({ Version: '2012-10-17', Statement }) });
+    const keys = await admin('POST', `users/${encodeURIComponent(UserName)}/keys`);
+    d.close();
+    showKeys(keys, { use: h('p', null, 'In the console of the other store, choose “Replication” and “Add site”, and enter these values.') });
+  }, { dialog: d }));
+}
+
+function addSite(done) {
+  const other = h('div', { hidden: true }, field('Bucket for the test', 'bucket', { ...exact, help: 'cairn writes and deletes test objects in this bucket of the site.' }),
+    tick('Allow unencrypted copies', 'unencrypted', { help: 'Otherwise, encrypted objects fail if the site can’t encrypt.' }));
+  const plain = tick('Allow an endpoint without TLS', 'plain', { help: 'Anyone on the network can then read the replicated objects.' });
+  plain.hidden = true;
+  dialog('Add site', (d) => form([
+    h('div', { class: 'fields' }, field('Name', 'name', { required: true, placeholder: 'east', ...exact }),
+      field('Kind', 'kind', { value: 'cairn', options: [['cairn', 'cairn'], ['s3', 'Another S3 store']], onchange: (e) => { other.hidden = e.target.value !== 's3'; } })),
+    field('Endpoint', 'endpoint', { required: true, placeholder: 'https://s3.east.example.com', ...exact, help: 'The S3 address of the site, as this store’s servers reach it.', oninput: (e) => { plain.hidden = !/^\s*http:/i.test(e.target.value); } }), plain,
+    field('Access key', 'key', { required: true, ...exact, help: 'If the site runs cairn, choose “Receive from another store” in its console to get a key.' }),
+    field('Secret key', 'secret', { type: 'password', required: true, autocomplete: 'new-password' }), other,
+    h('details', null, h('summary', null, 'Bandwidth, region and certificate'), field('Limit in MB/s', 'limit', { type: 'number', min: '0.001', max: '1000000', step: 'any' }), field('Region', 'region', exact),
+      field('Certificate authority', 'ca', { rows: 3, help: 'In PEM format. Leave it empty to trust the system’s authorities.' })),
+  ], 'Test and add', async (v) => {
+    if (!plain.hidden && !v.plain) throw new Error('Use an HTTPS endpoint, or select “Allow an endpoint without TLS”.');
+    if (v.ca.includes('PRIVATE KEY-----')) throw new Error('“Certificate authority” contains a private key. Enter only the certificate.');
+    const { site, notes = [] } = await admin('PUT', sitePath(v.name.trim()), JSON.stringify({
+      kind: v.kind, endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), secret_key: v.secret.trim(), ca: v.ca.trim(), no_tls: !plain.hidden, bytes_per_second: Math.round(v.limit * 1e6),
+      ...(v.kind === 's3' && { bucket: v.bucket.trim(), allow_unencrypted: !!v.unencrypted }),
+    })).catch((err) => { throw new Error(err.message.replace('--kind s3', 'the kind “Another S3 store”')); });
+    if (site.rejects?.includes('encryption') && !site.allow_unencrypted) notes.push('The site can’t encrypt, so encrypted objects will fail. Enable encryption there, or add the site again with “Allow unencrypted copies”');
+    say([`Added site ${site.name}`, ...notes].join('. '), { bad: notes.length > 0 });
+    await done();
+  }, { dialog: d }));
+}
+
+const removeSite = (name, done) => ask(`Remove site ${name}?`, 'This deletes the settings and keys of the site. Its objects stay there.', 'Remove site', async () => {
+  await admin('DELETE', sitePath(name));
+  say(`Removed site ${name}`);
+  await done();
+});
+
+// replicate adds a rule for a whole bucket. If that would change objects of the destination, it shows them first.
+async function replicate(sites, done) {
+  const bucket = await bucketField();
+  const [box, needVersioning] = versioningField();
+  dialog('Replicate a bucket', (d) => form([
+    h('p', null, 'cairn copies existing and new objects, except those with SSE-KMS. Files that you delete here are marked as deleted there, and can be restored.'),
+    bucket, choice('Site', 'site', sites.map((s) => s.name)),
+    field('Bucket at the site', 'remote', { ...exact, help: 'It must exist and have versioning. Leave it empty if it has the same name.' }),
+    tick('Also replicate permanent deletes', 'deletes', { help: 'The copy then does not protect against them. The site’s user needs s3:DeleteObjectVersion.' }), box,
+  ], 'Start replication', async (v) => {
+    const rule = { bucket: v.bucket, to: `${v.site}/${v.remote.trim() || v.bucket}` };
+    const start = async () => {
+      await admin('POST', 'replication/rules?' + query({ ...rule, deletes: !!v.deletes, 'allow-loss': plan.lost > 0 }));
+      d.close();
+      say(`Replicating ${rule.bucket} to ${rule.to}`);
+      await done();
+    };
+    await needVersioning(v);
+    const plan = await admin('GET', 'replication/plan?' + query(rule));
+    if (plan.lost || plan.changed || plan.unknown?.length) confirmPlan(rule.to, plan, start); else await start();
+    return true;
+  }, { dialog: d }));
+}
+
+const effects = { lost: 'permanently loses a version', replaced: 'gets another current version', hidden: 'is marked as deleted', returns: 'is no longer deleted' };
+
+function confirmPlan(to, plan, start) {
+  dialog(`Changes in ${to}`, (d) => form([
+    (plan.unknown || []).map((why) => h('p', null, why)),
+    plan.lost > 0 && h('p', { class: 'problem' }, `${plural(plan.lost, 'object')} there will permanently lose a version. To keep such a version, first copy it to another name.`),
+    plan.changed > 0 && h('p', null, `${plural(plan.changed, 'object')} there will get another current version, and keep the present one as a previous version.`),
+    plan.keys?.length > 0 && table('The first objects that change', ['Object', 'Effect'], plan.keys.map((k) => [shown(k.key), effects[k.effect] || k.effect])),
+    plan.lost > 0 && field('To confirm, type “replace”', 'word', { required: true, pattern: 'replace', ...exact }),
+  ], 'Replicate anyway', start, { dialog: d, kind: plan.lost ? 'danger' : 'main' }), { wide: true });
+}
+
+// stopReplication removes a bucket's rules for one destination, and leaves its other rules as they are.
+const stopReplication = (r, done) => ask(`Stop replicating ${r.bucket}?`, `Objects in ${r.site}/${r.remote_bucket} stay there. Pending and later changes are no longer sent.`, 'Stop replication', async () => {
+  const resource = setting({ bucket: r.bucket }, 'replication', 'ReplicationConfiguration');
+  await resource.load();
+  await resource.change((doc) => {
+    const to = (site) => all(doc, 'Rule').filter((rule) => { const arn = text(rule, 'Destination/Bucket').split(':'); return arn[3] === site && arn[5] === r.remote_bucket; });
+    // The ARNs of AWS name no site.
+    const rules = to(r.site).length ? to(r.site) : to('');
+    if (!rules.length) throw new Error('No rule names this site. Change the rules with “aws s3api put-bucket-replication”.');
+    for (const rule of rules) rule.remove();
+    if (!all(doc, 'Rule').length) doc.documentElement.replaceChildren();
+  });
+  say('Replication stopped');
+  await done();
+});

@@ -4,11 +4,12 @@ import { h, fill, icon } from './dom.js';
 import { admin, query } from './api.js';
 import { all, one, parse, pretty, put, text } from './xml.js';
 import { ask, badge, button, card, field, form, oops, panel, say, shown, tabs, tick } from './ui.js';
-import { changeForm, setting } from './changes.js';
+import { Resource, changeForm, setting } from './changes.js';
 import { go, link } from './route.js';
 import { lifecycle } from './lifecycle.js';
 import { notifications } from './notifications.js';
-import { offer } from './rights.js';
+import { bytes, exactTime, plural } from './format.js';
+import { can, offer } from './rights.js';
 
 const parts = [['general', 'General'], ['lifecycle', 'Lifecycle'], ['events', 'Events'], ['access', 'Access'], ['website', 'Website']];
 
@@ -31,7 +32,22 @@ async function seen(title, make) {
   }
 }
 
-const general = (bucket) => Promise.all([seen('Versioning', () => versioning(bucket)), seen('Object lock', () => defaultLock(bucket)), seen('Encryption', () => encryption(bucket))]);
+const general = (bucket) => Promise.all([seen('Versioning', () => versioning(bucket)), seen('Object lock', () => defaultLock(bucket)), seen('Encryption', () => encryption(bucket)), seen('History', () => historyPeriod(bucket))]);
+
+async function historyPeriod(bucket) {
+  if (!await can('cairn:GetBucketHistory', { bucket })) return null;
+  const resource = new Resource(async () => {
+    const doc = await admin('GET', 'bucket/history?' + query({ bucket }));
+    return { source: [doc.days, doc.next_days, doc.next_at].join(), doc };
+  }, ({ doc }) => admin('POST', 'bucket/history?' + query({ bucket, days: doc.days })), 'cairn:ChangeBucketHistory', { bucket });
+  const doc = await resource.load();
+  return card('History', h('p', null, badge(doc.days ? plural(doc.days, 'day') : 'disabled', doc.days ? 'good' : ''), ' ',
+    doc.size_unknown ? 'Its size is unknown.' : `It keeps ${plural(doc.versions, 'version')} (${bytes(doc.bytes)}).`, doc.since && ` It reaches back to ${exactTime(doc.since)}.`,
+    doc.purged_through && ` Versions were purged up to ${exactTime(doc.purged_through)}.`, doc.next_at && ` A period of ${plural(doc.next_days, 'day')} begins on ${exactTime(doc.next_at)}.`),
+  changeForm('history', resource, field('Keep overwritten and deleted objects for days', 'days', { type: 'number', min: '0', max: '3650', required: true, value: String(doc.next_at ? doc.next_days : doc.days),
+    help: 'They take space, and you can’t delete them in the console. A shorter period, or 0, begins only after the present one has passed.' }),
+  { days: (now, v) => { now.days = v; } }, { done: () => dispatchEvent(new HashChangeEvent('hashchange')) }));
+}
 
 async function versioning(bucket) {
   const resource = setting({ bucket }, 'versioning', 'VersioningConfiguration');
@@ -45,8 +61,8 @@ async function versioning(bucket) {
   };
   const on = state === 'Enabled';
   return card('Versioning', h('p', null, badge({ Enabled: 'enabled', Suspended: 'suspended', Off: 'disabled' }[state], on ? 'good' : ''), ' ',
-    on ? 'The bucket keeps previous versions of overwritten and deleted objects, so you can restore them.' : 'Overwritten and deleted objects can’t be restored.'),
-  offer(on ? button('Suspend versioning', () => ask('Suspend versioning?', 'Existing versions are kept. Objects that are overwritten or deleted from now on can’t be restored.', 'Suspend', () => change('Suspended')), { small: true })
+    on ? 'The bucket keeps previous versions of overwritten and deleted objects, so you can restore them.' : 'Overwritten and deleted objects can’t be restored without history.'),
+  offer(on ? button('Suspend versioning', () => ask('Suspend versioning?', 'Existing versions are kept. Objects that are overwritten or deleted from now on can’t be restored without history.', 'Suspend', () => change('Suspended')), { small: true })
     : button('Enable versioning', () => change('Enabled'), { kind: 'main', small: true }), ...resource.needs));
 }
 

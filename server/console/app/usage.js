@@ -1,14 +1,13 @@
 // Storage usage by bucket, and within a bucket by folder and by age.
 
 import { h, fill, icon } from './dom.js';
-import { lines, query, s3xml, stream } from './api.js';
+import { lines, query, s3, s3xml, stream } from './api.js';
 import { all, text } from './xml.js';
-import { button, card, oops, shown } from './ui.js';
-import { bytes, count, incomplete, percent, plural } from './format.js';
+import { ask, button, card, oops, say, shown } from './ui.js';
+import { ago, bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './route.js';
 import { bucketTotals, emptyBucket, emptyPermission } from './empty.js';
-import { showIncomplete } from './incomplete.js';
-import { offer } from './rights.js';
+import { can, offer } from './rights.js';
 
 export const page = (at) => (at.name ? bucketUsage(at.name, at.params.p || '') : storeUsage());
 
@@ -26,8 +25,8 @@ async function storeUsage() {
   const found = [];
   const take = (line) => {
     if (!line.bucket || line.bucket.deleted) return;
-    const sum = { name: line.bucket.bucket, objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0 };
-    for (const c of line.bucket.classes) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes + c.upload_bytes; sum.uploads += c.uploads; sum.uploadBytes += c.upload_bytes; }
+    const sum = { name: line.bucket.bucket, objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0, history: 0 };
+    for (const c of line.bucket.classes) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes + c.upload_bytes + (c.history_bytes || 0); sum.history += c.history_bytes || 0; sum.uploads += c.uploads; sum.uploadBytes += c.upload_bytes; }
     found.push(sum);
   };
   try {
@@ -39,8 +38,9 @@ async function storeUsage() {
   }
   found.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1));
   const whole = found.reduce((n, b) => n + b.bytes, 0);
-  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions and incomplete uploads`))),
+  return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions, history and incomplete uploads`))),
     found.length > 0 && table('Storage usage by bucket', 'Bucket', found.slice(0, 1000).map((b) => row([h('a', { class: 'with-icon', href: link('usage', b.name) }, icon('bucket'), shown(b.name)),
+      b.history > 0 && h('small', { class: 'remark' }, `including ${bytes(b.history)} in history`),
       b.uploads > 0 && h('small', { class: 'remark' }, `including ${incomplete(b.uploads, b.uploadBytes)}`)], b.bytes, whole, b.bytes === null ? '–' : count(b.objects), b.bytes === null ? '–' : count(b.versions)))));
 }
 
@@ -76,4 +76,37 @@ async function bucketUsage(bucket, prefix) {
   fill(note, 'Calculating…');
   stream('GET', 'usage?' + query({ bucket, prefix }), draw, { signal: stop.signal }).catch((err) => { if (err.name !== 'AbortError') { fill(note, h('span', { class: 'problem' }, err.message)); if (err.status === 0) oops(err); } }).finally(() => halt.remove());
   return el;
+}
+
+// Incomplete multipart uploads: they take up space, but no list of files shows them.
+
+const listedMax = 50; // the size of each takes a request
+
+async function sizeOf(at, uploadId, signal) {
+  let sum = 0;
+  for (let marker = '0'; marker;) {
+    const doc = await s3xml('GET', { ...at, signal, none: true, ask: { uploadId, 'part-number-marker': marker } });
+    if (!doc) return null; // it has ended meanwhile
+    sum += all(doc, 'Part').reduce((n, p) => n + Number(text(p, 'Size')), 0);
+    marker = text(doc, 'IsTruncated') === 'true' && text(doc, 'NextPartNumberMarker');
+  }
+  return sum;
+}
+
+// showIncomplete fills box with the uploads below a prefix, if the user can list them. changed is called after one was deleted.
+async function showIncomplete(box, bucket, prefix, changed, signal) {
+  if (!await can('s3:ListBucketMultipartUploads', { bucket })) return;
+  const doc = await s3xml('GET', { bucket, signal, ask: { uploads: '', prefix, 'encoding-type': 'url', 'max-uploads': listedMax } });
+  const uploads = all(doc, 'Upload').map((u) => ({ at: { bucket, key: decodeURIComponent(text(u, 'Key').replace(/\+/g, ' ')) }, id: text(u, 'UploadId'), started: text(u, 'Initiated'), size: h('span') }));
+  if (!uploads.length) return;
+  const remove = (u) => ask('Delete this upload?', ['If a program is still uploading ', shown(u.at.key), ', it must start again. Existing files stay.'], 'Delete upload', async () => {
+    await s3('DELETE', { ...u.at, ask: { uploadId: u.id } });
+    say('Upload deleted');
+    changed();
+  });
+  fill(box, card('Incomplete uploads', h('p', { class: 'quiet' }, 'These uploads are still running or were interrupted. A lifecycle rule can delete old ones automatically.'),
+    h('ul', { class: 'plain-list' }, uploads.map((u) => h('li', null, h('div', null, h('strong', null, shown(u.at.key)), h('br'), h('small', { class: 'quiet' }, u.size, `started ${ago(u.started)}`)),
+      offer(button('Delete upload', () => remove(u), { small: true, kind: 'danger' }), 's3:AbortMultipartUpload', u.at)))),
+    text(doc, 'IsTruncated') === 'true' && h('p', { class: 'help' }, `These are the first ${count(listedMax)}.`)));
+  for (const u of uploads) if (await can('s3:ListMultipartUploadParts', u.at)) fill(u.size, `${bytes(await sizeOf(u.at, u.id, signal))} · `);
 }

@@ -60,6 +60,9 @@ type Link struct {
 	Digest  []byte              `json:"digest"`  // SHA-256 of the secret
 	// BucketID tells the bucket from a later one of the same name. It is 0 in links from before format 4.
 	BucketID uint64 `json:"bucket_id,omitempty" since:"4"`
+	// Renewed is when an identity provider last vouched for the creator. It is zero for other creators, and in links from
+	// before format 4.
+	Renewed time.Time `json:"renewed,omitzero" since:"4"`
 
 	// Suspended is a result of List: the link does not work because of its creator's state, but may work again.
 	Suspended bool `json:"-"`
@@ -176,6 +179,9 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 	l.ID, l.Session, l.Digest = rand.Text()[:idChars], session, digest[:]
 	l.Created = s.cfg.Now().UTC().Truncate(time.Second)
 	l.Until = l.Created.Add(lasts)
+	if len(session.Context["aws:federatedprovider"]) > 0 {
+		l.Renewed = l.Created
+	}
 	if err = s.add(ctx, &l, nil); errs.Is(err, errs.EntityTooLarge) {
 		var ended map[string]bool
 		if _, ended, err = s.partition(ctx, func(*Link) bool { return true }); err == nil {
@@ -198,7 +204,7 @@ func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
 			switch {
 			case ended[o.ID], s.cfg.Time != nil && s.cfg.Time().Reached(o.Until):
 				over = append(over, o.ID)
-			case o.Session.Account == l.Session.Account && o.Session.From == l.Session.From:
+			case sameCreator(o.Session, l.Session):
 				own++
 				ofAccount++
 			case o.Session.Account == l.Session.Account:
@@ -223,6 +229,12 @@ func (s *Store) add(ctx context.Context, l *Link, ended map[string]bool) error {
 		l.BucketID = b.GetId()
 		return t.Put(prefix+l.ID, l)
 	})
+}
+
+// sameCreator ignores the names of sessions, which callers can choose.
+func sameCreator(a, b credentials.Session) bool {
+	a.Name = b.Name
+	return a.Account == b.Account && a.SameCaller(&b)
 }
 
 // readLinks returns all links. It skips damaged rows: they open nothing.
@@ -275,7 +287,7 @@ func (s *Store) partition(ctx context.Context, selected func(*Link) bool) (remai
 		case errs.Is(err, errs.NotFound):
 			ended[l.ID] = true
 		case err == nil, errs.Is(err, errs.AccessDenied), errs.Is(err, errs.Corrupt):
-			l.Suspended = err != nil
+			l.Suspended = err != nil || s.needsRenewal(&l)
 			remaining = append(remaining, l)
 		default:
 			return nil, nil, err
@@ -339,7 +351,7 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 		l = &Link{Digest: make([]byte, sha256.Size)} // compared anyway, so that the time reveals nothing
 	}
 	digest := sha256.Sum256([]byte(secret))
-	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) || replaced {
+	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) || s.needsRenewal(l) || replaced {
 		return Link{}, sigv4.Keys{}, missing
 	}
 	l.Normalize() // earlier versions did not

@@ -2,6 +2,8 @@ package links_test
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -251,4 +253,84 @@ func TestNoAccountTakesAllLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.create(bob, "a", time.Hour) // links that have ended do not count
+}
+
+func TestLinksOfAProvidersUserNeedASignInEveryWeek(t *testing.T) {
+	s, ctx := newStage(t), t.Context()
+	signIn := func(subject string) sigv4.Keys {
+		k, err := s.finder.Issue(ctx, &credentials.Session{Account: "root-id",
+			Context: map[string][]string{"aws:federatedprovider": {"dex"}, "dex:sub": {subject}}})
+		keys := sigv4.Keys{AccessKey: k.AccessKey, Token: k.Token}
+		if err = errors.Join(err, s.Renew(ctx, keys)); err != nil {
+			t.Fatal(err)
+		}
+		return keys
+	}
+	works := func(token string) bool {
+		_, _, err := s.Open(ctx, token)
+		return err == nil
+	}
+	ann := signIn("ann")
+	_, ofAnn := s.create(ann, "a", links.LifetimeMax)
+	_, ofBob := s.create(signIn("bob"), "b", links.LifetimeMax)
+	_, local := s.create(s.signIn("cy"), "c", links.LifetimeMax)
+	s.now = s.now.AddDate(0, 0, 6)
+	if signIn("bob"); !works(ofAnn) {
+		t.Error("the link has stopped within a week")
+	}
+	if s.now = s.now.AddDate(0, 0, 1); works(ofAnn) || !works(ofBob) || !works(local) {
+		t.Error("want only the link of the absent person to stop")
+	}
+	if list, err := s.List(ctx, ann, links.Own); len(list) != 1 || !list[0].Suspended {
+		t.Errorf("got %v, %v, want a suspended link", list, err)
+	}
+	if signIn("ann"); !works(ofAnn) {
+		t.Error("the link does not work after a sign-in")
+	}
+}
+
+func (s *stage) signInAtProvider(subject, name string, groups ...string) sigv4.Keys {
+	s.Helper()
+	k, err := s.finder.Issue(s.Context(), &credentials.Session{Account: "root-id", Name: name,
+		Context: map[string][]string{"aws:federatedprovider": {"dex"}, "dex:sub": {subject}, "groups": groups}})
+	keys := sigv4.Keys{AccessKey: k.AccessKey, Token: k.Token}
+	if err = errors.Join(err, s.Renew(s.Context(), keys)); err != nil {
+		s.Fatal(err)
+	}
+	return keys
+}
+
+func TestEachUserOfAProviderHasItsOwnLimit(t *testing.T) {
+	s := newStage(t)
+	ann := s.signInAtProvider("ann", "first")
+	for range 20 {
+		s.create(ann, "a", time.Hour)
+	}
+	s.create(s.signInAtProvider("bob", "first"), "a", time.Hour)
+	_, _, err := s.Create(t.Context(), s.signInAtProvider("ann", "second"), links.Link{Bucket: "b", Key: "a"}, time.Hour)
+	if !errs.Is(err, errs.EntityTooLarge) {
+		t.Errorf("got %v, want the limit to hold under another session name", err)
+	}
+}
+
+// allMapped treats every group of a session as mapped.
+type allMapped struct{ links.Sessions }
+
+func (allMapped) Identity(_ context.Context, s *credentials.Session) (*policy.Identity, error) {
+	var who policy.Identity
+	for _, id := range s.Context["groups"] {
+		who.Groups = append(who.Groups, policy.MappedGroup{ID: id})
+	}
+	return &who, nil
+}
+
+func TestSignInDoesNotRenewALinkWithALostGroup(t *testing.T) {
+	s := newStage(t)
+	s.Store = links.New(links.Config{Meta: s.meta, Sessions: allMapped{s.finder}, Now: func() time.Time { return s.now }})
+	_, kept := s.create(s.signInAtProvider("ann", "", "staff"), "a", links.LifetimeMax)
+	_, lost := s.create(s.signInAtProvider("ann", "", "staff", "finance"), "a", links.LifetimeMax)
+	s.now = s.now.AddDate(0, 0, 7)
+	s.signInAtProvider("ann", "", "staff", "sales")
+	s.opens("with a kept group", kept, true)
+	s.opens("with a lost group", lost, false)
 }

@@ -145,7 +145,7 @@ func (u *usageScan) sum(ctx context.Context, first, last storage.BucketID, sums 
 // deleted, but is newer than the list. After a split, both sides may have counters of a deleted bucket. These cancel
 // each other out when all ranges have been added.
 func (u *usageScan) addDeleted(class storage.StorageClass, row *metapb.CounterRow) {
-	if row.Objects != 0 || row.Versions != 0 || row.Markers != 0 || row.Uploads != 0 || row.SizeVT() == 0 {
+	if row.Objects != 0 || row.Versions != 0 || row.Markers != 0 || row.Uploads != 0 || row.Hidden != 0 || row.SizeVT() == 0 {
 		return
 	}
 	if u.deleted == nil {
@@ -185,7 +185,8 @@ func (rep *Reporter) classUsage(class storage.StorageClass, row *metapb.CounterR
 	factor := float64(drives(class, sample)) / sample
 	return status.ClassUsage{
 		Class: string(class), Objects: row.Objects, Versions: row.Versions, Markers: row.Markers, Bytes: row.Bytes, Uploads: row.Uploads,
-		UploadBytes: row.UploadBytes, DriveBytes: int64(factor * float64(row.Bytes+row.UploadBytes)),
+		UploadBytes: row.UploadBytes, DriveBytes: int64(factor * float64(row.Bytes+row.UploadBytes+row.HiddenBytes)),
+		HistoryVersions: row.Hidden, HistoryBytes: row.HiddenBytes,
 		EarlyByteDays: rep.byteDays(row), RestoredBytes: row.RestoredBytes,
 	}
 }
@@ -260,6 +261,7 @@ func (rep *Reporter) Totals(ctx context.Context) (u status.Usage) {
 		for _, k := range counters {
 			u.Objects += k.Row.Objects
 			u.Bytes += k.Row.Bytes
+			u.HistoryBytes += k.Row.HiddenBytes
 			addCounters(sums, k.Class, k.Row)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
 	"cairn/s3api/limit"
 	"cairn/s3api/objects"
 	"cairn/storage"
@@ -27,13 +28,28 @@ func (c Counters) Buckets(ctx context.Context, account string) (ids []storage.Bu
 }
 
 // Usage implements Source.
+func (c Counters) Usage(ctx context.Context, first, last storage.BucketID) (map[storage.BucketID]limit.Quota, error) {
+	sums, err := c.Sums(ctx, first, last)
+	usage := make(map[storage.BucketID]limit.Quota, len(sums))
+	for id, row := range sums {
+		usage[id] = Used(row)
+	}
+	return usage, err
+}
+
+// Used returns the part of some counters that counts toward quotas.
+func Used(row *metapb.CounterRow) limit.Quota {
+	return limit.Quota{Bytes: row.GetBytes() + row.GetUploadBytes() + row.GetHiddenBytes(), Objects: row.GetObjects() + row.GetVersions() + row.GetHidden()}
+}
+
+// Sums returns the counters of the buckets with IDs from first to last, for all ranges and classes together.
 //
 // Counters stay behind in a split and move to the range before in a merge, so only their sum means something. The list
-// of ranges in the topology may be outdated. Usage therefore follows the bounds that the ranges report, and starts
+// of ranges in the topology may be outdated. Sums therefore follows the bounds that the ranges report, and starts
 // over if a second walk finds that any of them has changed.
-func (c Counters) Usage(ctx context.Context, first, last storage.BucketID) (sums map[storage.BucketID]limit.Quota, err error) {
+func (c Counters) Sums(ctx context.Context, first, last storage.BucketID) (sums map[storage.BucketID]*metapb.CounterRow, err error) {
 	err = c.Pass(ctx, func() error {
-		sums = map[storage.BucketID]limit.Quota{}
+		sums = map[storage.BucketID]*metapb.CounterRow{}
 		before, err := c.walk(ctx, first, last, sums)
 		if err != nil {
 			return err
@@ -53,7 +69,7 @@ type rangeVersion struct {
 }
 
 // walk returns the ranges that can have counters of these buckets, and adds the counters to sums unless that is nil.
-func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]limit.Quota) ([]rangeVersion, error) {
+func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums map[storage.BucketID]*metapb.CounterRow) ([]rangeVersion, error) {
 	var ranges []rangeVersion
 	for at := (cluster.Pos{}); ; {
 		var info rangestate.Info
@@ -68,7 +84,10 @@ func (c Counters) walk(ctx context.Context, first, last storage.BucketID, sums m
 			return nil, err
 		}
 		for _, k := range counters {
-			sums[k.Bucket] = sums[k.Bucket].Plus(limit.Quota{Bytes: k.Row.Bytes + k.Row.UploadBytes, Objects: k.Row.Objects + k.Row.Versions})
+			if sums[k.Bucket] == nil {
+				sums[k.Bucket] = &metapb.CounterRow{}
+			}
+			rangestate.AddCounters(sums[k.Bucket], k.Row)
 		}
 		ranges = append(ranges, rangeVersion{info.Bounds, info.Descriptor.GetGeneration()})
 		if at = info.Bounds.End; at == (cluster.Pos{}) || at.Bucket > last {

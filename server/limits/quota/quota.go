@@ -205,7 +205,8 @@ func fitsAll(balances []balance, adds limit.Quota) bool {
 // exceeded returns the client's error if the stored data alone leaves no room. The message does not reveal the usage,
 // because the client may only be allowed to write.
 func (e *Enforcer) exceeded(balances []balance, adds limit.Quota) error {
-	const text = "The request would exceed the %s's quota of %d %s. Delete objects, old versions or incomplete uploads."
+	const text = "The request would exceed the %s's quota of %d %s. Delete objects, old versions or incomplete uploads." +
+		" If a bucket keeps history, deleted data counts until its period ends."
 	for _, b := range balances {
 		kind := "bucket"
 		if b.ledger.account != "" {

@@ -33,7 +33,12 @@ func (s *Service) measure(ctx context.Context) (int, error) {
 		}
 	}
 	recorded := map[string][]int64{}
-	if err := s.scanMonth(ctx, month, "", func(b subject, r *row) { recorded[b.key(month)] = r.bytesOn(now.Day()) }); err != nil {
+	if err := s.scanMonth(ctx, month, "", func(b subject, r *row) {
+		recorded[b.key(month)] = r.bytesOn(now.Day())
+		if r.Sizes[0] != nil && r.sizeLost(month) {
+			recorded[b.key(month)] = []int64{-1} // even an empty bucket needs a sample, or the warning would never end
+		}
+	}); err != nil {
 		return 0, err
 	}
 	sizes, buckets, err := s.readSizes(ctx, month, recorded)
@@ -67,7 +72,7 @@ func (s *Service) readSizes(ctx context.Context, month time.Time, recorded map[s
 			key = b.others().key(month)
 		}
 		for _, c := range u.Classes {
-			if n, i := c.Bytes+c.UploadBytes, max(0, slices.Index(classes, c.Class)); n > 0 && !u.Deleted {
+			if n, i := c.Bytes+c.UploadBytes+c.HistoryBytes, max(0, slices.Index(classes, c.Class)); n > 0 && !u.Deleted {
 				sizes[key] = append(sizes[key], make([]int64, max(0, i+1-len(sizes[key])))...)
 				sizes[key][i] += n
 			}
@@ -102,16 +107,18 @@ func (s *Service) openMonth(ctx context.Context, month time.Time) (*row, error) 
 	return &row{}, nil
 }
 
-// carryOver begins the next month with the last sizes of this one. It can be repeated.
+// carryOver begins the next month with the last sizes of this one. It can be repeated. Sizes of zero are carried too,
+// so that they win against the older ones of a former primary.
 func (s *Service) carryOver(ctx context.Context, month time.Time) error {
-	next, sizes := month.AddDate(0, 1, 0), map[string][]int64{}
+	next, carried := month.AddDate(0, 1, 0), map[string]*row{}
 	if err := s.scanMonth(ctx, month, "", func(b subject, r *row) {
-		if last := r.bytesOn(daysMax); len(last) > 0 {
-			sizes[b.key(next)] = last
+		if last := r.lastSample(month); len(r.Sizes) > 0 || r.Incomplete {
+			carried[b.key(next)] = &row{Sizes: map[int]sample{0: last}, Incomplete: r.sizeLost(month)}
 		}
 	}); err != nil {
 		return err
 	}
-	keys := append(slices.Collect(maps.Keys(sizes)), markerKey(next))
-	return s.updateAll(ctx, keys, func(key string, r *row) { r.setSample(0, append(sample{0}, sizes[key]...)) })
+	keys := append(slices.Collect(maps.Keys(carried)), markerKey(next))
+	carried[markerKey(next)] = &row{Sizes: map[int]sample{0: {0}}}
+	return s.updateAll(ctx, keys, func(key string, r *row) { r.merge(carried[key]) })
 }

@@ -25,7 +25,7 @@ type row struct {
 	// of a marker only say when that happened to any bucket.
 	Sizes      map[int]sample `json:"s,omitempty"`
 	Full       bool           `json:"full,omitempty"`       // of a marker: the month has monthRowsMax rows
-	Incomplete bool           `json:"incomplete,omitempty"` // it has replaced a damaged row
+	Incomplete bool           `json:"incomplete,omitempty"` // it has replaced or follows a damaged row
 }
 
 // traffic is the number of reads, writes, bytes received and bytes sent.
@@ -39,7 +39,8 @@ func (t traffic) plus(other traffic) traffic {
 }
 
 // sample is the second of the day, followed by the bytes in each of status.UsageClasses, without zeros at the end. So
-// the later one of two samples compares as greater.
+// the later one of two samples compares as greater. On day 0, the time is that of the measurement, in seconds since
+// 1970.
 type sample []int64
 
 func (s sample) bytes() []int64 { return s[min(1, len(s)):] }
@@ -50,6 +51,27 @@ func (r *row) bytesOn(day int) []int64 {
 		day--
 	}
 	return r.Sizes[day].bytes()
+}
+
+// lastSample returns day 0 of the month after the row's. Its time is 0 if no measurement is known.
+func (r *row) lastSample(month time.Time) sample {
+	for day := daysMax; day > 0; day-- {
+		if s := r.Sizes[day]; len(s) > 0 {
+			return append(sample{month.AddDate(0, 0, day-1).Unix() + s[0]}, s.bytes()...)
+		}
+	}
+	if len(r.Sizes[0]) > 0 {
+		return r.Sizes[0]
+	}
+	return sample{0}
+}
+
+// sizeLost reports whether the bucket has not been measured since its row was damaged.
+func (r *row) sizeLost(month time.Time) bool { return r.Incomplete && r.lastSample(month)[0] == 0 }
+
+// tombstone reports whether the row only says that the bucket was empty or deleted when the month began.
+func (r *row) tombstone() bool {
+	return len(r.Sizes) == 1 && len(r.Sizes[0]) == 1 && len(r.Traffic) == 0 && !r.Incomplete
 }
 
 func (r *row) setSample(day int, s sample) {
@@ -161,11 +183,11 @@ func decode(key string, value []byte) (*row, error) {
 	return r, nil
 }
 
-// scanMonth calls fn with the buckets of a month, of all accounts for "".
+// scanMonth calls fn with the buckets of a month, of all accounts for "". It skips tombstones, so they last one month.
 func (s *Service) scanMonth(ctx context.Context, month time.Time, account string, fn func(subject, *row)) error {
 	prefix := monthPrefix(month)
 	return scan(ctx, s.cfg.Meta, prefix+account, func(key string, r *row, _ error) {
-		if i := strings.LastIndexByte(key, '/'); i > len(prefix) && (account == "" || key[len(prefix):i] == account) {
+		if i := strings.LastIndexByte(key, '/'); i > len(prefix) && !r.tombstone() && (account == "" || key[len(prefix):i] == account) {
 			fn(subject{key[len(prefix):i], key[i+1:]}, r)
 		}
 	})

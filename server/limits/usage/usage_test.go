@@ -255,6 +255,59 @@ func TestDamagedRowIsReportedAndStopsNothing(t *testing.T) {
 	s.wantTotal("this", 1, 0, "damaged records: 1")
 }
 
+func TestFormerPrimaryCarriesNoOldSizesIntoTheNextMonth(t *testing.T) {
+	for _, size := range []int64{0, 10, 2000} {
+		west, east := newStore(t, "west"), newStore(t, "east")
+		east.peer, east.secondary, west.sizes[photos()] = west, true, 1000
+		west.work()
+		east.work()
+		east.peer, east.secondary, east.sizes[photos()] = nil, false, size
+		for _, pause := range []time.Duration{10 * day, 40 * day} {
+			east.now = east.now.Add(pause)
+			east.work()
+		}
+		west.now = east.now
+		west.work() // before it learns of the failover
+		west.secondary, west.peer, east.peer = true, east, west
+		for _, s := range []*store{east, west} {
+			s.work()
+			s.wantTotal("this", 0, 20*size, "")
+		}
+	}
+}
+
+func TestDeletedBucketLeavesLaterMonths(t *testing.T) {
+	s := newStore(t, "west")
+	s.sizes[photos()] = 100
+	s.work()
+	clear(s.sizes)
+	s.work()
+	s.now = s.now.AddDate(0, 2, 0)
+	s.work()
+	s.wantTotal("last", 0, 0, "No usage")
+	if _, exists := s.Rows()[photos().key(s.now)]; exists {
+		t.Error("the bucket has a row two months after its deletion, want none")
+	}
+}
+
+func TestLostSizeIsReportedUntilItIsMeasuredAgain(t *testing.T) {
+	for _, size := range []int64{0, 100} {
+		s := newStore(t, "west")
+		s.sizes[photos()] = 100
+		s.work()
+		s.Damage(photos().key(s.now), []byte("\x01{"))
+		s.now, s.sizes[photos()] = s.now.AddDate(0, 2, 9), size
+		s.work()
+		s.wantTotal("last", 0, 0, "damaged records: 1")
+		s.wantTotal("this", 0, size, "damaged records: 1")
+		s.now = s.now.AddDate(0, 1, 0)
+		s.work()
+		if notes := fmt.Sprint(s.report(status.UsageQuery{}).Notes); strings.Contains(notes, "damaged") {
+			t.Errorf("got %s in the month after the measurement, want no warning", notes)
+		}
+	}
+}
+
 func TestOlderFormatGetsNoRows(t *testing.T) {
 	s := newStore(t, "west")
 	s.Format = cluster.Format3

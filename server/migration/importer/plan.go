@@ -74,6 +74,11 @@ func (s *Service) noteBucketSettings(ctx context.Context, src *source, name stri
 	if err != nil && !errs.Is(err, errs.NoSuchBucket) {
 		return nil, "", false, err
 	}
+	if b.HistoryDays > 0 && b.Import == nil {
+		why := "the bucket in cairn keeps history: turn it off for the import with 'cairn bucket history " + name + " --days 0 --now'"
+		notes.add(settings.Item{Kind: settings.KindBucket, Name: name, Outcome: settings.Skipped, Why: why})
+		return nil, why, false, nil
+	}
 	if exposes, err := s.wouldExpose(ctx, src, name); err != nil {
 		return nil, "", false, err
 	} else if exposes {

@@ -74,8 +74,18 @@ func (c *Importer) UserChanges(ctx context.Context, link *site.Link, recorded []
 	if err != nil {
 		return nil, err
 	}
+	mapped, err := mappedGroups(ctx, d)
+	if err != nil {
+		return nil, err
+	}
 	return changes(recorded, items, func(it Item) (active bool, err error) {
-		switch m := miniopolicy.NewDirectory(d); it.Kind { // a policy or group has an effect only through its users
+		switch m := miniopolicy.NewDirectory(d); it.Kind { // a policy or group has an effect through users, or through a mapping
+		case kindPolicy:
+			for _, policies := range mapped {
+				active = active || slices.Contains(policies, it.Name)
+			}
+		case kindGroup:
+			_, active = mapped[it.Name]
 		case kindUser:
 			var u miniopolicy.User
 			u, err = m.User(ctx, it.Name)
@@ -149,6 +159,8 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		delete(left, it.id())
 		change := Change{Item: Item{Kind: it.Kind, Name: it.Name, Outcome: Kept}}
 		switch {
+		case it.lacksDeny && was.agrees():
+			change.Why = it.Why
 		case it.agrees(), it.State == was.State:
 			continue
 		case it.State == unreadable:
@@ -163,7 +175,9 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		found = append(found, change)
 	}
 	for _, was := range recorded {
-		if _, gone := left[was.id()]; !gone || was.State == "" || !was.agrees() {
+		// An operator may have mapped a group that the import has skipped.
+		imported := was.agrees() || was.Kind == kindGroup && was.Outcome == Skipped
+		if _, gone := left[was.id()]; !gone || was.State == "" || !imported {
 			continue
 		}
 		if there, err := has(was); err != nil {

@@ -5,17 +5,18 @@ import (
 	"context"
 	"slices"
 
+	"cairn/s3api/directory"
 	"cairn/server/replication/site"
 	"cairn/storage/errs"
 )
 
 const (
-	enabled = "enabled" // as Item.Excess of a user or service account
+	enabled = "enabled" // as Item.Excess of a user, service account or mapped group
 	onlyOwn = "only cairn has it, and it may give access to the imported objects"
 )
 
-// findExcess marks the enabled users and service accounts of cairn that differ from those of the old store, and adds
-// those that only cairn has. Policies and groups have an effect only through them.
+// findExcess marks the enabled users, service accounts and groups with an LDAP mapping that differ from those of the
+// old store, and adds those that only cairn has. Policies and other groups have an effect only through them.
 func (p *userImport) findExcess(ctx context.Context) error {
 	if slices.ContainsFunc(p.items, func(it Item) bool { return it.Kind == kindUsers }) { // the old store hides its users
 		return nil
@@ -31,6 +32,17 @@ func (p *userImport) findExcess(ctx context.Context) error {
 			p.items = append(p.items, Item{Kind: kind, Name: name, Outcome: Kept, Why: onlyOwn, Excess: excess})
 		} else if !p.items[i].agrees() {
 			p.items[i].Excess = enabled
+		}
+	}
+	mapped, err := mappedGroups(ctx, p.d)
+	if err != nil {
+		return err
+	}
+	for _, name := range sortedKeys(mapped) {
+		if directory.IsDN(name) {
+			mark(kindGroup, name, enabled)
+		} else { // no import has mapped it
+			mark(kindGroup, name, "")
 		}
 	}
 	users, err := p.m.Users(ctx)

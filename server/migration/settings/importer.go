@@ -41,9 +41,10 @@ type Item struct {
 	// hash of cairn's document.
 	Excess string `json:"excess,omitempty"`
 
-	missing bool   // cairn does not have it, and would get it with apply
-	own     string // like State, for a bucket policy that cairn has instead
-	quota   int64  // in bytes
+	missing   bool   // cairn does not have it, and would get it with apply
+	lacksDeny bool   // the group has an LDAP mapping, although cairn lacks the Deny of a directory group
+	own       string // like State, for a bucket policy that cairn has instead
+	quota     int64  // in bytes
 }
 
 // KindBucket is the kind of the item for a bucket itself.

@@ -133,6 +133,10 @@ func TestQuotaIsSetAtTheEndAndReplacesNone(t *testing.T) {
 	b.lists("quota photos: kept")(b.Quota(ctx, old.Link, "photos"))
 	docs["/minio/admin/v3/get-bucket-quota?bucket=photos"] = "denied"
 	b.lists("quota photos: skipped: admin:GetBucketQuota")(b.Quota(ctx, b.old("MinIO", docs).Link, "photos"))
+	docs["/minio/admin/v3/get-bucket-quota?bucket=photos"] = "<html>"
+	b.lists("quota photos: skipped: does not understand")(b.Quota(ctx, b.old("MinIO", docs).Link, "photos"))
+	b.lists("quota photos: skipped: does not offer")(b.Quota(ctx, b.old("MinIO", nil).Link, "photos"))
+	b.lists()(b.Quota(ctx, b.old("RustFS", nil).Link, "photos"))
 	expect(7)
 }
 

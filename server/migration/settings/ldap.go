@@ -121,13 +121,12 @@ func (p *userImport) compareLDAPGroups(u *miniopolicy.User, dn string) {
 		g, resolved := p.ldap.resolved[name]
 		is := slices.Contains(u.LDAP.Groups, g.ID)
 		was := slices.ContainsFunc(before, func(other string) bool { return directory.SameDN(name, other) })
-		denies := func(policy string) bool { return bytes.Contains(p.policies[policy], []byte(`"Deny"`)) }
 		switch {
 		case was && !is:
 			p.doubt(u, "cairn does not find it in its group "+name)
 		case known && is && !was:
 			p.doubt(u, "only cairn finds it in the group "+name+", possibly through a nested group")
-		case !known && !resolved && slices.ContainsFunc(p.ldap.groups[name], denies):
+		case !known && !resolved && p.denies(name):
 			p.doubt(u, "it may be in the group "+name+", which denies something and was not imported")
 		}
 		if is {
@@ -136,17 +135,95 @@ func (p *userImport) compareLDAPGroups(u *miniopolicy.User, dn string) {
 	}
 }
 
-// mapLDAPGroup gives an imported group to the members of its directory group.
-func (p *userImport) mapLDAPGroup(ctx context.Context, name string) error {
-	g, ok := p.ldap.resolved[name]
-	if !ok || !p.apply || !p.usable[[2]string{kindGroup, name}] {
+// denies reports whether a directory group has a policy with a Deny in the old store.
+func (a *accounts) denies(dn string) bool {
+	return slices.ContainsFunc(a.ldap.groups[dn], func(policy string) bool { return bytes.Contains(a.policies[policy], []byte(`"Deny"`)) })
+}
+
+// mapLDAPGroups gives the imported groups to the members of their directory groups. A mapping also admits people who
+// are not in the export, and any of them may be in a group with a Deny. So it maps none if such a group is unusable.
+func (p *userImport) mapLDAPGroups(ctx context.Context) error {
+	var denying, others []string
+	for _, dn := range sortedKeys(p.ldap.groups) {
+		switch usable, denies := p.usable[[2]string{kindGroup, dn}], p.denies(dn); {
+		case denies && !usable:
+			return p.withholdMappings(ctx, dn)
+		case denies:
+			denying = append(denying, dn)
+		case usable:
+			others = append(others, dn)
+		}
+	}
+	if !p.apply {
 		return nil
 	}
-	e, err := p.m.Entity(ctx, iam.KindGroup, name)
-	if err == nil {
-		_, err = p.d.AddMapping(ctx, iam.MappingSpec{Source: iam.DirectorySource, External: g.ID, ExternalName: g.DN, Group: e.Name})
+	for _, dn := range append(denying, others...) { // Denies first, because the import can be interrupted
+		e, err := p.m.Entity(ctx, iam.KindGroup, dn)
+		if err != nil {
+			return err
+		}
+		g := p.ldap.resolved[dn]
+		spec := iam.MappingSpec{Source: iam.DirectorySource, External: g.ID, ExternalName: g.DN, Group: e.Name}
+		if _, err := p.d.AddMapping(ctx, spec); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
+}
+
+// withholdMappings notes in the items of the directory groups that cairn lacks the Deny of the group cause.
+func (p *userImport) withholdMappings(ctx context.Context, cause string) error {
+	mapped, err := mappedGroups(ctx, p.d)
+	if err != nil {
+		return err
+	}
+	lack := "the group " + cause + " denies something, and cairn does not have it with the same permissions: "
+	for i := range p.items {
+		it := &p.items[i]
+		if _, resolved := p.ldap.resolved[it.Name]; it.Kind != kindGroup || !resolved {
+			continue
+		}
+		if it.Why != "" {
+			it.Why += "; "
+		}
+		if _, it.lacksDeny = mapped[it.Name]; it.lacksDeny {
+			it.Outcome = Kept
+			it.Why += "its mapping may allow too much, because " + lack + "correct that group, or remove the mapping"
+			continue
+		}
+		it.Outcome = Skipped
+		it.Why += "it gets no mapping, because " + lack + "correct that group, and repeat the import"
+		if p.denies(it.Name) { // its members would have their own policies without this Deny
+			p.usable[it.id()] = false
+		}
+	}
+	return nil
+}
+
+// mappedGroups returns the policies of cairn's enabled groups that an LDAP mapping points to, by their names in MinIO.
+func mappedGroups(ctx context.Context, d *iam.Directory) (map[string][]string, error) {
+	mappings, err := d.Mappings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	policies := map[string][]string{}
+	for _, m := range mappings {
+		if m.Source != iam.DirectorySource {
+			continue
+		}
+		e, err := d.Get(ctx, iam.KindGroup, m.Group)
+		if err != nil {
+			return nil, err
+		}
+		g, err := miniopolicy.NewDirectory(d).Group(ctx, miniopolicy.NameOf(e))
+		if err != nil {
+			return nil, err
+		}
+		if !g.Disabled {
+			policies[g.Name] = g.Policies
+		}
+	}
+	return policies, nil
 }
 
 func (p *userImport) importLDAPUser(ctx context.Context, u miniopolicy.User) (r result, err error) {

@@ -9,7 +9,7 @@ import (
 	"cairn/server/replication/site"
 )
 
-const addByHand = "add each key with 'cairn user add NAME --bucket BUCKET --read-write --access-key KEY --secret-key-file FILE'"
+const addByHand = "add each key with 'cairn user create NAME --bucket BUCKET --read-write --access-key KEY --secret-key-file FILE'"
 
 // readOwnKey returns the only identity that a store without an export reveals: the key of the import. Its permissions
 // are unknown, so it gets the buckets that it can list, and no administration.

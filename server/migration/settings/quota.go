@@ -31,15 +31,20 @@ func (b *bucketImport) importQuota(ctx context.Context) error {
 		return nil
 	}
 	doc, refused, err := adminGet(ctx, b.link, "minio/admin/v3/get-bucket-quota", "bucket="+sigv4.EscapeQuery(b.name))
-	if strings.HasPrefix(refused, adminDenied) {
-		b.note(kindQuota, Skipped, "it may have a quota, which the credentials cannot read: allow admin:GetBucketQuota")
-	}
 	var q struct {
 		Quota, Size uint64
 		QuotaType   string
 	}
-	if err != nil || refused != "" || json.Unmarshal(doc, &q) != nil {
+	switch {
+	case err != nil:
 		return err
+	case strings.HasPrefix(refused, adminDenied):
+		b.note(kindQuota, Skipped, "it may have a quota, which the credentials cannot read: allow admin:GetBucketQuota")
+		return nil
+	case refused != "" || json.Unmarshal(doc, &q) != nil:
+		why := cmp.Or(refused, "cairn does not understand the old store's response")
+		b.note(kindQuota, Skipped, "it may have a quota, but "+why+": if it has one, set it in cairn")
+		return nil
 	}
 	size := int64(min(cmp.Or(q.Size, q.Quota), math.MaxInt64))
 	if size == 0 {

@@ -109,9 +109,9 @@ func (p *userImport) run(ctx context.Context) error {
 		if err := p.record(kindGroup, g.Name, fmt.Sprint(g.Disabled, sorted(g.Policies)))(p.importGroup(ctx, g)); err != nil {
 			return err
 		}
-		if err := p.mapLDAPGroup(ctx, g.Name); err != nil {
-			return err
-		}
+	}
+	if err := p.mapLDAPGroups(ctx); err != nil {
+		return err
 	}
 	for _, u := range p.users {
 		state := fmt.Sprint(u.Disabled, sorted(u.Policies), sorted(u.Groups))

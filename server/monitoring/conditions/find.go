@@ -53,6 +53,16 @@ func leaderless(v *View) (all []found) {
 	return all
 }
 
+const lostObjectsAdvice = "'cairn status' names them. Bring back the drives that have the missing shards, or restore the objects from a backup"
+
+func lostObjects(v *View) []found {
+	all := one(v.Status.Redundancy.LostObjects > 0)
+	if len(all) > 0 && v.Status.Usage.HistoryBytes > 0 {
+		all[0].text = lostObjectsAdvice + ". A lost version in history counts until it ends or is purged: see 'cairn bucket purge --help'"
+	}
+	return all
+}
+
 func metadataDamaged(v *View) []found {
 	r := &v.Status.Redundancy
 	return one(r.MoreFaults > 0 || slices.ContainsFunc(r.Faults, func(p status.Problem) bool { return p.Node == "" })) // problems that a node reports about itself are separate conditions
@@ -236,6 +246,7 @@ func zonesFull(v *View) (all []found) {
 	if space := v.Status.Space; space != nil && space.Advice != "" {
 		store.text = "Uploads get 507 InsufficientStorage. " + strings.TrimSuffix(space.Advice, ".")
 	}
+	store.text = status.WithHistoryAdvice(store.text, v.Status.Usage.HistoryBytes)
 	switch space := v.Status.Space; {
 	case len(all) > 0 && len(all) == len(zones):
 		return []found{store}
@@ -257,6 +268,7 @@ func room(v *View) []found {
 	if r.Medium != "" {
 		f.text = fmt.Sprintf("The %s drives of zone %s gain %s a day: add such drives there, delete objects, or move them to another class", r.Medium, r.Zone, status.Bytes(r.PerDay))
 	}
+	f.text = status.WithHistoryAdvice(f.text, v.Status.Usage.HistoryBytes)
 	if r.Until.Sub(v.Now) < 2*24*time.Hour {
 		f.severity = status.Critical
 	}

@@ -18,11 +18,9 @@ func ofData() []Row {
 		Name: "lost-objects", Severity: status.Critical, Shown: true,
 		When:  "objects have lost more shards than their storage class can replace",
 		Title: "Objects cannot be read",
-		Do:    "'cairn status' names them. Bring back the drives that have the missing shards, or restore the objects from a backup",
+		Do:    lostObjectsAdvice,
 		Rules: []Rule{{Alert: "CairnObjectsLost", Expr: `max by (job) (cairn_lost_objects) > 0`, Summary: "{{ $value }} objects cannot be read"}},
-		find: func(v *View) []found {
-			return one(v.Status.Redundancy.LostObjects > 0)
-		},
+		find:  lostObjects,
 	}, {
 		Name: "unreadable", Severity: status.Critical, After: 10 * time.Second, Shown: true,
 		When:  "so many drives are down that some data cannot be read now",
@@ -172,6 +170,16 @@ func ofNodes() []Row {
 		When:  "a node cannot read the usage of buckets with quotas in time",
 		Title: "Node %s cannot read the usage for quotas",
 		find:  reported("quota-unknown"),
+	}, {
+		Name: "history-shortened", Severity: status.Warning,
+		When:  "a shorter period of a bucket's history is waiting to begin",
+		Title: "The history of bucket %s will become shorter",
+		find:  reported("history-shortened"),
+	}, {
+		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
+		When:  "a bucket's latest restore is stuck, or has failed in the last 24 hours",
+		Title: "The restore of bucket %s is incomplete",
+		find:  reported("bucket-restore"),
 	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
 		When:  "the file system of a node's data directory is almost full",

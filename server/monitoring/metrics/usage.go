@@ -12,7 +12,7 @@ import (
 
 // usageDescs describes the metrics of the stored data, by storage class.
 type usageDescs struct {
-	objects, versions, bytes, uploads, uploadBytes, drives, early, restored, retrieved *prometheus.Desc
+	objects, versions, bytes, uploads, uploadBytes, history, drives, early, restored, retrieved *prometheus.Desc
 }
 
 func newUsageDescs(d func(name, help string, labels ...string) *prometheus.Desc) usageDescs {
@@ -22,7 +22,8 @@ func newUsageDescs(d func(name, help string, labels ...string) *prometheus.Desc)
 		bytes:       d("class_bytes", "Bytes of all versions in the storage class, as users count them.", "class"),
 		uploads:     d("class_uploads", "Multipart uploads in progress to the storage class.", "class"),
 		uploadBytes: d("class_upload_bytes", "Bytes of their parts.", "class"),
-		drives:      d("class_drive_bytes", "What both take on drives, estimated from the class's plan.", "class"),
+		history:     d("class_history_bytes", "Bytes of removed versions that history keeps in the storage class.", "class"),
+		drives:      d("class_drive_bytes", "What versions, uploads and history take on drives, estimated from the class's plan.", "class"),
 		early:       d("class_early_byte_days_total", "Bytes that left the class before its minimum of days was over, times the remaining days, in total for the whole store.", "class"),
 		restored:    d("class_restored_bytes_total", "Bytes of archived versions whose restore was begun, in total for the whole store.", "class"),
 		retrieved:   d("retrieved_bytes_total", "Bytes read by this node since its start of versions in classes where S3 charges for reading.", "class"),
@@ -42,6 +43,7 @@ func (u *usageDescs) collect(ch chan<- prometheus.Metric, s *status.Status) {
 		gauge(u.bytes, float64(c.Bytes), c.Class)
 		gauge(u.uploads, float64(c.Uploads), c.Class)
 		gauge(u.uploadBytes, float64(c.UploadBytes), c.Class)
+		gauge(u.history, float64(c.HistoryBytes), c.Class)
 		gauge(u.drives, float64(c.DriveBytes), c.Class)
 		if !s.Usage.Partial { // if a range were missing from the sum for a while, the counter would appear to have been reset
 			counter(u.early, c.EarlyByteDays, c.Class)
@@ -65,6 +67,7 @@ type bucketCollector struct {
 	now                              func() time.Time
 	told, objects, versions, bytes   *prometheus.Desc
 	uploadBytes, early, restoredDesc *prometheus.Desc
+	history                          *prometheus.Desc
 
 	mu      sync.Mutex // only one read at a time
 	looked  time.Time
@@ -85,6 +88,7 @@ func (m *Metrics) WatchBuckets(look BucketSource, now func() time.Time) {
 		versions:     d("bucket_noncurrent_versions", "Noncurrent versions of the bucket in the storage class.", "bucket", "class"),
 		bytes:        d("bucket_bytes", "Bytes of all versions of the bucket in the storage class.", "bucket", "class"),
 		uploadBytes:  d("bucket_upload_bytes", "Bytes of the parts of multipart uploads in progress.", "bucket", "class"),
+		history:      d("bucket_history_bytes", "Bytes of removed versions that the history of the bucket keeps.", "bucket", "class"),
 		early:        d("bucket_early_byte_days_total", "Bytes of the bucket that left the class early, times the remaining days.", "bucket", "class"),
 		restoredDesc: d("bucket_restored_bytes_total", "Bytes of archived versions of the bucket whose restore was begun.", "bucket", "class"),
 	})
@@ -118,6 +122,9 @@ func (c *bucketCollector) Collect(ch chan<- prometheus.Metric) {
 			gauge(c.versions, k.Versions)
 			gauge(c.bytes, k.Bytes)
 			gauge(c.uploadBytes, k.UploadBytes)
+			if k.HistoryVersions > 0 {
+				gauge(c.history, k.HistoryBytes)
+			}
 			if k.EarlyByteDays > 0 {
 				ch <- prometheus.MustNewConstMetric(c.early, prometheus.CounterValue, k.EarlyByteDays, b.Bucket, k.Class)
 			}

@@ -33,6 +33,29 @@ type LostChunk struct {
 	Key    []byte    `json:"key"`
 	Since  time.Time `json:"since"`
 	Why    string    `json:"why"`
+	Write  []byte    `json:"write,omitempty"`
+
+	InHistory bool `json:"-"` // set by the receiver
+}
+
+// Owner returns the write that the chunk belongs to.
+func (c *LostChunk) Owner() storage.Owner {
+	owner := storage.Owner{Bucket: storage.BucketID(c.Bucket), Key: storage.Key(c.Key)}
+	copy(owner.Write[:], c.Write)
+	return owner
+}
+
+// LostChunks returns the lost chunks in the reports. Several nodes may report the same one.
+func LostChunks(reports map[cluster.NodeID]*NodeReport) (all []*LostChunk) {
+	for _, l := range reports {
+		if l.Damage == nil {
+			continue
+		}
+		for i := range l.Damage.Lost {
+			all = append(all, &l.Damage.Lost[i])
+		}
+	}
+	return all
 }
 
 // AddDamage adds the damage that the nodes know of to the status, and what is not known. It decides whether the data
@@ -65,7 +88,10 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 			}
 		}
 		for _, o := range d.Lost {
-			lost[fmt.Sprintf("%d %s", o.Bucket, o.Key)] = o // several parts of one object may be lost
+			name := fmt.Sprintf("%d %s", o.Bucket, o.Key) // several parts and versions of one object may be lost
+			if _, listed := lost[name]; !listed || !o.InHistory {
+				lost[name] = o
+			}
 		}
 		if d.More {
 			r.NotKnown = append(r.NotKnown, fmt.Sprintf("how much is damaged: node %s found more than it remembers; run 'cairn verify --repair'", id))
@@ -174,6 +200,9 @@ func listLostObjects(lost map[string]LostChunk, names func(storage.BucketID) str
 	for _, o := range lost {
 		if _, ok := byID[o.Bucket]; !ok {
 			byID[o.Bucket] = names(storage.BucketID(o.Bucket))
+		}
+		if o.InHistory {
+			o.Why = verify.LostInHistory(o.Why)
 		}
 		r.Lost = append(r.Lost, status.LostObject{Bucket: byID[o.Bucket], Key: string(o.Key), Since: o.Since, Why: o.Why})
 	}

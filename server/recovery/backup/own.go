@@ -18,8 +18,8 @@ type own struct {
 
 const probePrefix = "checking-"
 
-// lookForOwn creates the file.
-func lookForOwn(ctx context.Context, to Location) (*own, error) {
+// createOwnStoreProbe creates the file.
+func createOwnStoreProbe(ctx context.Context, to Location) (*own, error) {
 	o := &own{place: to, name: []byte(probePrefix + rand.Text())}
 	return o, to.Put(ctx, string(o.name), nil)
 }

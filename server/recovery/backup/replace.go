@@ -35,8 +35,8 @@ type older struct {
 	files    []string
 }
 
-// lookForOlder rejects a place that contains anything but backups, and removes the files of an interrupted one.
-func lookForOlder(ctx context.Context, to Location, now time.Time) (*older, error) {
+// findOlderBackups rejects a place that contains anything but backups, and removes the files of an interrupted one.
+func findOlderBackups(ctx context.Context, to Location, now time.Time) (*older, error) {
 	names, err := to.List(ctx)
 	if err != nil {
 		return nil, err

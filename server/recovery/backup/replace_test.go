@@ -98,7 +98,7 @@ func TestReplace(t *testing.T) {
 			return err
 		}}, to, "at the same time", 3, true},
 		{"another one, whose clock is ahead, takes it for interrupted", oneRow{store: "a", during: func() error {
-			_, err := lookForOlder(t.Context(), to, now.Add(2*abandonedAfter))
+			_, err := findOlderBackups(t.Context(), to, now.Add(2*abandonedAfter))
 			return err
 		}}, to, "run one at a time", 3, false},
 		{"no answer, not written", oneRow{store: "a"}, fails{to, false}, "no answer", 5, false},

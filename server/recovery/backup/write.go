@@ -40,11 +40,11 @@ type Progress struct {
 
 // Write creates a backup. It replaces an older one in the same place, which stays unchanged if Write fails.
 func Write(ctx context.Context, from Source, to Location, o Options) (*Manifest, error) {
-	before, err := lookForOlder(ctx, to, o.Now())
+	before, err := findOlderBackups(ctx, to, o.Now())
 	if err != nil {
 		return nil, err
 	}
-	own, err := lookForOwn(ctx, to)
+	own, err := createOwnStoreProbe(ctx, to)
 	if err != nil {
 		return nil, err
 	}

@@ -38,15 +38,16 @@ type bucketRules struct {
 	lock        bool
 	mode        string
 	days, years uint32
+	historyDays uint32
 }
 
 func rulesOf(row *metapb.BucketRow) bucketRules {
-	return bucketRules{row.Versioning, row.ObjectLock, row.DefaultLockMode, row.DefaultLockDays, row.DefaultLockYears}
+	return bucketRules{row.Versioning, row.ObjectLock, row.DefaultLockMode, row.DefaultLockDays, row.DefaultLockYears, row.History.GetDays()}
 }
 
 func rulesIn(row *metapb.SysBucket) bucketRules {
 	l := row.GetDefaultLock()
-	return bucketRules{row.Versioning, row.ObjectLock, l.GetMode(), l.GetDays(), l.GetYears()}
+	return bucketRules{row.Versioning, row.ObjectLock, l.GetMode(), l.GetDays(), l.GetYears(), row.History.GetDays()}
 }
 
 func (b *bucketRows) add(it *rangestate.Item) {
@@ -191,7 +192,7 @@ func (v *verifier) checkBucket(ctx context.Context, s bucketMismatch) (*status.P
 	case have == nil:
 		p.Detail = fmt.Sprintf("the range of its keys from %q on has lost the bucket's row: clients get NoSuchBucket", string(s.from))
 	case rulesOf(have) != rulesIn(want):
-		p.Kind, p.Detail = verify.KindRow, fmt.Sprintf("the range of its keys from %q on has other settings of versioning and object lock than the bucket", string(s.from))
+		p.Kind, p.Detail = verify.KindRow, fmt.Sprintf("the range of its keys from %q on has other settings of versioning, object lock or history than the bucket", string(s.from))
 	default:
 		return nil, nil
 	}

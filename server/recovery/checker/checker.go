@@ -48,6 +48,7 @@ type Checker struct {
 	ReadSystem   func(context.Context, func(pebble.Reader) error) error // reads the system group on any node
 	RangeFrom    func(context.Context, *backup.Pos) (cluster.GroupID, error)
 	EachRow      func(context.Context, cluster.GroupID, func(key, value []byte) error) error
+	InHistory    func(context.Context, storage.Owner) bool
 	IsEmpty      func(context.Context, *cluster.PG) bool
 	VerifyImport func(context.Context, *status.Report)
 }
@@ -85,6 +86,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 			known.RecordCorruption(drive, storage.ChunkID(ref.Id), index)
 		}
 	}
+	cfg.InHistory = c.InHistory
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
 	}

@@ -125,7 +125,7 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	for _, d := range n.Groups.Damaged() {
 		problems = append(problems, status.Problem{
 			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
-			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --to DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
+			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --output DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
 		})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })

@@ -15,6 +15,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
+	"cairn/server/history"
 	"cairn/server/limits/usage"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
@@ -93,6 +94,9 @@ func (v *verifier) checkIdentities(ctx context.Context, r pebble.Reader, found f
 		return err
 	}
 	if err := s.Check(ctx, found); err != nil {
+		return err
+	}
+	if err := history.CheckJobs(ctx, cfg.Meta, found); err != nil {
 		return err
 	}
 	return usage.Check(ctx, cfg.Meta, found)

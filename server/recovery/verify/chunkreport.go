@@ -31,9 +31,14 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 		return good(at) || x.unread[at] && r.unchecked(pg.Drives[at.index]) || at.index < len(pg.Previous) && r.unchecked(pg.Previous[at.index])
 	}
 	if s, left := worstStripe(ref, possible); left < int(ref.K) {
-		about(KindLost, "stripe %d has at most %d good shards and %d are needed: put back a removed drive that has the others, or restore the object from a backup", s, left, ref.K)
+		why := fmt.Sprintf("stripe %d has at most %d good shards and %d are needed", s, left, ref.K)
+		if r.cfg.InHistory != nil && r.cfg.InHistory(ctx, n.owner) {
+			about(KindLost, "%s", LostInHistory(why))
+		} else {
+			about(KindLost, "%s: put back a removed drive that has the others, or restore the object from a backup", why)
+		}
 		if r.cfg.OnLost != nil {
-			r.cfg.OnLost(n.owner, ref, fmt.Sprintf("stripe %d has at most %d good shards and %d are needed", s, left, ref.K))
+			r.cfg.OnLost(n.owner, ref, why)
 		}
 	} else if s, left := worstStripe(ref, good); left < int(ref.K) {
 		about(KindDrive, "stripe %d has %d good shards and %d are needed, but drives that were not checked may have more. Bring them back and verify again", s, left, ref.K)
@@ -67,6 +72,12 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 		r.problem(p)
 	}
 	r.reportFrames(c, n, ref, what, x)
+}
+
+// LostInHistory describes the loss of a hidden version. Writing its key again would not help.
+func LostInHistory(why string) string {
+	return "a version in the history, not the visible object: " + why +
+		". Bring back the missing drives, or give up the whole history of this key with 'cairn bucket purge BUCKET --key KEY'"
 }
 
 // mend repairs the shard of p, if that was requested, and adds the result to p.

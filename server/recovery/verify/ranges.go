@@ -121,7 +121,8 @@ func (r *run) counters(over map[rangestate.CounterOf]*metapb.CounterRow) {
 		for _, x := range []struct {
 			n    int64
 			what string
-		}{{c.Objects, "objects"}, {c.Versions, "noncurrent versions"}, {c.Markers, "delete markers"}, {c.Uploads, "uploads in progress"}, {c.Bytes, "bytes of objects"}, {c.UploadBytes, "bytes of uploads"}} {
+		}{{c.Objects, "objects"}, {c.Versions, "noncurrent versions"}, {c.Markers, "delete markers"}, {c.Uploads, "uploads in progress"}, {c.Bytes, "bytes of objects"}, {c.UploadBytes, "bytes of uploads"},
+			{c.Hidden, "versions in history"}, {c.HiddenBytes, "bytes of history"}} {
 			if x.n != 0 {
 				parts, lost = append(parts, fmt.Sprintf("%d %s", x.n, x.what)), lost || x.n > 0
 			}

@@ -88,6 +88,8 @@ func (r *run) object(it *rangestate.Item) error {
 	row := it.Object
 	r.count(func(c *counts) {
 		switch {
+		case rangestate.Hidden(row):
+			c.hidden++
 		case row.DeleteMarker:
 			c.markers++
 		case it.Kind == 'c':
@@ -103,7 +105,7 @@ func (r *run) object(it *rangestate.Item) error {
 			return err
 		}
 	}
-	if row.GetOrigin().GetVersionId() != "" {
+	if row.GetOrigin().GetVersionId() != "" && !rangestate.Hidden(row) {
 		name := storage.Owner{Bucket: it.Bucket, Key: it.Key}
 		if err := r.putUpload(uploadHash(it.Bucket, it.Key, row.Seq), upAliasOf, 0, appendOwner(nil, &name)); err != nil {
 			return err

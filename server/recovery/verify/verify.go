@@ -147,6 +147,8 @@ type Config struct {
 	OnBad func(owner storage.Owner, ref *metapb.ChunkRef, stripe, index int, drive storage.DriveID, err error)
 	// OnLost is called for every chunk with too few remaining shards. It may be nil.
 	OnLost func(owner storage.Owner, ref *metapb.ChunkRef, why string)
+	// InHistory reports whether a write belongs to a hidden version. It may be nil.
+	InHistory func(context.Context, storage.Owner) bool
 	// Mend repairs a shard of a chunk, in all its stripes, and reads it back. nil: nothing is changed.
 	Mend func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error
 	// Lead makes a replica the leader of its group, which changes no data. It may be nil without Mend.
@@ -261,7 +263,7 @@ type run struct {
 // counts contains the numbers of the report.
 type counts struct {
 	objects, versions, markers, parts, uploads, rows, inline int64
-	chunks, shards, frames, bytes, logical                   int64
+	chunks, shards, frames, bytes, logical, hidden           int64
 	awaiting, young, leftover, superseded, changed, outgrown int64
 	moved, kept, unknown, wholeYoung                         int64
 	repairs, garbage, replicas, groups                       int64
@@ -370,7 +372,7 @@ func (r *run) finish() {
 		what string
 		n    int64
 	}{
-		{"objects", c.objects}, {"noncurrent versions", c.versions}, {"delete markers", c.markers}, {"parts", c.parts},
+		{"objects", c.objects}, {"noncurrent versions", c.versions}, {"delete markers", c.markers}, {"versions in history", c.hidden}, {"parts", c.parts},
 		{"uploads in progress", c.uploads}, {"rows", c.rows}, {"chunks", c.chunks}, {"shards", c.shards},
 		{"frames on drives", c.frames}, {"bytes on drives", c.bytes}, {"shards awaiting removal", c.awaiting},
 		{"young shards", c.young}, {"replicas", c.replicas},

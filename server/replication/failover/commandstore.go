@@ -253,6 +253,9 @@ func (c *command) moveStore(ctx context.Context) error {
 
 // handOverStore moves the homes first and the role last, so that a repetition finds what is left.
 func (c *command) handOverStore(ctx context.Context) error {
+	if err := c.cfg.Identities.PromoteLDAPBlocks(ctx); err != nil { // the last chance to replicate them
+		return err
+	}
 	frozen, err := c.changeRole(ctx, func(r *roleRow) error {
 		if r.Primary == c.self() && !r.Moving {
 			r.Number, r.Moving = r.Number+1, true
@@ -301,7 +304,7 @@ func (c *command) sendSettings(ctx context.Context) error {
 	return await(ctx, func() error {
 		equal, problems, err := c.syncRound(ctx)
 		if err == nil && !equal {
-			return fmt.Errorf("site %s does not have all users and bucket settings: %s", c.Site, cmp.Or(joinNames(problems), "allow more time with --wait"))
+			return fmt.Errorf("site %s does not have all users and bucket settings: %s", c.Site, cmp.Or(joinNames(problems), "allow more time with --timeout"))
 		}
 		return err
 	})
@@ -337,6 +340,9 @@ func (c *command) forceStore(ctx context.Context) error {
 		})
 		if err == nil {
 			err = c.forceHomes(ctx, c.sites, buckets)
+		}
+		if err == nil {
+			err = c.cfg.Identities.PromoteLDAPBlocks(ctx)
 		}
 		if err != nil {
 			return fmt.Errorf("%w; repeat the command", err)

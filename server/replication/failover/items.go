@@ -112,6 +112,9 @@ func replicatedFields(b *metapb.SysBucket) *metapb.SysBucket {
 		Ownership: b.Ownership, Acl: b.Acl, Lifecycle: b.Lifecycle, Tiering: b.Tiering,
 		Settings: slices.DeleteFunc(slices.Clone(b.Settings), func(s *metapb.BucketSetting) bool { return objects.LocalSetting(s.Name) }),
 	}
+	if days := objects.RequestedHistoryDays(b.History); days > 0 { // its times belong to each store
+		out.History = &metapb.BucketHistory{Days: days}
+	}
 	if b.DefaultLock.GetMode() != "" {
 		out.DefaultLock = b.DefaultLock
 	}

@@ -91,7 +91,7 @@ func (c *command) checkDrained(ctx context.Context, closed []*metapb.SysBucket, 
 			case sysstate.CompareHomes(a.Home, b.Home) != 0:
 				return homeChangedError(b.Name)
 			case !a.Drained:
-				return fmt.Errorf("site %s has not sent all its changes of bucket %s: see 'cairn replication status' there, or allow more time with --wait", a.site, a.bucket)
+				return fmt.Errorf("site %s has not sent all its changes of bucket %s: see 'cairn replication status' there, or allow more time with --timeout", a.site, a.bucket)
 			}
 		}
 		if to != s.self() && !slices.ContainsFunc(responses, func(a *peerResponse) bool { return a.store == to && a.Member }) {
@@ -102,7 +102,7 @@ func (c *command) checkDrained(ctx context.Context, closed []*metapb.SysBucket, 
 }
 
 func notReplicatedError(b *metapb.SysBucket, at string) error {
-	return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %[1]s', or allow more time with --wait", b.Name, at)
+	return fmt.Errorf("not all changes of bucket %s have arrived at site %s: see 'cairn replication status %[1]s', or allow more time with --timeout", b.Name, at)
 }
 
 func notMemberError(bucket, at string) error {

@@ -195,7 +195,7 @@ func (c *command) awaitScans(ctx context.Context, buckets []*metapb.SysBucket) (
 			case q.Failed > 0:
 				return fmt.Errorf("changes of bucket %s have failed to reach site %s: see 'cairn replication status %[1]s'. To move without them, add --allow-differences", b.Name, c.Site)
 			case q.Walking:
-				return fmt.Errorf("bucket %s is still being scanned for versions that site %s lacks: run 'cairn replication status %[1]s --wait', or allow more time with --wait", b.Name, c.Site)
+				return fmt.Errorf("bucket %s is still being scanned for versions that site %s lacks: run 'cairn replication status %[1]s --wait', or allow more time with --timeout", b.Name, c.Site)
 			}
 		}
 		return nil
@@ -224,7 +224,7 @@ func (c *command) recheckDifferences(ctx context.Context, proofs []*proof) error
 		if err := c.catchUp(ctx, proofs, timeout); err != nil && many {
 			return err
 		} else if err != nil {
-			return nil // the queues get the time of --wait after writes have stopped
+			return nil // the queues get the time of --timeout after writes have stopped
 		}
 		if err := forEachParallel(proofs, func(_ int, p *proof) error {
 			lasting, err := p.Recheck(ctx)
@@ -263,7 +263,7 @@ func (c *command) catchUp(ctx context.Context, proofs []*proof, timeout time.Dur
 // checkReceived returns nil if the site of the move has sent its own writes.
 func (c *command) checkReceived(ctx context.Context, buckets []*metapb.SysBucket) error {
 	if gaps := c.backlogGaps(ctx, c.sites, buckets, c.Site); len(gaps) > 0 {
-		return fmt.Errorf("%s, or allow more time with --wait", gaps[0].Text)
+		return fmt.Errorf("%s, or allow more time with --timeout", gaps[0].Text)
 	}
 	return nil
 }

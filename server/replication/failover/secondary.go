@@ -213,13 +213,14 @@ func (s *Service) applyBucket(ctx context.Context, d siteDirectory, role *roleRo
 	if err := checkMergeable(want, b); err != nil {
 		return err
 	}
+	historyErr := s.cfg.Objects.MirrorHistory(ctx, b, want.History.GetDays()) // objects must replicate even without it
 	if err := s.configureBucket(ctx, b, want); err != nil {
 		return err
 	}
 	if b, err = s.adoptHome(ctx, d, name, item.Home); err != nil {
 		return err
 	}
-	return s.addRule(ctx, b, role.Site)
+	return cmp.Or(s.addRule(ctx, b, role.Site), historyErr)
 }
 
 // checkMergeable returns an error if a bucket of the secondary can never get the settings of the primary's.

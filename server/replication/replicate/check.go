@@ -63,6 +63,28 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 	if err != nil {
 		return err
 	}
+	return s.checkRules(ctx, b, cfg)
+}
+
+// CheckPlannedRules is CheckRules for a bucket that need not exist yet, and that may get object lock first. rules
+// returns the new configuration, given the present one or nil.
+func (s *Service) CheckPlannedRules(ctx context.Context, bucket string, objectLock bool, rules func(*metapb.ReplicationConfig) (*metapb.ReplicationConfig, error)) error {
+	b, err := s.bucket(ctx, 0, bucket)
+	if errs.Is(err, errs.NoSuchBucket) {
+		b = &metapb.SysBucket{Name: bucket}
+	} else if err != nil {
+		return err
+	}
+	b = b.CloneVT()
+	b.ObjectLock = b.ObjectLock || objectLock
+	cfg, err := rules(b.Replication)
+	if err != nil {
+		return err
+	}
+	return s.checkRules(ctx, b, cfg)
+}
+
+func (s *Service) checkRules(ctx context.Context, b *metapb.SysBucket, cfg *metapb.ReplicationConfig) error {
 	for _, destination := range replication.Destinations(cfg) {
 		rules := replication.RulesTo(cfg, destination)
 		// Rules that stay as they are need no test, so that others can be changed during an outage.
@@ -72,7 +94,7 @@ func (s *Service) CheckRules(ctx context.Context, bucket string, cfg *metapb.Rep
 			}
 		}
 		if _, err := s.testDestination(ctx, b, destination, rules); err != nil {
-			return errs.Newf(errs.InvalidArgument, "replication", bucket, "destination %s: %s", destination, errorText(err))
+			return errs.Newf(errs.InvalidArgument, "replication", b.Name, "destination %s: %s", destination, errorText(err))
 		}
 	}
 	return nil

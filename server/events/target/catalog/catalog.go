@@ -239,7 +239,7 @@ func meant(wrong string, names []string) string {
 	if len(near) == 0 {
 		return ""
 	}
-	return ": is " + strings.Join(near, " or ") + " meant?"
+	return " (did you mean " + strings.Join(near, " or ") + "?)"
 }
 
 // distance returns the Levenshtein distance: how many characters must be changed, inserted or deleted.

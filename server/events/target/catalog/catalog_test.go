@@ -56,7 +56,7 @@ func TestSeal(t *testing.T) {
 func TestMeant(t *testing.T) {
 	names := []string{"cert-file", "key-file", "url"}
 	for wrong, want := range map[string]string{
-		"cert-fil": ": is cert-file meant?", "xyzzyxyzzy": "", "url_": ": is url meant?", strings.Repeat("a", 100): "",
+		"cert-fil": " (did you mean cert-file?)", "xyzzyxyzzy": "", "url_": " (did you mean url?)", strings.Repeat("a", 100): "",
 	} {
 		if got := meant(wrong, names); got != want {
 			t.Errorf("%s: %q, want %q", wrong, got, want)

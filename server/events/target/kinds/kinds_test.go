@@ -117,14 +117,14 @@ func TestValidateRefuses(t *testing.T) {
 		change          func(*metapb.SysTarget)
 		want, mentioned string
 	}{
-		"kind":             {kind: "webhok", want: "is webhook meant?", mentioned: "kafka"},
+		"kind":             {kind: "webhok", want: "(did you mean webhook?)", mentioned: "kafka"},
 		"no such kind":     {kind: "carrier-pigeon", want: "there is no kind"},
-		"setting":          {kind: "webhook", set: map[string]string{"uri": "http://h"}, want: "is url meant?", mentioned: "authorization"},
-		"underscore":       {kind: "sqs", set: map[string]string{"access_key_id": "a"}, want: "is access-key-id meant?"},
+		"setting":          {kind: "webhook", set: map[string]string{"uri": "http://h"}, want: "(did you mean url?)", mentioned: "authorization"},
+		"underscore":       {kind: "sqs", set: map[string]string{"access_key_id": "a"}, want: "(did you mean access-key-id?)"},
 		"setting of log":   {kind: "log", set: map[string]string{"url": "http://h"}, want: "has no settings"},
 		"open secret":      {kind: "redis", set: map[string]string{"password": "hush"}, want: "password is a secret"},
 		"no secret":        {kind: "redis", secret: map[string]string{"user": "hush"}, want: "user is no secret"},
-		"unknown secret":   {kind: "redis", secret: map[string]string{"pasword": "hush"}, want: "is password meant?"},
+		"unknown secret":   {kind: "redis", secret: map[string]string{"pasword": "hush"}, want: "(did you mean password?)"},
 		"number":           {kind: "redis", set: map[string]string{"db": "two"}, want: "give a whole number"},
 		"large number":     {kind: "redis", set: map[string]string{"db": "5000000000"}, want: "too large"},
 		"duration":         {kind: "redis", set: map[string]string{"timeout": "10"}, want: "with its unit"},

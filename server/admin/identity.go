@@ -1,0 +1,66 @@
+package admin
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"net/http"
+	"net/url"
+
+	"cairn/s3api/routing"
+)
+
+// identityHeader asks for an Identity in a HEAD request, and contains it in the response.
+const identityHeader = "X-Cairn-Identity"
+
+// Identity lets a command check an address that it has found by itself, before it sends credentials there. It prevents
+// mix-ups between servers. It does not authenticate them: only TLS does.
+type Identity struct {
+	Directory string // at the admin address: config.Addresses.ID
+	Store     string // at the S3 address: see StoreHash
+	Region    string // at the S3 address
+}
+
+// StoreHash identifies a store without revealing its ID to anonymous clients.
+func StoreHash(storeID string) string {
+	sum := sha256.Sum256([]byte("cairn: store " + storeID))
+	return hex.EncodeToString(sum[:16])
+}
+
+// IdentityRoutes returns the rows of Identity.Handler, which precedes two APIs.
+func IdentityRoutes() (routes []routing.Route) {
+	for _, api := range []routing.API{routing.S3, routing.Admin} {
+		routes = append(routes, routing.Route{API: api, Pattern: "HEAD /", Header: map[string]string{identityHeader: "?"}, Access: routing.Public})
+	}
+	return routes
+}
+
+// Handler responds to Identify, and passes all other requests to next.
+func (id Identity) Handler(next http.Handler) http.Handler {
+	text := url.Values{"directory": {id.Directory}, "store": {id.Store}, "region": {id.Region}}.Encode()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodHead || r.URL.Path != "/" || r.ContentLength != 0 || r.Header.Get(identityHeader) == "" {
+			next.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set(identityHeader, text)
+	})
+}
+
+// Identify asks the server at a URL, without credentials. The identity of other programs and of earlier releases is
+// empty.
+func Identify(ctx context.Context, transport http.RoundTripper, base string) (Identity, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, base+"/", nil)
+	if err != nil {
+		return Identity{}, err
+	}
+	req.Close = true
+	req.Header.Set(identityHeader, "?")
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return Identity{}, err
+	}
+	v, _ := url.ParseQuery(resp.Header.Get(identityHeader)) // malformed fields are empty
+	return Identity{Directory: v.Get("directory"), Store: v.Get("store"), Region: v.Get("region")}, resp.Body.Close()
+}

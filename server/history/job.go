@@ -1,0 +1,209 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/s3api/rows"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+)
+
+const (
+	jobPrefix     = "restore/"
+	runningPrefix = jobPrefix + "running/"
+	endedPrefix   = jobPrefix + "ended/"
+)
+
+// job is the stored state of a restore.
+type job struct {
+	Request    status.RestoreRequest `json:"request"`
+	User       string                `json:"user"`
+	Principal  string                `json:"principal"` // for events
+	Era        cluster.Era           `json:"era"`
+	StartedMS  int64                 `json:"started"`
+	FinishedMS int64                 `json:"finished"`
+	Canceled   bool                  `json:"canceled"` // the node that runs it then ends it
+	Next       []byte                `json:"next"`     // all keys before this one are in Tally
+	Tally      tally                 `json:"tally"`
+	Warnings   []string              `json:"warnings"`
+	Error      string                `json:"error"`
+
+	losses *losses // of the previous batch at this node
+}
+
+func (j *job) status() *status.RestoreJob {
+	out := &status.RestoreJob{
+		RestoreRequest: j.Request, RestoreCounts: j.Tally.Counts, State: status.RestoreRunning, User: j.User,
+		Started: timeOfMS(j.StartedMS), Warnings: j.Warnings, Notes: j.Tally.notes(^changeNotes), Error: j.Error,
+	}
+	if j.FinishedMS != 0 {
+		out.State, out.Finished = status.RestoreDone, timeOfMS(j.FinishedMS)
+		if j.Canceled {
+			out.State = status.RestoreCanceled
+		}
+	}
+	return out
+}
+
+// Start begins a restore, or returns the same one if it is running. InvalidState: another one is.
+func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.RestoreRequest) (*status.RestoreJob, error) {
+	s, err := r.selectPast(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	by, err := r.cfg.Objects.AuthorizeRevert(ctx, who, q.Bucket, storage.Key(cmp.Or(q.Key, q.Prefix)), q.Key != "", q.KeepPublic)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.prepare(ctx); err != nil {
+		return nil, err
+	}
+	j := &job{Request: s.RestoreRequest, User: who.DisplayName, Principal: by.Principal, Era: r.cfg.Meta.Era(), Warnings: s.warnings()}
+	if j.StartedMS, err = s.markStart(ctx); err != nil {
+		return nil, err
+	}
+	var out *status.RestoreJob
+	err = r.change(ctx, func(t *rows.Tx) error {
+		running, err := rows.Get[job](t, runningPrefix+q.Bucket)
+		switch {
+		case err != nil && !errs.Is(err, errs.Corrupt):
+			return err
+		case err != nil || running == nil || running.Request.BucketID != s.BucketID:
+			out = j.status()
+			return t.Put(runningPrefix+q.Bucket, j)
+		case running.Request == j.Request && !running.Canceled:
+			out = running.status()
+			return nil
+		}
+		return errs.Newf(errs.InvalidState, restoreOp, "", "another restore of bucket %s is running: wait for it, or run 'cairn bucket restore %s --cancel'", q.Bucket, q.Bucket)
+	})
+	r.poke()
+	return out, err
+}
+
+// markStart returns a time that separates all earlier changes of the selected keys from all later ones. Each range has
+// its own clock, so it takes the latest of their times, and waits until all have passed it.
+func (s *selection) markStart(ctx context.Context) (ms int64, err error) {
+	keys := []string{cmp.Or(s.Key, s.Prefix, "\x00")}
+	for _, g := range s.cfg.Meta.AllRanges() {
+		at, key := g.Bounds.Start, string(g.Bounds.Start.Key)
+		if s.Key == "" && uint64(at.Bucket) == s.BucketID && key > keys[0] && strings.HasPrefix(key, s.Prefix) {
+			keys = append(keys, key)
+		}
+	}
+	op := &metapb.RestoreKeysOp{Bucket: s.BucketID}
+	for _, key := range keys { // no version has this number, so the commands only advance the clocks
+		op.Entries = append(op.Entries, &metapb.RestoreEntry{Key: []byte(key), IfNewest: math.MaxUint64, Hide: []uint64{math.MaxUint64}})
+	}
+	if _, err := s.cfg.Meta.RestoreKeys(ctx, nil, op); err != nil {
+		return 0, err
+	}
+	op.AfterMs = s.atMS
+	for _, e := range op.Entries {
+		page, err := s.cfg.Meta.History(ctx, &metapb.HistoryQuery{Bucket: s.BucketID, Prefix: e.Key, Exact: true, Limit: 1})
+		if err != nil {
+			return 0, err
+		}
+		op.AfterMs = max(op.AfterMs, page.TimeMs)
+	}
+	_, err = s.cfg.Meta.RestoreKeys(ctx, nil, op)
+	return op.AfterMs, err
+}
+
+// Job returns the running or latest restore of a bucket. NotFound: there is none.
+func (r *Restorer) Job(ctx context.Context, bucket string) (*status.RestoreJob, error) {
+	b, err := r.cfg.Meta.BucketNamed(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	var j *job
+	err = r.cfg.Meta.System(ctx, func(v sysstate.Reader) (err error) {
+		t := rows.New(v, restoreOp)
+		if j, err = rows.Get[job](t, runningPrefix+bucket); j == nil && err == nil {
+			j, err = rows.Get[job](t, endedPrefix+bucket)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if j == nil || j.Request.BucketID != b.Id {
+		return nil, errs.Newf(errs.NotFound, restoreOp, "", "bucket %s has no recent restore", bucket)
+	}
+	return j.status(), nil
+}
+
+// Cancel stops the restore of a bucket, if it is running, and waits until it changes no more keys.
+func (r *Restorer) Cancel(ctx context.Context, bucket string) (*status.RestoreJob, error) {
+	first, err := r.Job(ctx, bucket)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.update(ctx, bucket, first.Started.UnixMilli(), func(j *job) { j.Canceled = true }); err != nil {
+		return nil, err
+	}
+	r.poke()
+	for pause := (retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second}); pause.Wait(ctx); {
+		if j, err := r.Job(ctx, bucket); err != nil || j.State != status.RestoreRunning || !j.Started.Equal(first.Started) {
+			return j, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+func (r *Restorer) change(ctx context.Context, fn func(*rows.Tx) error) error {
+	return rows.Change(ctx, rows.Quiet(r.cfg.Meta), restoreOp, fn)
+}
+
+// update changes a running job. It returns the job, or nil if it was not running.
+func (r *Restorer) update(ctx context.Context, bucket string, startedMS int64, fn func(*job)) (j *job, err error) {
+	err = r.change(ctx, func(t *rows.Tx) (err error) {
+		if j, err = rows.Get[job](t, runningPrefix+bucket); err != nil || j == nil || j.StartedMS != startedMS {
+			j = nil
+			return err
+		}
+		if fn(j); j.FinishedMS == 0 {
+			return t.Put(runningPrefix+bucket, j)
+		}
+		return cmp.Or(t.Remove(runningPrefix+bucket), t.Put(endedPrefix+bucket, j))
+	})
+	return j, err
+}
+
+// eachJob calls fn with the jobs whose rows have a prefix, and with the reason if a row is damaged.
+func eachJob(ctx context.Context, m rows.Meta, prefix string, fn func(key string, j *job, damage error)) error {
+	for after := ""; ; {
+		var page []sysstate.Identity
+		err := m.System(ctx, func(v sysstate.Reader) (err error) {
+			page, _, err = v.IdentityPage(prefix, after, sysstate.IdentityKeysMax)
+			return err
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, stored := range page {
+			j := &job{}
+			fn(stored.Key, j, rows.Decode(restoreOp, stored.Key, stored.Row.Value, j))
+			after = stored.Key
+		}
+	}
+}
+
+// CheckJobs calls found for each damaged row of a restore. The next restore of its bucket replaces it.
+func CheckJobs(ctx context.Context, m rows.Meta, found func(row, why string)) error {
+	return eachJob(ctx, m, jobPrefix, func(key string, _ *job, damage error) {
+		if damage != nil {
+			found(key, errs.Message(damage))
+		}
+	})
+}

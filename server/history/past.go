@@ -1,0 +1,58 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"cairn/server/status"
+)
+
+const (
+	listEntriesMax = 1000
+	listRows       = 200 // few, because most rows of a subfolder are skipped
+	listReadsMax   = 1000
+)
+
+// List returns one page of a folder as it was.
+func (r *Restorer) List(ctx context.Context, q status.PastQuery) (*status.PastFolder, error) {
+	s, err := r.selectPast(ctx, status.RestoreRequest{Bucket: q.Bucket, Prefix: q.Prefix, At: q.At})
+	if err != nil {
+		return nil, err
+	}
+	limit := min(cmp.Or(q.Limit, listEntriesMax), listEntriesMax)
+	out := &status.PastFolder{Folders: []string{}, Objects: []status.PastObject{}, Next: q.After, Warnings: s.warnings()}
+	for range listReadsMax {
+		keys, next, err := s.readKeys(ctx, out.Next, listRows)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range keys {
+			switch name, _, inFolder := strings.Cut(k.key[len(q.Prefix):], "/"); {
+			case k.key < out.Next || !isObject(k.then):
+			case len(out.Folders)+len(out.Objects) >= limit:
+				out.Next = k.key
+				return out, nil
+			case inFolder:
+				out.Folders, out.Next = append(out.Folders, q.Prefix+name+"/"), q.Prefix+name+string('/'+1)
+			default:
+				out.Objects = append(out.Objects, k.pastObject())
+			}
+		}
+		if out.Next = max(out.Next, next); next == "" {
+			out.Next = ""
+			break
+		}
+	}
+	return out, nil
+}
+
+func (k *keyState) pastObject() status.PastObject {
+	o := status.PastObject{Key: k.key, Size: int64(k.then.Size), ETag: k.then.Etag, Modified: timeOfMS(k.then.ModifiedMs), Now: "overwritten"}
+	if !isObject(k.now) {
+		o.Now = "deleted"
+	} else if sameObject(k.then, k.now, false) {
+		o.Now = "unchanged"
+	}
+	return o
+}

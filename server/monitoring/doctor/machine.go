@@ -1,0 +1,85 @@
+package doctor
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/storage/vfsx"
+)
+
+// System returns the operating system and the architecture, and on Linux the version of the kernel.
+func System(fs vfsx.FS) string {
+	return strings.TrimSpace(runtime.GOOS + "/" + runtime.GOARCH + " " + readText(fs, "/proc/sys/kernel/osrelease"))
+}
+
+// Machine identifies the running kernel on Linux. Its containers have the same ID, and the same numbers for devices.
+func Machine(fs vfsx.FS) string {
+	return strings.TrimSpace(readText(fs, "/proc/sys/kernel/random/boot_id"))
+}
+
+func readText(fs vfsx.FS, name string) string {
+	f, err := fs.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, 8<<20)) // what is missing stays unknown
+	return string(text)
+}
+
+// Mounts is a table in the format of Linux's mountinfo.
+type Mounts string
+
+// ReadMounts returns the mounts of this process, or none on other systems than Linux.
+func ReadMounts(fs vfsx.FS) Mounts { return Mounts(readText(fs, "/proc/self/mountinfo")) }
+
+// Of returns the file system that contains dir.
+func (m Mounts) Of(dir string) status.Mount {
+	found := status.Mount{Path: dir}
+	if absolute, err := filepath.Abs(dir); err == nil {
+		dir = absolute
+	}
+	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = resolved
+	}
+	// Other options may contain user names and passwords.
+	known := strings.Fields("ro sync noatime relatime strictatime discard nobarrier barrier=0 volatile fsync=volatile fsync_mode=nobarrier hard soft softerr")
+	unescape, longest := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`), 0
+	for line := range strings.Lines(string(m)) {
+		before, after, _ := strings.Cut(line, " - ")
+		mount, system := strings.Fields(before), strings.Fields(after)
+		if len(mount) < 6 || len(system) < 2 {
+			continue
+		}
+		at := strings.TrimSuffix(unescape.Replace(mount[4]), "/") + "/"
+		if len(at) < longest || !strings.HasPrefix(dir+"/", at) { // a later mount hides an earlier one at the same place
+			continue
+		}
+		options := strings.Split(mount[5]+","+system[len(system)-1], ",")
+		longest, found.Type, found.Device = len(at), system[0], mount[2]
+		found.Options = slices.DeleteFunc(slices.Clone(known), func(o string) bool { return !slices.Contains(options, o) })
+	}
+	return found
+}
+
+// Settings returns the flags that are numbers or switches. Any text may be a secret, so it only shows which are set.
+func Settings(cfg *config.Config) map[string]string {
+	all := map[string]string{}
+	for field, value := range reflect.ValueOf(cfg).Elem().Fields() {
+		switch name := field.Tag.Get("name"); {
+		case name == "":
+		case value.CanInt() || value.Kind() == reflect.Bool:
+			all[name] = fmt.Sprint(value.Interface())
+		case !value.IsZero():
+			all[name] = redacted
+		}
+	}
+	return all
+}

@@ -1,0 +1,128 @@
+package status
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"cairn/storage/terminal"
+)
+
+// Print shows the selection, and its time in the zone of now, in UTC and as an age.
+func (r RestoreRequest) Print(w io.Writer, now time.Time) {
+	printSelection(w, r.Bucket, r.Prefix, r.Key)
+	terminal.Fprintf(w, "Time:    %s\n", describeTime(r.At, now))
+}
+
+func printSelection(w io.Writer, bucket, prefix, key string) {
+	terminal.Fprintf(w, "Bucket:  %s\n", bucket)
+	if strings.HasSuffix(prefix, "/") {
+		terminal.Fprintf(w, "Prefix:  %s\n", prefix)
+	} else if prefix != "" {
+		terminal.Fprintf(w, "Prefix:  %s (all keys that begin with it, not only the folder %s/)\n", prefix, prefix)
+	}
+	if key != "" {
+		terminal.Fprintf(w, "Key:     %s\n", key)
+	}
+}
+
+func describeTime(t, now time.Time) string {
+	local := t.In(now.Location())
+	text := ExactTime(local)
+	if utc := ExactTime(t.UTC()); utc != text {
+		text = fmt.Sprintf("%s = %s", text, utc)
+	}
+	return fmt.Sprintf("%s, %s (%s ago)", local.Weekday().String(), text, span(max(0, now.Sub(t))))
+}
+
+// Print shows the plan, with times in the zone of now.
+func (p *RestorePlan) Print(w io.Writer, now time.Time) {
+	p.RestoreRequest.Print(w, now)
+	terminal.Fprintf(w, "Keys:    %d to change, %d unchanged, %d cannot be restored\n", p.Changed(), p.Unchanged, p.Failed)
+	if p.Copied > 0 {
+		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", count(int(p.Copied), "object"), Bytes(p.CopiedBytes))
+	}
+	if p.Retention != "" {
+		terminal.Fprintf(w, "Lock:    the copies get the default retention, %s\n", p.Retention)
+	}
+	if !p.Expires.IsZero() {
+		terminal.Fprintf(w, "Expiry:  the first needed version leaves the history at %s\n", ExactTime(p.Expires.Truncate(time.Second).In(now.Location())))
+	}
+	printRestoreNotes(w, p.Changes)
+	printRestoreNotes(w, p.Notes)
+	printHistoryWarnings(w, p.Warnings)
+}
+
+// PrintResult shows what the restore has done so far.
+func (j *RestoreJob) PrintResult(w io.Writer) {
+	terminal.Fprintf(w, "Restore: %s\n", j.outcome())
+	terminal.Fprintf(w, "Keys:    %d reverted, %d recreated, %d removed, %d unchanged, %d left alone, %d not restored\n",
+		j.Reverted, j.Recreated, j.Removed, j.Unchanged, j.Skipped, j.Failed)
+	terminal.Fprintf(w, "Copied:  %s\n", Bytes(j.CopiedBytes))
+	if j.Error != "" {
+		terminal.Fprintf(w, "Error:   %s\n", j.Error)
+	}
+	printRestoreNotes(w, j.Notes)
+	printHistoryWarnings(w, j.Warnings)
+}
+
+// outcome is the state, with the reason why a finished restore may not be exact.
+func (j *RestoreJob) outcome() string {
+	switch {
+	case j.State != RestoreDone:
+		return j.State
+	case j.Failed+j.Skipped > 0:
+		return "done, but incomplete"
+	case len(j.Warnings) > 0:
+		return "done, but versions may be missing: see the warning"
+	}
+	return j.State
+}
+
+func printRestoreNotes(w io.Writer, notes []RestoreNote) {
+	for _, n := range notes {
+		terminal.Fprintf(w, "\n%s (%s)\n", n.Text, count(int(n.Keys), "key"))
+		for _, key := range n.Examples {
+			terminal.Fprintf(w, "  %s\n", key)
+		}
+		if more := n.Keys - int64(len(n.Examples)); more > 0 && more < n.Keys {
+			terminal.Fprintf(w, "  and %d more\n", more)
+		}
+	}
+}
+
+func printHistoryWarnings(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		terminal.Fprintf(w, "\nWarning: %s\n", text)
+	}
+}
+
+// Print shows the intervals with changes as a table with bars.
+func (c *Changes) Print(w io.Writer, zone *time.Location) {
+	const barWidth = 24
+	total := func(in ChangeInterval) int64 { return in.Created + in.Overwritten + in.Deleted + in.VersionsDeleted }
+	var peak int64
+	for _, in := range c.Intervals {
+		peak = max(peak, total(in))
+	}
+	terminal.Fprintf(w, "Changes in %s/%s from %s to %s, in steps of %s:\n\n", c.Bucket, c.Prefix,
+		ExactTime(c.Since.Truncate(time.Second).In(zone)), ExactTime(c.Until.Truncate(time.Second).In(zone)), span(time.Duration(c.StepSeconds)*time.Second))
+	rows := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	if peak == 0 && c.Prefix != "" {
+		terminal.Fprintf(rows, "No changes were found. Check the prefix too: it includes neither the bucket's name nor a leading slash.\n")
+	} else if peak == 0 {
+		terminal.Fprintf(rows, "No changes were found.\n")
+	} else {
+		terminal.Fprintf(rows, "FROM\tCREATED\tOVERWRITTEN\tDELETED\tVERSIONS DELETED\tWRITTEN\tACTIVITY\n")
+	}
+	for _, in := range c.Intervals {
+		if n := total(in); n > 0 {
+			terminal.Fprintf(rows, "%s\t%d\t%d\t%d\t%d\t%s\t%s\n", in.Start.In(zone).Format(time.DateTime),
+				in.Created, in.Overwritten, in.Deleted, in.VersionsDeleted, Bytes(in.Bytes), strings.Repeat("#", int(max(1, n*barWidth/peak))))
+		}
+	}
+	rows.Flush()
+	printHistoryWarnings(w, c.Warnings)
+}
