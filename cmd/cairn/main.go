@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"time"
@@ -31,10 +32,19 @@ func main() {
 	}
 	code := cli.Run(ctx, os.Args[1:], cli.Deps{
 		Version: fullVersion(), Stdout: os.Stdout, Stderr: os.Stderr, Terminal: isatty.IsTerminal(os.Stdout.Fd()), Ask: ask, Now: time.Now,
-		Installed: "/etc/cairn/cairn.yaml",
-		Serve:     serve, VerifyOffline: verifyOffline, RecoverOffline: recoverOffline, RestoreMetadata: restoreMetadata, BecomeOwner: becomeOwner,
+		Installed: "/etc/cairn/cairn.yaml", Contexts: contextsDir(),
+		Serve: serve, VerifyOffline: verifyOffline, RecoverOffline: recoverOffline, RestoreMetadata: restoreMetadata, BecomeOwner: becomeOwner,
 	})
 	os.Exit(exitStatus(code, os.LookupEnv))
+}
+
+// contextsDir returns the directory of the user's contexts, or "" if the user has no home.
+func contextsDir() string {
+	dir, err := os.UserConfigDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, "cairn", "contexts")
 }
 
 // exitStatus is the status for an exit code. Go ends a program that crashes with the status 2, which is also
@@ -50,7 +60,7 @@ func exitStatus(code int, env func(string) (string, bool)) int {
 }
 
 func serve(ctx context.Context, cfg config.Config, logger *slog.Logger) error {
-	s, err := server.New(cfg, server.Env{Logger: logger, Version: fullVersion(), Kinds: kinds.All()})
+	s, err := server.New(cfg, server.Env{Logger: logger, Version: fullVersion(), Kinds: kinds.All(), SaveAddresses: true})
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,9 @@
 package cli
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -72,9 +75,28 @@ func (s *ownSettings) Validate() error {
 
 // client asks there, without keys.
 func (a adminAddress) client(d Deps) *admin.Client {
+	return &admin.Client{Base: string(a), HTTP: &http.Client{Transport: newTransport(d)}}
+}
+
+// idleConnsMax is enough for the commands that send requests in parallel.
+const idleConnsMax = 64
+
+func newTransport(d Deps) *http.Transport {
 	dial := d.Dial
 	if dial == nil {
 		dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 	}
-	return &admin.Client{Base: string(a), HTTP: &http.Client{Transport: &http.Transport{DialContext: dial}}}
+	return &http.Transport{DialContext: dial, MaxIdleConnsPerHost: idleConnsMax}
+}
+
+// trustingTransport trusts only the authorities in ca (PEM), or the system's if it is empty.
+func trustingTransport(d Deps, ca string) (*http.Transport, error) {
+	transport := newTransport(d)
+	if ca != "" {
+		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(ca)) {
+			return nil, usage(errors.New("--ca contains no certificate: specify a PEM file"))
+		}
+	}
+	return transport, nil
 }

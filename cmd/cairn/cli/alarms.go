@@ -15,7 +15,7 @@ type alarmsCmd struct {
 	List        alarmListCmd    `cmd:"" effect:"reads" default:"withargs" help:"List the alarms that need attention."`
 	Acknowledge alarmAckCmd     `cmd:"" effect:"changes" help:"Take responsibility for an alarm and stop its reminders."`
 	Silence     alarmSilenceCmd `cmd:"" effect:"changes" help:"Stop notifications about an alarm for some time."`
-	Tell        alarmTellCmd    `cmd:"" effect:"removes" help:"Choose the event targets that are notified of alarms."`
+	Tell        alarmTellCmd    `cmd:"" also:"notify" effect:"removes" help:"Choose the event targets that are notified of alarms."`
 }
 
 type alarmListCmd struct {
@@ -43,6 +43,8 @@ func (l *alarmListCmd) Run(ctx context.Context, d Deps) error {
 type alarmAckCmd struct {
 	Flags adminFlags `embed:""`
 	ID    string     `arg:"" name:"id" help:"The alarm's ID, as shown by 'cairn alarms'."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -60,6 +62,8 @@ type alarmSilenceCmd struct {
 	Flags adminFlags    `embed:""`
 	ID    string        `arg:"" name:"id" help:"The alarm's ID, as shown by 'cairn alarms'."`
 	For   time.Duration `name:"for" default:"24h" placeholder:"DURATION" help:"How long to stop notifications (24h); 0 enables them again."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -82,6 +86,8 @@ type alarmTellCmd struct {
 	Flags    adminFlags `embed:""`
 	Targets  []string   `arg:"" optional:"" name:"target" help:"Event targets to notify, instead of the current ones. Without any, cairn sends no notifications."`
 	RoomDays int        `name:"room-days" placeholder:"DAYS" help:"Raise an alarm if the free space will last for fewer days than this (14)."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

@@ -9,28 +9,30 @@ import (
 )
 
 type asideCmd struct {
-	Free asideFreeCmd `cmd:"" effect:"removes" help:"Delete a directory that cairn has set aside."`
+	Delete asideDeleteCmd `cmd:"" also:"free" effect:"removes" help:"Delete a directory that cairn has set aside."`
 }
 
-type asideFreeCmd struct {
+type asideDeleteCmd struct {
 	yesFlag   `embed:""`
 	Flags     adminFlags `embed:""`
 	Directory string     `arg:"" name:"node:path" help:"The directory, as shown by 'cairn status'. Without NODE: a directory of the node at --admin-listen."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
-func (asideFreeCmd) Help() string {
+func (asideDeleteCmd) Help() string {
 	return `cairn keeps corrupt, outdated and replaced metadata, and 'cairn status' lists it. This command first reads and compares all replicas of the current metadata. It deletes nothing unless they are healthy and complete.
 
-  cairn aside free b1:/mnt/disk1/replaced-20260304T120000Z`
+  cairn aside delete b1:/mnt/disk1/replaced-20260304T120000Z`
 }
 
-func (f *asideFreeCmd) removal() string {
+func (f *asideDeleteCmd) removal() string {
 	return fmt.Sprintf("This permanently deletes %s. After a restore or a recovery, it may have the only copy of the changes that were lost.", f.Directory)
 }
 
 // Run is called by kong.
-func (f *asideFreeCmd) Run(ctx context.Context, d Deps) error {
+func (f *asideDeleteCmd) Run(ctx context.Context, d Deps) error {
 	client, err := f.Flags.client(d)
 	if err != nil {
 		return err

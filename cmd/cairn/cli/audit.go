@@ -19,13 +19,13 @@ import (
 )
 
 type auditCmd struct {
-	On     auditOnCmd     `cmd:"" effect:"changes" help:"Start recording every request."`
-	Off    auditOffCmd    `cmd:"" effect:"changes" help:"Stop recording."`
+	Start  auditStartCmd  `cmd:"" also:"on" effect:"changes" help:"Start recording every request."`
+	Stop   auditStopCmd   `cmd:"" also:"off" effect:"changes" help:"Stop recording."`
 	Status auditStatusCmd `cmd:"" effect:"reads" help:"Show the destination of the records, delivery progress and errors."`
 	Find   auditFindCmd   `cmd:"" effect:"reads" help:"Search the recorded requests."`
 }
 
-type auditOnCmd struct {
+type auditStartCmd struct {
 	Flags    adminFlags  `embed:""`
 	Bucket   string      `name:"bucket" allowempty:"" placeholder:"BUCKET" help:"Write records to this bucket, in the layout of CloudTrail: one file per minute from each node."`
 	Prefix   string      `name:"prefix" allowempty:"" placeholder:"TEXT" help:"Prefix of the object keys in the bucket."`
@@ -35,19 +35,21 @@ type auditOnCmd struct {
 	WhenFull string      `name:"when-full" enum:"hold,drop" default:"hold" help:"What to do when records cannot be delivered and their space is full. hold: reject requests (503). drop: discard and count records."`
 	Space    config.Size `name:"space" placeholder:"SIZE" help:"Space for undelivered records on each node (1GiB)."`
 	Keep     config.Size `name:"keep" placeholder:"SIZE" help:"Space for delivered records on each node, for 'cairn audit find' (256MiB)."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
-func (auditOnCmd) Help() string {
+func (auditStartCmd) Help() string {
 	return `When this command returns, all nodes record every request: S3, IAM, STS, KMS and the admin API. To change the settings, run it again; no record is lost.
 
   aws s3 mb s3://audit
-  cairn audit on --bucket audit
+  cairn audit start --bucket audit
   cairn audit find --bucket photos --since 1h`
 }
 
 // Run is called by kong.
-func (a *auditOnCmd) Run(ctx context.Context, d Deps) error {
+func (a *auditStartCmd) Run(ctx context.Context, d Deps) error {
 	client, err := a.Flags.client(d)
 	if err != nil {
 		return err
@@ -60,12 +62,14 @@ func (a *auditOnCmd) Run(ctx context.Context, d Deps) error {
 	return err
 }
 
-type auditOffCmd struct {
+type auditStopCmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
-func (a *auditOffCmd) Run(ctx context.Context, d Deps) error {
+func (a *auditStopCmd) Run(ctx context.Context, d Deps) error {
 	client, err := a.Flags.client(d)
 	if err != nil {
 		return err

@@ -133,7 +133,7 @@ const pieceTimeout = 5 * time.Minute
 
 type backupMetadataCmd struct {
 	Flags     adminFlags     `embed:""`
-	To        string         `name:"to" required:"" placeholder:"DIR" help:"An empty directory, one with an older backup to replace, or s3://BUCKET/PREFIX of another store."`
+	To        string         `name:"output" aliases:"to" short:"o" required:"" placeholder:"DIR" help:"An empty directory, one with an older backup to replace, or s3://BUCKET/PREFIX of another store. Also: --to."`
 	Elsewhere elsewhereFlags `embed:""`
 	Compress  bool           `name:"compress" help:"Compress the backup to about a third of its size."`
 	JSON      bool           `name:"json" help:"Print a summary as JSON, for programs."`
@@ -143,7 +143,7 @@ type backupMetadataCmd struct {
 func (backupMetadataCmd) Help() string {
 	return `Backs up the metadata of a running server: buckets with their settings, versions, tags, locks, the location of the data, and objects of up to 1 KiB. The data of larger objects stays on the drives. The backup contains everything that was acknowledged before it started. Later changes of a key may be included or not. When the backup is complete, it replaces an older one of the same store in the same place.
 
-  cairn backup metadata --to /backup/monday
+  cairn backup metadata --output /backup/monday
   cairn restore metadata --from /backup/monday`
 }
 

@@ -27,6 +27,7 @@ const (
 	ExitFailed   = 1 // it could not be done
 	ExitUsage    = 2 // wrong flags or configuration
 	ExitProblems = 3 // a verification found problems
+	ExitCritical = 4 // only 'cairn status --check': it found critical problems
 )
 
 // Deps contains the dependencies of the commands.
@@ -45,6 +46,8 @@ type Deps struct {
 	Executable string
 	// Installed is the configuration file of the service that a package installs.
 	Installed string
+	// Contexts is the directory of the user's contexts.
+	Contexts string
 	// Serve runs a server until ctx ends and all is stopped.
 	Serve func(ctx context.Context, cfg config.Config, logger *slog.Logger) error
 	// VerifyOffline checks the drive directories of a store that no server has open.
@@ -56,6 +59,9 @@ type Deps struct {
 	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,
 	// unless it only plans, continues with that metadata.
 	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)
+
+	selected selection
+	message  *message // nil unless the command prints one
 }
 
 // exitPanic carries kong's wish to exit (after --help) up to Run.
@@ -111,9 +117,9 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 		if err != nil {
 			return err
 		}
-		if misplaced(parser, args) == nil {
+		if args = respell(parser, args); misplaced(parser, args) == nil {
 			if parsed, err := parser.Parse(args); err == nil {
-				return carryOut(ctx, parsed, d)
+				return runParsed(ctx, parsed, d)
 			}
 		}
 	}
@@ -121,6 +127,7 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 	if err != nil {
 		return err
 	}
+	args = respell(parser, args)
 	var parsed *kong.Context
 	if err = misplaced(parser, args); err == nil {
 		parsed, err = parser.Parse(args)
@@ -128,17 +135,31 @@ func execute(ctx context.Context, args []string, d Deps) (err error) {
 	if err != nil {
 		return usage(explainUsage(parser, args, err))
 	}
-	return carryOut(ctx, parsed, d)
+	return runParsed(ctx, parsed, d)
 }
 
-func carryOut(ctx context.Context, parsed *kong.Context, d Deps) error {
+func runParsed(ctx context.Context, parsed *kong.Context, d Deps) (err error) {
 	if err := rejectEmpty(parsed); err != nil {
 		return usage(err)
 	}
-	if err := confirm(ctx, parsed, d); err != nil {
-		return err
+	if err := rejectRepeated(parsed); err != nil {
+		return usage(err)
 	}
-	return parsed.Run()
+	if d.selected, err = selectStore(parsed, d); err != nil {
+		return usage(err)
+	}
+	run := func(d Deps) error {
+		if err := confirm(ctx, parsed, d); err != nil {
+			return err
+		}
+		return parsed.Run(d)
+	}
+	if n := parsed.Selected(); n != nil {
+		if c, ok := n.Target.Addr().Interface().(interface{ wantsMessage() bool }); ok && c.wantsMessage() {
+			return printMessage(d, run)
+		}
+	}
+	return run(d)
 }
 
 func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {
@@ -174,7 +195,9 @@ func misplaced(parser *kong.Kong, args []string) error {
 	ofCommand := map[string]bool{} // false: it is valid without a command
 	for _, leaf := range parser.Model.Leaves(false) {
 		for _, f := range leaf.Flags {
-			ofCommand[f.Name] = true
+			for _, name := range append([]string{f.Name}, f.Aliases...) {
+				ofCommand[name] = true
+			}
 		}
 	}
 	for _, f := range parser.Model.Flags {
@@ -240,28 +263,41 @@ Get started:
   cairn server --zones 3 --drives-per-zone 2     six drives in three zones
   cairn dev                                      six nodes in three zones
   cairn status                                   health and capacity
+  cairn bucket create photos                     a first bucket
   cairn verify                                   check all stored data
 
 The manual is in the directory docs of the source code and of each release, and in /usr/share/doc/cairn/docs if cairn was installed from a package.
 
 Exit codes: 0 success, 1 failure, 2 invalid flags or configuration, 3 verification found problems.`
 
-type versionCmd struct{}
+type versionCmd struct {
+	messageFlag `embed:""`
+}
 
 // Run is called by kong.
 func (versionCmd) Run(d Deps) error {
+	d.setResult(map[string]any{"version": d.Version})
 	_, err := terminal.Fprintf(d.Stdout, "cairn %s\n", d.Version)
 	return err
 }
 
-// adminFlags find the server to ask; each is the server's own flag.
+// adminFlags find the server to ask.
 type adminFlags struct {
-	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file."`
-	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"The server's data directory, which contains credentials.json (default ${data_dir})."`
-	AdminListen adminAddress    `name:"admin-listen" aliases:"admin" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT|URL" help:"The server's admin address (default ${admin_listen}). Also: --admin."`
+	serverFlags `embed:""`
+	contextFlag `embed:""`
 }
 
-func (f *adminFlags) client(d Deps) (*admin.Client, error) {
+// serverFlags find a server without a context; each is the server's own flag.
+type serverFlags struct {
+	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file."`
+	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"The server's data directory, which contains credentials.json (default ${data_dir})."`
+	AdminListen adminAddress    `name:"admin-listen" aliases:"admin" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT|URL" help:"The server's admin address. By default, the one in its data directory, or ${admin_listen}. Also: --admin."`
+}
+
+func (f *serverFlags) client(d Deps) (*admin.Client, error) {
+	if d.remote() {
+		return d.selected.context.client(d)
+	}
 	cfg := config.Default()
 	cfg.File, cfg.DataDir = f.File, f.DataDir
 	if err := cfg.Complete(); err != nil {
@@ -272,16 +308,24 @@ func (f *adminFlags) client(d Deps) (*admin.Client, error) {
 
 // newClient makes a client with the root keys; it never makes keys.
 func newClient(d Deps, cfg *config.Config, at adminAddress) (*admin.Client, error) {
-	keys := config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}
-	if keys.AccessKey == "" {
-		var err error
-		if keys, err = config.ReadCredentials(cfg.DataDir); err != nil {
-			return nil, fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY%s", err, elsewhere(cfg))
-		}
+	keys, err := rootCredentials(cfg)
+	if err != nil {
+		return nil, err
 	}
-	client := at.client(d)
+	client := localClient(d, cfg, at)
 	client.AccessKey, client.SecretKey, client.KeysFrom = keys.AccessKey, keys.SecretKey, cfg.RootFrom()
 	return client, nil
+}
+
+func rootCredentials(cfg *config.Config) (config.Credentials, error) {
+	if cfg.RootAccessKey != "" {
+		return config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, nil
+	}
+	keys, err := config.ReadCredentials(cfg.DataDir)
+	if err != nil {
+		return keys, fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY%s", err, elsewhere(cfg))
+	}
+	return keys, nil
 }
 
 // withClient calls fn with a client and the usual timeout, and adds advice to its error.

@@ -19,9 +19,11 @@ import (
 type clusterCmd struct {
 	Token tokenCmd `cmd:"" effect:"changes" help:"Create join tokens for new nodes."`
 	Split splitCmd `cmd:"" effect:"changes" help:"Split a metadata range now."`
-	Leave leaveCmd `cmd:"" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`
+	Leave leaveCmd `cmd:"" also:"remove" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`
 
 	SetZone nodeZoneCmd `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a node and its drives."`
+
+	CheckScale checkScaleCmd `cmd:"" effect:"reads" name:"check-scale" help:"Check that fewer pods would stop no node of the cluster."`
 
 	Pause  pauseCmd  `cmd:"" effect:"changes" help:"Pause data movement, but not repairs."`
 	Resume resumeCmd `cmd:"" effect:"changes" help:"Resume data movement."`
@@ -34,8 +36,10 @@ type tokenCmd struct {
 	Flags adminFlags    `embed:""`
 	Valid time.Duration `name:"valid" default:"1h" placeholder:"DURATION" help:"How long a token is valid (1h)."`
 	Count *int          `name:"count" placeholder:"N" help:"Number of tokens to create (1)."`
-	Wait  time.Duration `name:"wait" placeholder:"DURATION" help:"How long to retry until the server responds."`
-	Out   []string      `name:"out" allowempty:"" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens."`
+	Wait  time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the server responds. Also: --wait."`
+	Out   []string      `name:"output" aliases:"out" short:"o" allowempty:"" placeholder:"FILE" help:"Write a token to this file, readable only by you, instead of printing it. A file that contains a token is not changed. Repeat it for more tokens. Also: --out."`
+
+	messageFlag `embed:""`
 }
 
 // tokensMax bounds how many tokens one call makes.
@@ -54,12 +58,12 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 	count := 1
 	if t.Count != nil {
 		if len(t.Out) > 0 {
-			return usage(errors.New("--count is for tokens that are printed; each --out names the file of one token, so repeat --out instead"))
+			return usage(errors.New("--count is for tokens that are printed; each --output names the file of one token, so repeat --output instead"))
 		}
 		count = *t.Count
 	}
 	if count < 1 || count > tokensMax || len(t.Out) > tokensMax {
-		return usage(fmt.Errorf("--count is %d and --out is given %d times: 1 to %d tokens at a time", count, len(t.Out), tokensMax))
+		return usage(fmt.Errorf("--count is %d and --output is given %d times: 1 to %d tokens at a time", count, len(t.Out), tokensMax))
 	}
 	client, err := t.Flags.client(d)
 	if err != nil {
@@ -84,11 +88,14 @@ func (t *tokenCmd) Run(ctx context.Context, d Deps) error {
 		}
 		return nil
 	}
+	var tokens []string
 	for range count {
 		token, err := ask()
 		if err != nil {
 			return err
 		}
+		tokens = append(tokens, token)
+		d.setResult(map[string]any{"tokens": tokens})
 		if _, err := terminal.Fprintln(d.Stdout, token); err != nil {
 			return err
 		}
@@ -111,11 +118,12 @@ func tokenFile(path string, ask func() (string, error)) error {
 }
 
 type healthCmd struct {
-	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file, for its admin address."`
-	AdminListen adminAddress    `name:"admin-listen" aliases:"admin" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT|URL" help:"The server's admin address (default ${admin_listen}). Also: --admin."`
+	Flags adminFlags `embed:""`
 
-	Wait time.Duration `name:"wait" placeholder:"DURATION" help:"How long to retry until the server is ready."`
+	Wait time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the server is ready. Also: --wait."`
 	PID  int           `name:"pid" placeholder:"PID" help:"ID of the server's process: stop waiting when it ends."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -131,13 +139,31 @@ func (h *healthCmd) Run(ctx context.Context, d Deps) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	return retryFor(ctx, d.Now, h.Wait, healthTimeout, func(ctx context.Context) error {
-		err := h.AdminListen.client(d).Ready(ctx)
+		err := h.ready(ctx, d)
 		if err != nil && h.PID > 0 && ended(h.PID) {
 			stop()
 			return fmt.Errorf("the server has ended: %w", err)
 		}
 		return err
 	})
+}
+
+// ready finds the server again for each attempt, because one that is starting has yet to save its addresses.
+func (h *healthCmd) ready(ctx context.Context, d Deps) error {
+	dir := h.Flags.DataDir
+	switch {
+	case d.remote():
+		client, err := h.Flags.client(d)
+		if err != nil {
+			return err
+		}
+		return client.Ready(ctx)
+	case d.selected.defaulted["data-dir"]: // as released, whatever the working directory contains
+		return h.Flags.AdminListen.client(d).Ready(ctx)
+	case d.selected.adminDefaulted() && h.Flags.File.Path() == "" && dir != os.Getenv("CAIRN_DATA_DIR") && config.ReadAddresses(dir) == nil:
+		return fmt.Errorf("cannot read the address of a server in %s: start the server, or specify its address with --admin", dir)
+	}
+	return localClient(d, &config.Config{DataDir: dir}, h.Flags.AdminListen).Ready(ctx)
 }
 
 // ended reports whether there is no process with this ID.

@@ -23,11 +23,14 @@ type commands struct {
 	Status      statusCmd      `cmd:"" effect:"reads" help:"Show the health, capacity and redundancy of a running store."`
 	Verify      verifyCmd      `cmd:"" effect:"changes" help:"Check that every object has all of its shards."`
 	Cluster     clusterCmd     `cmd:"" help:"Add and remove nodes, finish upgrades, pause data movement."`
-	Drive       driveCmd       `cmd:"" help:"Replace or retire a drive."`
+	Drive       driveCmd       `cmd:"" help:"List, replace or retire drives."`
 	Plan        planCmd        `cmd:"" effect:"reads" help:"Calculate the usable space and protection of drives before you buy them."`
 	Protect     protectCmd     `cmd:"" effect:"removes" help:"Show or choose the failures that objects must survive."`
 	Media       mediaCmd       `cmd:"" effect:"removes" help:"Show or choose which storage classes use SSDs or hard disks."`
 	Recover     recoverCmd     `cmd:"" effect:"removes" help:"Recover metadata after a permanent loss of quorum."`
+	Bucket      bucketCmd      `cmd:"" help:"Manage buckets and their history."`
+	Apply       applyCmd       `cmd:"" effect:"changes" help:"Set up buckets, users and policies from a file."`
+	Export      exportCmd      `cmd:"" effect:"reads" help:"Print the buckets, users and policies as a file to apply."`
 	User        userCmd        `cmd:"" help:"Manage users and their access keys."`
 	LDAP        ldapCmd        `cmd:"" name:"ldap" help:"Let the users of LDAP or Active Directory sign in."`
 	Keys        keysCmd        `cmd:"" help:"Manage encryption keys."`
@@ -47,8 +50,11 @@ type commands struct {
 	Audit       auditCmd       `cmd:"" help:"Record all requests and search the audit trail."`
 	Alarms      alarmsCmd      `cmd:"" help:"Show and acknowledge alarms; choose who is notified."`
 	Workers     workersCmd     `cmd:"" effect:"reads" help:"Show the state and last error of background services."`
+	Trace       traceCmd       `cmd:"" effect:"reads" help:"Show live requests of all nodes, with their timings."`
+	Doctor      doctorCmd      `cmd:"" effect:"reads" help:"Test drives, network, clocks and limits; write a support archive."`
 	Mapping     mappingCmd     `cmd:"" help:"Map groups of company logins to IAM groups."`
 	Auth        authCmd        `cmd:"" help:"Explain why a request is allowed or denied."`
+	Context     contextCmd     `cmd:"" help:"Save remote stores under names, for --context."`
 	Credentials credentialsCmd `cmd:"" effect:"reads" help:"Show the root access key and where it is stored."`
 	Dev         devCmd         `cmd:"" effect:"changes" help:"Run a multi-node test cluster on this machine."`
 	Health      healthCmd      `cmd:"" effect:"reads" help:"Check whether a server is ready (exit code 0)."`

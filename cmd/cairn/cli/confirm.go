@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -34,8 +35,12 @@ type yesFlag struct {
 func releasedWithoutYes() []string {
 	return []string{
 		"cluster leave", "cluster finalize", "drive replace", "drive retire", "recover", "restore metadata", "salvage release",
-		"user remove", "keys delete", "keys service remove", "events target add", "events target remove", "alarms tell",
+		"user delete", "keys delete", "keys service remove", "events target add", "events target remove", "alarms tell",
 	}
+}
+
+func isReleasedRemover(command *kong.Node) bool {
+	return slices.Contains(releasedWithoutYes(), strings.TrimPrefix(command.FullPath(), "cairn "))
 }
 
 // confirm asks the person at the terminal before a remover does its work. Without a terminal, it requires --yes or
@@ -51,6 +56,9 @@ func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 		return nil
 	}
 	if p, ok := r.(planner); ok {
+		if d.message != nil && d.Ask != nil { // the message appears only after the question
+			d.Stdout = io.MultiWriter(d.Stdout, d.Stderr)
+		}
 		if err := p.showPlan(ctx, d); err != nil {
 			return err
 		}
@@ -59,9 +67,12 @@ func confirm(ctx context.Context, parsed *kong.Context, d Deps) error {
 	if text == "" || slices.ContainsFunc(selected.Flags, func(f *kong.Flag) bool { return f.Name == "yes" && parsed.FlagValue(f) == true }) {
 		return nil
 	}
+	if d.remote() {
+		text = fmt.Sprintf("Context %s: %s", d.selected.context.Name, text)
+	}
 	if d.Ask == nil {
 		terminal.Fprintln(d.Stderr, text)
-		if slices.Contains(releasedWithoutYes(), strings.TrimPrefix(selected.FullPath(), "cairn ")) {
+		if !d.remote() && isReleasedRemover(selected) {
 			fmt.Fprintln(d.Stderr, "Continuing without confirmation, because there is no terminal. To confirm in a script, add --yes.")
 			return nil
 		}
@@ -95,15 +106,15 @@ func (l *leaveCmd) removal() string {
 		return ""
 	case l.Zone != "":
 		return l.removalOf(fmt.Sprintf("This permanently gives up all data that only the nodes of zone %s have.", l.Zone),
-			fmt.Sprintf("This moves all data off all nodes of zone %s and then removes them from the store. To cancel while data is being moved: %s", l.Zone, fmt.Sprintf("cairn cluster leave --zone %s --stay", l.Zone)))
+			fmt.Sprintf("This moves all data off all nodes of zone %s and then removes them from the store. To cancel while data is being moved: %s", l.Zone, fmt.Sprintf("cairn cluster leave --zone %s --cancel", l.Zone)))
 	}
 	return l.removalOf(fmt.Sprintf("This permanently gives up all data that only node %s has.", l.Node),
-		fmt.Sprintf("This moves all data off node %s and then removes it from the store. To cancel while data is being moved: %s", l.Node, fmt.Sprintf("cairn cluster leave %s --stay", l.Node)))
+		fmt.Sprintf("This moves all data off node %s and then removes it from the store. To cancel while data is being moved: %s", l.Node, fmt.Sprintf("cairn cluster leave %s --cancel", l.Node)))
 }
 
 func (r *driveRetireCmd) removal() string {
 	return r.removalOf(fmt.Sprintf("This permanently gives up all data that only drive %s has.", r.Drive),
-		fmt.Sprintf("This moves all data off drive %s and then removes it from the store. To cancel while data is being moved: %s", r.Drive, fmt.Sprintf("cairn drive retire %s --stay", r.Drive)))
+		fmt.Sprintf("This moves all data off drive %s and then removes it from the store. To cancel while data is being moved: %s", r.Drive, fmt.Sprintf("cairn drive retire %s --cancel", r.Drive)))
 }
 
 func (r *driveReplaceCmd) removal() string {
@@ -141,7 +152,7 @@ func (r *salvageReleaseCmd) removal() string {
 	return "This permanently deletes all data that was written after the backup from which the metadata was restored, unless an object refers to it."
 }
 
-func (c *userRemoveCmd) removal() string {
+func (c *userDeleteCmd) removal() string {
 	if c.Which.Key != "" {
 		return fmt.Sprintf("This permanently deletes access key %s of user %s.", c.Which.Key, c.Which.Name)
 	}
@@ -153,7 +164,7 @@ func (c *mappingRemoveCmd) removal() string {
 }
 
 func (c *keysDeleteCmd) removal() string {
-	return fmt.Sprintf("This disables key %s now and deletes it after %d days. Then everything that it encrypts is permanently unreadable. To cancel until then: 'cairn keys keep %s'", c.Which.Key, c.Days, c.Which.Key)
+	return fmt.Sprintf("This disables key %s now and deletes it after %d days. Then everything that it encrypts is permanently unreadable. To cancel until then: 'cairn keys cancel-deletion %s'", c.Which.Key, c.Days, c.Which.Key)
 }
 
 func (r *keysServiceRemoveCmd) removal() string {

@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"cairn/server/config"
+	"cairn/server/history"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 )
@@ -40,15 +41,20 @@ func TestEffects(t *testing.T) {
 // TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or
 // CAIRN_YES, except for the commands of released versions. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
+	changed := 0 // requests that are more than a question
+	s3 := publicBuckets(t, func() { changed++ })
 	removing := map[string][]string{
+		"bucket delete": {"bucket delete b --endpoint " + s3}, "bucket private": {"bucket private b --endpoint " + s3},
 		"cluster leave": {"cluster leave b1", "cluster leave --zone b", "cluster leave b1 --lost"}, "cluster finalize": {"cluster finalize"}, "drive retire": {"drive retire b1:/mnt/disk1"},
 		"drive replace": {"drive replace b1:/mnt/disk1", "drive replace b1:/mnt/disk1 --force"}, "recover": {"recover --lost b1"}, "restore metadata": {"restore metadata --replace --from BACKUP"},
 		"mapping remove":  {"mapping remove MAPPING"},
-		"salvage release": {"salvage release"}, "user remove": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
+		"salvage release": {"salvage release"}, "user delete": {"user remove ann", "user remove ann --key OLDKEY"}, "keys delete": {"keys delete payments"}, "keys service remove": {"keys service remove vault"},
 		"site add": {"site add east --endpoint https://east.example.com --access-key KEY --secret-key-file " + secretFile(t, "secret") + " --replace"}, "site remove": {"site remove east"},
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
-		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside free": {"aside free b1:/mnt/disk1/state.corrupt"},
+		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside delete": {"aside delete b1:/mnt/disk1/state.corrupt"},
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
+		"bucket restore":     {"bucket restore b --at now"},
+		"bucket purge":       {"bucket purge b --all"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
@@ -58,16 +64,22 @@ func TestConfirm(t *testing.T) {
 			t.Errorf("%q is not tried", name)
 		}
 	}
-	changed := 0 // requests that are more than a question
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			changed++
+		}
+		if r.URL.Path == "/v1/bucket/purge" || r.URL.Path == "/v1/bucket/restore/plan" {
+			_, _ = w.Write([]byte(`{"plan": {"versions": 1}, "purged": {"versions": 1}}`))
+			return
 		}
 		_, _ = w.Write([]byte(`{"lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
 	}))
 	defer server.Close()
 	dir := t.TempDir()
 	if _, _, err := config.EnsureCredentials(dir); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, history.TokenFile), []byte("token"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	try := func(line, answer string, asked bool, flags ...string) (did bool, errOut string) {
@@ -99,7 +111,7 @@ func TestConfirm(t *testing.T) {
 				continue
 			}
 			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
-			released = released && !strings.HasPrefix(line, "mapping ")
+			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}
@@ -119,7 +131,7 @@ func TestConfirm(t *testing.T) {
 			})
 		}
 	}
-	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --stay", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status"} {
+	for _, line := range []string{"cluster leave b1 --plan", "cluster leave b1 --cancel", "cluster leave", "drive retire /d --plan", "drive replace /d --plan", "recover", "recover --lost b1 --plan", "events target add ops log", "alarms tell ops", "replication home b", "replication failover --force --plan", "replication failover --cancel", "protect", "protect none --plan", "cluster set-zone b1 c --plan", "status"} {
 		if _, errOut := try(line, "", true); strings.Contains(errOut, "[y/N]") {
 			t.Errorf("%s asks for confirmation:\n%s", line, errOut)
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,8 +15,9 @@ import (
 )
 
 type credentialsCmd struct {
-	Server ownSettings `embed:""`
-	JSON   bool        `name:"json" help:"Print JSON, for programs."`
+	Server      ownSettings `embed:""`
+	contextFlag `embed:""`
+	JSON        bool `name:"json" help:"Print JSON, for programs."`
 }
 
 // Help is shown under the usage line.
@@ -36,11 +38,15 @@ type shownCredentials struct {
 }
 
 // Run is called by kong.
-func (c *credentialsCmd) Run(d Deps) error {
+func (c *credentialsCmd) Run(ctx context.Context, d Deps) error {
+	if d.remote() {
+		return c.showContext(ctx, d)
+	}
 	cfg := c.Server.Config
 	if err := cfg.Complete(); err != nil {
 		return usage(err)
 	}
+	useLocalS3(d, &cfg)
 	keys, from := config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}, cfg.RootFrom()
 	kept, err := config.ReadCredentials(cfg.DataDir)
 	if keys.AccessKey == "" {
@@ -62,14 +68,27 @@ func (c *credentialsCmd) Run(d Deps) error {
 	if err == nil && kept != keys {
 		terminal.Fprintf(d.Stdout, "# %s contains different credentials. A server with the credentials above ignores them.\n", filepath.Join(cfg.DataDir, config.CredentialsFile))
 	}
-	terminal.Fprintf(d.Stdout, "%s", exports("", &cfg, keys))
+	terminal.Fprintf(d.Stdout, "%s", exports("", endpoint(&cfg), cfg.Region, keys))
 	return nil
 }
 
+func (c *credentialsCmd) showContext(ctx context.Context, d Deps) error {
+	s3, err := d.selected.context.s3(ctx, d)
+	if err != nil {
+		return err
+	}
+	keys, from := config.Credentials{AccessKey: s3.Keys.AccessKey, SecretKey: s3.Keys.SecretKey}, contextSource+d.selected.context.Name
+	if c.JSON {
+		return printJSON(d.Stdout, shownCredentials{keys.AccessKey, keys.SecretKey, s3.Endpoint.String(), s3.Region, from})
+	}
+	_, err = terminal.Fprintf(d.Stdout, "# The credentials of %s\n%s", from, exports("", s3.Endpoint.String(), s3.Region, keys))
+	return err
+}
+
 // exports are the lines that have aws-cli and the SDKs use the server.
-func exports(indent string, cfg *config.Config, keys config.Credentials) terminal.Formatted {
+func exports(indent, endpoint, region string, keys config.Credentials) terminal.Formatted {
 	return terminal.Formatted(fmt.Sprintf("%sexport AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n%sexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n",
-		indent, quote(keys.AccessKey), quote(keys.SecretKey), indent, quote(endpoint(cfg)), cfg.Region))
+		indent, quote(keys.AccessKey), quote(keys.SecretKey), indent, quote(endpoint), quote(terminal.Escape(region))))
 }
 
 // credentialsCommand shows the root credentials that the server keeps in its data directory.

@@ -311,7 +311,7 @@ func (dc *devCluster) greet(created bool) {
 	cfg := config.Default()
 	cfg.DataDir, cfg.Listen = dc.cmd.DataDir, first.s3
 	if created && dc.deps.Terminal {
-		dc.out.printf("\nTo use aws-cli with the root credentials:\n\n%s", exports("    ", &cfg, dc.keys))
+		dc.out.printf("\nTo use aws-cli with the root credentials:\n\n%s", exports("    ", endpoint(&cfg), cfg.Region, dc.keys))
 	}
 	dc.out.printf("\nTo show the root credentials and the state of the cluster:\n\n    %s\n    cairn status --data-dir %s --admin-listen %s\n\nCtrl-C stops all nodes.\n\n",
 		credentialsCommand(&cfg), quote(dc.cmd.DataDir), first.admin)

@@ -331,8 +331,8 @@ func TestHealth(t *testing.T) {
 	if code, _, errOut := run(t, Deps{}, "health", "--config", file); code != ExitOK {
 		t.Errorf("the address in the file: exit %d %s", code, errOut)
 	}
-	if code, _, errOut := run(t, Deps{}, "health", "--admin-listen", addr, "--data-dir", t.TempDir()); code != ExitUsage {
-		t.Errorf("a flag without effect: exit %d %s", code, errOut)
+	if code, _, errOut := run(t, Deps{}, "health", "--admin-listen", addr, "--data-dir", t.TempDir()); code != ExitOK {
+		t.Errorf("with the flags of other commands: exit %d %s", code, errOut)
 	}
 }
 

@@ -108,12 +108,17 @@ func TestDocumentedCommands(t *testing.T) {
 	file := serviceFile(t)
 	tried := 0
 	try := func(page, line string, whole bool) {
+		line = regexp.MustCompile(`"(\$\w+)"`).ReplaceAllString(line, "$1") // other double quotes end the command
 		m := regexp.MustCompile(`(?:^|[\s"(/])cairn ([a-z][^|&;#<>)"]*)`).FindStringSubmatch(line)
-		if m == nil || strings.Contains(line, "docker run") || strings.Contains(line, "kubectl") {
+		if m == nil || strings.Contains(line, "docker run") || strings.Contains(line, "kubectl") || strings.Contains(line, "helm ") {
 			return
 		}
 		tried++
-		args := strings.Fields(strings.NewReplacer("/etc/cairn/cairn.yaml", file, "'", "", " ...", "").Replace(m[1]))
+		var args []string
+		command := strings.NewReplacer("/etc/cairn/cairn.yaml", file, " ...", "").Replace(m[1])
+		for _, word := range regexp.MustCompile(`(?:'[^']*'|\S)+`).FindAllString(command, -1) {
+			args = append(args, strings.ReplaceAll(word, "'", ""))
+		}
 		err := accepted(t, args)
 		if err != nil && (whole || regexp.MustCompile("unknown flag|unexpected argument").MatchString(err.Error())) {
 			t.Errorf("%s: cairn %s: %v", page, strings.Join(args, " "), err)
@@ -164,7 +169,7 @@ func accepted(t *testing.T, args []string) (err error) {
 			}
 		}
 	}()
-	_, err = all.Parse(args)
+	_, err = all.Parse(respell(all, args))
 	return err
 }
 

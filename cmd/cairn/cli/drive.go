@@ -10,9 +10,30 @@ import (
 )
 
 type driveCmd struct {
+	List    driveListCmd    `cmd:"" effect:"reads" help:"List the drives of all nodes."`
 	Replace driveReplaceCmd `cmd:"" effect:"removes" help:"Create a new, empty drive in the directory of a lost one, and rebuild its data."`
-	Retire  driveRetireCmd  `cmd:"" effect:"removes" help:"Remove a drive from the store after moving its data to other drives."`
+	Retire  driveRetireCmd  `cmd:"" also:"remove" effect:"removes" help:"Remove a drive from the store after moving its data to other drives."`
 	SetZone driveZoneCmd    `cmd:"" effect:"removes" name:"set-zone" help:"Change the zone of a drive in a single-node store."`
+}
+
+type driveListCmd struct {
+	Flags adminFlags `embed:""`
+	JSON  bool       `name:"json" help:"Print JSON, for programs."`
+}
+
+// Run is called by kong.
+func (l *driveListCmd) Run(ctx context.Context, d Deps) error {
+	return l.Flags.withClient(ctx, d, func(ctx context.Context, client *admin.Client) error {
+		st, err := admin.GetStatus.Call(ctx, client, 0)
+		switch {
+		case err != nil:
+			return err
+		case l.JSON:
+			return printJSON(d.Stdout, st.Drives)
+		}
+		st.PrintDrives(d.Stdout)
+		return nil
+	})
 }
 
 type driveReplaceCmd struct {
@@ -21,6 +42,8 @@ type driveReplaceCmd struct {
 	Drive   string     `arg:"" name:"node:path" help:"The drive's directory, as shown by 'cairn status --all'. Without NODE: a drive of the node at --admin-listen."`
 	Plan    bool       `name:"plan" xor:"how" help:"Only show what would happen, and what prevents it."`
 	Force   bool       `name:"force" xor:"how" help:"Replace the drive even if stored data may be lost."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

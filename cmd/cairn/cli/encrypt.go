@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,28 +19,33 @@ type encryptCmd struct {
 // encryptWhat is which buckets are meant.
 type encryptWhat struct {
 	Flags  adminFlags `embed:""`
-	Bucket string     `name:"bucket" placeholder:"NAME" help:"The bucket."`
+	Name   string     `arg:"" optional:"" name:"bucket" help:"The bucket, unless you use --all."`
+	Bucket string     `name:"bucket" placeholder:"NAME" help:"Same as the argument."`
 	All    bool       `name:"all" help:"All existing buckets."`
 }
 
 func (w *encryptWhat) set(ctx context.Context, d Deps, off bool, told string) error {
-	if w.All == (w.Bucket != "") {
-		return usage(errors.New("name a bucket with --bucket, or all with --all"))
+	bucket := cmp.Or(w.Name, w.Bucket)
+	if w.All == (bucket != "") || w.Name != "" && w.Bucket != "" {
+		return usage(errors.New("name one bucket, or all with --all"))
 	}
 	client, err := w.Flags.client(d)
 	if err != nil {
 		return err
 	}
-	out, err := admin.EncryptBuckets.Call(ctx, client, admin.EncryptRequest{Bucket: w.Bucket, Off: off})
+	out, err := admin.EncryptBuckets.Call(ctx, client, admin.EncryptRequest{Bucket: bucket, Off: off})
 	if err != nil {
 		return explain(client, err)
 	}
+	d.setResult(out)
 	_, err = terminal.Fprintf(d.Stdout, told+"\n", out.Buckets)
 	return err
 }
 
 type encryptStartCmd struct {
 	encryptWhat `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -54,6 +60,8 @@ func (e *encryptStartCmd) Run(ctx context.Context, d Deps) error {
 
 type encryptStopCmd struct {
 	encryptWhat `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

@@ -56,7 +56,9 @@ type eventTailCmd struct {
 	Flags    adminFlags `embed:""`
 	Bucket   string     `arg:"" optional:"" name:"bucket" help:"Only events of this bucket. Without it, events of all buckets."`
 	From     string     `name:"from" placeholder:"PLACE" help:"Where to start: a position from an earlier line, a time (2027-01-02T15:04:05Z), begin (the oldest stored event) or now. The default is now, or begin with --no-follow."`
-	NoFollow bool       `name:"no-follow" help:"Exit after the last stored event."`
+	Follow   bool       `name:"follow" short:"f" xor:"follow" help:"Wait for new events. This is the default."`
+	NoFollow bool       `name:"no-follow" xor:"follow" help:"Exit after the last stored event."`
+	JSON     bool       `name:"json" help:"Print lines of JSON. This is the default."`
 }
 
 // Help is shown under the usage line.
@@ -133,6 +135,8 @@ type eventReplayCmd struct {
 	From   string     `name:"from" placeholder:"PLACE" help:"Where to start: a position, a time (2027-01-02T15:04:05Z) or begin, the oldest stored event (default)."`
 	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"Only events of this bucket."`
 	Dead   bool       `name:"dead" help:"Send the events that the target permanently rejected, instead of the stored ones. Events that it now accepts are removed from the dead letters."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -172,6 +176,7 @@ type eventDeadCmd struct {
 	Flags  adminFlags `embed:""`
 	Target string     `arg:"" optional:"" name:"target" help:"The name of the target. Without it, all targets."`
 	Limit  int        `name:"limit" default:"1000" placeholder:"N" help:"Maximum number of events (1000)."`
+	JSON   bool       `name:"json" help:"Print lines of JSON. This is the default."`
 }
 
 // Help is shown under the usage line.

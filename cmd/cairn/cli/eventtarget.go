@@ -38,6 +38,8 @@ type targetAddCmd struct {
 	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Discard events that have been queued for this long (168h)."`
 	CloudEvents bool          `name:"cloudevents" help:"Send CloudEvents 1.0 instead of S3's records."`
 	Replace     bool          `name:"replace" help:"Replace an existing target of that name, with all its settings and secrets."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -190,6 +192,8 @@ func (l *targetListCmd) Run(ctx context.Context, d Deps) error {
 type targetTestCmd struct {
 	Flags adminFlags `embed:""`
 	Name  string     `arg:"" name:"name" help:"The target."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -225,6 +229,8 @@ type targetRemoveCmd struct {
 	Flags   adminFlags `embed:""`
 	Name    string     `arg:"" name:"name" help:"The target."`
 	Force   bool       `name:"force" help:"Remove the target even if it has queued events or dead letters, or if buckets refer to it. These events and all later ones for it are lost. This also deletes the dead letters of a target that no longer exists."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -242,11 +248,15 @@ func (r *targetRemoveCmd) Run(ctx context.Context, d Deps) error {
 
 type targetKindsCmd struct {
 	Kind string `arg:"" optional:"" name:"kind" help:"Only this kind."`
+	JSON bool   `name:"json" help:"Print JSON, for programs."`
 }
 
 // Run is called by kong.
 func (k *targetKindsCmd) Run(d Deps) error {
 	all := kinds.All()
+	if shown := shownKinds(all, k.Kind); k.JSON && len(shown) > 0 {
+		return printJSON(d.Stdout, shown)
+	}
 	if k.Kind == "" {
 		for _, kind := range all {
 			terminal.Fprintf(d.Stdout, "%-10s %s\n", kind.Name, kind.Help)
@@ -263,6 +273,20 @@ func (k *targetKindsCmd) Run(d Deps) error {
 		names = append(names, kind.Name)
 	}
 	return usage(fmt.Errorf("unknown kind %q: use one of %s", k.Kind, strings.Join(names, ", ")))
+}
+
+// shownKinds returns the JSON objects of the kind with a name, or of all kinds.
+func shownKinds(all catalog.Catalog, name string) (shown []map[string]any) {
+	for _, kind := range all {
+		settings := []map[string]any{}
+		for _, s := range kind.Settings {
+			settings = append(settings, map[string]any{"name": s.Name, "help": s.Help, "required": s.Required, "secret": s.Secret, "default": s.Default})
+		}
+		if name == "" || name == kind.Name {
+			shown = append(shown, map[string]any{"name": kind.Name, "help": kind.Help, "settings": settings})
+		}
+	}
+	return shown
 }
 
 func printKind(w io.Writer, kind *catalog.Kind) {

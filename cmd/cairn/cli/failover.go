@@ -17,7 +17,7 @@ type failoverFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags    `embed:""`
 	Plan    bool          `name:"plan" help:"Only show the plan."`
-	Wait    time.Duration `name:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m)."`
+	Wait    time.Duration `name:"timeout" aliases:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait for the other site (1m). Also: --wait."`
 }
 
 // send sends a request, or asks for its plan, and prints the response. An empty action does nothing.
@@ -26,7 +26,7 @@ func (f *failoverFlags) send(ctx context.Context, d Deps, in status.Failover, pl
 		return nil
 	}
 	if f.Wait <= 0 {
-		return usage(errors.New("--wait needs a duration like 5m"))
+		return usage(errors.New("--timeout needs a duration like 5m"))
 	}
 	client, err := f.Flags.client(d)
 	if err != nil {
@@ -38,9 +38,11 @@ func (f *failoverFlags) send(ctx context.Context, d Deps, in status.Failover, pl
 	case err != nil:
 		return explain(client, err)
 	case plan:
+		d.setResult(out)
 		out.Print(d.Stdout)
 		return nil
 	}
+	d.setResult(out)
 	_, err = terminal.Fprintln(d.Stdout, out.Result)
 	return err
 }
@@ -88,6 +90,8 @@ func (homeCmd) Help() string {
 func (h *homeCmd) request() status.Failover {
 	return status.Failover{Bucket: h.Bucket, Action: action(map[string]bool{status.FailoverHome: h.Here && h.Bucket != "", status.FailoverNoHome: h.None && h.Bucket != ""})}
 }
+
+func (h *homeCmd) wantsMessage() bool { return h.JSON && h.request().Action != "" }
 
 func (h *homeCmd) removal() string { return h.confirmed(h.request()) }
 
@@ -157,6 +161,8 @@ type failoverCmd struct {
 	Force         bool   `name:"force" help:"Move to this site although the other one is lost."`
 	Cancel        bool   `name:"cancel" help:"End a move that was interrupted, and accept writes here again."`
 	Differences   bool   `name:"allow-differences" help:"With --to: do not compare the sites, and do not wait for changes that have failed."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -193,6 +199,8 @@ type mirrorCmd struct {
 	Versioning    bool   `name:"enable-versioning" help:"Enable versioning on all present and future buckets. Without versioning, a bucket does not replicate."`
 	Stop          bool   `name:"stop" help:"Make both stores independent again. Run it on either one."`
 	Force         bool   `name:"force" help:"Replace the users of the site although this store is empty."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

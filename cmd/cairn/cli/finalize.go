@@ -11,7 +11,9 @@ import (
 type finalizeCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags    `embed:""`
-	Wait    time.Duration `name:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait (1m)."`
+	Wait    time.Duration `name:"timeout" aliases:"wait" default:"1m" placeholder:"DURATION" help:"Maximum time to wait (1m). Also: --wait."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -31,6 +33,7 @@ func (f *finalizeCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
+	d.setResult(out)
 	_, err = terminal.Fprintf(d.Stdout, "upgrade finalized: the store has format %d\n", out.Format)
 	return err
 }

@@ -39,7 +39,7 @@ type oldStoreFlags struct {
 	Region      string   `name:"region" allowempty:"" placeholder:"REGION" help:"The old store's region (default us-east-1)."`
 	NoTLS       bool     `name:"no-tls" help:"Allow an http:// endpoint. Anyone on the network can then read the objects and the users' secret keys."`
 	VirtualHost bool     `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
-	Limit       string   `name:"limit" allowempty:"" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit."`
+	Limit       string   `name:"bandwidth" aliases:"limit" allowempty:"" placeholder:"RATE" help:"The most bandwidth that the import uses, such as 100MB/s. By default, there is no limit. Also: --limit."`
 }
 
 func (f *oldStoreFlags) options() (*importer.Options, error) {
@@ -291,6 +291,8 @@ func (c *importStatusCmd) Run(ctx context.Context, d Deps) error {
 
 type importSwitchedCmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -369,9 +371,9 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	switch {
 	case c.Wait.JSON:
 	case report.LeftOut != "":
-		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished for the buckets in the table. Keep the old store until you have checked that you need no others. Make a new backup with 'cairn backup metadata --to DIR': earlier backups still need the old store.")
+		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished for the buckets in the table. Keep the old store until you have checked that you need no others. Make a new backup with 'cairn backup metadata --output DIR': earlier backups still need the old store.")
 	default:
-		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store. Before you turn that off, make a new backup with 'cairn backup metadata --to DIR': earlier backups still need it.")
+		_, err = fmt.Fprintln(d.Stdout, "\nThe import is finished. cairn no longer uses the old store. Before you turn that off, make a new backup with 'cairn backup metadata --output DIR': earlier backups still need it.")
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/alecthomas/kong"
 )
@@ -21,12 +22,18 @@ func installedConfig(path string) kong.Option {
 		if _, err := os.Stat(path); err != nil {
 			return nil
 		}
+		if name, err := contextName(ctx); name != "" || err != nil {
+			return err
+		}
 		var file, data *kong.Flag
 		for _, flag := range selected.Flags {
 			switch flag.Name {
 			case "config":
 				file = flag
 			case "data-dir":
+				if selected.Name == "health" && !slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag == flag }) {
+					continue // it was released without this flag, and then means the service
+				}
 				data = flag
 				if _, err := os.Stat(flag.Default); err == nil {
 					return nil

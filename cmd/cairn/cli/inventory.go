@@ -25,6 +25,7 @@ type inventoryCmd struct {
 	Fields   []string   `name:"fields" placeholder:"NAME,..." help:"Columns in addition to Bucket and Key, with the names of S3 Inventory (default: all)."`
 	Prefix   string     `name:"prefix" placeholder:"PREFIX" help:"Only keys with this prefix."`
 	Header   bool       `name:"header" help:"Start with a line of column names. S3's own files have none."`
+	JSON     bool       `name:"json" help:"Print lines of JSON instead of CSV, for programs. Keys are not percent-encoded."`
 }
 
 // Help is shown under the usage line.
@@ -40,10 +41,14 @@ func (i *inventoryCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	q := admin.InventoryQuery{Bucket: i.Bucket, Prefix: i.Prefix, All: i.Versions == "all", Fields: config.Entries(i.Fields), Header: i.Header}
+	q := admin.InventoryQuery{Bucket: i.Bucket, Prefix: i.Prefix, All: i.Versions == "all", Fields: config.Entries(i.Fields), Header: i.Header || i.JSON}
 	fetch := func(w io.Writer) error {
 		to := &countedLines{w: w, to: d.Stderr, now: d.Now, last: d.Now()}
-		rows, err := admin.GetInventory.Call(ctx, client, q, to)
+		lines := io.Writer(to)
+		if i.JSON {
+			lines = &inventoryJSON{w: to}
+		}
+		rows, err := admin.GetInventory.Call(ctx, client, q, lines)
 		if to.err != nil {
 			return to.err
 		}

@@ -14,17 +14,17 @@ import (
 )
 
 type keysCmd struct {
-	List    keysListCmd    `cmd:"" effect:"reads" help:"List all encryption keys and the seal key that encrypts them."`
-	Show    keysShowCmd    `cmd:"" effect:"reads" help:"Show a key and the buckets that use it."`
-	Create  keysCreateCmd  `cmd:"" effect:"changes" help:"Create a key for SSE-KMS, in this store or in a key service."`
-	Rotate  keysRotateCmd  `cmd:"" effect:"changes" help:"Rotate a key. Objects are not rewritten."`
-	Disable keysDisableCmd `cmd:"" effect:"changes" help:"Disable a key: requests that need it fail."`
-	Enable  keysEnableCmd  `cmd:"" effect:"changes" help:"Enable a disabled key."`
-	Delete  keysDeleteCmd  `cmd:"" effect:"removes" help:"Schedule the deletion of a key. Everything that it encrypts becomes permanently unreadable."`
-	Keep    keysKeepCmd    `cmd:"" effect:"changes" help:"Cancel the deletion of a key."`
-	Export  keysExportCmd  `cmd:"" effect:"reads" help:"Export keys to a file that is encrypted with a passphrase."`
-	Import  keysImportCmd  `cmd:"" effect:"changes" help:"Import exported keys."`
-	Service keysServiceCmd `cmd:"" help:"Manage external key services: Vault, OpenBao, AWS KMS."`
+	List           keysListCmd           `cmd:"" effect:"reads" help:"List all encryption keys and the seal key that encrypts them."`
+	Show           keysShowCmd           `cmd:"" effect:"reads" help:"Show a key and the buckets that use it."`
+	Create         keysCreateCmd         `cmd:"" effect:"changes" help:"Create a key for SSE-KMS, in this store or in a key service."`
+	Rotate         keysRotateCmd         `cmd:"" effect:"changes" help:"Rotate a key. Objects are not rewritten."`
+	Disable        keysDisableCmd        `cmd:"" effect:"changes" help:"Disable a key: requests that need it fail."`
+	Enable         keysEnableCmd         `cmd:"" effect:"changes" help:"Enable a disabled key."`
+	Delete         keysDeleteCmd         `cmd:"" effect:"removes" help:"Schedule the deletion of a key. Everything that it encrypts becomes permanently unreadable."`
+	CancelDeletion keysCancelDeletionCmd `cmd:"" also:"keep" effect:"changes" help:"Cancel the deletion of a key."`
+	Export         keysExportCmd         `cmd:"" effect:"reads" help:"Export keys to a file that is encrypted with a passphrase."`
+	Import         keysImportCmd         `cmd:"" effect:"changes" help:"Import exported keys."`
+	Service        keysServiceCmd        `cmd:"" help:"Manage external key services: Vault, OpenBao, AWS KMS."`
 }
 
 // Help is shown under the usage line.
@@ -151,6 +151,8 @@ type keysCreateCmd struct {
 	Account     string     `name:"account" allowempty:"" placeholder:"NAME" help:"The account that owns the key (default: root)."`
 	Service     string     `name:"service" allowempty:"" placeholder:"NAME" help:"The key service that has the key (default: this store)."`
 	Remote      string     `name:"remote" allowempty:"" placeholder:"KEY" help:"The name of an existing key in that service."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -167,6 +169,7 @@ func (c *keysCreateCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
+	d.setResult(k)
 	_, err = terminal.Fprintf(d.Stdout, "%s\nBack it up with 'cairn keys export keys.json': without the key, everything that it encrypts is unreadable.\n", k.ARN)
 	return err
 }
@@ -184,13 +187,16 @@ func (o *oneKey) change(ctx context.Context, d Deps, what string, days int) (adm
 	}
 	done, err := admin.ChangeKey.Call(ctx, client, admin.KeyChange{Name: o.Key, Change: what, Days: days})
 	if err != nil {
-		err = explain(client, err)
+		return *done, explain(client, err)
 	}
-	return *done, err
+	d.setResult(done)
+	return *done, nil
 }
 
 type keysRotateCmd struct {
 	Which oneKey `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -218,6 +224,8 @@ func (r *keysRotateCmd) Run(ctx context.Context, d Deps) error {
 
 type keysDisableCmd struct {
 	Which oneKey `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -227,6 +235,8 @@ func (c *keysDisableCmd) Run(ctx context.Context, d Deps) error {
 
 type keysEnableCmd struct {
 	Which oneKey `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -234,12 +244,14 @@ func (c *keysEnableCmd) Run(ctx context.Context, d Deps) error {
 	return c.Which.say(ctx, d, admin.KeyEnable, fmt.Sprintf("%s is enabled", c.Which.Key))
 }
 
-type keysKeepCmd struct {
+type keysCancelDeletionCmd struct {
 	Which oneKey `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
-func (c *keysKeepCmd) Run(ctx context.Context, d Deps) error {
+func (c *keysCancelDeletionCmd) Run(ctx context.Context, d Deps) error {
 	return c.Which.say(ctx, d, admin.KeyKeep, fmt.Sprintf("%s will not be deleted, but is disabled: to use it again, run 'cairn keys enable %s'", c.Which.Key, c.Which.Key))
 }
 
@@ -255,7 +267,9 @@ func (o *oneKey) say(ctx context.Context, d Deps, what, done string) error {
 type keysDeleteCmd struct {
 	yesFlag `embed:""`
 	Which   oneKey `embed:""`
-	Days    int    `name:"days" default:"30" placeholder:"N" help:"Days until the deletion, 7 to 30 (default 30). Until then, 'cairn keys keep' cancels it."`
+	Days    int    `name:"days" default:"30" placeholder:"N" help:"Days until the deletion, 7 to 30 (default 30). Until then, 'cairn keys cancel-deletion' cancels it."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -269,7 +283,7 @@ func (c *keysDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	_, err = terminal.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s. To cancel until then, run 'cairn keys keep %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
+	_, err = terminal.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s. To cancel until then, run 'cairn keys cancel-deletion %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
 	return err
 }
 
@@ -289,6 +303,8 @@ type keysServiceAddCmd struct {
 	CA        string     `name:"ca" allowempty:"" placeholder:"FILE" help:"File with the CA that signed the service's certificate (PEM), if the system does not trust it."`
 	Secret    []string   `name:"secret" sep:"none" placeholder:"NAME=@FILE|-|env:VAR" help:"Credentials for the service. vault: token, or role-id and secret-id. aws: access-key and secret-key, with session-token if they are temporary. Repeat it for more."`
 	Try       string     `name:"try" allowempty:"" placeholder:"KEY" help:"A key in the service, to test encryption and decryption before the service is added."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -330,6 +346,8 @@ type keysServiceRemoveCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Name    string     `arg:"" name:"name" help:"The key service."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.

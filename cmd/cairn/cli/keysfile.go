@@ -86,6 +86,8 @@ type keysExportCmd struct {
 	File       string     `arg:"" name:"file" help:"The new file. It must not exist yet."`
 	Key        []string   `name:"key" placeholder:"KEY" help:"Export only this key. Repeat it for more (default: all keys)."`
 	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read the passphrase that encrypts the file. Without it, cairn generates one and shows it."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -122,6 +124,7 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 		terminal.Fprintf(d.Stdout, "\n  WARNING: these keys are damaged, so they are missing or incomplete in the file: %s\nRestore them from an older file with 'cairn keys import keys.json --passphrase @passphrase.txt'.\n", strings.Join(in.Damaged, ", "))
 	}
 	if drawn {
+		d.setResult(map[string]any{"passphrase": passphrase})
 		terminal.Fprintf(d.Stdout, "\n  passphrase  %s\n\nIt is not shown again, and without it the file is useless. Store it in a different place.\n", passphrase)
 	}
 	return nil
@@ -173,6 +176,8 @@ type keysImportCmd struct {
 	Flags      adminFlags `embed:""`
 	File       string     `arg:"" name:"file" help:"A file created by 'cairn keys export'."`
 	Passphrase string     `name:"passphrase" required:"" placeholder:"@FILE|-|env:VAR" help:"Where to read the file's passphrase."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

@@ -36,13 +36,14 @@ type ldapSetCmd struct {
 	Name     string     `name:"name-attribute" placeholder:"NAME" help:"The attribute for signing in. Default: uid or sAMAccountName."`
 	Failures int        `name:"max-failures" default:"4" help:"Pause a user's sign-in after this many wrong passwords."`
 	Pause    int        `name:"pause-minutes" default:"30" help:"The length of that pause."`
+	Force    bool       `name:"force" help:"Save the settings even if they exclude known users or mapped groups."`
 	JSON     bool       `name:"json" help:"Print JSON, for programs."`
 }
 
 // Run is called by kong.
 func (c *ldapSetCmd) Run(ctx context.Context, d Deps) (err error) {
 	spec := &admin.LDAPSpec{LDAPSettings: iam.LDAPSettings{URLs: c.URLs, BindDN: c.BindDN, UserBase: c.Users, GroupBase: c.Groups,
-		UserFilter: c.Filter, NameAttribute: c.Name, MaxFailures: c.Failures, PauseMinutes: c.Pause}}
+		UserFilter: c.Filter, NameAttribute: c.Name, MaxFailures: c.Failures, PauseMinutes: c.Pause}, Force: c.Force}
 	if spec.CA, err = readCA(c.CA); err != nil {
 		return usage(err)
 	}
@@ -180,6 +181,8 @@ func (c *ldapSyncCmd) Run(ctx context.Context, d Deps) error {
 type ldapRemoveCmd struct {
 	Flags   adminFlags `embed:""`
 	Confirm yesFlag    `embed:""`
+
+	messageFlag `embed:""`
 }
 
 func (*ldapRemoveCmd) removal() string {

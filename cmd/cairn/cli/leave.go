@@ -16,7 +16,7 @@ type leaveFlags struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Plan    bool       `name:"plan" xor:"how" help:"Only show what would happen: bytes to move, duration, free space and fault tolerance."`
-	Stay    bool       `name:"stay" xor:"how" help:"Cancel the removal."`
+	Stay    bool       `name:"cancel" aliases:"stay" xor:"how" help:"Cancel the removal. Also: --stay."`
 	Lost    bool       `name:"lost" xor:"how" help:"The node or drive is permanently lost: give up data that existed only there."`
 	Force   bool       `name:"force" help:"Start even if the remaining drives may not have enough space. No data is lost: it stays where it is until there is space."`
 }
@@ -25,6 +25,8 @@ type leaveCmd struct {
 	leaveFlags `embed:""`
 	Node       string `arg:"" optional:"" name:"node" help:"The name of the node, as shown by 'cairn status --all'."`
 	Zone       string `name:"zone" placeholder:"ZONE" help:"Remove all nodes of this zone together."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -57,6 +59,8 @@ func (l *leaveCmd) Run(ctx context.Context, d Deps) error {
 type driveRetireCmd struct {
 	leaveFlags `embed:""`
 	Drive      string `arg:"" name:"node:path" help:"The drive's directory, as shown by 'cairn status --all'. Without NODE: a drive of the node at --admin-listen."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -101,6 +105,7 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 	}
 	out := &strings.Builder{}
 	if len(plan.Who) > 0 {
+		d.setResult(plan)
 		plan.Print(out)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s%s\n", terminal.Formatted(out.String()), told)

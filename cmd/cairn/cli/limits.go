@@ -13,7 +13,7 @@ import (
 type limitsCmd struct {
 	List   limitsListCmd   `cmd:"" default:"withargs" effect:"reads" help:"Show quotas and rate limits, and how full the quotas are."`
 	Set    limitsSetCmd    `cmd:"" effect:"changes" help:"Set limits of a bucket, account, user or role."`
-	Remove limitsRemoveCmd `cmd:"" effect:"changes" help:"Remove all limits of a bucket, account, user or role."`
+	Delete limitsDeleteCmd `cmd:"" effect:"changes" help:"Delete all limits of a bucket, account, user or role."`
 }
 
 type limitsFlags struct {
@@ -93,7 +93,7 @@ func (c *limitsListCmd) Run(ctx context.Context, d Deps) error {
 type limitsSetCmd struct {
 	Flags         adminFlags  `embed:""`
 	Of            limitsFlags `embed:""`
-	Size          string      `name:"size" placeholder:"SIZE" help:"The quota of bytes, including old versions and incomplete uploads."`
+	Size          string      `name:"size" placeholder:"SIZE" help:"The quota of bytes, including old versions, history and incomplete uploads."`
 	Objects       string      `name:"objects" placeholder:"N" help:"The quota of objects, including old versions."`
 	Buckets       string      `name:"buckets" placeholder:"N" help:"The maximum number of buckets of an account."`
 	BucketSize    string      `name:"bucket-size" placeholder:"SIZE" help:"The default of --size for the buckets of an account."`
@@ -120,13 +120,13 @@ func (c *limitsSetCmd) Run(ctx context.Context, d Deps) error {
 	})
 }
 
-type limitsRemoveCmd struct {
+type limitsDeleteCmd struct {
 	Flags adminFlags  `embed:""`
 	Of    limitsFlags `embed:""`
 }
 
 // Run is called by kong.
-func (c *limitsRemoveCmd) Run(ctx context.Context, d Deps) error {
+func (c *limitsDeleteCmd) Run(ctx context.Context, d Deps) error {
 	values := map[string]string{}
 	for _, f := range new(limit.Set).Fields() {
 		values[f.Name] = "none"

@@ -70,7 +70,11 @@ func (c *mappingListCmd) Run(ctx context.Context, d Deps) error {
 	const row = "%-12s  %-12s %-24s %-20s %-12s %s\n"
 	terminal.Fprintf(d.Stdout, row, "ID", "ACCOUNT", "EXTERNAL GROUP", "IAM GROUP", "ROLE", "PROVIDER")
 	for _, m := range out.Mappings {
-		terminal.Fprintf(d.Stdout, row, m.ID, m.Account, cmp.Or(m.ExternalName, m.External), m.Group, cmp.Or(m.Role, "-"), m.Provider)
+		name := cmp.Or(m.ExternalName, m.External)
+		if m.Missing {
+			name += " (not found)"
+		}
+		terminal.Fprintf(d.Stdout, row, m.ID, m.Account, name, m.Group, cmp.Or(m.Role, "-"), m.Provider)
 	}
 	return nil
 }
@@ -79,6 +83,8 @@ type mappingRemoveCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	ID      string     `arg:"" name:"id" help:"The ID of the mapping, as 'cairn mapping list' shows it."`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.

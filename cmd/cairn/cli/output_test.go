@@ -2,8 +2,10 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"log/slog"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -51,9 +53,17 @@ func (a *all) handlers() []admin.Handler {
 		respond(admin.TestSite), respond(admin.GetReplication), respond(admin.GetReplicationGaps), respond(admin.PlanReplication),
 		respond(admin.GetHomes), respond(admin.EncryptBuckets), respond(admin.GetEncryption), respond(admin.ListKeys),
 		respond(admin.GetKey), respond(admin.CreateKey), respond(admin.GetAudit), respond(admin.Relink),
-		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms),
+		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms), respond(admin.GetCaller),
 		respond(admin.Failover), respond(admin.Mirror), respond(admin.ListWorkers),
 		respond(admin.ListGroupMappings), respond(admin.AddGroupMapping), succeed(admin.RemoveGroupMapping),
+		respond(admin.GetRestore, &status.RestoreJob{}),
+		admin.GetChanges.Handle(func(context.Context, status.ChangesQuery, func(status.ScanProgress)) (*status.Changes, error) {
+			return &status.Changes{}, nil
+		}),
+		respond(admin.GetHistory, &status.History{}),
+		admin.PlanPurge.Handle(func(context.Context, status.PurgeRequest, func(status.Purge)) (status.Purge, error) {
+			return status.Purge{}, nil
+		}),
 		respond(admin.SetLimits, &status.Limits{}),
 		admin.ListLimits.Handle(func(_ context.Context, _ status.LimitSubject, send func(*status.Limits) error) error {
 			return send(&status.Limits{})
@@ -68,11 +78,17 @@ func (a *all) handlers() []admin.Handler {
 		}),
 		admin.GetInventory.Handle(func(_ context.Context, _ admin.InventoryQuery, w io.Writer, ready func()) (int64, error) {
 			ready()
-			_, err := io.WriteString(w, "b,k\n")
+			_, err := io.WriteString(w, "Bucket,Key\nb,k\n")
 			return 1, err
 		}),
 		admin.SimulateLifecycle.Handle(func(context.Context, admin.SimulateQuery, func(status.SimulationProgress)) (status.Simulation, error) {
 			return status.Simulation{}, nil
+		}),
+		admin.Trace.Handle(func(_ context.Context, _ status.TraceFilter, send func(status.TraceEvent) error) error {
+			return send(status.TraceEvent{Node: "n1", Request: &status.TracedRequest{}})
+		}),
+		admin.Diagnose.Handle(func(context.Context, status.DoctorQuery, func(string)) (status.Diagnosis, error) {
+			return status.Diagnosis{}, nil
 		}),
 		admin.ListUsers.Handle(func(_ context.Context, _ admin.None, send func(*admin.User) error) error {
 			return send(&admin.User{Name: "x"})
@@ -109,10 +125,15 @@ func TestFullDisk(t *testing.T) {
 	}
 	defer full.Close()
 	old := []string{"--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")}
+	bucket := []string{"b", "--endpoint", publicBuckets(t, func() {})}
+	empty := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<Empty/>") }))
+	defer empty.Close()
 	arguments := map[string][]string{ // by command; those without need none
 		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import compare": {}, "import finish": {}, "import report": {}, "import cancel": {},
+		"cluster check-scale": {"cairn", "6"},
+
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
-		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside free": {"n1:/mnt/state.corrupt"},
+		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside delete": {"n1:/mnt/state.corrupt"},
 		"encrypt start": {"--bucket", "b"}, "encrypt stop": {"--all"}, "encrypt status": {}, "workers": {},
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},
@@ -120,15 +141,19 @@ func TestFullDisk(t *testing.T) {
 		"replication home": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"ldap set":  {"ldaps://x", "--bind-dn", "x", "--user-base", "x", "--password-file", secretFile(t, "secret")},
-		"ldap show": {}, "ldap test": {}, "ldap sync": {}, "ldap remove": {},
+		"ldap show": {}, "ldap test": {}, "ldap sync": {}, "ldap remove": {}, "trace": {}, "doctor": {},
 		"mapping add": {"x", "--provider", "ldap", "--group", "g"}, "mapping list": {}, "mapping remove": {"x"},
-		"limits list": {}, "limits set": {"--bucket", "b", "--size", "1T"}, "limits remove": {"--bucket", "b"},
-		"user add": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user remove": {"x"}, "events target add": {"x", "log"}, "events target list": {},
+		"bucket changes": {"b"}, "bucket restore": {"b", "--status"}, "bucket history": {"b"}, "bucket purge": {"b", "--all", "--plan"},
+		"limits list": {}, "limits set": {"--bucket", "b", "--size", "1T"}, "limits delete": {"--bucket", "b"},
+		"user create": {"x", "--bucket", "b", "--read-only"}, "user list": {}, "user show": {"x"}, "user rotate": {"x"}, "user password": {"x"}, "user disable": {"x"}, "user enable": {"x"}, "user delete": {"x"}, "events target add": {"x", "log"}, "events target list": {},
 		"events target test": {"x"}, "events target remove": {"x"}, "events target kinds": nil, "events tail": {"--no-follow"}, "events replay": {"x"},
-		"events dead": {}, "events status": {}, "audit on": {"--file"}, "audit off": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
+		"events dead": {}, "events status": {}, "audit start": {"--file"}, "audit stop": {}, "audit status": {}, "audit find": {}, "alarms list": {}, "alarms acknowledge": {"x"}, "alarms silence": {"x"}, "alarms tell": {"x"}, "credentials": nil, "dev": nil, "health": nil, "help": nil, "version": nil,
 		"salvage release": {}, "salvage relink": {}, "backup metadata": nil, "restore metadata": nil, "restore keys": {}, "salvage list": nil, "salvage get": nil,
+		"bucket create": bucket, "bucket list": bucket[1:], "bucket show": bucket, "bucket delete": bucket, "bucket public": bucket, "bucket private": bucket,
+		"drive list": {}, "context add": nil, "context list": {}, "context remove": {"x"},
+		"apply": {secretFile(t, "{}"), "--endpoint", empty.URL}, "export": {"--endpoint", empty.URL},
 		"try": nil, "plan": {"4T"}, "protect": {"auto"}, "media": {"any"}, "completion": {"bash"}, "manual": {t.TempDir()},
-		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys keep": {"x"},
+		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys cancel-deletion": {"x"},
 		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},
 	}
 	keys, err := config.ReadCredentials(dir)
@@ -138,7 +163,7 @@ func TestFullDisk(t *testing.T) {
 	s3 := httptest.NewServer(&store{t: t, keys: keys, held: map[string]string{}})
 	defer s3.Close()
 	d := Deps{
-		Stdout: full, Terminal: true, Now: time.Now, Version: "v1.2.3", Executable: "/bin/echo",
+		Stdout: full, Terminal: true, Now: time.Now, Version: "v1.2.3", Executable: "/bin/echo", Contexts: t.TempDir(),
 		Serve: func(context.Context, config.Config, *slog.Logger) error { return nil },
 	}
 	try := func(args ...string) {
@@ -146,7 +171,7 @@ func TestFullDisk(t *testing.T) {
 		errOut := &strings.Builder{}
 		d.Stderr = errOut
 		code, want := Run(t.Context(), args, d), ExitFailed
-		if args[0] == "health" || args[0] == "manual" { // they print nothing
+		if args[0] == "health" && !slices.Contains(args, "--json") || args[0] == "manual" { // they print nothing
 			want = ExitOK
 		}
 		if code != want || want != ExitOK && !strings.Contains(errOut.String(), "no space left on device") || strings.Contains(errOut.String(), "check that it is running") {
@@ -177,6 +202,9 @@ func TestFullDisk(t *testing.T) {
 			args = append(args, "--admin", "http://"+addr)
 		case "try":
 			args = append(args, "--data-dir", dir, "--listen", strings.TrimPrefix(s3.URL, "http://"))
+		case "context add":
+			args = append(args, "x", "--replace", "--admin", addr, "--access-key", keys.AccessKey, "--secret-key-file", secretFile(t, keys.SecretKey))
+		case "context list", "context remove":
 		case "help", "version", "completion", "manual", "plan", "events target kinds":
 		default:
 			args = append(args, "--data-dir", dir, "--admin", "http://"+addr+"/")
@@ -185,10 +213,22 @@ func TestFullDisk(t *testing.T) {
 		for _, f := range leaf.Flags {
 			if f.Name == "json" {
 				try(append(args, "--json")...)
+				wantOnlyJSON(t, d, append(args, "--json"))
 			}
 		}
 	}
 	try("--help")
 	try("--version")
 	try("events", "target", "kinds", "webhook")
+}
+
+func wantOnlyJSON(t *testing.T, d Deps, args []string) {
+	t.Helper()
+	_, out, _ := run(t, d, args...)
+	for values := json.NewDecoder(strings.NewReader(out)); values.More(); {
+		if values.Decode(new(any)) != nil {
+			t.Errorf("%q: want only JSON, got %s", args, out)
+			return
+		}
+	}
 }

@@ -9,6 +9,8 @@ import (
 
 type pauseCmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -23,6 +25,8 @@ func (p *pauseCmd) Run(ctx context.Context, d Deps) error {
 
 type resumeCmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.

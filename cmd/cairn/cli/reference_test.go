@@ -83,7 +83,7 @@ func commandReference(parser *kong.Kong) (page string) {
 			rows += tableRow(codeList(p.Summary()), escape(p.Help))
 		}
 		for _, f := range n.Flags {
-			if !f.Hidden && f.Group == nil && !slices.Contains([]string{"config", "data-dir", "admin-listen"}, f.Name) {
+			if !f.Hidden && f.Group == nil && !slices.Contains([]string{"config", "data-dir", "admin-listen", "context"}, f.Name) {
 				rows += tableRow(codeList(f.String()), escape(f.Help))
 			}
 		}

@@ -11,6 +11,8 @@ import (
 
 type salvageRelinkCmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -33,6 +35,7 @@ func (r *salvageRelinkCmd) Run(ctx context.Context, d Deps) error {
 		terminal.Fprintln(&out, p)
 	}
 	terminal.Fprintf(&out, "searched the drives: %d versions or parts linked, %d shard locations corrected, %d versions or uploads lack data\n", found.Linked, found.Moved, found.Lacking)
+	d.setResult(found)
 	if _, err := terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(out.String())); err != nil || found.Lacking == 0 {
 		return err
 	}

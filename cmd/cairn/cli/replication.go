@@ -32,6 +32,8 @@ type replicationAddCmd struct {
 	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions."`
 	Plan    bool       `name:"plan" help:"Only list the keys of the destination that would change."`
 	Loss    bool       `name:"allow-loss" help:"Add the rule even if keys of the destination permanently lose a version."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -49,6 +51,7 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
+	d.setResult(plan)
 	switch plan.Print(d.Stdout); {
 	case a.Plan && plan.Lost+plan.Changed+plan.Updated+plan.Same == 0 && len(plan.Unknown) == 0:
 		_, err := fmt.Fprintln(d.Stdout, "cairn found no version at the destination that the rule would replace.")
@@ -260,6 +263,8 @@ type replicationResyncCmd struct {
 	Bucket  string     `arg:"" name:"bucket" help:"The bucket."`
 	Site    string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
 	Deletes bool       `name:"deletes" help:"Also send the deletes of versions that no rule sent at their time. The destination may have the last copies."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -289,6 +294,8 @@ type replicationDeletesCmd struct {
 	Flags  adminFlags `embed:""`
 	Bucket string     `arg:"" name:"bucket" help:"The bucket."`
 	State  string     `arg:"" name:"state" enum:"on,off" help:"on or off."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

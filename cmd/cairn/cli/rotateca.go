@@ -9,6 +9,8 @@ import (
 
 type rotateCACmd struct {
 	Flags adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

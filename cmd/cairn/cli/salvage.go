@@ -235,7 +235,9 @@ func (l *salvageListCmd) Run(ctx context.Context, d Deps) error {
 type salvageGetCmd struct {
 	What salvageFlags    `embed:""`
 	From salvageKeyFlags `embed:""`
-	To   string          `name:"to" required:"" placeholder:"FOLDER" help:"An empty directory. The file salvaged.jsonl in it lists the object of each file."`
+	To   string          `name:"output" aliases:"to" short:"o" required:"" placeholder:"FOLDER" help:"An empty directory. The file salvaged.jsonl in it lists the object of each file. Also: --to."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -244,7 +246,7 @@ func (salvageGetCmd) Help() string {
 
 Every drive has the keys of its encrypted objects, encrypted with a seal key. A majority of the store's drives can restore that seal key. With fewer drives, specify the data directory or your own seal key. Objects with SSE-C, or with keys in a key service, cannot be read.
 
-  cairn salvage get --to /tmp/found --prefix photos/ /mnt/disk1 /mnt/disk2 /mnt/disk3`
+  cairn salvage get --output /tmp/found --prefix photos/ /mnt/disk1 /mnt/disk2 /mnt/disk3`
 }
 
 // Run is called by kong.
@@ -298,6 +300,7 @@ func (g *salvageGetCmd) Run(ctx context.Context, d Deps) (err error) {
 			}
 		}
 	}
+	d.setResult(map[string]any{"files": written, "bytes": size})
 	terminal.Fprintf(d.Stdout, "%d files, %s, in %s\n", written, status.Bytes(size), g.To)
 	if lost > 0 {
 		return &codedError{ExitProblems, fmt.Errorf("%d could not be read: salvaged.jsonl names them", lost)}
@@ -401,6 +404,8 @@ type salvageReleaseCmd struct {
 	yesFlag `embed:""`
 	Force   bool       `name:"force" help:"Release the data even if objects lack data after a last search. They stay unreadable."`
 	Flags   adminFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.

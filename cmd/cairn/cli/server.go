@@ -61,10 +61,18 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	if err := rejectOtherStores(cfg.DataDir, drives); err != nil {
+	if err := errors.Join(rejectMinIORanges(cfg.Drives), rejectOtherStores(cfg.DataDir, drives)); err != nil {
 		return usage(err)
 	}
+	if cfg.Apply != "" {
+		file, err := readStoreFile(cfg.Apply)
+		if err != nil {
+			return usage(err)
+		}
+		d = withApply(d, file)
+	}
 	logger := newLogger(d.Stderr, &cfg)
+	warnOfMinIOVariables(logger, &cfg)
 	restored, err := bringBackKeys(ctx, &cfg, logger)
 	if err != nil {
 		return err
@@ -147,7 +155,7 @@ First start. Root credentials, stored in %s, readable only by you:
 To use aws-cli, paste these three lines into another terminal:
 
 `, from, cfg.RootAccessKey, cfg.RootSecretKey)
-	terminal.Fprintf(w, "%s    aws s3 ls\n\nTo show the credentials again: %s\n\n", exports("    ", cfg, config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}), credentialsCommand(cfg))
+	terminal.Fprintf(w, "%s    aws s3 ls\n\nTo show the credentials again: %s\n\n", exports("    ", endpoint, cfg.Region, config.Credentials{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}), credentialsCommand(cfg))
 }
 
 // endpoint is the S3 address as a client on this machine would write it.

@@ -37,7 +37,7 @@ type siteAddCmd struct {
 	VirtualHost bool       `name:"virtual-host" help:"Put the bucket into the host name instead of the path."`
 	Unencrypted bool       `name:"allow-unencrypted" help:"For --kind s3: if the site cannot encrypt, store encrypted objects there without encryption. By default, they fail."`
 	Without     []string   `name:"without" allowempty:"" placeholder:"FEATURE" help:"For --kind s3: do without a feature, such as object-lock, if the site denies it to this user."`
-	Limit       string     `name:"limit" allowempty:"" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit."`
+	Limit       string     `name:"bandwidth" aliases:"limit" allowempty:"" placeholder:"RATE" help:"The most that the whole store sends to the site, such as 10MB/s. By default, there is no limit. Also: --limit."`
 	Replace     bool       `name:"replace" help:"Replace all settings and keys of an existing site of that name. Its rules and queues stay."`
 	JSON        bool       `name:"json" help:"Print JSON, for programs."`
 }
@@ -91,7 +91,7 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 		var size config.Size
 		// Mb/s and Mbit/s are rejected: taken for bytes, they would allow eight times as much.
 		if text := strings.TrimSuffix(a.Limit, "/s"); strings.HasSuffix(text, "b") || size.UnmarshalText([]byte(text)) != nil || size < 0 {
-			return nil, fmt.Errorf("--limit is %q: use bytes per second, such as 10MB/s or 512KiB/s", a.Limit)
+			return nil, fmt.Errorf("--bandwidth is %q: use bytes per second, such as 10MB/s or 512KiB/s", a.Limit)
 		}
 		spec.BytesPerSecond = int64(size)
 	}
@@ -99,21 +99,28 @@ func (a *siteAddCmd) spec() (*admin.SiteSpec, error) {
 	if spec.CA, err = readCA(a.CA); err != nil {
 		return nil, err
 	}
-	from := "@" + a.SecretFile
-	if a.SecretFile == "-" {
-		from = "-"
-	}
-	secret, err := readSecret(from, os.Stdin)
-	if errors.Is(err, fs.ErrNotExist) { // the flag's value may be the secret itself
-		return nil, errors.New("--secret-key-file: the file does not exist. Specify a file that contains the secret key, or - for the standard input")
-	}
-	if err == nil {
-		spec.SecretKey, err = textfile.Line(secret)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("--secret-key-file: %w", err)
+	if spec.SecretKey, err = readSecretKey(a.SecretFile); err != nil {
+		return nil, err
 	}
 	return spec, nil
+}
+
+// readSecretKey reads the file of the flag --secret-key-file.
+func readSecretKey(file string) (string, error) {
+	if file != "-" {
+		file = "@" + file
+	}
+	secret, err := readSecret(file, os.Stdin)
+	if errors.Is(err, fs.ErrNotExist) { // the flag's value may be the secret itself
+		return "", errors.New("--secret-key-file: the file does not exist. Specify a file that contains the secret key, or - for the standard input")
+	}
+	if err == nil {
+		secret, err = textfile.Line(secret)
+	}
+	if err != nil {
+		return "", fmt.Errorf("--secret-key-file: %w", err)
+	}
+	return secret, nil
 }
 
 // readCA reads the file of the flag --ca, if there is one.
@@ -188,6 +195,8 @@ type siteRemoveCmd struct {
 	yesFlag `embed:""`
 	Flags   adminFlags `embed:""`
 	Name    string     `arg:"" name:"name" help:"The site."`
+
+	messageFlag `embed:""`
 }
 
 func (r *siteRemoveCmd) removal() string {

@@ -11,6 +11,8 @@ import (
 type splitCmd struct {
 	Flags adminFlags `embed:""`
 	Group uint64     `arg:"" name:"group" help:"The number of the range's metadata group, as shown by 'cairn status --all'."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -31,6 +33,7 @@ func (s *splitCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
+	d.setResult(out)
 	_, err = terminal.Fprintf(d.Stdout, "the upper half is now group %d\n", out.Group)
 	return err
 }

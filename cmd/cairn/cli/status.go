@@ -6,16 +6,20 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/terminal"
+	"cairn/server/monitoring/conditions"
+	"cairn/server/status"
 )
 
 type statusCmd struct {
 	Flags adminFlags `embed:""`
 	All   bool       `name:"all" short:"a" help:"Show every node, drive, storage class and metadata replica."`
+	Check bool       `name:"check" help:"For monitoring: exit with 3 after warnings, and with 4 after critical problems or if the node is not ready."`
 	JSON  bool       `name:"json" help:"Print JSON, for programs."`
 }
 
@@ -38,17 +42,33 @@ func (s *statusCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return explain(client, err)
 	}
-	if s.JSON {
-		enc := terminal.NewEncoder(d.Stdout)
-		enc.SetIndent("", "  ")
-		return enc.Encode(st)
-	}
-	if s.All {
+	switch {
+	case s.JSON:
+		err = printJSON(d.Stdout, st)
+	case s.All:
 		st.PrintAll(d.Stdout, d.Now())
-	} else {
+	default:
 		st.Print(d.Stdout, d.Now())
 	}
-	return nil
+	if code := statusCode(&st); s.Check && code != ExitOK && err == nil {
+		return &codedError{code: code}
+	}
+	return err
+}
+
+// statusCode returns the exit code of --check. Unlike alarms, it has no delay, and cannot be silenced.
+func statusCode(st *status.Status) int {
+	has := func(severity string) bool {
+		return slices.ContainsFunc(st.Conditions, func(c status.Condition) bool { return c.Severity == severity })
+	}
+	switch {
+	case !st.Ready, has(status.Critical), st.Redundancy.LostObjects > 0, st.Redundancy.Unreadable > 0:
+		return ExitCritical
+	case has(status.Warning), st.Unsure != "", slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Silent }),
+		len(st.Warnings) > len(conditions.Warnings(st.Conditions)): // not every warning is a condition
+		return ExitProblems
+	}
+	return ExitOK
 }
 
 // explain adds advice to the error of a server that did not respond or rejected a request.
@@ -56,6 +76,9 @@ func explain(c *admin.Client, err error) error {
 	refused, isRefused := errors.AsType[*admin.RefusedError](err)
 	if isRefused && refused.Status == http.StatusUnauthorized {
 		return credentialsRejected(c.Base, c.KeysFrom)
+	}
+	if replaced, ok := errors.AsType[*replacedError](err); ok {
+		return replaced
 	}
 	_, inStream := errors.AsType[*admin.StreamError](err)
 	_, inOutput := errors.AsType[*outputError](err)
@@ -68,6 +91,9 @@ func explain(c *admin.Client, err error) error {
 // credentialsRejected returns the error for root credentials that a server does not accept. from is their source, see
 // config.Config.RootFrom.
 func credentialsRejected(server, from string) error {
+	if strings.HasPrefix(from, contextSource) {
+		return fmt.Errorf("the server at %s rejected the credentials of %s. Check the keys, and that this is the right server", server, from)
+	}
 	if filepath.Base(from) == config.CredentialsFile {
 		return fmt.Errorf("the server at %s rejected the root credentials in %s. They may belong to a different server: specify the right data directory with --data-dir", server, from)
 	}

@@ -2,13 +2,11 @@ package cli
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -19,13 +17,17 @@ import (
 )
 
 type tryCmd struct {
-	File     config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file."`
-	DataDir  string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"The server's data directory, which contains credentials.json (default ${data_dir})."`
-	Listen   string          `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" help:"The server's S3 address (default ${listen})."`
-	TLSCert  string          `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" help:"The server's certificate, if it has one. The command then uses HTTPS."`
-	Region   string          `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" help:"The server's region (default ${region})."`
-	Endpoint string          `name:"endpoint" allowempty:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the server's own address."`
-	Wait     time.Duration   `name:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds."`
+	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file."`
+	DataDir     string          `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" help:"The server's data directory, which contains credentials.json (default ${data_dir})."`
+	contextFlag `embed:""`
+	Admin       adminAddress  `name:"admin" aliases:"admin-listen" placeholder:"HOST:PORT|URL" help:"Ask the server at this admin address for its S3 address."`
+	Listen      string        `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" help:"The server's S3 address (default ${listen})."`
+	TLSCert     string        `name:"tls-cert" env:"CAIRN_TLS_CERT" placeholder:"FILE" help:"The server's certificate, if it has one. The command then uses HTTPS."`
+	Region      string        `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" help:"The server's region (default ${region})."`
+	Endpoint    string        `name:"endpoint" locates:"" allowempty:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the server's own address."`
+	Wait        time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds. Also: --wait."`
+
+	messageFlag `embed:""`
 }
 
 // tryTimeout is how long one round may take.
@@ -47,39 +49,26 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 		return usage(err)
 	}
 	cfg.TLSCert = t.TLSCert
-	base := endpoint(&cfg)
 	if t.Endpoint != "" {
-		u, err := url.Parse(strings.TrimRight(t.Endpoint, "/"))
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Path != "" || u.RawQuery != "" {
-			return usage(fmt.Errorf("--endpoint is %q: want a URL without a path, as in https://s3.example.com", t.Endpoint))
+		if _, err := parseEndpoint(t.Endpoint); err != nil {
+			return err
 		}
-		base = u.String()
 	}
-	asking := http.DefaultClient
-	if d.Dial != nil {
-		asking = &http.Client{Transport: &http.Transport{DialContext: d.Dial}}
+	from := cfg.RootFrom()
+	if d.remote() {
+		from = contextSource + d.selected.context.Name
 	}
-	if leaf := leafOf(cfg.TLSCert); leaf != nil && t.Endpoint == "" {
-		asking = directClient(here(cfg.Listen), leaf)
-	}
-	target, err := url.Parse(base)
-	if err != nil {
-		return err
-	}
-	keys := sigv4.Keys{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}
-	s3 := client.New(target, cfg.Region, keys, cmp.Or(asking.Transport, http.DefaultTransport).RoundTrip, d.Now)
+	var base string
 	var took time.Duration
-	err = retryFor(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
-		if s3.Keys.AccessKey == "" { // a server that starts for the first time has yet to generate them
-			keys, err := config.ReadCredentials(cfg.DataDir)
-			if err != nil {
-				return fmt.Errorf("cannot read the root credentials: %w; specify the server's data directory with --data-dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY", err)
-			}
-			s3.Keys = sigv4.Keys{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
+	err := retryFor(ctx, d.Now, t.Wait, tryTimeout, func(ctx context.Context) error {
+		s3, err := t.connect(ctx, d, cfg) // a server that is starting has yet to save its credentials and addresses
+		if err != nil {
+			return err
 		}
+		base = s3.Endpoint.String()
 		begin := d.Now()
 		if err := tryRoundTrip(ctx, s3); err != nil {
-			return explainTry(base, cfg.RootFrom(), err)
+			return explainTry(base, from, err)
 		}
 		took = d.Now().Sub(begin)
 		return nil
@@ -89,6 +78,33 @@ func (t *tryCmd) Run(ctx context.Context, d Deps) error {
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s works: created a bucket, wrote, read and compared two objects, and deleted everything, in %s\n", base, took.Round(time.Millisecond))
 	return err
+}
+
+func (t *tryCmd) connect(ctx context.Context, d Deps, cfg config.Config) (*client.Client, error) {
+	if d.remote() || t.Admin != "" {
+		flags := s3Flags{Endpoint: t.Endpoint}
+		flags.serverFlags = serverFlags{File: t.File, DataDir: t.DataDir, AdminListen: t.Admin}
+		return flags.s3(ctx, d)
+	}
+	root, err := rootCredentials(&cfg)
+	if err != nil {
+		return nil, err
+	}
+	keys := sigv4.Keys{AccessKey: root.AccessKey, SecretKey: root.SecretKey}
+	if t.Endpoint != "" {
+		transport := newTransport(d)
+		if d.Dial == nil {
+			transport.Proxy, transport.ForceAttemptHTTP2 = http.ProxyFromEnvironment, true // like other clients
+		}
+		target, err := parseEndpoint(t.Endpoint)
+		return client.New(target, cfg.Region, keys, transport.RoundTrip, d.Now), err
+	}
+	if local := useLocalS3(d, &cfg); local != nil {
+		if err := checkLocal(ctx, d, local); err != nil {
+			return nil, fmt.Errorf("%s: %w", endpoint(&cfg), err)
+		}
+	}
+	return localS3(d, &cfg, keys)
 }
 
 // explainTry adds advice to the error of a round trip with the credentials from a source.

@@ -22,6 +22,9 @@ func explainUsage(parser *kong.Kong, args []string, err error) error {
 	if meant := below(parser, args[0]); meant != "" {
 		err = fmt.Errorf("unknown command %q, did you mean %s?", args[0], meant)
 	}
+	if habit := explainHabit(args); habit != nil {
+		err = habit
+	}
 	return fmt.Errorf("%w\nFor usage, run '%s --help'", err, command.FullPath())
 }
 

@@ -13,7 +13,7 @@ func TestUsageErrorsLeadToHelp(t *testing.T) {
 	for line, want := range map[string][]string{
 		"ls":            {`unknown command "ls"`, "run 'cairn --help'"},
 		"stauts":        {`unknown command "stauts", did you mean "status"?`},
-		"user create":   {`unknown command "create"`, "The commands of 'cairn user' are: add, ", "run 'cairn user --help'"},
+		"user invite":   {`unknown command "invite"`, "The commands of 'cairn user' are: create, ", "run 'cairn user --help'"},
 		"status --nope": {"unknown flag --nope", "run 'cairn status --help'"},
 		"status extra":  {"unexpected argument extra"},
 	} {

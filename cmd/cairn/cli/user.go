@@ -17,22 +17,22 @@ import (
 )
 
 type userCmd struct {
-	Add      userAddCmd      `cmd:"" effect:"changes" help:"Create a user with an access key for one bucket."`
+	Create   userCreateCmd   `cmd:"" also:"add" effect:"changes" help:"Create a user with an access key for one bucket."`
 	List     userListCmd     `cmd:"" effect:"reads" help:"List all users and their keys."`
 	Show     userShowCmd     `cmd:"" effect:"reads" help:"Show a user's keys, groups and policies."`
 	Rotate   userRotateCmd   `cmd:"" effect:"changes" help:"Create a second key for a user. The old key works until you remove it."`
 	Password userPasswordCmd `cmd:"" effect:"changes" help:"Create a password for a user, to sign in to the console."`
 	Disable  userDisableCmd  `cmd:"" effect:"changes" help:"Disable a user, or one of its keys."`
 	Enable   userEnableCmd   `cmd:"" effect:"changes" help:"Enable a user, or one of its keys."`
-	Remove   userRemoveCmd   `cmd:"" effect:"removes" help:"Remove a user, or one of its keys."`
+	Delete   userDeleteCmd   `cmd:"" also:"remove" effect:"removes" help:"Delete a user, or one of its keys."`
 }
 
 // Help is shown under the usage line.
 func (userCmd) Help() string {
-	return `Each user has its own access keys, and permissions from policies. 'cairn user add' creates a user for a program that needs one bucket. For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
+	return `Each user has its own access keys, and permissions from policies. 'cairn user create' creates a user for a program that needs one bucket. For groups, roles and other policies, use 'aws iam' with the root credentials and the S3 address. Both tools show the same users.`
 }
 
-type userAddCmd struct {
+type userCreateCmd struct {
 	Flags      adminFlags `embed:""`
 	Name       string     `arg:"" name:"name" help:"The user's name: letters, digits and +=,.@_- ."`
 	Bucket     string     `name:"bucket" required:"" placeholder:"BUCKET" help:"The bucket that the user is allowed to use."`
@@ -45,17 +45,17 @@ type userAddCmd struct {
 }
 
 // Help is shown under the usage line.
-func (userAddCmd) Help() string {
+func (userCreateCmd) Help() string {
 	return `Prints the access key, the lines that configure aws-cli, and the user's policy. The secret key is not shown again.
 
-  cairn user add backup --bucket photos --read-write
-  cairn user add viewer --bucket photos --read-only --prefix 2027/
+  cairn user create backup --bucket photos --read-write
+  cairn user create viewer --bucket photos --read-only --prefix 2027/
 
 If the bucket has versioning, the user cannot delete old versions: you can restore everything that the user deletes or overwrites.`
 }
 
 // Run is called by kong.
-func (a *userAddCmd) Run(ctx context.Context, d Deps) error {
+func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
 	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite}
 	if a.AccessKey != "" || a.SecretFile != "" {
 		keys, err := (&siteAddCmd{AccessKey: a.AccessKey, SecretFile: a.SecretFile}).spec()
@@ -155,7 +155,7 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 		return explain(client, err)
 	}
 	if !begun && !l.JSON {
-		fmt.Fprintln(d.Stdout, "there are no users: to create one, run 'cairn user add NAME --bucket BUCKET --read-write'")
+		fmt.Fprintln(d.Stdout, "there are no users: to create one, run 'cairn user create NAME --bucket BUCKET --read-write'")
 	}
 	return nil
 }
@@ -232,6 +232,9 @@ func (s *userShowCmd) Run(ctx context.Context, d Deps) error {
 	for _, g := range u.Groups {
 		terminal.Fprintf(d.Stdout, "group     %s\n", g)
 	}
+	for _, g := range u.MappedGroups {
+		terminal.Fprintf(d.Stdout, "group     %s, mapped from the directory\n", g)
+	}
 	for _, arn := range u.Attached {
 		terminal.Fprintf(d.Stdout, "attached  %s\n", arn)
 	}
@@ -252,7 +255,7 @@ func (userRotateCmd) Help() string {
 	return `Both keys are valid, so that you can update one program after the other. 'cairn user show' shows when the old key was last used, to the hour. Then remove it:
 
   cairn user rotate backup
-  cairn user remove backup --key OLDKEY`
+  cairn user delete backup --key OLDKEY`
 }
 
 // Run is called by kong.
@@ -311,6 +314,8 @@ func (f *keyFlags) what() string { return cmp.Or(f.Key, f.Name) }
 
 type userDisableCmd struct {
 	Which keyFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -327,6 +332,8 @@ func (c *userDisableCmd) Run(ctx context.Context, d Deps) error {
 
 type userEnableCmd struct {
 	Which keyFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Run is called by kong.
@@ -356,6 +363,9 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 
 // printEffects prints what the change has done, or has not done, in addition to what it names.
 func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool) {
+	if u.DirectoryName != "" && u.DirectoryName != f.Name {
+		terminal.Fprintf(d.Stdout, "In the directory, this user is %s (%s).\n", u.DirectoryName, u.DN)
+	}
 	if enabled && u.Blocked != "" {
 		terminal.Fprintf(d.Stdout, blockedByDirectory, u.Blocked)
 	}
@@ -384,18 +394,20 @@ const sessionsRemain = "This does not end STS sessions and share links that were
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
-type userRemoveCmd struct {
+type userDeleteCmd struct {
 	yesFlag `embed:""`
 	Which   keyFlags `embed:""`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
-func (userRemoveCmd) Help() string {
+func (userDeleteCmd) Help() string {
 	return `Without --key, this removes the user with all its keys, group memberships and policies. Objects that the user stored are not deleted: they belong to the account.`
 }
 
 // Run is called by kong.
-func (c *userRemoveCmd) Run(ctx context.Context, d Deps) error {
+func (c *userDeleteCmd) Run(ctx context.Context, d Deps) error {
 	client, err := c.Which.Flags.client(d)
 	if err != nil {
 		return err

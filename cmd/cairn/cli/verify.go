@@ -16,10 +16,11 @@ import (
 )
 
 type verifyCmd struct {
-	Server  ownSettings `embed:""`
-	Offline bool        `name:"offline" help:"Open the drive directories directly. By default, cairn asks the running server, and opens the directories only if no server runs."`
-	Repair  bool        `name:"repair" help:"Repair missing and corrupt shards. The server must be running."`
-	JSON    bool        `name:"json" help:"Print the report as JSON, for programs."`
+	Server      ownSettings `embed:""`
+	contextFlag `embed:""`
+	Offline     bool `name:"offline" help:"Open the drive directories directly. By default, cairn asks the running server, and opens the directories only if no server runs."`
+	Repair      bool `name:"repair" help:"Repair missing and corrupt shards. The server must be running."`
+	JSON        bool `name:"json" help:"Print the report as JSON, for programs."`
 }
 
 // Help is shown under the usage line.
@@ -61,6 +62,9 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 
 func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (status.Report, error) {
 	progress := printProgress(d.Stderr, d.Now)
+	if d.remote() {
+		return v.verifyRemote(ctx, d, progress)
+	}
 	if v.Offline {
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
@@ -76,6 +80,22 @@ func (v *verifyCmd) verify(ctx context.Context, cfg *config.Config, d Deps) (sta
 		terminal.Fprintf(d.Stderr, "no server at %s: opening the drive directories\n", client.Base)
 		return d.VerifyOffline(ctx, *cfg, progress)
 	}
+	if err != nil {
+		return report, explain(client, err)
+	}
+	return report, nil
+}
+
+// verifyRemote never falls back to the drives of this machine, which belong to another store.
+func (v *verifyCmd) verifyRemote(ctx context.Context, d Deps, progress func(status.Progress)) (status.Report, error) {
+	if v.Offline {
+		return status.Report{}, usage(errors.New("--offline opens local drives, so it cannot be used with a context: specify --config or --data-dir instead"))
+	}
+	client, err := d.selected.context.client(d)
+	if err != nil {
+		return status.Report{}, err
+	}
+	report, err := admin.Verify.Call(ctx, client, v.Repair, progress)
 	if err != nil {
 		return report, explain(client, err)
 	}

@@ -23,6 +23,8 @@ type nodeZoneCmd struct {
 	zoneFlags `embed:""`
 	Node      string `arg:"" name:"node" help:"The node whose zone changes, as shown by 'cairn status --all'."`
 	Zone      string `arg:"" name:"zone" help:"Its new zone, which need not exist yet."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -52,6 +54,8 @@ type driveZoneCmd struct {
 	zoneFlags `embed:""`
 	Drive     string `arg:"" name:"drive" help:"The drive's directory, as shown by 'cairn status --all'."`
 	Zone      string `arg:"" name:"zone" help:"Its new zone, which need not exist yet."`
+
+	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
@@ -83,6 +87,7 @@ func (z *zoneFlags) show(ctx context.Context, d Deps, change status.ZoneChange) 
 	if z.shown, err = client.SetZone(ctx, change); err != nil {
 		return explain(client, err)
 	}
+	d.setResult(z.shown)
 	out := &strings.Builder{}
 	z.shown.Print(out)
 	if _, err := terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(out.String())); err != nil {

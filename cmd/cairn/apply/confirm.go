@@ -1,0 +1,128 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"cairn/server/admin"
+	"cairn/server/status"
+)
+
+func confirmShape() shape {
+	return listOf("confirm", text("").checked(func(v any) (any, error) {
+		if !regexp.MustCompile(`^(expiration|public|compliance-\d+[dy])$`).MatchString(asText(v)) {
+			return nil, errors.New("write expiration, public, or compliance with its period, like compliance-30d or compliance-1y")
+		}
+		return v, nil
+	})).doc("Accepts risky changes: expiration, public, or COMPLIANCE retention with its period, like compliance-30d.")
+}
+
+func (p *planner) requireConfirmation(b resource, field, word, risk string) {
+	if !slices.Contains(b.want.texts("confirm"), word) {
+		p.reject(b.at.in(field), "%s: to accept that, add 'confirm: [%s]' to the bucket", risk, word)
+	}
+}
+
+// complianceConfirmation returns "" for a bucket without COMPLIANCE retention. The result includes the period, so that
+// a line that stays in a file does not confirm a longer one.
+func complianceConfirmation(bucket object) string {
+	switch retention := bucket.child("objectLock").child("Rule").child("DefaultRetention"); {
+	case retention.text("Mode") != "COMPLIANCE":
+		return ""
+	case retention.has("Years"):
+		return "compliance-" + retention.text("Years") + "y"
+	default:
+		return "compliance-" + retention.text("Days") + "d"
+	}
+}
+
+// blockingFlags returns the flag of a public access block that rejects a public value, by field.
+func blockingFlags() map[string]string {
+	return map[string]string{"policy": "BlockPublicPolicy", "acl": "BlockPublicAcls"}
+}
+
+// bypassesBlock reports whether the run stores something public that the resulting block would reject.
+func bypassesBlock(b resource, account object, flag string) bool {
+	return (b.after().child("publicAccessBlock").isTrue(flag) || account.child("publicAccessBlock").isTrue(flag)) && publishes(b, flag)
+}
+
+// confirmationsToCreate returns the confirmations that an empty store needs for an exported bucket.
+func confirmationsToCreate(b resource, account object) (words []any) {
+	if word := complianceConfirmation(b.want); word != "" {
+		words = append(words, word)
+	}
+	for _, flag := range blockingFlags() {
+		if bypassesBlock(b, account, flag) {
+			return append(words, "public")
+		}
+	}
+	return words
+}
+
+func rulePrefix(rule object) string {
+	return rule.text("Prefix") + rule.child("Filter").text("Prefix") + rule.child("Filter").child("And").text("Prefix")
+}
+
+// rulesToSimulate returns the lifecycle rules that may delete more after the run than before it.
+//
+// A simulation is a single scan with the present versioning. It does not show that an unchanged Expiration, which has
+// only added delete markers, now leads to deletions: a new rule removes the versions that it makes noncurrent, or its
+// markers replace null versions once versioning is suspended. So all versions that such a rule expires count.
+// It also shows only one action for each version, so the rules have no transitions, which could hide an expiration.
+func rulesToSimulate(b resource) (rules []any) {
+	list, all := b.shape.member("lifecycle").member("Rules"), b.after().child("lifecycle")["Rules"]
+	added := list.missing(all, b.have.child("lifecycle")["Rules"])
+	suspends := b.have["versioning"] == "Enabled" && b.differs("versioning")
+	for _, v := range asList(all) {
+		rule := asObject(v)
+		isSame := func(other any) bool { return list.item.matches(other, rule) }
+		removesItsVersions := func(v any) bool {
+			other := asObject(v)
+			return other["Status"] == "Enabled" && other.has("NoncurrentVersionExpiration") &&
+				(strings.HasPrefix(rulePrefix(rule), rulePrefix(other)) || strings.HasPrefix(rulePrefix(other), rulePrefix(rule)))
+		}
+		expiring := rule.with(object{"Transitions": nil, "NoncurrentVersionTransitions": nil})
+		switch {
+		case !rule.has("Expiration") && !rule.has("NoncurrentVersionExpiration"):
+		case slices.ContainsFunc(added, isSame):
+			rules = append(rules, expiring)
+		case rule.has("Expiration") && (suspends || slices.ContainsFunc(added, removesItsVersions)):
+			rules = append(rules, expiring.with(object{"NoncurrentVersionExpiration": nil}))
+		}
+	}
+	return rules
+}
+
+// checkExpiration requires a confirmation if the changes can make lifecycle rules expire a version that exists now.
+func (p *planner) checkExpiration(ctx context.Context, b resource) error {
+	rules := rulesToSimulate(b)
+	if len(rules) == 0 {
+		return nil
+	}
+	body := p.settings["lifecycle"].put(b.name, object{"Rules": rules}).Body
+	query := admin.SimulateQuery{Bucket: b.name, At: p.store.S3.Now().AddDate(100, 0, 0), Rules: body}
+	result, err := admin.SimulateLifecycle.Call(ctx, p.store.Admin, query, func(status.SimulationProgress) {
+		p.store.Progress(fmt.Sprintf("simulating the lifecycle rules of %s", b.name))
+	})
+	var versions, size int64
+	for _, a := range result.Total {
+		if !slices.Contains([]string{"abort upload", "remove marker"}, a.Action) {
+			versions, size = versions+a.Count, size+a.Bytes
+		}
+	}
+	if err != nil || versions == 0 {
+		return err
+	}
+	field := "lifecycle"
+	if !b.differs(field) {
+		field = "versioning"
+	}
+	note := fmt.Sprintf("after this change, lifecycle rules can delete existing versions (the simulation expires %d, with %s)", versions, status.Bytes(size))
+	p.annotate(b.at.in(field), note)
+	p.requireConfirmation(b, field, "expiration", note)
+	return nil
+}

@@ -1,0 +1,204 @@
+package apply
+
+import (
+	"cmp"
+	"context"
+	"encoding/xml"
+	"fmt"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/s3api/client"
+	"cairn/s3api/policy"
+	"cairn/s3api/sigv4"
+	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/storage/retry"
+)
+
+// Store contains the clients of a store. Their credentials must belong to the root account.
+type Store struct {
+	S3    *client.Client
+	Admin *admin.Client
+	// Progress is called often, but not concurrently.
+	Progress func(text string)
+}
+
+const (
+	readers           = 8
+	requestTimeout    = time.Minute
+	responseBytesMax  = 64 << 20
+	minimumSizeHeader = "X-Amz-Transition-Default-Minimum-Object-Size"
+)
+
+type header = map[string][]string
+
+func ownerID() string { return config.AccountID(config.RootName) }
+
+func iamARN(resource string) string {
+	return "arn:aws:iam::" + policy.AccountNumber(ownerID()) + ":" + resource
+}
+
+// send waits while a rate limit rejects the request.
+func (s Store) send(ctx context.Context, r *client.Request) (h header, body []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err = retry.Do(ctx, retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}, func(int) (bool, error) {
+		h, body, err = s.S3.Do(ctx, r.WithMD5(), responseBytesMax)
+		return client.HasCode(err, "SlowDown"), err
+	})
+	return h, body, reword(err)
+}
+
+// reword gives an error response of S3, S3 Control or IAM a text for people.
+func reword(err error) error {
+	if e := client.AsError(err); e != nil {
+		var doc element
+		_ = xml.Unmarshal(e.Body, &doc) // without a document, the status remains
+		e.Code = cmp.Or(e.Code, doc.text("Error/Code"))
+		e.Text = fmt.Sprintf("%s (%s)", cmp.Or(e.Detail, e.Message, doc.text("Error/Message"), "the request has failed"), cmp.Or(e.Code, fmt.Sprint(e.Status)))
+	}
+	return err
+}
+
+func (s Store) getXML(ctx context.Context, r *client.Request) (doc element, err error) {
+	_, body, err := s.send(ctx, r)
+	if err == nil {
+		err = xml.Unmarshal(body, &doc)
+	}
+	return doc, err
+}
+
+// iam calls an action with pairs of parameters and values, and returns its result.
+func (s Store) iam(ctx context.Context, action string, pairs ...string) (element, error) {
+	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
+	for i := 0; i < len(pairs); i += 2 {
+		form.Set(pairs[i], pairs[i+1])
+	}
+	doc, err := s.getXML(ctx, &client.Request{Method: "POST", Service: "iam", Body: []byte(form.Encode()),
+		Header: header{"Content-Type": {"application/x-www-form-urlencoded"}}})
+	return append(doc.all(action+"Result"), element{})[0], err
+}
+
+func controlRequest(method, resource string) *client.Request {
+	return &client.Request{Method: method, Bucket: "v20180820", Key: resource, Header: header{"X-Amz-Account-Id": {policy.AccountNumber(ownerID())}}}
+}
+
+// request returns a request for a setting of a bucket or, without one, of the account.
+func (s setting) request(method, bucket string) *client.Request {
+	if bucket == "" {
+		return controlRequest(method, "configuration/"+s.sub)
+	}
+	return &client.Request{Method: method, Bucket: bucket, Query: s.sub + "=", Header: header{}}
+}
+
+func ownerGrant() object {
+	return object{"Grantee": object{"Type": "CanonicalUser", "ID": ownerID()}, "Permission": "FULL_CONTROL"}
+}
+
+// put returns the request that stores or removes a value. For intelligentTiering, that is one configuration.
+func (s setting) put(bucket string, v any) *client.Request {
+	r, o := s.request("PUT", bucket), asObject(v)
+	switch {
+	case s.name == "notification" || s.name == "logging": // an empty document removes them
+		r.Body = xmlDocument("", s.inXML(s.root), o)
+		if s.name == "notification" { // a broker may start after the store
+			r.Header.Set("X-Amz-Skip-Destination-Validation", "true")
+		}
+	case v == none{} || s.name == "tags" && len(o) == 0:
+		r.Method = "DELETE"
+	case s.name == "policy":
+		r.Body = []byte(compactJSON(v))
+	case s.name == "tags":
+		r.Body = tagsDocument("Tagging/TagSet", o)
+	case s.name == "acl":
+		r.Body = xmlDocument("", record(s.root, record("Owner", text("ID")), listOf("AccessControlList", *s.item).is(wrapped)),
+			object{"Owner": object{"ID": ownerID()}, "AccessControlList": append([]any{ownerGrant()}, asList(v)...)})
+	case s.name == "intelligentTiering":
+		r.Query, r.Body = "id="+sigv4.EscapeQuery(o.text("Id"))+"&"+r.Query, xmlDocument("", *s.item, o)
+	default:
+		if o.has(minimumSize) {
+			r.Header.Set(minimumSizeHeader, o.text(minimumSize))
+			v = o.with(object{minimumSize: nil})
+		}
+		around, name := path.Split(s.root)
+		r.Body = xmlDocument(around, s.inXML(name), v)
+	}
+	return r
+}
+
+// get returns the value of a setting, or nil if it has none.
+func (s Store) get(ctx context.Context, bucket string, of setting) (any, error) {
+	if of.name == "intelligentTiering" {
+		return s.getTiering(ctx, bucket, of)
+	}
+	h, body, err := s.send(ctx, of.request("GET", bucket))
+	switch e := client.AsError(err); {
+	case e != nil && e.Status == 404 && e.Code != "" && e.Code != "NoSuchBucket":
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case of.name == "policy":
+		return parsePolicy(string(body))
+	}
+	var doc element
+	if err := xml.Unmarshal(body, &doc); err != nil || len(doc.Children) == 0 {
+		return nil, err
+	}
+	switch _, below, _ := strings.Cut(of.root, "/"); {
+	case of.kind == textKind:
+		return doc.text(below), nil
+	case of.name == "tags":
+		return doc.tags("TagSet/Tag"), nil
+	case of.name == "acl":
+		var grants []any
+		for _, g := range doc.all("AccessControlList/Grant") {
+			grantee := object{"Type": "CanonicalUser", "ID": g.text("Grantee/ID")}
+			if uri := g.text("Grantee/URI"); uri != "" {
+				grantee = object{"Type": "Group", "URI": uri}
+			}
+			grants = append(grants, object{"Grantee": grantee, "Permission": g.text("Permission")})
+		}
+		return of.missing(grants, []any{ownerGrant()}), nil
+	}
+	v, err := of.fromXML(doc)
+	if size := cmp.Or(h[minimumSizeHeader]...); err == nil && of.name == "lifecycle" && size != of.member(minimumSize).defaultValue {
+		asObject(v)[minimumSize] = size
+	}
+	return v, err
+}
+
+func (s Store) getTiering(ctx context.Context, bucket string, of setting) (all []any, err error) {
+	for r := of.request("GET", bucket); ; {
+		doc, err := s.getXML(ctx, r)
+		for _, e := range doc.all(of.root) {
+			v, failed := of.item.fromXML(e)
+			all, err = append(all, v), cmp.Or(err, failed)
+		}
+		next := doc.text("NextContinuationToken")
+		if err != nil || next == "" {
+			return all, err
+		}
+		r.Query = "continuation-token=" + sigv4.EscapeQuery(next) + "&" + of.sub + "="
+	}
+}
+
+// forEach calls fn concurrently, until the first error.
+func forEach[T any](ctx context.Context, s Store, what string, items []T, fn func(context.Context, T) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(readers)
+	for i, item := range items {
+		s.Progress(fmt.Sprintf("reading %s: %d of %d", what, i, len(items)))
+		group.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			return fn(ctx, item)
+		})
+	}
+	return group.Wait()
+}

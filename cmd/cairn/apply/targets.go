@@ -1,0 +1,69 @@
+package apply
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"cairn/proto/metapb"
+	"cairn/server/admin"
+	"cairn/server/events/target/kinds"
+)
+
+func (p *planner) planTargets(ctx context.Context) error {
+	for _, name := range p.want.child("eventTargets").keys() {
+		r := p.resource("eventTargets", name)
+		after, changed := r.after(), p.reportFields(r, "secrets")
+		differs, err := p.secretsDiffer(ctx, r)
+		if err != nil {
+			return err
+		}
+		if differs {
+			p.report(Change{Action: "set", Path: r.at.in("secrets").String()})
+		} else if !changed {
+			continue
+		}
+		if !r.want.has("secrets") && len(r.have.child("secrets")) > 0 {
+			p.reject(r.at, "a change of the target replaces its secrets: list them in secrets, or write 'secrets: {}' to remove them")
+		}
+		secrets, complete := p.targetSecrets(r, true)
+		spec := &admin.TargetSpec{Name: name, Kind: after.text("kind"), Settings: map[string]string{}, Secrets: secrets,
+			WhenFull: after.text("whenFull"), MaxAge: after.text("maxAge"), CloudEvents: after.isTrue("cloudEvents"), Replace: r.have != nil}
+		spec.QueueMax, _ = strconv.ParseUint(after.text("queueMax"), 10, 64) // absent: the default
+		row := &metapb.SysTarget{Name: name, Kind: spec.Kind}
+		for _, key := range after.child("settings").keys() {
+			spec.Settings[key] = after.child("settings").text(key)
+			row.Settings = append(row.Settings, &metapb.KV{Name: key, Value: spec.Settings[key]})
+		}
+		if complete {
+			p.check(r.at, kinds.All().Validate(row, secrets))
+		}
+		p.add(creating, r.at, func(ctx context.Context) error { return admin.PutEventTarget.Call(ctx, p.store.Admin, spec) })
+	}
+	return nil
+}
+
+func (p *planner) targetSecrets(r resource, needed bool) (secrets map[string]string, complete bool) {
+	secrets, complete = map[string]string{}, true
+	for _, name := range r.want.child("secrets").keys() {
+		secret, err := p.file.secret(r.want.child("secrets").child(name), needed)
+		if complete = p.check(r.at.in("secrets", name), err) && complete; secret != "" {
+			secrets[name] = secret
+		}
+	}
+	return secrets, complete
+}
+
+func (p *planner) secretsDiffer(ctx context.Context, r resource) (bool, error) {
+	if !slices.Equal(r.after().child("secrets").keys(), r.have.child("secrets").keys()) {
+		return true, nil
+	}
+	secrets, _ := p.targetSecrets(r, false)
+	if len(secrets) == 0 {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	result, err := admin.CompareTargetSecrets.Call(ctx, p.store.Admin, &admin.TargetSecrets{Name: r.name, Secrets: secrets})
+	return result.Differs, err
+}

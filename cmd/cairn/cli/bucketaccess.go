@@ -1,0 +1,261 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"cairn/s3api/client"
+	"cairn/s3api/policy"
+	"cairn/storage/terminal"
+)
+
+// bucketPolicy is a policy whose statements stay as their author wrote them.
+type bucketPolicy struct {
+	Version   string `json:",omitempty"`
+	ID        string `json:"Id,omitempty"`
+	Statement policyStatements
+}
+
+type policyStatements []json.RawMessage
+
+// UnmarshalJSON also accepts one statement without a list.
+func (s *policyStatements) UnmarshalJSON(data []byte) error {
+	if data[0] == '{' {
+		*s = policyStatements{slices.Clone(data)}
+		return nil
+	}
+	return json.Unmarshal(data, (*[]json.RawMessage)(s))
+}
+
+// bucketAccess contains the settings that can open a bucket to anonymous clients.
+type bucketAccess struct {
+	policy    bucketPolicy
+	anonymous []string // the statements of the policy that allow something to everyone, even if under a condition
+	block     policy.PublicAccessBlock
+	acls      bool // public ACLs of the bucket and its objects take effect, as far as its own settings decide
+}
+
+func (b *s3Bucket) access(ctx context.Context) (a bucketAccess, err error) {
+	doc, err := b.do(ctx, client.Request{Method: http.MethodGet, Query: "policy"})
+	if client.HasCode(err, "NoSuchBucketPolicy") {
+		a.policy.Version, err = "2012-10-17", nil
+	} else if err == nil {
+		err = json.Unmarshal(doc, &a.policy)
+	}
+	if err != nil {
+		return a, err
+	}
+	for _, s := range a.policy.Statement {
+		if allowsEveryone(s) {
+			a.anonymous = append(a.anonymous, string(s))
+		}
+	}
+	if err := b.get(ctx, "publicAccessBlock", &a.block, "NoSuchPublicAccessBlockConfiguration"); err != nil {
+		return a, err
+	}
+	var controls struct {
+		Ownership string `xml:"Rule>ObjectOwnership"`
+	}
+	err = b.get(ctx, "ownershipControls", &controls, "OwnershipControlsNotFoundError")
+	a.acls = controls.Ownership != "BucketOwnerEnforced" && !a.block.IgnorePublicAcls
+	return a, err
+}
+
+// accountBlock returns the public access block of the bucket's owner, and the number of that account. A user who
+// manages only a bucket may not read it, and gets a note instead of an error.
+func (b *s3Bucket) accountBlock(ctx context.Context, d Deps) (block policy.PublicAccessBlock, account string, err error) {
+	var acl struct {
+		Owner string `xml:"Owner>ID"`
+	}
+	var doc []byte
+	if err = b.get(ctx, "acl", &acl); err == nil {
+		account = policy.AccountNumber(acl.Owner)
+		control := s3Bucket{b.s3, "v20180820"} // the paths of S3 Control begin with its version
+		doc, err = control.do(ctx, client.Request{Method: http.MethodGet, Key: "configuration/publicAccessBlock", Header: http.Header{"X-Amz-Account-Id": {account}}})
+	}
+	switch {
+	case err == nil:
+		err = xml.Unmarshal(doc, &block)
+	case client.HasStatus(err, http.StatusNotFound): // S3 Control has its own format for error codes
+		err = nil
+	case client.HasStatus(err, http.StatusForbidden):
+		fmt.Fprintln(d.Stderr, "note: the account may block public access. To check that, you need s3:GetBucketAcl and s3:GetAccountPublicAccessBlock in the bucket's account")
+		err = nil
+	}
+	return block, account, err
+}
+
+// allowsEveryone is wider than policy.Policy.Public: a bucket that a whole network can read is not private.
+func allowsEveryone(statement json.RawMessage) bool {
+	var s struct {
+		Effect                  string
+		Principal, NotPrincipal any
+	}
+	_ = json.Unmarshal(statement, &s)         // the server has validated it
+	principal, _ := json.Marshal(s.Principal) // without escape sequences
+	return s.Effect == "Allow" && (s.NotPrincipal != nil || strings.Contains(string(principal), `"*"`))
+}
+
+func (a *bucketAccess) summary(account policy.PublicAccessBlock) (word, meaning string) {
+	switch {
+	case len(a.anonymous) > 0 && a.block.RestrictPublicBuckets:
+		return "restricted", "the policy allows requests without credentials, but a public access block limits it"
+	case len(a.anonymous) > 0 && account.RestrictPublicBuckets:
+		return "restricted", "the policy allows requests without credentials, but the account's public access block limits it"
+	case len(a.anonymous) > 0:
+		return "public", "the policy allows some requests without credentials"
+	case a.acls && !account.IgnorePublicAcls:
+		return "acl", "the ACLs of the bucket and of each object decide"
+	}
+	return "private", "all requests need credentials"
+}
+
+func (b *s3Bucket) setPolicy(ctx context.Context, p bucketPolicy) error {
+	if len(p.Statement) == 0 {
+		_, err := b.do(ctx, client.Request{Method: http.MethodDelete, Query: "policy"})
+		return err
+	}
+	doc, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	return b.put(ctx, "policy", doc)
+}
+
+// publicSid names the statement of 'cairn bucket public'.
+const publicSid = "CairnPublicRead"
+
+func isOwnStatement(statement json.RawMessage) bool {
+	var s struct {
+		Sid       string
+		Condition any
+	}
+	return json.Unmarshal(statement, &s) == nil && s.Sid == publicSid && s.Condition == nil && allowsEveryone(statement)
+}
+
+type bucketPublicCmd struct {
+	bucketArg   `embed:""`
+	Prefix      string `name:"prefix" placeholder:"PREFIX" help:"Only objects whose keys begin with this, such as downloads/."`
+	messageFlag `embed:""`
+}
+
+// Help is shown under the usage line.
+func (bucketPublicCmd) Help() string {
+	return `Adds a statement to the bucket's policy, or replaces the one from an earlier run. Other statements stay. Listing, writing and reading old versions still need credentials. The command never lifts a public access block.`
+}
+
+// Run is called by kong.
+func (c *bucketPublicCmd) Run(ctx context.Context, d Deps) error {
+	if strings.ContainsAny(c.Prefix, "*?$") {
+		return usage(errors.New("--prefix cannot contain *, ? or $, which have a special meaning in policies: specify only the beginning of the keys"))
+	}
+	b, err := c.open(ctx, d)
+	if err != nil {
+		return err
+	}
+	a, err := b.access(ctx)
+	if err != nil {
+		return err
+	}
+	if a.block.BlockPublicPolicy || a.block.RestrictPublicBuckets {
+		return fmt.Errorf("bucket %s has a public access block, so nothing was changed. To lift it, run: aws s3api delete-public-access-block --bucket %[1]s", b.name)
+	}
+	block, account, err := b.accountBlock(ctx, d)
+	if err != nil {
+		return err
+	}
+	if block.BlockPublicPolicy || block.RestrictPublicBuckets {
+		return fmt.Errorf("the account of bucket %s has a public access block, so nothing was changed. To lift it for all of its buckets, run: aws s3control delete-public-access-block --account-id %s", b.name, account)
+	}
+	statement, err := json.Marshal(map[string]string{
+		"Sid": publicSid, "Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::" + b.name + "/" + c.Prefix + "*",
+	})
+	if err != nil {
+		return err
+	}
+	a.policy.Statement = append(slices.DeleteFunc(a.policy.Statement, isOwnStatement), statement)
+	if err := b.setPolicy(ctx, a.policy); err != nil {
+		return err
+	}
+	for _, other := range a.anonymous {
+		if !isOwnStatement([]byte(other)) {
+			terminal.Fprintf(d.Stderr, "note: this statement stays, and also allows requests without credentials: %s\n", strings.Join(strings.Fields(other), " "))
+		}
+	}
+	if strings.HasPrefix(c.Prefix, "/") {
+		fmt.Fprintln(d.Stderr, "note: keys rarely begin with a slash. Unless yours do, run the command again without it")
+	}
+	_, err = terminal.Fprintf(d.Stdout, "the policy now lets everyone download %s/%s/%s*\n", b.s3.Endpoint, b.name, c.Prefix)
+	return err
+}
+
+type bucketPrivateCmd struct {
+	bucketArg   `embed:""`
+	yesFlag     `embed:""`
+	messageFlag `embed:""`
+
+	bucket *s3Bucket
+	shown  []string // see bucketAccess.anonymous
+}
+
+// Help is shown under the usage line.
+func (bucketPrivateCmd) Help() string {
+	return `Removes each statement of the bucket's policy that allows something to everyone. It asks first, unless the statement is from 'cairn bucket public'. If the bucket uses ACLs, it also makes cairn ignore the public ones. Presigned URLs and share links keep working.`
+}
+
+func (c *bucketPrivateCmd) showPlan(ctx context.Context, d Deps) (err error) {
+	if c.bucket, err = c.open(ctx, d); err != nil {
+		return err
+	}
+	a, err := c.bucket.access(ctx)
+	c.shown = a.anonymous
+	return err
+}
+
+func (c *bucketPrivateCmd) removal() string {
+	others := slices.DeleteFunc(slices.Clone(c.shown), func(s string) bool { return isOwnStatement([]byte(s)) })
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("This removes these statements from the policy of bucket %s: %s", c.name(), strings.Join(strings.Fields(strings.Join(others, ", ")), " "))
+}
+
+// Run is called by kong.
+func (c *bucketPrivateCmd) Run(ctx context.Context, d Deps) error {
+	b := c.bucket
+	a, err := b.access(ctx) // the policy may have changed while the question was open
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(a.anonymous, c.shown) {
+		return errors.New("another client has just changed the policy, so nothing was changed: run the command again")
+	}
+	if len(a.anonymous) > 0 {
+		a.policy.Statement = slices.DeleteFunc(a.policy.Statement, allowsEveryone)
+		if err := b.setPolicy(ctx, a.policy); err != nil {
+			return fmt.Errorf("bucket %s may still be public: %w", b.name, err)
+		}
+	}
+	if a.acls {
+		a.block.IgnorePublicAcls = true
+		doc, err := xml.Marshal(struct {
+			XMLName xml.Name `xml:"PublicAccessBlockConfiguration"`
+			policy.PublicAccessBlock
+		}{PublicAccessBlock: a.block})
+		if err == nil {
+			err = b.put(ctx, "publicAccessBlock", doc)
+		}
+		if err != nil {
+			return fmt.Errorf("ACLs may still make bucket %s public: %w", b.name, err)
+		}
+		fmt.Fprintln(d.Stdout, "set IgnorePublicAcls in the bucket's public access block")
+	}
+	_, err = terminal.Fprintf(d.Stdout, "bucket %s is private\n", b.name)
+	return err
+}

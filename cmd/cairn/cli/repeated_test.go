@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestRemoversRejectRepeatedSelectors(t *testing.T) {
+	for line, want := range map[string]bool{
+		"bucket purge b --key a --key b": true, "bucket restore b --at now --prefix a --prefix=b": true,
+		"replication failover b --to east --to west": true, "bucket purge b --key a --yes --yes": false,
+		"bucket purge b --all --data-dir a --data-dir b": false, "cluster leave --zone a --zone b": false,
+	} {
+		parser, err := newParser(t.Context(), Deps{}, &commands{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		parsed, err := parser.Parse(strings.Fields(line))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := rejectRepeated(parsed); (err != nil) != want {
+			t.Errorf("%s: got %v, want an error: %v", line, err, want)
+		}
+	}
+}

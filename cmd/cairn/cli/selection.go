@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/alecthomas/kong"
+)
+
+// contextVariable selects a context for all commands of a shell. No file stores a current context: it would redirect
+// the scripts and cron jobs that mean the local server.
+const contextVariable = "CAIRN_CONTEXT"
+
+// contextFlag is in every command that can work on a remote store.
+type contextFlag struct {
+	Context string `name:"context" placeholder:"NAME" help:"Use this remote store instead of the local server: see 'cairn context --help'. The default is the variable CAIRN_CONTEXT."`
+}
+
+// selection is the store that a command line means. With the zero value, commands take their flags literally.
+type selection struct {
+	context   *storeContext   // if set, the only source of addresses and credentials
+	defaulted map[string]bool // the flags that neither the command line nor a variable or the configuration file sets
+}
+
+// remote reports whether the command works on the store of a context.
+func (d Deps) remote() bool { return d.selected.context != nil }
+
+// selectStore reads the selection from a parsed command line.
+func selectStore(parsed *kong.Context, d Deps) (s selection, err error) {
+	if parsed.Selected() == nil {
+		return s, nil
+	}
+	s.defaulted = map[string]bool{}
+	for _, f := range parsed.Selected().Flags {
+		s.defaulted[f.Name] = !given(parsed, f)
+	}
+	name, err := contextName(parsed)
+	if name != "" {
+		s.context, err = loadContext(d, name)
+	}
+	return s, err
+}
+
+// contextName returns the selected context, or "" for the local server. Flags override variables. Two flags or two
+// variables that may mean different stores are an error.
+func contextName(parsed *kong.Context) (string, error) {
+	command := parsed.Selected()
+	if !hasFlag(command, "config") || command.Name == "server" || command.Parent.Name == "salvage" && !hasFlag(command, "context") {
+		return "", nil // it asks no store
+	}
+	var names []string
+	var localFlag, localVariable string
+	for _, f := range command.Flags {
+		typed := slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == f && !p.Resolved })
+		switch {
+		case f.Name == "context" && typed:
+			if list, ok := parsed.FlagValue(f).([]string); ok {
+				names, _ = splitConditions(list)
+			} else {
+				names = []string{fmt.Sprint(parsed.FlagValue(f))}
+			}
+		case !f.Tag.Has("locates") && !slices.Contains([]string{"config", "data-dir", "admin", "admin-listen", "listen"}, f.Name):
+		case typed:
+			localFlag = f.Name
+		case len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "":
+			localVariable = f.Envs[0]
+		}
+	}
+	name, inVariable := os.LookupEnv(contextVariable)
+	switch {
+	case len(names) > 1 || slices.Contains(names, ""):
+		return "", errors.New("--context needs the name of one context: 'cairn context list' shows them")
+	case len(names) == 1 && localFlag != "":
+		return "", fmt.Errorf("--context and --%s both select a store: remove one of them", localFlag)
+	case len(names) == 1:
+		return names[0], nil
+	case !inVariable || localFlag != "":
+		return "", nil
+	case name == "":
+		return "", fmt.Errorf("%s is empty: set it to the name of a context, or unset it to use the local server", contextVariable)
+	case !hasFlag(command, "context"):
+		return "", fmt.Errorf("%s is set, but this command works only on the local server: unset the variable, or add --config or --data-dir", contextVariable)
+	case localVariable != "":
+		return "", fmt.Errorf("%s and %s both select a store: unset one of them, or add --context", contextVariable, localVariable)
+	}
+	return name, nil
+}
+
+func hasFlag(command *kong.Node, name string) bool {
+	return slices.ContainsFunc(command.Flags, func(f *kong.Flag) bool { return f.Name == name })
+}
+
+// splitConditions separates the values of --context in 'cairn auth explain', where KEY=VALUE is the released spelling
+// of --condition.
+func splitConditions(values []string) (names, conditions []string) {
+	for _, v := range values {
+		if strings.Contains(v, "=") {
+			conditions = append(conditions, v)
+		} else {
+			names = append(names, v)
+		}
+	}
+	return names, conditions
+}

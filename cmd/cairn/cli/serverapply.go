@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"cairn/cmd/cairn/apply"
+	"cairn/s3api/sigv4"
+	"cairn/server/config"
+	"cairn/storage/retry"
+)
+
+// withApply returns dependencies whose server applies a file once it listens. A failure does not stop the server: the
+// store may have data that its clients need.
+func withApply(d Deps, file *apply.File) Deps {
+	serve := d.Serve
+	d.Serve = func(ctx context.Context, cfg config.Config, logger *slog.Logger) error {
+		var applying sync.WaitGroup
+		defer applying.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		return serve(config.OnListening(ctx, func(s3, admin net.Addr) {
+			at := cfg
+			at.Listen, at.AdminListen = s3.String(), admin.String()
+			applying.Go(func() {
+				switch err := applyLocally(ctx, d, &at, file, logger); {
+				case errors.Is(err, apply.ErrReadOnly):
+					logger.Info("file skipped", "file", cfg.Apply, "reason", err)
+				case err != nil && ctx.Err() == nil:
+					logger.Error("file not applied: correct it, then restart the server", "file", cfg.Apply, "error", err)
+				}
+			})
+		}), cfg, logger)
+	}
+	return d
+}
+
+func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.File, logger *slog.Logger) (err error) {
+	store := apply.Store{Admin: adminAddress("http://" + here(cfg.AdminListen)).client(d), Progress: func(string) {}}
+	defer store.Admin.HTTP.CloseIdleConnections()
+	store.Admin.AccessKey, store.Admin.SecretKey = cfg.RootAccessKey, cfg.RootSecretKey
+	if store.S3, err = localS3(d, cfg, sigv4.Keys{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}); err != nil {
+		return err
+	}
+	return retry.Do(ctx, retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}, func(int) (bool, error) {
+		if err := store.Admin.Ready(ctx); err != nil {
+			return true, err
+		}
+		plan, err := apply.NewPlan(ctx, store, file, false)
+		if err == nil {
+			for _, warning := range plan.Warnings {
+				logger.Warn("possible mistake in file", "file", cfg.Apply, "reason", warning)
+			}
+			err = plan.Run(ctx)
+		}
+		if err == nil {
+			logger.Info("file applied", "file", cfg.Apply, "changes", len(plan.Changes))
+		} else if mayPass(err) && ctx.Err() == nil {
+			logger.Warn("file not applied yet", "file", cfg.Apply, "error", err)
+			return true, err
+		}
+		return false, err
+	})
+}
