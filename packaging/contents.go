@@ -72,12 +72,17 @@ func archive(b build, dir string) error {
 	for i := range files {
 		files[i].path = path.Join(name, files[i].path)
 	}
+	return b.writeArchive(filepath.Join(dir, name+".tar.gz"), files)
+}
+
+// writeArchive writes the files as a compressed tar archive.
+func (b build) writeArchive(to string, files []file) error {
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
 	if err := errors.Join(b.tar(z, files), z.Close()); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, name+".tar.gz"), out.Bytes(), 0o644)
+	return os.WriteFile(to, out.Bytes(), 0o644)
 }
 
 // tar writes the files with root as their owner and the time of the commit. A path that ends with a slash is a

@@ -35,6 +35,8 @@ func TestManifests(t *testing.T) {
 			}
 		}
 		switch kind.APIVersion + " " + kind.Kind {
+		case "v1 ConfigMap":
+			strict(&corev1.ConfigMap{})
 		case "v1 Service":
 			strict(&corev1.Service{})
 		case "policy/v1 PodDisruptionBudget":
@@ -47,7 +49,7 @@ func TestManifests(t *testing.T) {
 			t.Errorf("a kind that is not checked: %+v", kind)
 		}
 	}
-	if fmt.Sprint(found) != "map[PodDisruptionBudget:1 Service:2 StatefulSet:2]" {
+	if fmt.Sprint(found) != "map[ConfigMap:1 PodDisruptionBudget:1 Service:3 StatefulSet:1]" {
 		t.Errorf("found %v", found)
 	}
 	for name, set := range sets {
@@ -60,15 +62,12 @@ func TestManifests(t *testing.T) {
 		if got := set.Spec.VolumeClaimTemplates[0].Spec.Resources.Requests.Storage().String(); got != "100Gi" {
 			t.Errorf("%s: volumes of %s", name, got)
 		}
-		if begins := strings.Contains(fmt.Sprint(pod.Spec.Containers[0].Env), "CAIRN_CLUSTER_INIT"); begins != (name == "cairn-first") || begins == (len(pod.Spec.InitContainers) > 0) {
-			t.Errorf("%s: begins a cluster: %v, init containers: %d", name, begins, len(pod.Spec.InitContainers))
+		if env := fmt.Sprint(pod.Spec.Containers[0].Env); strings.Contains(env, "CAIRN_CLUSTER_INIT") || !strings.Contains(env, "CAIRN_PEERS") {
+			t.Errorf("%s: want the peers to decide whether a pod creates a cluster: %s", name, env)
 		}
 	}
 	checkUpgrade(t, sets)
 	checkManual(t, sets["cairn"])
-	if a, b := sets["cairn"].Spec.Selector.MatchLabels, sets["cairn-first"].Spec.Selector.MatchLabels; fmt.Sprint(a) == fmt.Sprint(b) {
-		t.Errorf("both sets select the same pods: %v", a)
-	}
 }
 
 // checkUpgrade: an upgrade has one node down at a time, and clients reach no node that has stopped listening.
@@ -95,15 +94,15 @@ func checkUpgrade(t *testing.T, sets map[string]appsv1.StatefulSet) {
 			t.Errorf("%s: the next node may stop while DNS still has the old address of this one", name)
 		}
 	}
-	if rolling != 5 {
+	if rolling != 6 {
 		t.Errorf("%d nodes are updated by themselves", rolling)
 	}
 }
 
-// checkManual checks that docs/install.md has what these manifests need. make kubernetes runs its commands.
+// checkManual checks that docs/kubernetes.md has what these manifests need. make kubernetes runs its commands.
 func checkManual(t *testing.T, set appsv1.StatefulSet) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/install.md")
+	page, err := os.ReadFile("../docs/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,14 +113,9 @@ func checkManual(t *testing.T, set appsv1.StatefulSet) {
 			wanted = append(wanted, "kubectl label nodes --all "+spread.TopologyKey+"=")
 		}
 	}
-	// Each apply sets the number of pods, so it must be changed in the file that has it.
-	const file = "kubernetes/node/statefulset.yaml"
-	if text, err := os.ReadFile(file); err != nil || !bytes.Contains(text, []byte("replicas:")) {
-		t.Errorf("%s does not set replicas: %v", file, err)
-	}
-	for _, text := range append(wanted, "`replicas` in `packaging/"+file) {
+	for _, text := range wanted {
 		if !bytes.Contains(page, []byte(text)) {
-			t.Errorf("docs/install.md lacks %q", text)
+			t.Errorf("docs/kubernetes.md lacks %q", text)
 		}
 	}
 }

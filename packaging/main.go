@@ -1,5 +1,5 @@
 // Command packaging creates the files of a release from the commit that is checked out: binaries, packages, images,
-// checksums, and lists of their contents.
+// the Helm chart, checksums, and lists of their contents.
 //
 //	make dist        or, in this directory:        go run . --out ../bin/dist
 //

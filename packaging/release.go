@@ -84,6 +84,9 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	if err := manifests(host, work, made); err != nil {
 		return err
 	}
+	if err := chart(host, work, made); err != nil {
+		return err
+	}
 	if err := checksums(made); err != nil {
 		return err
 	}

@@ -1,10 +1,8 @@
-# Six cairn nodes, spread over the zones of a cluster: see docs/install.md. Adjust this file, then run: kubectl apply -k .
+# Six cairn nodes, spread over the zones of a cluster: see docs/kubernetes.md. Adjust this file, then run: kubectl apply -k .
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - shared.yaml
-  - first
-  - node
+  - cairn.yaml
 images:
   - name: cairn
     newName: cairn # for example registry.example.com/cairn

@@ -152,6 +152,19 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} cannot read the usage for quotas"
           action: "'cairn status' shows what to do"
+      - alert: CairnHistoryShortened
+        expr: max by (job, subject) (cairn_condition{condition="history-shortened"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of bucket {{ $labels.subject }} will become shorter"
+          action: "'cairn status' shows what to do"
+      - alert: CairnBucketRestore
+        expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The restore of bucket {{ $labels.subject }} is incomplete"
+          action: "'cairn status' shows what to do"
       - alert: CairnDataDirectoryFull
         expr: max by (job, subject) (cairn_condition{condition="data-directory-full"}) > 0
         for: 1m

@@ -24,7 +24,7 @@ const kubeNet = "10.214"
 // kubePrograms returns the directory with the programs of Kubernetes.
 func kubePrograms(t *testing.T) string {
 	t.Helper()
-	programs := []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl", "etcd", "coredns"}
+	programs := []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl", "etcd", "coredns", "helm"}
 	dir := os.Getenv("KUBERNETES")
 	for _, name := range programs {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil || !filepath.IsAbs(dir) {
@@ -66,7 +66,7 @@ func startKubernetes(t *testing.T, programs string, archives ...string) *kubeClu
 		args := append([]string{"docker", "run", "-d", "--init", "--hostname", name, "--network", id, "--ip", fmt.Sprintf("%s.0.1%d", kubeNet, n),
 			"--env", "NET=" + kubeNet, "--env", "PAUSE=" + pause, "--env", "KUBECONFIG=/cluster/kubeconfig", "--tmpfs", "/run:exec",
 			"--volume", id + ":/cluster", "--volume", id + "-disks:" + kubeDisks, "--volume", programs + ":/usr/local/bin:ro", "--volume", script + ":/kubernetes.sh:ro"}, more...)
-		m := &machine{t: t, id: run(t, append(args, image, "sleep", "1h")...)} // it ends even if the test is killed
+		m := &machine{t: t, id: run(t, append(args, image, "sleep", "90m")...)} // it ends even if the test is killed
 		later("docker", "rm", "-f", "-v", m.id)
 		return m
 	}
@@ -118,7 +118,7 @@ volumeBindingMode: WaitForFirstConsumer
 		if n == 1 {
 			kind, policy, mode = "hostPath", "Delete", "777"
 		}
-		for i := range 8 {
+		for i := range 16 {
 			name := fmt.Sprintf("disk-%d-%d", n, i)
 			script += fmt.Sprintf("mkdir -m %s %s/%s; mkdir -m 700 %[2]s/%[3]s/lost+found\n", mode, kubeDisks, name)
 			text += fmt.Sprintf(`---
@@ -139,7 +139,7 @@ spec:
 }
 
 // kubePatience limits each step. The upgrade is the longest one.
-const kubePatience = 15 * time.Minute
+const kubePatience = 20 * time.Minute
 
 // try runs a script in the directory that has the manifests.
 func (k *kubeCluster) try(script string) (string, error) {

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/http"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/linear/s3store"
 	"cairn/test/testkit/sdktest"
@@ -29,49 +31,79 @@ import (
 	"cairn/test/testkit/torture"
 )
 
-// TestDocsKubernetesCommandsWork runs the manual's kubectl commands on a real Kubernetes, and edits the manifests as
-// the manual says. There is no registry: the machines already have the images.
+// TestDocsKubernetesCommandsWork runs the manual's helm and kubectl commands on a real Kubernetes. There is no
+// registry: the machines already have the images. Each scenario begins with an empty namespace.
 func TestDocsKubernetesCommandsWork(t *testing.T) {
 	programs := kubePrograms(t)
 	first, _, next := releases(t)
-	k := &kubeOperator{ledger: torture.NewLedger(seed.Of(t)), began: time.Now()}
-	k.kubeCluster = startKubernetes(t, programs, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
-	k.do("mkdir packaging")
-	run(t, "docker", "cp", "../../../packaging/kubernetes", k.id+":/srv/packaging/")
-	run(t, "docker", "cp", filepath.Join(first, "cairn-0.1.0-kubernetes.yaml"), k.id+":/srv/")
-	t.Log(k.do("kubectl version"))
+	oldImage, oldManifests := previousRelease(t)
+	cluster := startKubernetes(t, programs, oldImage, filepath.Join(first, "cairn-0.1.0-image-amd64.tar"), filepath.Join(next, "cairn-"+nextVersion+"-image-amd64.tar"))
+	cluster.do("mkdir packaging")
+	run(t, "docker", "cp", "../../../packaging/kubernetes", cluster.id+":/srv/packaging/")
+	run(t, "docker", "cp", oldManifests, cluster.id+":/srv/previous.yaml")
+	for _, file := range []string{first + "/cairn-0.1.0.tgz", next + "/cairn-" + nextVersion + ".tgz", next + "/cairn-" + nextVersion + "-kubernetes.yaml"} {
+		run(t, "docker", "cp", file, cluster.id+":/srv/")
+	}
+	t.Log(cluster.do("kubectl version; helm version; helm lint --strict cairn-*.tgz"))
 
-	k.do("for n in 1 2 3; do kubectl label node machine-$n topology.kubernetes.io/zone=zone-$n; done")
-	k.install()
-	k.identityProvider()
-	stop := k.clients()
-	k.scale()
-	k.upgrade()
-	k.maintenance()
-	stop()
-	k.uninstall()
-	k.withoutZones()
+	scenario := func(name string, steps func(*kubeOperator)) {
+		if !t.Run(name, func(t *testing.T) {
+			k := &kubeOperator{ledger: torture.NewLedger(seed.Of(t)), began: time.Now(), version: nextVersion}
+			k.kubeCluster = &kubeCluster{machine: &machine{t: t, id: cluster.id}, workers: cluster.workers}
+			k.do("kubectl delete namespace cairn --ignore-not-found")
+			k.do("for n in 1 2 3; do kubectl label --overwrite node machine-$n topology.kubernetes.io/zone=zone-$n; done")
+			k.write("values.yaml", k.block("values"))
+			k.follow(k.block("secret"))
+			steps(k)
+		}) {
+			t.FailNow() // the cleanup prints the state of this scenario
+		}
+	}
+	scenario("chart", func(k *kubeOperator) {
+		k.version = "0.1.0"
+		k.install()
+		k.identityProvider()
+		stop := k.clients()
+		k.scale()
+		k.version = nextVersion
+		k.upgrade("upgrade", 5)
+		k.wantVersion()
+		k.maintenance()
+		k.loseVolume()
+		k.uninstall(stop)
+	})
+	scenario("switch", (*kubeOperator).switchToChart)
+	scenario("single", (*kubeOperator).onePod)
+	scenario("plain", (*kubeOperator).withoutZones)
+}
+
+// previousRelease builds the image and the manifests of the last release that had no chart.
+func previousRelease(t *testing.T) (image, manifests string) {
+	t.Helper()
+	clone, out := t.TempDir(), filepath.Join(t.TempDir(), "out")
+	run(t, "git", "clone", "-q", "--shared", "--no-tags", testkit.RepoPath(), clone)
+	run(t, "git", "-C", clone, "checkout", "-q", "-b", "previous", "420e29bb")
+	run(t, "git", "-C", clone, "tag", "v0.3.0")
+	run(t, "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out, "--targets", "linux/amd64")
+	return filepath.Join(out, "cairn-0.3.0-image-amd64.tar"), filepath.Join(out, "cairn-0.3.0-kubernetes.yaml")
 }
 
 // kubeOperator follows the manual.
 type kubeOperator struct {
 	*kubeCluster
-	began  time.Time
-	ledger *torture.Ledger
+	began   time.Time
+	version string // replaces VERSION in the manual
+	ledger  *torture.Ledger
 	// removing is set while the Service may include a node that has left, which returns 503 as the manual says.
 	removing atomic.Bool
+	// uninstalling is set when any request may fail. Acknowledged writes must still survive.
+	uninstalling atomic.Bool
 
 	// The Service, as connect found it.
 	endpoint string
 	client   *http.Client
 	root     aws.Credentials
 }
-
-// The files that the manual says to edit.
-const (
-	kustomization   = "packaging/kubernetes/kustomization.yaml"
-	nodeStatefulSet = "packaging/kubernetes/node/statefulset.yaml"
-)
 
 // kubeKeys is the number of keys that the clients use.
 const kubeKeys = 60
@@ -85,7 +117,17 @@ func (k *kubeOperator) follow(commands string) string {
 
 func (k *kubeOperator) block(mark string) string {
 	k.t.Helper()
-	return documented(k.t, "install.md", mark)
+	return strings.NewReplacer("VERSION", k.version, "registry.example.com/", "").Replace(documented(k.t, "kubernetes.md", mark))
+}
+
+func (k *kubeOperator) inline(beginning string) string {
+	k.t.Helper()
+	return strings.ReplaceAll(inline(k.t, "kubernetes.md", beginning), "VERSION", k.version)
+}
+
+func (k *kubeOperator) write(file, text string) {
+	k.t.Helper()
+	k.do("cat >" + file + " <<'END'\n" + text + "END")
 }
 
 func (k *kubeOperator) edit(file, from, to string) {
@@ -96,7 +138,7 @@ func (k *kubeOperator) edit(file, from, to string) {
 // allReady waits until exactly this number of pods exists, and all are ready.
 func (k *kubeOperator) allReady(pods int) {
 	k.t.Helper()
-	k.until(fmt.Sprintf(`out=$(kubectl -n cairn get pods --no-headers); echo "$out"
+	k.until(fmt.Sprintf(`out=$(kubectl -n cairn get pods -l app.kubernetes.io/name=cairn --no-headers); echo "$out"
 test "$(wc -l <<<"$out") $(grep -c '1/1 *Running' <<<"$out")" = "%d %[1]d"`, pods))
 }
 
@@ -104,7 +146,7 @@ test "$(wc -l <<<"$out") $(grep -c '1/1 *Running' <<<"$out")" = "%d %[1]d"`, pod
 func (k *kubeOperator) wantNodes(nodes, zones int) []status.Node {
 	k.t.Helper()
 	var s status.Status
-	if err := json.Unmarshal([]byte(k.do("kubectl -n cairn exec cairn-first-0 -- /cairn status --json")), &s); err != nil {
+	if err := json.Unmarshal([]byte(k.do("kubectl -n cairn exec cairn-0 -- /cairn status --json")), &s); err != nil {
 		k.t.Fatal(err)
 	}
 	if len(s.Nodes) != nodes || len(s.Zones) != zones {
@@ -114,8 +156,7 @@ func (k *kubeOperator) wantNodes(nodes, zones int) []status.Node {
 }
 
 func (k *kubeOperator) install() {
-	k.edit(kustomization, "newTag: latest", "newTag: 0.1.0")
-	if out := k.follow(k.block("kubernetes install")); !strings.Contains(out, "works") {
+	if out := k.follow(k.block("install")); !strings.Contains(out, "works") {
 		k.t.Errorf("want the output to say that the installed store works:\n%s", out)
 	}
 	k.allReady(6)
@@ -124,26 +165,38 @@ func (k *kubeOperator) install() {
 			k.t.Errorf("%s is in %s, but runs on %s", n.Name, n.Zone, machine)
 		}
 	}
-	k.do("kubectl -n cairn exec cairn-0 -- /cairn try --endpoint " + inline(k.t, "install.md", "http://cairn."))
+	k.do("kubectl -n cairn exec cairn-0 -- /cairn try --endpoint " + k.inline("http://cairn."))
 	k.connect()
-	if err := k.store().CreateBucket(k.t.Context()); err != nil {
-		k.t.Fatal(err)
+	k.wantApplied()
+	testkit.Must(k.t, k.store().CreateBucket(k.t.Context()))
+}
+
+// wantApplied checks that the Job has created the bucket of the manual's values.
+func (k *kubeOperator) wantApplied() {
+	k.t.Helper()
+	out, err := k.s3Client().GetBucketVersioning(k.t.Context(), &s3.GetBucketVersioningInput{Bucket: aws.String("backups")})
+	if err != nil || out.Status != "Enabled" {
+		k.t.Errorf("want the bucket backups with versioning: %+v, %v", out, err)
 	}
 }
 
 // connect finds the Service. Each request makes a new connection, so that a refused one is noticed.
 func (k *kubeOperator) connect() {
 	k.endpoint = "http://" + k.do("kubectl -n cairn get service cairn -o jsonpath={.spec.clusterIP}") + ":9000"
-	k.client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: k.dialer(), DisableKeepAlives: true}}
+	k.client = &http.Client{Timeout: time.Minute, Transport: &http.Transport{DialContext: k.dialer(), DisableKeepAlives: true, ExpectContinueTimeout: time.Minute}}
 	k.root = aws.Credentials{AccessKeyID: "admin", SecretAccessKey: k.do("kubectl -n cairn get secret cairn-root -o jsonpath={.data.secret-key} | base64 -d")}
 }
 
-// store returns a client that never repeats a request.
-func (k *kubeOperator) store() *s3store.Store {
-	return s3store.Of(s3.New(s3.Options{
+func (k *kubeOperator) store() *s3store.Store { return s3store.Of(k.s3Client(), "photos") }
+
+// s3Client returns a client that never repeats a request.
+func (k *kubeOperator) s3Client() *s3.Client {
+	return s3.New(s3.Options{
 		Region: "us-east-1", BaseEndpoint: &k.endpoint, UsePathStyle: true, Retryer: aws.NopRetryer{}, HTTPClient: k.client,
 		Credentials: credentials.StaticCredentialsProvider{Value: k.root},
-	}), "photos")
+		// Otherwise, a 503 that arrives during the upload may look like a reset connection.
+		ContinueHeaderThresholdBytes: 1,
+	})
 }
 
 // get reads a key. The ledger checks the result.
@@ -157,7 +210,7 @@ func (k *kubeOperator) get(ctx context.Context, store *s3store.Store, key string
 	})
 }
 
-// clients write and read through the Service until stop is called. No request may fail, except as removing allows.
+// clients write and read through the Service until stop is called. Requests may fail only as the flags of k allow.
 func (k *kubeOperator) clients() (stop func()) {
 	ctx, cancel := context.WithCancel(k.t.Context())
 	store := k.store()
@@ -177,7 +230,7 @@ func (k *kubeOperator) clients() (stop func()) {
 				}
 				var response interface{ HTTPStatusCode() int }
 				expected := k.removing.Load() && errors.As(err, &response) && response.HTTPStatusCode() == http.StatusServiceUnavailable
-				if err != nil && !expected {
+				if err != nil && !expected && !k.uninstalling.Load() {
 					k.t.Errorf("%4.0fs %v", time.Since(k.began).Seconds(), err)
 				}
 			}
@@ -197,37 +250,63 @@ func (k *kubeOperator) clients() (stop func()) {
 }
 
 func (k *kubeOperator) scale() {
-	k.edit(nodeStatefulSet, "replicas: 5", "replicas: 6")
-	k.follow(k.block("kubernetes more"))
+	const pods = "kubectl -n cairn get pods cairn-{0..5} -o 'jsonpath={.items[*].metadata.uid}'"
+	before := k.do(pods)
+	k.edit("values.yaml", "replicas: 6", "replicas: 7")
+	k.follow(k.block("upgrade"))
 	k.wantNodes(7, 3)
+
+	k.edit("values.yaml", "replicas: 7", "replicas: 6")
+	if out, err := k.try(k.block("upgrade")); err == nil {
+		k.t.Fatalf("want the hook to reject fewer pods before the node has left:\n%s", out)
+	}
+	if out := k.follow(k.inline("kubectl -n cairn logs job/cairn-check")); !strings.Contains(out, "(cairn-6)") {
+		k.t.Errorf("want the hook to name cairn-6:\n%s", out)
+	}
+	k.allReady(7)
 
 	k.removing.Store(true)
 	defer k.removing.Store(false)
-	if out := k.follow(k.block("kubernetes leave")); !strings.Contains(out, "cairn-5") {
-		k.t.Errorf("want the output of the removal to name cairn-5:\n%s", out)
-	}
-	k.until(`out=$(kubectl -n cairn exec cairn-first-0 -- /cairn status); echo "$out"; [[ $out != *cairn-5* ]]`)
-	k.edit(nodeStatefulSet, "replicas: 6", "replicas: 5")
-	k.follow(k.block("kubernetes fewer"))
+	k.leave("leave", "cairn-6")
+	k.follow(k.block("upgrade"))
+	k.follow(k.inline("kubectl -n cairn delete pvc data-"))
 	k.allReady(6)
 	k.wantNodes(6, 3)
+	if k.do(pods) != before {
+		k.t.Error("want scaling to replace none of the other pods")
+	}
 }
 
-func (k *kubeOperator) upgrade() {
+// leave follows a block that removes a node, and waits until it has left the store and the Services.
+func (k *kubeOperator) leave(mark, node string) {
+	k.t.Helper()
+	if out := k.follow(k.block(mark)); !strings.Contains(out, node) {
+		k.t.Errorf("want the output of the removal to name %s:\n%s", node, out)
+	}
+	k.until(`out=$(kubectl -n cairn exec cairn-0 -- /cairn status); echo "$out"; [[ $out != *` + node + `* ]]`)
+	k.until("kubectl -n cairn wait --for condition=Ready=false pod/" + node)
+}
+
+// upgrade follows a block that replaces the pods. ready is the number that must remain in the Service.
+func (k *kubeOperator) upgrade(mark string, ready int) {
+	k.do("rm -f ready.log") // an earlier watch may still write to it
 	// Kubernetes reports each change of the Service's endpoints.
 	k.do(`setsid -f kubectl -n cairn get endpointslices -l kubernetes.io/service-name=cairn --watch \
 	-o 'jsonpath={.endpoints[*].conditions.ready}{"\n"}' >ready.log 2>&1`)
 	k.until("grep -q true ready.log")
-	k.edit(kustomization, "newTag: 0.1.0", "newTag: "+nextVersion)
-	k.follow(k.block("kubernetes upgrade"))
-	k.allReady(6)
-	fewest := 6
+	k.follow(k.block(mark))
+	k.do("kubectl -n cairn rollout status statefulset/cairn")
+	fewest := math.MaxInt
 	for line := range strings.Lines(k.do("cat ready.log")) {
 		fewest = min(fewest, strings.Count(line, "true"))
 	}
-	if fewest != 5 {
-		k.t.Errorf("at worst, %d pods were ready during the upgrade, want 5:\n%s", fewest, k.do("cat ready.log"))
+	if fewest != ready {
+		k.t.Errorf("at worst, %d pods were ready during the upgrade, want %d:\n%s", fewest, ready, k.do("cat ready.log"))
 	}
+}
+
+func (k *kubeOperator) wantVersion() {
+	k.allReady(6)
 	for _, n := range k.wantNodes(6, 3) {
 		if out := k.do("kubectl -n cairn exec -c cairn " + n.Name + " -- /cairn version"); !strings.HasPrefix(out, "cairn v"+nextVersion+" ") {
 			k.t.Errorf("%s after the upgrade: %s", n.Name, out)
@@ -235,68 +314,119 @@ func (k *kubeOperator) upgrade() {
 	}
 }
 
-// maintenance checks that the disruption budget counts the pods of both StatefulSets together.
+// maintenance checks that the disruption budget allows only one pod to be down.
 func (k *kubeOperator) maintenance() {
 	evict := func(pod string) string {
 		return fmt.Sprintf(`kubectl create --raw /api/v1/namespaces/cairn/pods/%s/eviction -f - <<<'{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "%[1]s"}}'`, pod)
 	}
 	k.until(`test "$(kubectl -n cairn get pdb cairn -o jsonpath={.status.disruptionsAllowed})" = 1`)
-	k.follow(evict("cairn-first-0"))
+	k.follow(evict("cairn-0"))
 	if out, err := k.try(evict("cairn-1")); err == nil || !strings.Contains(out, "disruption budget") {
 		k.t.Errorf("a second pod may be evicted: %s", out)
 	}
 	k.allReady(6)
 }
 
-func (k *kubeOperator) uninstall() {
-	const claims = `test "$(kubectl -n cairn get pvc -o name | wc -l)" = `
-	remove := func() {
-		k.follow(inline(k.t, "install.md", "kubectl -n cairn delete -k"))
-		k.until(`test -z "$(kubectl -n cairn get pods,services,statefulsets,pdb -o name)"`)
-		k.do(claims + "6")
-	}
-	remove()
-	k.follow(k.block("kubernetes more"))
+// loseVolume empties the pod that has created the cluster.
+func (k *kubeOperator) loseVolume() {
+	k.follow(k.block("lost volume"))
 	k.allReady(6)
+	k.wantNodes(6, 3)
+}
+
+// switchToChart begins with the image and the manifests of the previous release.
+func (k *kubeOperator) switchToChart() {
+	k.follow("kubectl -n cairn apply -f previous.yaml")
+	k.allReady(6)
+	const volumes = "kubectl -n cairn get pvc data-cairn-{0..4} -o 'jsonpath={.items[*].spec.volumeName}'"
+	before := k.do(volumes)
 	k.connect()
+	testkit.Must(k.t, k.store().CreateBucket(k.t.Context()))
+	stop := k.clients()
+	k.upgrade("switch", 6)
+	k.wantApplied()
+	k.removing.Store(true)
+	k.leave("switch leave", "cairn-first-0")
+	k.follow(k.block("switch delete"))
+	k.wantVersion()
+	stop()
+	k.wantData()
+	if after := k.do(volumes); after != before {
+		k.t.Errorf("want the volumes %s, got %s", before, after)
+	}
+}
+
+// onePod installs the manual's single pod with drives, TLS and the console. Helm waits for the Job.
+func (k *kubeOperator) onePod() {
+	k.do(`openssl req -x509 -newkey rsa:2048 -nodes -days 90 -keyout tls.key -out tls.crt -subj /CN=cairn -addext subjectAltName=DNS:console.example.com
+kubectl -n cairn create secret tls cairn-tls --cert tls.crt --key tls.key`)
+	k.write("single.yaml", k.block("one pod"))
+	install, _, _ := strings.Cut(k.block("install"), "\n")
+	k.follow(install + " -f single.yaml")
+	k.wantNodes(1, 1)
+	k.do(`out=$(kubectl -n cairn exec cairn-0 -- /cairn status --all); echo "$out"; [[ $out == */drives/disk1* && $out == */drives/disk2* ]]`)
+	k.do(`curl --fail -sS --cacert tls.crt --resolve "console.example.com:9003:$(kubectl -n cairn get pod cairn-0 -o jsonpath={.status.podIP})" https://console.example.com:9003/`)
+}
+
+// wantData reads all keys that the clients have written.
+func (k *kubeOperator) wantData() {
+	k.t.Helper()
 	before := len(k.ledger.Faults())
 	for _, key := range k.ledger.Keys() {
 		if err := k.get(k.t.Context(), k.store(), key); err != nil {
-			k.t.Errorf("after installing again: %v", err)
+			k.t.Errorf("want to read %s: %v", key, err)
 		}
 	}
 	for _, f := range k.ledger.Faults()[before:] {
-		k.t.Errorf("after installing again: %v", f)
+		k.t.Errorf("want the acknowledged writes: %v", f)
 	}
+}
+
+func (k *kubeOperator) uninstall(stopClients func()) {
+	const claims = `test "$(kubectl -n cairn get pvc -o name | wc -l)" = `
+	remove := func() {
+		k.follow(k.inline("helm -n cairn uninstall"))
+		k.until(`test -z "$(kubectl -n cairn get pods,services,statefulsets,pdb,jobs -o name)"`)
+		k.do(claims + "6")
+	}
+	k.uninstalling.Store(true)
+	remove()
+	stopClients()
+	k.follow(k.block("install"))
+	k.allReady(6)
+	k.connect()
+	k.wantData()
 
 	remove()
 	files := "find " + kubeDisks + "/disk-1-* -type f" // the volumes that are not retained
 	k.do(`test -n "$(` + files + `)"`)
-	k.follow(inline(k.t, "install.md", "kubectl -n cairn delete pvc"))
+	k.follow(k.inline("kubectl -n cairn delete pvc -l"))
 	k.do(claims + "0")
 	k.until(`out=$(kubectl get pv); [[ $out != *Bound* ]]; out=$(` + files + `); test -z "$out"`)
 }
 
 // withoutZones installs the release's file on machines that have no zone.
 func (k *kubeOperator) withoutZones() {
-	k.do("kubectl delete namespace cairn; kubectl label nodes --all topology.kubernetes.io/zone-")
-	file := strings.Replace(inline(k.t, "install.md", "-f cairn-"), "VERSION", "0.1.0", 1)
-	commands := strings.Replace(k.block("kubernetes install"), "-k packaging/kubernetes", file, 1)
+	k.do("kubectl label nodes --all topology.kubernetes.io/zone-")
+	file := k.inline("-f cairn-")
+	commands := strings.Replace(k.block("plain"), "-k packaging/kubernetes", file, 1)
 	waits := strings.Index(commands, "kubectl -n cairn rollout")
 	k.follow(commands[:waits])
 	k.until(`test "$(kubectl -n cairn get pods -o json | grep -c 'missing required label')" = 6`)
-	k.follow(inline(k.t, "install.md", "kubectl label"))
+	k.follow(k.inline("kubectl label"))
 	if out := k.follow(commands[waits:]); !strings.Contains(out, "works") {
 		k.t.Errorf("want the output to say that the store works:\n%s", out)
 	}
 	k.wantNodes(6, 1)
-	k.follow(strings.Replace(inline(k.t, "install.md", "kubectl -n cairn delete -k"), "-k packaging/kubernetes", file, 1))
+	k.edit("packaging/kubernetes/kustomization.yaml", "newTag: latest", "newTag: "+k.version)
+	k.follow(k.block("plain"))
 }
 
 // identityProvider registers the API server as docs/sts.md says, and uses a role with the token of a service account.
 func (k *kubeOperator) identityProvider() {
 	const issuer = kubeNet + ".0.10:6443"
-	const public = "curl --fail -sS --cacert /cluster/cert.pem https://" + issuer + "/.well-known/openid-configuration"
+	// Both documents must be public. Some distributions publish the first one by default.
+	const public = "curl --fail --fail-early -sS --cacert /cluster/cert.pem https://" + issuer + "/{.well-known/openid-configuration,openid/v1/jwks}"
 	if out, err := k.try(public); err == nil || !strings.Contains(out, "403") {
 		k.t.Errorf("the command of docs/sts.md is not needed: %s", out)
 	}

@@ -26,7 +26,6 @@ type statefulSet struct {
 		Replicas    int
 		Template    struct {
 			Spec struct {
-				InitContainers  []container `yaml:"initContainers"`
 				Containers      []container
 				SecurityContext struct {
 					RunAsUser  int `yaml:"runAsUser"`
@@ -46,7 +45,8 @@ type container struct {
 			FieldRef struct {
 				FieldPath string `yaml:"fieldPath"`
 			} `yaml:"fieldRef"`
-			SecretKeyRef struct{ Key string } `yaml:"secretKeyRef"`
+			SecretKeyRef    struct{ Key string }       `yaml:"secretKeyRef"`
+			ConfigMapKeyRef struct{ Name, Key string } `yaml:"configMapKeyRef"`
 		} `yaml:"valueFrom"`
 	}
 	VolumeMounts []struct {
@@ -62,6 +62,7 @@ type container struct {
 type pod struct {
 	t            *testing.T
 	set          statefulSet
+	configMaps   map[string]map[string]string
 	name, zone   string
 	network, run string // run names what belongs to this test
 }
@@ -76,6 +77,8 @@ func (p *pod) arguments(c container) []string {
 		switch from := e.ValueFrom; {
 		case from.SecretKeyRef.Key != "":
 			value = from.SecretKeyRef.Key + "-of-the-test"
+		case from.ConfigMapKeyRef.Key != "":
+			value = p.configMaps[from.ConfigMapKeyRef.Name][from.ConfigMapKeyRef.Key]
 		case from.FieldRef.FieldPath == "metadata.name":
 			value = p.name
 		case from.FieldRef.FieldPath == "metadata.labels['topology.kubernetes.io/zone']":
@@ -96,15 +99,9 @@ func (p *pod) arguments(c container) []string {
 	return append(append(args, c.Image), c.Args...)
 }
 
-// start runs the init containers to their end, then the server.
+// start runs the server.
 func (p *pod) start(ctx context.Context) error {
 	spec := p.set.Spec.Template.Spec
-	for _, c := range spec.InitContainers {
-		args := append([]string{"docker", "run", "--rm", "--name", p.run + "-" + p.name + "-" + c.Name}, p.arguments(c)...)
-		if _, err := command(ctx, "", nil, args...); err != nil {
-			return err
-		}
-	}
 	_, err := command(ctx, "", nil, append([]string{"docker", "run", "-d", "--name", p.run + "-" + p.name, "--hostname", p.name,
 		"--network-alias", p.name + "." + p.set.Spec.ServiceName}, p.arguments(spec.Containers[0])...)...)
 	return err
@@ -165,7 +162,7 @@ func kubernetes(t *testing.T, release string) {
 	var pods []*pod
 	t.Cleanup(func() {
 		for _, p := range pods {
-			_, _ = command(context.Background(), "", nil, "docker", "rm", "-f", id+"-"+p.name, id+"-"+p.name+"-token")
+			_, _ = command(context.Background(), "", nil, "docker", "rm", "-f", id+"-"+p.name)
 			_, _ = command(context.Background(), "", nil, "docker", "volume", "rm", "-f", id+"-"+p.name)
 		}
 		_, _ = command(context.Background(), "", nil, "docker", "network", "rm", id)
@@ -176,14 +173,22 @@ func kubernetes(t *testing.T, release string) {
 			_, _ = command(context.Background(), "", nil, "docker", "tag", before, "cairn:latest")
 		}
 	})
+	configMaps := map[string]map[string]string{}
 	for _, doc := range strings.Split(read(t, filepath.Join(release, "cairn-"+nextVersion+"-kubernetes.yaml")), "\n---\n") {
 		var set statefulSet
 		if err := yaml.Unmarshal([]byte(doc), &set); err != nil {
 			t.Fatal(err)
 		}
+		var configMap struct{ Data map[string]string }
+		if err := yaml.Unmarshal([]byte(doc), &configMap); err != nil {
+			t.Fatal(err)
+		}
+		if set.Kind == "ConfigMap" {
+			configMaps[set.Metadata.Name] = configMap.Data
+		}
 		for i := range set.Spec.Replicas {
 			name := fmt.Sprintf("%s-%d", set.Metadata.Name, i)
-			pods = append(pods, &pod{t: t, set: set, name: name, zone: fmt.Sprintf("zone-%d", len(pods)%3), network: id, run: id})
+			pods = append(pods, &pod{t: t, set: set, configMaps: configMaps, name: name, zone: fmt.Sprintf("zone-%d", len(pods)%3), network: id, run: id})
 		}
 	}
 	if len(pods) != 6 {
@@ -207,14 +212,14 @@ func kubernetes(t *testing.T, release string) {
 			t.FailNow()
 		}
 	}
-	begin := func(p *pod, ctx context.Context) error { // a pod that cannot start ends the wait of those that ask it for tokens
+	begin := func(p *pod, ctx context.Context) error { // a pod that cannot start ends the wait of its peers
 		if err := p.start(ctx); err != nil {
 			return err
 		}
 		return p.ready(ctx)
 	}
 	all(begin)
-	if out := run(t, "docker", "exec", id+"-cairn-first-0", "/cairn", "try"); !strings.Contains(out, "works") {
+	if out := run(t, "docker", "exec", id+"-cairn-0", "/cairn", "try"); !strings.Contains(out, "works") {
 		t.Error(out)
 	}
 	pods[0].wantStatus("cairn-4")

@@ -74,6 +74,14 @@ exit 1`)
 	}
 	m.sh("cairn try --wait 30s")
 
+	// The start must fail even if the health check reads the wrong configuration before the server does.
+	m.sh(`mkdir /etc/systemd/system/cairn.service.d
+cat >/etc/systemd/system/cairn.service.d/slow.conf <<END
+[Service]
+ExecStart=
+ExecStart=/bin/sh -c 'sleep 1; exec $(systemctl cat cairn | sed -n 's/^ExecStart=//p')'
+END
+systemctl daemon-reload`)
 	begin := time.Now()
 	m.sh(`echo 'nonsense: 1' >>/etc/cairn/cairn.yaml; ! systemctl restart cairn`)
 	if took := time.Since(begin); took > 8*time.Second {

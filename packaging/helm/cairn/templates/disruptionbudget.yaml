@@ -1,0 +1,9 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ quote .Release.Name }}
+  labels: { {{- include "cairn.label" . -}} }
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { {{- include "cairn.label" . -}} }

@@ -1,0 +1,37 @@
+{{- $ingress := .Values.ingress }}
+{{- $ports := dict }}
+{{- range $ingress.hosts }}{{ $_ := set $ports . "s3" }}{{ end }}
+{{- with $ingress.consoleHost }}
+{{- if not $.Values.console.enabled }}{{ fail "ingress.consoleHost needs the console: set console.enabled" }}{{ end }}
+{{- if hasKey $ports . }}{{ fail "ingress.consoleHost is also in ingress.hosts: give the console its own host" }}{{ end }}
+{{- $_ := set $ports . "console" }}
+{{- end }}
+{{- if $ports }}
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: {{ quote .Release.Name }}
+  labels: { {{- include "cairn.label" . -}} }
+  {{- with $ingress.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- with $ingress.className }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  {{- with $ingress.tlsSecret }}
+  tls:
+    - secretName: {{ quote . }}
+      hosts: {{ keys $ports | sortAlpha | toJson }}
+  {{- end }}
+  rules:
+    {{- range $host, $port := $ports }}
+    - host: {{ quote $host }}
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service: {name: {{ quote $.Release.Name }}, port: {name: {{ $port }}}}
+    {{- end }}
+{{- end }}
