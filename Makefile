@@ -50,11 +50,15 @@ release-check: ## every tier and the long runs, one after another, for hours (as
 	$(MAKE) -j1 unencrypted e2e brokers compose install-test race many long
 	test/scripts/fuzz.sh
 	LONG=0 test/scripts/soak.sh
-	$(MAKE) -j1 sites safeguards model vulnerable
+	$(MAKE) -j1 sites safeguards model model-restores vulnerable
 
 .PHONY: model
 model: ## explore the model of the whole store with new seeds for MINUTES (30)
 	CAIRN_TIER=release $(GO) test -count=1 -timeout 0 -v -run '^TestExplore$$' ./test/model -model.for $${MINUTES:-30}m $(ARGS)
+
+.PHONY: model-restores
+model-restores: ## restore buckets of the model to a thousand random times, and count what happened in between
+	$(GO) test -count=1 -timeout 0 -v -run '^TestThousandRestores' ./test/model $(ARGS)
 
 .PHONY: unencrypted
 unencrypted: ## the suites with whole stores again, without encryption
@@ -93,7 +97,7 @@ durability: ## a store of 3,600 drives, simulated: data movement, repair time an
 	$(GO) run ./test/bench/durability $(ARGS)
 
 .PHONY: e2e
-e2e: ## all end-to-end tests: also brokers, lost zones and older releases (make tools)
+e2e: ## all end-to-end tests: also brokers, lost zones and older releases (as root; make tools)
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v ./test/e2e
 
 .PHONY: pictures
@@ -136,7 +140,7 @@ upgrade: ## from the released binary to this one and back, with traffic; all rel
 	$(GO) test -tags e2e -count=1 -timeout $(E2E_TIMEOUT) -v -run 'Upgrade|Release' ./test/e2e
 
 .PHONY: e2e-long
-e2e-long: ## the same with 100 kills and objects of 5 GiB (30 GiB of free disk)
+e2e-long: ## the same with 100 kills and objects of 5 GiB (as root; 30 GiB of free disk)
 	CAIRN_E2E_ROUNDS=$${CAIRN_E2E_ROUNDS:-100} $(GO) test -tags 'e2e long' -count=1 -timeout 120m -v ./test/e2e
 
 .PHONY: compose
@@ -164,9 +168,9 @@ docs-servers: ## the manual's commands that start a server: from the archive, as
 	$(GO) test -tags 'dist long' -count=1 -timeout 30m -v -run '^TestDocsServerCommandsWork$$' ./test/release/dist
 
 .PHONY: kubernetes
-kubernetes: ## the manual's kubectl commands on a real Kubernetes in containers (as root; needs Docker; KUBERNETES names a directory with its binaries)
-	@test -d "$$KUBERNETES" || { echo "set KUBERNETES to a directory with kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy and kubectl of Kubernetes 1.35, etcd and coredns"; exit 1; }
-	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 55m -v -run '^TestDocsKubernetesCommandsWork$$' ./test/release/dist
+kubernetes: ## the manual's helm and kubectl commands on a real Kubernetes in containers (as root; needs Docker; KUBERNETES names a directory with its binaries)
+	@test -d "$$KUBERNETES" || { echo "set KUBERNETES to a directory with kube-apiserver, kube-controller-manager, kube-scheduler, kubelet, kube-proxy and kubectl of Kubernetes 1.35, etcd, coredns and helm"; exit 1; }
+	KUBERNETES=$$(realpath "$$KUBERNETES") $(GO) test -tags 'dist long' -count=1 -timeout 90m -v -run '^TestDocsKubernetesCommandsWork$$' ./test/release/dist
 
 .PHONY: brokers
 brokers: ## event targets with a real RabbitMQ and PostgreSQL (test/scripts/tools.sh brokers installs them)
@@ -197,9 +201,9 @@ import-witness: ## imports from a real MinIO and Versity gateway with restarts b
 	$(GO) test -tags stores -count=1 -timeout $(E2E_TIMEOUT) -v -run '^TestIndependentScriptConfirmsImports$$' ./test/integration/imports
 
 .PHONY: import-users
-import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (MINIO and MC name its binaries)
+import-users: ## users and bucket settings of a real MinIO, with the same requests to both stores, CAIRN_PAIRS (2,000) of them random (as root; MINIO and MC name its binaries)
 	$(GO) test -tags stores -count=1 -timeout $(TEST_TIMEOUT) -v -run '^Test(ImportedUsersKeepTheirAccessOfMinIO|RandomPoliciesAllowNoMoreThanInMinIO)$$' ./server/migration/settings
-	CAIRN_TIER=release $(GO) test -tags e2e -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestImportKeepsTheKeysOfMinIOsDirectoryUsers$$' ./test/e2e
+	$(GO) test -tags 'e2e stores' -count=1 -timeout $(TEST_TIMEOUT) -v -run '^TestImportKeepsTheKeysOfMinIOsDirectoryUsers$$' ./test/e2e
 
 .PHONY: conformance
 conformance: ## the public Ceph S3 suite with AWS's responses against one process (S3TESTS=a checkout of it; AWS=0: with its own)

@@ -92,7 +92,7 @@ func setBucketPolicy(c *call) error {
 func addUser(c *call) error {
 	name := fmt.Sprint("user", c.ref.uniqueSize(0))
 	var key admin.UserKey
-	err := c.site.runJSON(&key, "user add", name, "--bucket", c.Bucket, "--read-only")
+	err := c.site.runJSON(&key, "user create", name, "--bucket", c.Bucket, "--read-only")
 	if err == nil && c.choose(3) == 0 {
 		err = c.site.runJSON(&key, "user rotate", name)
 	}
@@ -115,7 +115,7 @@ func revokeUser(c *call) error {
 	if !ok {
 		return errSkip
 	}
-	err := c.do(oneOf(c, "user disable", "user remove"), g.user)
+	err := c.do(oneOf(c, "user disable", "user delete"), g.user)
 	c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil)
 	return err
 }

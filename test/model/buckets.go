@@ -91,13 +91,27 @@ func setLifecycleRule(c *call) error {
 	if rejected(err) {
 		return err
 	}
-	for _, old := range c.ref.rules {
-		if old.bucket == c.Bucket && err == nil && len(c.sites) == 1 { // another site may keep a copy of the rule
-			old.end()
-		}
+	if err == nil {
+		c.endLifecycleRules(c.Bucket)
 	}
 	c.ref.rules = append(c.ref.rules, rule)
 	return err
+}
+
+func (s *site) removeLifecycleRule(bucket string) error {
+	_, err := s.send(request{method: http.MethodDelete, bucket: bucket, query: query("lifecycle", "")})
+	if err == nil {
+		s.world.endLifecycleRules(bucket)
+	}
+	return err
+}
+
+func (w *world) endLifecycleRules(bucket string) {
+	for _, old := range w.ref.rules {
+		if old.bucket == bucket && len(w.sites) == 1 { // another site may keep a copy of the rule
+			old.end()
+		}
+	}
 }
 
 // waitForDays lets lifecycle rules work.

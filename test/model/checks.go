@@ -24,19 +24,24 @@ const (
 
 // Claims of commands and of the manual.
 const (
-	FalseHealthy   Check = "false-healthy"    // "healthy" or "clean", but data is missing after a tolerated failure
-	FalseTolerance Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
-	FalseUpToDate  Check = "false-up-to-date" // "up to date", but the destination lacks a version
-	NeverCaughtUp  Check = "never-caught-up"  // the same after everything has settled
-	WrongRate      Check = "wrong-rate"       // a rate limit admits too many requests, or none
-	FalseEqual     Check = "false-equal"      // "equal", but clients see a difference
-	FalseFailover  Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
-	FalseImport    Check = "false-import"     // an import has finished without problems, but a version is missing
-	FalseRelease   Check = "false-release"    // 'salvage release' has succeeded without --force, but a version cannot be read
-	FalseSpace     Check = "false-space"      // writes get 507, but status does not say that the store is full
-	FalseUsage     Check = "false-usage"      // a usage report lacks requests, or has more than clients have sent
-	SlowMetadata   Check = "slow-metadata"    // everything has settled, but metadata is on a hard disk that an SSD could replace
-	WrongQuota     Check = "wrong-quota"      // a quota rejects a write that fits, or admits one that does not
-	UpgradeOutage  Check = "upgrade-outage"   // clients notice a rolling restart
-	TooCautious    Check = "too-cautious"     // everything has settled, but a claim says less than is true
+	FalseHealthy      Check = "false-healthy"    // "healthy" or "clean", but data is missing after a tolerated failure
+	FalseTolerance    Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
+	FalseUpToDate     Check = "false-up-to-date" // "up to date", but the destination lacks a version
+	NeverCaughtUp     Check = "never-caught-up"  // the same after everything has settled
+	WrongRate         Check = "wrong-rate"       // a rate limit admits too many requests, or none
+	WrongBucketAccess Check = "bucket-access"    // a bucket is not as public or private as a command has made it
+	FalseEqual        Check = "false-equal"      // "equal", but clients see a difference
+	FalseFailover     Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
+	FalseImport       Check = "false-import"     // an import has finished without problems, but a version is missing
+	FalseRelease      Check = "false-release"    // 'salvage release' has succeeded without --force, but a version cannot be read
+	FalseRestore      Check = "false-restore"    // the restore of a bucket claims to be exact, but the state is not that of its time
+	HistoryLost       Check = "history-lost"     // a bucket's history does not cover a time within its period
+	HistoryNotFreed   Check = "history-remains"  // versions or shards remain after the end of their history
+	FalsePurge        Check = "false-purge"      // a purge has succeeded, but the history still has its versions
+	FalseSpace        Check = "false-space"      // writes get 507, but status does not say that the store is full
+	FalseUsage        Check = "false-usage"      // a usage report lacks requests, or has more than clients have sent
+	SlowMetadata      Check = "slow-metadata"    // everything has settled, but metadata is on a hard disk that an SSD could replace
+	WrongQuota        Check = "wrong-quota"      // a quota rejects a write that fits, or admits one that does not
+	UpgradeOutage     Check = "upgrade-outage"   // clients notice a rolling restart
+	TooCautious       Check = "too-cautious"     // everything has settled, but a claim says less than is true
 )

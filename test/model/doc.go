@@ -5,6 +5,7 @@
 // uses them as people do: through the S3 API and the command line.
 //
 //	script.go, generate.go   a history as data, and the history of a seed
+//	generaterestores.go      histories with many restores of a bucket; restorecounts.go counts them
 //	operations.go            the table of everything that can happen; most other files implement its rows
 //	reference.go, grants.go  what each site must and must not have; they import nothing of cairn
 //	audit.go, claims.go      the checks of invariants and of claims; checks.go names them
@@ -21,6 +22,9 @@
 //
 // The old store of an import is another cairn, and an older format is written by the present code.
 // test/integration/imports uses MinIO, and test/e2e the released binaries.
+//
+// Buckets are not restored after wrong clocks, and rules that expire versions are removed first. Only GenerateRestores
+// combines restores with a second site, and its link has no faults.
 //
 // A drive that is plugged in again is reached by its path, as on systems other than Linux (see vfsx.Hold).
 //

@@ -19,7 +19,7 @@ import (
 
 var (
 	exploreFor  = flag.Duration("model.for", time.Minute, "how long TestExplore tries new seeds")
-	firstSeed   = flag.Uint64("model.seed", 0, "the first seed of TestExplore; 0 takes it from CAIRN_SEED")
+	firstSeed   = flag.Uint64("model.seed", 0, "the first seed of TestExplore (0: from CAIRN_SEED) or of the thousand restores (0: 1)")
 	shrinkRuns  = flag.Int("model.shrink", shrinkRunsMax, "how many runs may be spent on shrinking one failure")
 	scriptsWith = flag.String("model.with", "", "TestExplore skips seeds whose script does not match this regular expression")
 	replayFile  = flag.String("model.script", "testdata/smoke.txt", "the script that TestReplay runs")

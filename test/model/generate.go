@@ -49,6 +49,9 @@ func Generate(seed uint64) Script {
 		g.features = append(g.features, imports)
 		g.enable(slices.Concat(store, hardware, []string{replication, wholeStores, linkFaults}), g.IntN(4))
 	}
+	if len(g.script.Sites) == 1 && seed%2 == 0 {
+		g.features = append(g.features, bucketHistory)
+	}
 	g.addSteps(60 + g.IntN(80))
 	return g.script
 }

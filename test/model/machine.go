@@ -270,6 +270,7 @@ func (m *machine) environment(p *process) core.Env {
 }
 
 func (m *machine) tune(t *core.Tuning) {
+	t.HistoryDay = lifecycleDay
 	harness.Small(t)
 	if m.site.layout.cluster {
 		t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout = 0, 0 // as in production, because the network is slow at times

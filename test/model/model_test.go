@@ -97,7 +97,7 @@ func TestSeedsGiveTheSameScriptsAndUseEveryOperationAndLayout(t *testing.T) {
 		}
 	}
 	for _, op := range operations() {
-		if !used[op.name] {
+		if !used[op.name] && (op.feature != longOutages || !slices.Contains(traits(GenerateRestores(1, 1)), op.name)) {
 			t.Errorf("want some seed to use %s: add its feature to Generate", op.name)
 		}
 	}

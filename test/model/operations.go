@@ -47,6 +47,8 @@ const (
 	objectDetails = "object details"
 	clocks        = "clocks"
 	quotas        = "quotas"
+	bucketHistory = "bucket history"
+	longOutages   = "long outages" // only in GenerateRestores
 )
 
 // Features that need another site.
@@ -101,7 +103,8 @@ func operatorOperations() []operation {
 		{name: "start", weight: 8, commands: "server", run: startMachines},
 		{name: "finalize", weight: 8, commands: "cluster finalize", run: finalize},
 		{name: "rolling-restart", feature: machineFaults, weight: 2, run: restartNodes},
-		{name: "add-user", feature: access, weight: 4, commands: "user add,user rotate", run: addUser, toPrimary: true},
+		{name: "add-user", feature: access, weight: 4, commands: "user create,user rotate", run: addUser, toPrimary: true},
+		{name: "apply-file", feature: access, weight: 2, commands: "apply", run: applyFile, toPrimary: true},
 		{name: "begin-session", feature: access, weight: 3, run: beginSession},
 		{name: shareOperation, feature: access, weight: 3, run: share},
 		{name: "revoke-link", feature: access, weight: 1, run: revokeLink},
@@ -112,11 +115,11 @@ func operatorOperations() []operation {
 		{name: "directory-sign-in", feature: access, weight: 2, commands: "ldap set,ldap test", run: signInWithDirectory, toPrimary: true},
 		{name: "directory-disable", feature: access, weight: 2, commands: "ldap sync,ldap remove", run: disableInDirectory},
 		{name: "directory-fault", feature: access, weight: 1, run: failDirectory},
-		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user remove", run: revokeUser, toPrimary: true},
+		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user delete", run: revokeUser, toPrimary: true},
 		{name: "enable-user", feature: access, weight: 1, commands: "user enable,user password", run: enableUser},
 		{name: "create-key", feature: encryption, weight: 3, commands: "keys create,keys service add", run: createKey},
 		{name: "change-key", feature: encryption, weight: 4, run: changeKey,
-			commands: "keys rotate,keys disable,keys enable,keys delete,keys keep,keys import,keys service remove"},
+			commands: "keys rotate,keys disable,keys enable,keys delete,keys cancel-deletion,keys import,keys service remove"},
 		{name: "encrypt", feature: encryption, weight: 3, commands: "encrypt start,encrypt stop", run: encryptBucket},
 		{name: "split", feature: ranges, weight: 6, commands: "cluster split", run: split},
 		{name: "merge", feature: ranges, weight: 3, run: awaitMerge},
@@ -125,7 +128,7 @@ func operatorOperations() []operation {
 		{name: "restore", feature: backups, weight: 2, commands: "restore metadata", run: restoreMetadata, disruptive: true},
 		{name: "relink", feature: backups, weight: 1, commands: "salvage relink", run: relink},
 		{name: "release-salvage", feature: backups, weight: 1, commands: "salvage release", run: releaseSalvage},
-		{name: "free-aside", feature: backups, weight: 1, commands: "aside free", run: freeAside},
+		{name: "free-aside", feature: backups, weight: 1, commands: "aside delete", run: freeAside},
 		{name: "recover", feature: disasters, weight: 3, commands: "recover", run: loseMajority, disruptive: true},
 		{name: "lose-data-dir", feature: disasters, weight: 2, commands: "restore keys", run: loseDataDir, disruptive: true},
 		{name: "add-drives", feature: growth, weight: 4, run: addDrives},
@@ -138,12 +141,19 @@ func operatorOperations() []operation {
 		{name: "label-drives", feature: growth, weight: 2, run: labelDrives},
 		{name: "media", feature: growth, weight: 3, commands: "media", run: assignMedia},
 		{name: "set-quota", feature: quotas, weight: 1, commands: "limits set", run: setQuota, toPrimary: true},
-		{name: "fill-quota", feature: quotas, weight: 3, commands: "limits set,limits remove", run: fillQuota},
+		{name: "fill-quota", feature: quotas, weight: 3, commands: "limits set,limits delete", run: fillQuota},
+		{name: "set-history", feature: bucketHistory, weight: 4, commands: "bucket history", run: setHistory},
+		{name: "remember", feature: bucketHistory, weight: 2, run: rememberMoment},
+		{name: "restore-bucket", feature: bucketHistory, weight: 6, commands: "bucket restore", run: restoreBucket, disruptive: true},
+		{name: "purge-history", feature: bucketHistory, weight: 1, commands: "bucket purge", run: purgeHistory, disruptive: true},
+		{name: "age-chunks", feature: longOutages, run: ageChunks},
+		{name: "end-history", feature: longOutages, run: endHistory},
 		{name: "pause-moves", feature: administration, weight: 2, commands: "cluster pause,cluster resume", run: pauseMoves},
 		{name: "rotate-ca", feature: administration, weight: 1, commands: "cluster rotate-ca", run: rotateAuthority},
 		{name: "usage", feature: administration, weight: 1, run: checkUsage},
 		{name: "try", feature: administration, weight: 1, commands: "try", run: try},
-		{name: "audit-trail", feature: administration, weight: 2, commands: "audit on,audit off", run: switchAuditTrail},
+		{name: "bucket-commands", feature: administration, weight: 2, commands: "bucket create,bucket public,bucket private,bucket delete", run: useBucketCommands},
+		{name: "audit-trail", feature: administration, weight: 2, commands: "audit start,audit stop", run: switchAuditTrail},
 		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},
 		{name: "events", feature: administration, weight: 4, run: changeEvents,
 			commands: "events target add,events target test,events replay,events target remove"},

@@ -39,7 +39,7 @@ func fillQuota(c *call) error {
 	if used < listed {
 		c.refute(WrongQuota, "%s counts %d bytes in %s, but lists %d", c.site.name, used, c.Bucket, listed)
 	}
-	defer eventually(time.Minute, func() bool { return c.do("limits remove", subject) == nil })
+	defer eventually(time.Minute, func() bool { return c.do("limits delete", subject) == nil })
 	if err := c.do("limits set", subject, fmt.Sprint("--size=", used+size-lacks)); err != nil {
 		return err
 	}

@@ -197,12 +197,12 @@ func freeAside(c *call) error {
 	if err != nil || !ok {
 		return errSkip
 	}
-	if err := c.do("aside free", strings.TrimPrefix(entry.Command, "cairn aside free ")); err != nil {
+	if err := c.do("aside delete", strings.TrimPrefix(entry.Command, "cairn aside delete ")); err != nil {
 		return err
 	}
 	for _, d := range filter(c.site.drives(), (*disk).present) {
 		if _, err := d.mem.Stat(entry.Path); err == nil && (entry.Node == "" || entry.Node == d.machine.name) {
-			c.world.refute(NotFreed, "%s still exists after 'cairn aside free'", entry.Path)
+			c.world.refute(NotFreed, "%s still exists after 'cairn aside delete'", entry.Path)
 		}
 	}
 	return nil

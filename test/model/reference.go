@@ -17,6 +17,7 @@ type reference struct {
 	rules        []*lifecycleRule
 	flows        []*flow
 	grants       []*grant
+	moments      []*moment
 	writes       int
 	clocksWrong  bool // at some time, so the order of changes at different sites is open
 	unanswered   bool // a write has had no response since everything last settled
@@ -26,7 +27,7 @@ type reference struct {
 	rolledBackAt map[string]time.Time // by site: when it last went back in time
 	everMirrored bool
 	roleUnknown  bool               // a change of the roles has had no clear result
-	abandoned    map[[2]string]bool // by site and bucket: the manual says not to use it any more
+	abandoned    map[[2]string]bool // by site and bucket: the manual says not to use it any more, or a restore has no clear result
 	bucketsEnded map[[2]string]bool // by site and bucket: it was deleted with all that other sites had of it
 }
 
@@ -163,6 +164,32 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 	r.spreadDeletes()
 }
 
+// recordExpiredMarker records that a rule has removed a delete marker. Another site sends it back if that gets a
+// version that the marker would hide (docs/replication.md, "Lifecycle rules").
+func (r *reference) recordExpiredMarker(v *version, site string) {
+	r.recordDelete(v, site, true)
+	if slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(v.bucket) }) {
+		v.on(site).deleted = time.Time{}
+	}
+}
+
+// moment is the state of a bucket at one site, in a span of time without changes.
+type moment struct {
+	site, bucket string
+	from, until  time.Time
+	secondary    bool // the site had that role
+	state        bucketState
+	versions     listing
+	keptUntil    time.Time // a restore must be possible until then; zero without such a promise
+}
+
+// recordReturn records that a version is there after the restore of its bucket, even if it was deleted.
+func (r *reference) recordReturn(v *version, site string) {
+	if p := v.on(site); !p.mayBeDeleted.IsZero() {
+		p.seen, p.deleted, p.mayBeDeleted = time.Now(), time.Time{}, time.Time{}
+	}
+}
+
 // recordBucketDelete records that an empty bucket was deleted, or may have been.
 func (r *reference) recordBucketDelete(site, bucket string, acknowledged bool) {
 	// A primary deletes the bucket of both stores. Any other destination is filled again.
@@ -171,6 +198,7 @@ func (r *reference) recordBucketDelete(site, bucket string, acknowledged bool) {
 			return (f.to == site || f.to == r.secondary && f.from != site) && f.bucket == bucket
 		})
 	r.bucketsEnded[[2]string{site, bucket}] = true
+	r.moments = filter(r.moments, func(m *moment) bool { return m.bucket != bucket })
 	for _, v := range filter(r.versions, func(v *version) bool { return v.bucket == bucket }) {
 		v.on(site).bucketEnded = time.Now()
 		if p := v.on(site); !ended {
@@ -254,7 +282,7 @@ func (r *reference) precedes(a, b *version) bool {
 // rollBack records that a site has lost its changes since t, in a way that its operator has accepted. Other sites keep
 // their obligations. dataKept is false if only the metadata went back, so that it may name data that is gone.
 func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
-	r.rolledBackAt[site] = time.Now()
+	r.rolledBackAt[site], r.moments = time.Now(), nil
 	for _, v := range r.versions {
 		p := v.on(site)
 		p.noTombstone = p.noTombstone || v.origin == site && v.at.Before(t) &&

@@ -76,7 +76,7 @@ func changeKey(c *call) error {
 	case 2:
 		return c.do("keys enable", key)
 	case 3:
-		return errors.Join(c.do("keys delete", key), c.do("keys keep", key))
+		return errors.Join(c.do("keys delete", key), c.do("keys cancel-deletion", key))
 	case 4:
 		return errors.Join(c.addKeyService("unused"), c.do("keys service remove", "unused"))
 	}
@@ -96,9 +96,9 @@ func try(c *call) error { return c.do("try") }
 
 func switchAuditTrail(c *call) error {
 	if c.choose(3) == 0 {
-		return c.do("audit off")
+		return c.do("audit stop")
 	}
-	return c.do("audit on", "--file")
+	return c.do("audit start", "--file")
 }
 
 const eventTarget = "hook"
@@ -176,7 +176,7 @@ func awaitMerge(c *call) error {
 	if before < 2 {
 		return errSkip
 	}
-	if !eventually(2*mergeAfter, func() bool { return len(c.site.ranges()) < before }) {
+	if !eventually(2*mergeAfter, func() bool { n := len(c.site.ranges()); return n > 0 && n < before }) {
 		return errors.New("no ranges have merged")
 	}
 	return nil

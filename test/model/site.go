@@ -71,6 +71,8 @@ type site struct {
 	snapshot       savepoint
 	restorePending bool // its metadata is lost, and the restore was refused
 	kmsKeys        []string
+
+	succeeded map[string]time.Time // by operation: when its latest successful step began
 }
 
 func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
@@ -78,7 +80,7 @@ func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
 		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format, encryptedMetadata: setup.EncryptedMetadata,
 		root:    sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
 		network: network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
-		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}},
+		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}}, succeeded: map[string]time.Time{},
 	}
 	// Without keep-alive, each request goes to the next machine.
 	s.http = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{

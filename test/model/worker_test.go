@@ -106,6 +106,7 @@ type result struct {
 	ran      Script // without the steps that were skipped or not reached
 	failures []finding
 	commands []string
+	checked  []string
 	trace    []string
 }
 
@@ -167,6 +168,9 @@ func (r *result) add(script Script, e Event) {
 	case e.Failure != nil:
 		r.failures = append(r.failures, finding{*e.Failure, Script{script.Sites, slices.Clone(r.ran.Steps)}})
 		r.trace = append(r.trace, fmt.Sprintf("    FAILED %s %s", e.Failure.Check, e.Failure.Detail))
+	case e.Checked != nil:
+		r.checked = append(r.checked, e.Checked...)
+		r.trace = append(r.trace, "    counted among "+strings.Join(e.Checked, "; "))
 	case e.Log != "":
 		r.trace = append(r.trace, "    "+e.Log)
 	case e.Command != "" && !slices.Contains(r.commands, e.Command):

@@ -34,10 +34,11 @@ const (
 	startTimeout   = 90 * time.Second
 )
 
-// Event is what a run reports as it proceeds. Exactly one of Step, Command, Failure and Log is set.
+// Event is what a run reports as it proceeds. Exactly one of Step, Command, Checked, Failure and Log is set.
 type Event struct {
 	Step    *Outcome `json:",omitempty"`
 	Command string   `json:",omitempty"` // a command of cairn has succeeded
+	Checked []string `json:",omitempty"` // a check has passed, and counts as each of these
 	Failure *Failure `json:",omitempty"`
 	Log     string   `json:",omitempty"`
 }
@@ -120,7 +121,7 @@ func (w *world) runStep(index int, step Step) {
 	for _, s := range w.sites {
 		s.observeDamage()
 	}
-	err := errSkip
+	began, err := time.Now(), errSkip
 	s := w.site(step.Site)
 	if op.toPrimary && s.name == w.ref.secondary && step.Variant%5 > 0 {
 		s = w.site(w.ref.primary)
@@ -129,7 +130,9 @@ func (w *world) runStep(index int, step Step) {
 		err = op.run(&call{world: w, Step: step, site: s, choices: step.Variant})
 	}
 	outcome.Done, outcome.Skipped = true, errors.Is(err, errSkip)
-	if err != nil && !outcome.Skipped {
+	if err == nil {
+		s.succeeded[op.name] = began
+	} else if !outcome.Skipped {
 		outcome.Refusal = err.Error()
 	}
 	w.report(Event{Step: &outcome})
