@@ -120,7 +120,7 @@ func (p *tab) checkKeyboard(name string) {
 			Date  bool // several presses lead through its parts
 			What  string
 		}
-		if err := p.run(`(() => { const e = document.activeElement, s = getComputedStyle(e); return {index: window.order.indexOf(e), shows: s.outlineStyle !== 'none' && parseFloat(s.outlineWidth) > 0, date: e.type === 'date', what: e.outerHTML.slice(0, 100)}; })()`, &at); err != nil {
+		if err := p.run(`(() => { const e = document.activeElement, s = getComputedStyle(e); return {index: window.order.indexOf(e), shows: s.outlineStyle !== 'none' && parseFloat(s.outlineWidth) > 0, date: e.matches('[type^=date]'), what: e.outerHTML.slice(0, 100)}; })()`, &at); err != nil {
 			p.t.Fatalf("%s: %v", name, err)
 		}
 		switch {

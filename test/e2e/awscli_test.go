@@ -163,7 +163,7 @@ func TestAWSCLIVersions(t *testing.T) {
 func TestAWSCLICRT(t *testing.T) {
 	cli := awsCLIs(t)["2"]
 	if cli == "" {
-		t.Skip("NOT RUN: there is no aws-cli 2 on this machine (test/scripts/tools.sh clients)")
+		t.Fatal("aws-cli 2 is missing: install it with test/scripts/tools.sh clients")
 	}
 	cli, err := exec.LookPath(cli)
 	if err != nil {

@@ -25,12 +25,14 @@ import (
 // noService stands in for the service manager: the tests start and stop their servers themselves.
 const noService = "systemctl() { :; }\n"
 
-// told are the commands that docs/operations.md has under a mark.
+// told are the commands that the manual has under a mark.
 func told(t *testing.T, mark string) string {
 	t.Helper()
 	page := "operations.md"
 	if strings.HasPrefix(mark, "ldap ") {
 		page = "logins.md"
+	} else if strings.HasPrefix(mark, "recipe ") {
+		page = "recipes.md"
 	}
 	text, err := os.ReadFile(testkit.RepoPath("docs", page))
 	if err != nil {

@@ -68,6 +68,9 @@ func formTests() map[string]formTest {
 			{"bucketkey", "false", []string{"-encryption BucketKeyEnabled=true", "+encryption BucketKeyEnabled=false"}},
 			{"how", "AES256", []string{"-encryption KMSMasterKeyID=alias/other", "-encryption SSEAlgorithm=aws:kms", "+encryption SSEAlgorithm=AES256"}},
 		}, ""},
+		"history": {settings("general"), nil, []edit{
+			{"days", "30", []string{"-history days=0", "+history days=30"}},
+		}, ""},
 		"lifecycle-rule": {settings("lifecycle"), []string{"Change"}, []edit{
 			{"id", "uno", []string{"-lifecycle ID=one", "+lifecycle ID=uno"}},
 			{"prefix", "c/", []string{"-lifecycle Prefix=a/", "+lifecycle Prefix=c/"}},

@@ -114,7 +114,7 @@ func inOwnNetwork(t *testing.T) bool {
 		return true
 	}
 	if os.Getuid() != 0 {
-		t.Skip("NOT RUN: it needs root")
+		t.Fatal("run this test as root: it needs its own network namespace")
 	}
 	bin, err := build()
 	testkit.Must(t, err)

@@ -84,6 +84,20 @@ func replaced(t *testing.T, text string, pairs ...string) string {
 	return text
 }
 
+// nginxCommand writes a configuration with one site into dir, and returns the command that runs it.
+func nginxCommand(t *testing.T, dir, site string) []string {
+	t.Helper()
+	text := "daemon off;\nmaster_process off;\npid " + dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		text += kind + "_temp_path " + dir + "/" + kind + ";\n"
+	}
+	path := filepath.Join(dir, "nginx.conf")
+	if err := os.WriteFile(path, []byte(text+site+"}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return []string{tool(t, "nginx", []string{"-v"}, "nginx", "/usr/sbin/nginx"), "-c", path, "-p", dir, "-e", "stderr"}
+}
+
 // proxyCommand writes the manual's configuration of a proxy into dir, and returns the command that runs it.
 func proxyCommand(t *testing.T, name, dir, addr, backend, cert, key string) []string {
 	t.Helper()
@@ -97,12 +111,7 @@ func proxyCommand(t *testing.T, name, dir, addr, backend, cert, key string) []st
 	site := replaced(t, documented(t, "configuration.md", name), "127.0.0.1:9000", backend)
 	switch name {
 	case "nginx":
-		text := "daemon off;\nmaster_process off;\npid " + dir + "/pid;\nerror_log stderr;\nevents {}\nhttp {\naccess_log off;\n"
-		for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-			text += kind + "_temp_path " + dir + "/" + kind + ";\n"
-		}
-		text += replaced(t, site, "listen 443 ssl", "listen "+addr+" ssl", "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key) + "}\n"
-		return []string{tool(t, name, []string{"-v"}, name, "/usr/sbin/nginx"), "-c", write("nginx.conf", text), "-p", dir, "-e", "stderr"}
+		return nginxCommand(t, dir, replaced(t, site, "listen 443 ssl", "listen "+addr+" ssl", "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key))
 	case "caddy":
 		text := "{\n    admin off\n    auto_https off\n}\n" + replaced(t, site, "s3.example.com {", "https://"+addr+" {\n    bind 127.0.0.1\n    tls "+cert+" "+key)
 		return []string{tool(t, name, []string{"version"}, name), "run", "--config", write("Caddyfile", text), "--adapter", "caddyfile"}

@@ -43,7 +43,7 @@ func TestRateLimitShieldsOthersFromAFlood(t *testing.T) {
 			Access string `json:"access_key"`
 			Secret string `json:"secret_key"`
 		}
-		testkit.Must(t, json.Unmarshal([]byte(run("user", "add", name, "--bucket", c.bucket, "--json")), &keys))
+		testkit.Must(t, json.Unmarshal([]byte(run("user", "add", name, "--bucket", c.bucket, "--read-only", "--json")), &keys))
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 		t.Cleanup(client.CloseIdleConnections)
 		var urls []string

@@ -25,8 +25,24 @@ func clockDecisions() map[string]string {
 		"cluster/rpc.exchange":             "it measures clocks",
 		"cluster/rpc.judge":                "it measures clocks",
 
+		// History of buckets.
+		"cluster/rangestate.hideOrFree":  "it dates the end of a hidden version, which only rises; whether an end has come follows cluster.Time",
+		"cluster/rangestate.restoreKeys": "a command that comes too early is refused, and changes nothing",
+
+		// Restores of buckets.
+		"server/history.Changes":         shown,
+		"server/history.PlanPurge":       "it only rejects a time in the future",
+		"server/history.count":           shown,
+		"server/history.selectPast":      received,
+		"server/history.completeSinceMS": "a clock that is ahead only causes a warning, and makes a restore hide fewer versions",
+		"server/history.isLocked":        "it predicts whether a version is locked, and the range decides by cluster.Time",
+
 		// Usage reports.
 		"server/limits/usage.measure": "it dates sizes, only on a day that cluster.Time has reached, and never before the last one",
+
+		// Periods of history.
+		"s3api/objects.requestPeriod": "it only dates the period; a shorter one begins by cluster.Time",
+		"server/history.Get":          shown,
 
 		// Time of ranges and of the system group.
 		"cluster/controller.load":    dated,
@@ -43,10 +59,10 @@ func clockDecisions() map[string]string {
 		"cluster/sysstate.outcome":   "outcomes of commands end when repeats are refused, by the same clock",
 		"cluster/sysstate.remember":  dated,
 		// Chunks are dated by the same clock. One that is behind keeps more.
-		"cluster/sysstate.keepUnnamed":        dated,
-		"cluster/controller.recentRollback":   "a status mentions a rollback for a little more or less than a day",
-		"cluster/controller.Undecided":        "a status recommends the last resort a few minutes early or late",
-		"server/recovery/backup.lookForOlder": "a backup that is taken for interrupted fails, and the complete one there stays",
+		"cluster/sysstate.keepUnnamed":            dated,
+		"cluster/controller.recentRollback":       "a status mentions a rollback for a little more or less than a day",
+		"cluster/controller.Undecided":            "a status recommends the last resort a few minutes early or late",
+		"server/recovery/backup.findOlderBackups": "a backup that is taken for interrupted fails, and the complete one there stays",
 
 		// Object lock, restores, tiers.
 		"storage.VersionNumber":                        "numbers rise whatever the clock says",
@@ -105,7 +121,6 @@ func clockDecisions() map[string]string {
 		"s3api/credentials.holds":       expires,
 		"s3api/iam.Credential":          expires,
 		"s3api/iam.ldapFailures":        "a wrong clock only shortens or lengthens the pause after wrong passwords",
-		"s3api/directory.blockedReason": "a clock that is ahead disables an expiring user early, until it is corrected; no user or key is removed",
 		"s3api/iam.isFresh":             dated,
 		"s3api/kms.latest":              "the later time makes a deletion come later",
 		"server/console.keepTicket":     expires,
@@ -171,6 +186,7 @@ func clockDecisions() map[string]string {
 		"server/events.addState":                       shown,
 		"server/events.from":                           shown,
 		"server/monitoring/metrics.*":                  shown,
+		"server/monitoring/doctor.*":                   shown,
 		"server/replication/replicate.isComparisonDue": early,
 		"server/replication/site.testCairn":            "it measures clocks",
 		"server/replication/site.testS3":               "it measures clocks",

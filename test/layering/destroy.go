@@ -16,6 +16,12 @@ const (
 // that shows it.
 func destroyers() map[string]proof {
 	return map[string]proof{
+		// Restores of buckets.
+		"server/history.update": {"the row of a running restore", "the same command stores it as the bucket's latest result",
+			"server/history TestBucketHasOneRestoreWhichCanBeCanceled"},
+		"server/history.pruneResults": {"the result of a restore", "cluster.Time shows that it ended 90 days ago",
+			"server/history TestResultIsKeptFor90Days"},
+
 		// Usage reports.
 		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
 			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},
@@ -31,6 +37,7 @@ func destroyers() map[string]proof {
 		"storage/drive.unknown":              {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
 		"storage/drive.Try":                  {"the file by which a drive is tried", scratch, ""},
 		"storage/drive.open":                 {"the file of the speed probe", scratch, ""},
+		"storage/drive.Measure":              {"the file of the speed probe", scratch, ""},
 		"storage/drive.noteIndexCorrupt":     {"a marker that the index is to be rebuilt", scratch, ""},
 		"storage/drive.openIndex":            {"the index of a drive", "extents have all of it: " + derived, "storage/drive TestIndexRottenAnywhere"},
 		"cluster/controller.writeJSON":       {"drives.json, and the files that name the node or say what is under way", "they contain no keys and no rows, and the new one is durable beside the old one", "storage/vfsx TestReplaceFile"},
@@ -49,12 +56,16 @@ func destroyers() map[string]proof {
 		"server/recovery/verify.join":        {"files of a running check", scratch, ""},
 		"server/recovery/backup.Put":         {"the manifest of an older backup", "all files of the new one are durable, and that of the older one is the one read at the beginning", "server/recovery/backup TestReplace, test/integration/backup TestPowerCutsWhileBackingUp"},
 		"server/recovery/backup.Remove":      {"a file of an older or abandoned backup", "the manifest that is there does not name it, and it is of the backup that was replaced, of this failed one, or too old for one in progress", "server/recovery/backup TestReplace"},
+		"server/history.Token":               {"a truncated purge token", "it encrypts nothing, and the command reads the new one", ""},
 		"server/core.Save":                   {"the progress of a worker", derived, ""},
 		"server/config.createUnderLock":      {"a lock file", "it is empty", "server/config TestCredentialsAreCreatedAfterCrashWithoutHardLinks"},
 		"server/config.createCredentials":    {"root credentials that could not be saved", scratch, ""},
 		"cmd/cairn/cli.file":                 {"a part of a salvaged object that could not be written", scratch, ""},
 		"cmd/cairn-minio/mc.saveAliases":     {"the file of aliases", "the user asked for it", ""},
 		"cmd/cairn-minio/mc.removeExtra":     {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImageCommandsWorkAsProcesses"},
+		"cmd/cairn/cli.save":                 {"a context", "the user asked for it with --replace, and the new one works", "cmd/cairn/cli TestContextsNeverMixStores"},
+		"cmd/cairn/cli.removeContext":        {"a context", "the user named it, and a name cannot be a path", "cmd/cairn/cli TestContextsNeverMixStores"},
+		"server/config.Save":                 {"the addresses of an earlier start", derived, ""},
 		"cmd/cairn/cli.writeNew":             {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":           {"the file that the user named", "the user asked for it", ""},
 		"cmd/cairn/cli.tokenFile":            {"the file that the user named for a join token", "it is empty", ""},
@@ -145,7 +156,9 @@ func destroyers() map[string]proof {
 		"cluster/rangestate.remove":                     {"a version's data, and the row of a noncurrent one", "as for erase; or a write replaces it in a bucket whose versioning is off or suspended; or it still is as the rule that expires it requires. No lock protects it", "cluster/rangestate TestExpireNoncurrent, test/integration/background TestVersionsThatARuleKeeps"},
 		"cluster/rangestate.removeNewest":               {"the row of the current version", "the same command makes it a noncurrent version, or as for remove", "cluster/rangestate TestExpireCurrent"},
 		"cluster/rangestate.erase":                      {"a version", "a client or the tombstone of another site named it, a later null version replaces it, or an operator discards its import; no lock protects it. Or an import forgets a version that never had data here, whatever its lock", "cluster/rangestate TestRetention, TestDefaultRetentionProtectsReplicas, TestReplicaSparesAnUndescribedNullVersion, test/integration/imports TestEmptiedOldStoreDeletesNoCopy"},
-		"cluster/rangestate.place":                      {"the row of the current version", "the same command makes it a noncurrent version", "cluster/rangestate TestSitesConverge"},
+		"cluster/rangestate.takeHidden":                 {"the row of a hidden version", "the same command shows it; or its end has come by cluster.Time, or an operator purges it", "cluster/rangestate TestClockThatJumpsFreesNoHistory, TestFirstOfExpiryAndRestoreWins"},
+		"cluster/rangestate.moveHidden":                 {"the row of a hidden version", "the same command stores it under a free number", "cluster/rangestate TestReplicaWithTheNumberOfAHiddenVersionChangesNoPast"},
+		"cluster/rangestate.placeAmong":                 {"the row of the current version", "the same command makes it a noncurrent version", "cluster/rangestate TestSitesConverge"},
 		"cluster/rangestate.detach":                     {"the row of a version or tombstone", "the same command stores it under the number of its date, which is free", "cluster/rangestate TestOldVersionsAreOrderedByDate, TestManyOldVersionsAreOrderedInSteps"},
 		"cluster/rangestate.moveTimer":                  {"a timer", "the same command stores it under the new number of its version", "cluster/rangestate TestTimerFollowsItsVersionToItsDate"},
 		"cluster/rangestate.revive":                     {"the tombstone of an expiry", "the same command stores its version, which a site has kept after that expiry. No client has deleted it", "cluster/rangestate TestExpiryKeepsItsCondition"},

@@ -95,6 +95,7 @@ func layers() map[string]string {
 		"server/recovery/backup":       "6b",
 		"server/lifecycle":             "6b",
 		"server/limits/usage":          "6b",
+		"server/history":               "6b",
 		"server/keys/encrypt":          "6b",
 		"cluster/controller":           "6b",
 		"cluster/splitter":             "6b",
@@ -141,6 +142,8 @@ func layers() map[string]string {
 		"server/events/target/catalog": "8a", // destinations of events, by kind
 		"server/events/target/kinds":   "8b", // all of them, with their client libraries
 		"server/monitoring/overview":   "8a",
+		"server/monitoring/doctor":     "8a",
+		"server/monitoring/livetrace":  "8c",
 		"server/events":                "8b",
 		"server/audit":                 "8b",
 		"server/keys/escrow":           "8b",
@@ -152,6 +155,8 @@ func layers() map[string]string {
 		"server/keys":                  "8e",
 		"server/replication":           "8e",
 		"server":                       "8f",
+		// a client of the APIs
+		"cmd/cairn/apply": "8g",
 		// 9: the binary.
 		"cmd/cairn/cli": "9a",
 		"cmd/cairn":     "9b",
@@ -173,7 +178,7 @@ func libraries() map[string][]string {
 		"github.com/hashicorp/raft":          {"cluster/multiraft", "cluster/raftlog", "cluster/raftrpc"},
 		"github.com/alecthomas/kong":         {"server/config", "cmd/cairn/cli"},
 		"github.com/go-ldap/ldap":            {"s3api/directory"},
-		"github.com/goccy/go-yaml":           {"server/config"},
+		"github.com/goccy/go-yaml":           {"server/config", "cmd/cairn/apply"},
 		"github.com/prometheus":              {"server/monitoring/metrics", "server"},
 		"github.com/klauspost/reedsolomon":   {"storage/erasure"},
 		"github.com/klauspost/compress":      {"storage/compress", "s3api", "server/recovery/backup", "server/audit"},

@@ -44,6 +44,7 @@ func once() map[string]map[string]string {
 		"Credentials.Find": {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"cfg.Accounts":     {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"policy.Decide": {
+			"cmd/cairn/apply/caller.go":       "only predicts whether a new policy would stop the run",
 			"s3api/objects/authorize.go":      "all that is asked of buckets and objects",
 			"s3api/iamapi/iamapi.go":          "all that is asked of IAM",
 			"s3api/kmsapi/kmsapi.go":          "all that is asked of KMS",

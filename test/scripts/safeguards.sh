@@ -79,4 +79,9 @@ without 'S12 a new bucket learns which events to wait for' cluster/sysstate Test
 
 without 'S13 a lease ends while its machine sleeps' $c TestLeasesEndWhileAMachineSleeps $c/lease.go \
   ' && now.Round(0).Before(end.Round(0))' ''
+
+without 'S14 the scrub finds the rows of hidden versions' test/model TestRestoresGiveTheStateOfTheirTimes cluster/rangestate/find.go \
+  '{kindVersion, kindPart, kindHidden}' '{kindVersion, kindPart}'
+without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveTheStateOfTheirTimes cluster/rangestate/history.go \
+  'm.free(op.Bucket, at.Key, row)' 'error(nil)'
 exit $status

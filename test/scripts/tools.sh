@@ -57,6 +57,11 @@ works() { # TOOL
   samba) samba-tool --version && found /usr/sbin/samba && found /usr/share/samba/setup/provision.ldif ;;
   chromium) chromium --version ;;
   caddy) caddy version ;;
+  certbot) certbot --version ;;
+  pebble) pebble -h && pebble-challtestsrv -h ;;
+  fuse3) fusermount3 --version ;;
+  htpasswd) htpasswd -nbB user password ;;
+  sftp) ssh -V && command -v sftp ;;
   haproxy) any -v -- haproxy /usr/sbin/haproxy ;;
   redis-server) redis-server --version ;;
   mmdebstrap) mmdebstrap --version ;;
@@ -74,6 +79,8 @@ packages_of() { # TOOL
   aws1) ;;                   # PyPI has it
   exim4) echo exim4-daemon-light ;;
   samba) echo samba samba-ad-dc samba-ad-provision samba-dsdb-modules samba-vfs-modules iproute2 ;;
+  sftp) echo openssh-client ;;
+  htpasswd) echo apache2-utils ;;
   boto3) echo python3-boto3 ;;
   promtool) echo prometheus ;;
   *) echo "$1" ;;
@@ -116,10 +123,10 @@ install() (
 
 case ${1:-all} in
 compiler) tools=(gcc) ;;
-clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd) ;;
+clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd sftp htpasswd fuse3 certbot pebble) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd samba) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba) ;;
 *)
   echo "usage: test/scripts/tools.sh [compiler|clients|brokers|install]" >&2
   exit 2
@@ -163,7 +170,7 @@ fi
 needed=()
 for tool in $(missing "${tools[@]}"); do
   case $tool in
-  aws1 | aws2) echo "NOT TO BE HAD HERE: aws-cli ${tool#aws}; the tests use the other version alone" ;;
+  aws1) echo "NOT TO BE HAD HERE: aws-cli ${tool#aws}; the tests use the other version alone" ;;
   *) needed+=("$tool") ;;
   esac
 done

@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
+	"cairn/cluster/metaclient"
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/s3api/policy"
@@ -52,6 +53,8 @@ type modes struct {
 	door
 	plain door
 	audit *recorded
+	store *objects.Store
+	meta  *metaclient.Client
 }
 
 func openModes(t *testing.T) *modes {
@@ -61,7 +64,7 @@ func openModes(t *testing.T) *modes {
 	testkit.Must(t, err)
 	n := policy.AccountNumber("ann-id")
 	users := map[string]*policy.Identity{"limited": {Account: "ann-id", Number: n, ARN: "arn:aws:iam::" + n + ":user/u", UserID: "AIDAU", Name: "u", Type: "User", Policies: []*policy.Policy{p}}}
-	m := &modes{door: door{t: t}, plain: door{t: t}, audit: &recorded{}}
+	m := &modes{door: door{t: t}, plain: door{t: t}, audit: &recorded{}, store: c.Objects, meta: c.Meta}
 	cfg := s3api.Config{Audit: m.audit, XMLBytesMax: 16 << 20, Accounts: func(key string) (string, objects.Account, bool) {
 		return "secret", objects.Account{ID: "ann-id", DisplayName: key, Identity: users[key]}, true
 	}}

@@ -69,9 +69,9 @@ func simulate(a Assumptions) (s *store, r results, err error) {
 		"a drive":                    s.lose(func(d cluster.Drive) bool { return d.ID == drive.ID }, false),
 		"a drive, replaced in place": s.lose(func(d cluster.Drive) bool { return d.ID == drive.ID }, true),
 		"a node":                     s.lose(func(d cluster.Drive) bool { return d.Node == drive.Node }, false),
-		"a zone, built anew":         s.lose(func(d cluster.Drive) bool { return d.Zone == drive.Zone }, true),
+		"a zone, replaced":           s.lose(func(d cluster.Drive) bool { return d.Zone == drive.Zone }, true),
 	}
-	r.risk, r.inZones = s.risk(r.lost["a drive"].hours, r.lost["a node"].hours, r.lost["a zone, built anew"].hours)
+	r.risk, r.inZones = s.risk(r.lost["a drive"].hours, r.lost["a node"].hours, r.lost["a zone, replaced"].hours)
 	next := a.Nodes
 	for _, perZone := range []int{1, max(1, a.Nodes/10)} {
 		g := growth{nodes: perZone * a.Zones}
@@ -121,7 +121,7 @@ func run(w io.Writer, a Assumptions) error {
 		fmt.Fprintf(t, "%d\t%d\t%.0f TB\t%.0f TB\t%.2f\t%.1f%% to %.1f%%\n", g.nodes, g.groups, g.moved/1e12, g.needed/1e12, g.moved/g.needed, 100*g.filled.least, 100*g.filled.most)
 	}
 	fmt.Fprintln(t, "\nlost\tmade again\tfull redundancy after\tnodes that take part\tthe busiest one's share")
-	for _, what := range []string{"a drive", "a drive, replaced in place", "a node", "a zone, built anew"} {
+	for _, what := range []string{"a drive", "a drive, replaced in place", "a node", "a zone, replaced"} {
 		l := r.lost[what]
 		fmt.Fprintf(t, "%s\t%.0f TB\t%.1f h\t%d\t%.2f%%\n", what, l.bytes/1e12, l.hours, l.helpers, 100*l.share)
 	}

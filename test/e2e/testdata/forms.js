@@ -38,6 +38,7 @@
       listed(out, 'alarms target', alarms.targets);
       out.push('alarms days=' + alarms.room_days);
       await api.lines('GET', 'limits', (l) => { for (const [name, value] of Object.entries(l.subject?.limits || {})) out.push('limits ' + name + '=' + value); });
+      out.push('history days=' + (await api.admin('GET', 'bucket/history?bucket=' + bucket)).days);
       const u = await api.admin('GET', 'users/' + user);
       listed(out, 'user group', u.groups);
       listed(out, 'user policy', u.attached);

@@ -81,7 +81,7 @@ func (s *store) open(workers bool) {
 		if s.day > 0 {
 			c.LifecycleDay = s.day
 		}
-	}, Tune: func(t *core.Tuning) { t.RelinkHeld = s.relinkHeld }})
+	}, Tune: func(t *core.Tuning) { t.RelinkHeld, t.HistoryDay = s.relinkHeld, cmp.Or(s.day, t.HistoryDay) }})
 	if err != nil {
 		s.Fatal(err)
 	}

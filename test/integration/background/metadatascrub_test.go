@@ -13,7 +13,7 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// Status reports damage that only the scrub can see, and 'cairn aside free' refuses, even before the first scrub.
+// Status reports damage that only the scrub can see, and 'cairn aside delete' refuses, even before the first scrub.
 func TestCachedMetadataHidesNoDamage(t *testing.T) {
 	tier.Integration(t)
 	for name, scrubAfter := range map[string]time.Duration{"scrubbed": time.Minute, "not scrubbed": time.Hour} {

@@ -105,6 +105,8 @@ func (d *damaged) fill() {
 		d.put("plain", fmt.Sprint("plain", n), n, &metapb.Attributes{Tags: []*metapb.KV{{Name: "a", Value: "b"}}})
 		d.put("sealed", fmt.Sprint("sealed", n), n, &metapb.Attributes{})
 	}
+	d.must(o.SetHistory(ctx, "plain", 30))
+	d.put("plain", "plain10", 10, &metapb.Attributes{})
 	d.put("locked", "held", 2000, &metapb.Attributes{LegalHold: true})
 	d.must(o.PutBucketVersioning(ctx, harness.Account, "plain", true))
 	d.put("plain", "plain5000", 6000, &metapb.Attributes{})
@@ -270,6 +272,7 @@ func stateKinds() map[string]stateKind {
 		"group t": {garbled: "no leader", harmless: heals},
 		"group w": {elsewhere: "rangestate.TestExamineReplication"},
 		"group x": {garbled: "undeliverable event", missing: "event target in"},
+		"range x": {garbled: "a row of kind 'x'", missing: "1 versions in history"},
 		"range a": {elsewhere: "imports.TestLostAliasIsReportedByVerify"},
 		"range b": {garbled: "a row of kind 'b'", missing: "has lost the bucket's row"},
 		"range c": {row: "plain300000", garbled: `plain/"plain300000": a row of kind 'c'`, missing: `plain/"plain300000": no replica has its row`},

@@ -42,7 +42,7 @@ func TestSetAsideIsListedAndFreed(t *testing.T) {
 		var text strings.Builder
 		s.Print(&text, time.Now())
 		for i, a := range s.SetAside {
-			if a.Path != entries[i] || a.Bytes != 3000 || a.Command != "cairn aside free "+a.Path || !strings.Contains(text.String(), a.Command) {
+			if a.Path != entries[i] || a.Bytes != 3000 || a.Command != "cairn aside delete "+a.Path || !strings.Contains(text.String(), a.Command) {
 				t.Errorf("status has %+v, want %s with 3000 bytes, and its command in:\n%s", a, entries[i], &text)
 			}
 			if err := w.c.Aside.FreeDir(t.Context(), "", a.Path); !errs.Is(err, errs.Conflict) {

@@ -278,7 +278,7 @@ func (m *machine) token(other *machine, flags ...string) {
 	m.Helper()
 	file := other.file + ".token"
 	_ = os.Remove(file)
-	m.do(strings.Join(append([]string{"cairn cluster token --out " + file}, flags...), " "))
+	m.do(strings.Join(append([]string{"cairn cluster token --output " + file}, flags...), " "))
 	other.setting("join-token", `"@`+file+`"`)
 }
 
@@ -375,7 +375,7 @@ func advisedStates() []advised {
 		}},
 		{name: "audit records wait", id: "audit:node-1", cause: func(s *advisedStore) {
 			s.do("cairn events target add hooks webhook --set url=https://hooks.example.com/s3")
-			s.do("cairn audit on --target hooks")
+			s.do("cairn audit start --target hooks")
 			s.away.Store(true)
 			_, err := s.s3("PUT", "/photos/told", nil)
 			s.must(err)

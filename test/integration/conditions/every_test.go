@@ -27,6 +27,7 @@ func unadvised() map[string]string {
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
 		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
 		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
+		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
@@ -73,6 +74,7 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"which the restore may need":                "TestQuotaStopsOnlyCopies raises the quota and restores again",
 		"that this node lacks: run":                 "TestRecoverOnARolledBackNodeNamesTheNodeWithTheMetadata follows it",
 		"before the cluster CA was replaced, so it": "TestDataDirectoriesFromBeforeANewCAGetTheirKeysBack follows it",
 		"send dead letters again with":              "it needs a target that refuses events: TestDeadLetters",
@@ -102,12 +104,19 @@ func untold() map[string]string {
 		"run 'cairn user enable ":                    "TestUsersAreImportedAsPlannedAndGainNothing in server/migration/settings enables such a user",
 		"that 'cairn credentials' shows there":       "the command changes nothing",
 		"is being replaced already, and waits for":   "the command is that of the state 'node away while the authority is replaced'",
+
+		"the store is not ready for this":         upgrade,
+		"--status' shows the cause":               "the command changes nothing",
+		"another restore of bucket":               "TestBucketHasOneRestoreWhichCanBeCanceled in server/history cancels one in this state",
+		"has neither versioning nor history":      "TestDocsHistoryCommandsWork runs the command on such a bucket",
+		"is being imported: restore it after":     "it needs two stores: TestDocsMigrationCommandsWork finishes an import",
+		"run 'cairn bucket history %s --days %d'": "TestAdviceCancelsAShorterHistory follows it",
 	}
 }
 
 // shows matches commands that change nothing. TestCommandsRecommendedByOthersWork and
 // TestSiteCommandsWorkFromRegistrationToRemoval run them.
-var shows = regexp.MustCompile(`^cairn (status|alarms|limits|verify|usage|health|try)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
+var shows = regexp.MustCompile(`^cairn (status|alarms|limits|verify|usage|health|try|trace|doctor)( --all)?$|^cairn (events|audit|encrypt|salvage) (status|list|find|tail)|^cairn events target (list|kinds)|^cairn (keys|user) (list|show)|^cairn (site (list|test)|replication (status|verify)|import (status|report))\b|--help$`)
 
 // placeholder matches a part of a command that the reader must replace.
 var placeholder = regexp.MustCompile(`\b[A-Z]{3,}\b`)
@@ -214,11 +223,11 @@ func TestCommandsRecommendedByOthersWork(t *testing.T) {
 		m.fill()
 		for _, c := range []struct{ command, recommends string }{
 			{"cairn status", "cairn status --all"}, {"cairn alarms", ""}, {"cairn usage", ""}, {"cairn verify", ""}, {"cairn try", ""}, {"cairn audit status", ""}, {"cairn events status", "cairn events target add --help"},
-			{"cairn user list", ""}, {"cairn user add backup --bucket photos --read-only", ""}, {"cairn user add backup --bucket photos --read-only", "cairn user rotate backup"}, {"cairn user rotate backup", "cairn user show backup"},
+			{"cairn user list", ""}, {"cairn user create backup --bucket photos --read-only", ""}, {"cairn user create backup --bucket photos --read-only", "cairn user rotate backup"}, {"cairn user rotate backup", "cairn user show backup"},
 			{"cairn user show nobody", "cairn user list"}, {"cairn keys show nothing", "cairn keys list"}, {"cairn events target test nowhere", "cairn events target list"}, {"cairn alarms acknowledge nothing", "cairn alarms"},
 			{"cairn events target add hooks webhook --set url=https://hooks.example.com/s3", "cairn events target test hooks"}, {"cairn events target add log log", "cairn events target test log"},
 			{"cairn cluster pause", "cairn cluster resume"}, {"cairn encrypt status", ""}, {"cairn encrypt start --bucket photos", "cairn encrypt status"},
-			{"cairn keys create --alias photos", "cairn keys export keys.json"}, {"cairn keys delete alias/photos", "cairn keys keep alias/photos"}, {"cairn keys enable alias/photos", ""},
+			{"cairn keys create --alias photos", "cairn keys export keys.json"}, {"cairn keys delete alias/photos", "cairn keys cancel-deletion alias/photos"}, {"cairn keys enable alias/photos", ""},
 		} {
 			out, failed := m.run(c.command)
 			commands := advice(out + failed)
@@ -232,6 +241,25 @@ func TestCommandsRecommendedByOthersWork(t *testing.T) {
 				if out, failed := m.run(command); failed != "" {
 					t.Errorf("%s recommends %s, which fails: %s\n%s", c.command, command, failed, out)
 				}
+			}
+		}
+	})
+}
+
+func TestAdviceCancelsAShorterHistory(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMachine(t, "zones: 3", "drives-per-zone: 2")
+		m.start()
+		defer m.halt()
+		m.fill()
+		const keep = "cairn bucket history photos --days 30"
+		m.run(keep)
+		for _, days := range []string{"0", "7"} {
+			if out, failed := m.run("cairn bucket history photos --days " + days); !slices.Contains(advice(out), keep) {
+				t.Errorf("--days %s: got %s%s, want the advice %q", days, out, failed, keep)
+			}
+			if out, failed := m.run(keep); failed != "" || slices.Contains(advice(out), keep) {
+				t.Errorf("after --days %s and the advice: got %s%s, want no pending change", days, out, failed)
 			}
 		}
 	})

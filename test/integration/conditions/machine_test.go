@@ -138,7 +138,7 @@ func (m *machine) environment() core.Env {
 
 func (m *machine) deps(stdout, stderr io.Writer) cli.Deps {
 	return cli.Deps{
-		Version: "v1.2.3", Stdout: stdout, Stderr: stderr, Now: m.now, Installed: m.file,
+		Version: "v1.2.3", Stdout: stdout, Stderr: stderr, Now: m.now, Installed: m.file, Contexts: "contexts",
 		Ask:  strings.NewReader("y\n"), // the operator confirms
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return m.host.Dial(ctx, addr) },
 		Serve: func(ctx context.Context, cfg config.Config, logger *slog.Logger) error {

@@ -27,7 +27,10 @@ func otherPages() map[string]string {
 	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
 		"access": "TestDocsAccessCommandsWork runs the whole page", "replication": "TestDocsReplicationCommandsWork runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
-		"migration": "TestDocsMigrationCommandsWork runs the whole page",
+		"kubernetes": "TestDocsKubernetesCommandsWork runs the whole page",
+		"history":    "TestDocsHistoryCommandsWork runs the whole page",
+		"migration":  "TestDocsMigrationCommandsWork runs the whole page",
+		"apply":      "TestApplyManualRunsAsWritten runs the whole page",
 	}
 }
 
@@ -62,6 +65,7 @@ func elsewhere() map[string]string {
 
 // reader reads a page of the manual and runs its commands on a cluster like the one in the examples.
 type reader struct {
+	sim *netsim.Sim
 	*machine
 	nodes map[string]*machine
 	last  string // output
@@ -72,7 +76,8 @@ type reader struct {
 // begin starts a new cluster.
 func (r *reader) begin(t *testing.T) {
 	r.end()
-	network := netsim.NewNetwork(netsim.New(1))
+	r.sim = netsim.New(1)
+	network := netsim.NewNetwork(r.sim)
 	r.nodes = map[string]*machine{}
 	for _, name := range []string{"a1", "b1", "c1"} {
 		m := addNode(t, network, name)
@@ -203,13 +208,19 @@ func before() map[string]func(*reader) {
 		}
 	}
 	return map[string]func(*reader){
-		"cairn audit on":       bucket("audit"),
+		"cairn audit start":    bucket("audit"),
 		"cairn media":          (*reader).mixedMedia,
 		"cairn drive set-zone": (*reader).twoDisks,
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
 		"cairn verify":         (*reader).single,
 		"cairn mapping add finance --provider https:": (*reader).staffRole,
 		"cairn mapping remove":                        func(r *reader) { r.copy("MAPPING", `\b(MAP\w{9})\b`, r.do("cairn mapping list --json")) },
+		"cairn context add": func(r *reader) {
+			keys := r.do("cairn credentials")
+			r.copy("MYKEY", `access key  (\S+)`, keys)
+			_, secret, _ := strings.Cut(keys, "secret key  ")
+			file(r, "secret.txt", strings.Fields(secret)[0])
+		},
 		"cairn keys import": func(r *reader) {
 			_, code, _ := strings.Cut(r.last, "passphrase  ")
 			file(r, "passphrase.txt", strings.Fields(code)[0])
@@ -250,7 +261,7 @@ func before() map[string]func(*reader) {
 			r.store(0)
 			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail photos --from begin --no-follow"))
 		},
-		"cairn auth explain --as ann": func(r *reader) { r.do("cairn user add ann --bucket photos --read-only") },
+		"cairn auth explain --as ann": func(r *reader) { r.do("cairn user create ann --bucket photos --read-only") },
 		"cairn lifecycle simulate logs --at": func(r *reader) {
 			bucket("logs")(r)
 			_, err := r.s3("PUT", "/logs?lifecycle", []byte(`<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter/><Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>`))
@@ -384,7 +395,7 @@ func read(t *testing.T, commands []string) {
 			prepared[key] = true
 			prepare(r)
 		}
-		begin, forever := time.Now(), strings.Contains(c, "--follow") || strings.HasPrefix(c, "cairn events tail") && !strings.Contains(c, "--no-follow")
+		begin, forever := time.Now(), strings.Contains(c, "--follow") || strings.HasPrefix(c, "cairn trace") || strings.HasPrefix(c, "cairn events tail") && !strings.Contains(c, "--no-follow")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		if forever {
 			cancel()

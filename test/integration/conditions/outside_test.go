@@ -94,7 +94,7 @@ func keyServiceStates() []advised {
 
 func directoryStates() []advised {
 	var directory *ldaptest.Server
-	return []advised{{name: "directory down", id: "directory:node-1", from: "Its users keep their access", fails: true,
+	return []advised{{name: "directory down", id: "directory:node-1", from: "Its users may keep their access", fails: true,
 		before: func(m *machine) {
 			directory = ldaptest.New()
 			m.env = func(env *core.Env) { env.DialSite = directory.Dial }
@@ -142,6 +142,10 @@ func spaceStates() []advised {
 		{name: "quota", id: "quota:bucket/photos", says: "--bucket photos --size LIMIT", cause: func(s *advisedStore) {
 			s.do("cairn limits set --bucket photos --size 2.6MB")
 		}, fill: strings.NewReplacer("LIMIT", "2.8MB")},
+		{name: "shorter history", id: "history-shortened:photos", from: "If that is not intended", cause: func(s *advisedStore) {
+			s.do("cairn bucket history photos --days 30")
+			s.do("cairn bucket history photos --days 1")
+		}},
 		{name: "store full soon", nodes: []string{"a1"}, id: "room", says: "zone a: add drives there", words: true, cause: func(s *advisedStore) {
 			s.fs.SetCapacity(disk)
 			for i := range 16 {

@@ -98,8 +98,8 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 		"cairn cluster pause", "cairn cluster resume", "cairn workers", "cairn workers --json",
 		"cairn usage --month 2000-01 --json", "cairn mapping list --json", "cairn ldap show --json",
 		"cairn protect", "cairn protect auto --plan", "cairn protect auto", "cairn protect auto --class GLACIER",
-		"cairn audit on --file", "cairn audit on --file --when-full drop", "cairn audit status", "cairn audit off",
-		"cairn user add ann --bucket photos --read-only", "cairn user list --json", "cairn user show ann --json",
+		"cairn audit start --file", "cairn audit start --file --when-full drop", "cairn audit status", "cairn audit stop",
+		"cairn user create ann --bucket photos --read-only", "cairn user list --json", "cairn user show ann --json",
 		"cairn auth explain --as ann s3:GetObject photos/1 --json",
 		"cairn encrypt start --bucket photos", "cairn encrypt status --json", "cairn encrypt stop --bucket photos",
 		"cairn keys create --alias photos", "cairn keys list", "cairn keys rotate metadata",
@@ -140,7 +140,7 @@ func asideSentences(t *testing.T, told func(*machine, string)) {
 		m.must(m.fs.MkdirAll(dir, 0o755))
 		m.write(dir+"/rows", "old")
 		r.until("status lists the directory", func() bool { return len(r.status().SetAside) == 1 })
-		told(r.machine, "cairn aside free "+argument)
+		told(r.machine, "cairn aside delete "+argument)
 		if _, err := m.fs.Stat(dir); err == nil {
 			t.Errorf("%s still exists on %s, want it deleted", dir, node)
 		}

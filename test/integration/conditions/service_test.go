@@ -107,7 +107,7 @@ func serviceStates() []advised {
 		{name: "data directory full", before: tight, id: "data-directory-full:node-1", says: "Delete other files there", words: true,
 			cause: func(*advisedStore) { disk.left.Store(100 << 10) }, last: free},
 		{name: "no space for audit records", before: tight, id: "not-ready:node-1", says: "Free space in the data directory", cause: func(s *advisedStore) {
-			s.do("cairn audit on --file --when-full hold")
+			s.do("cairn audit start --file --when-full hold")
 			disk.left.Store(30 << 10)
 		}, last: free},
 		{name: "requests fail", settings: three, rule: "errors", cause: func(s *advisedStore) {

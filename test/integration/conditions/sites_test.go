@@ -106,12 +106,13 @@ func siteStates() []advised {
 				AccessKey string `json:"access_key"`
 				SecretKey string `json:"secret_key"`
 			}
-			s.must(json.Unmarshal([]byte(east.do("cairn user add west --bucket photos --read-only --json")), &key))
+			s.must(json.Unmarshal([]byte(east.do("cairn user create west --bucket photos --read-only --json")), &key))
 			s.must(os.WriteFile("user.secret", []byte(key.SecretKey), 0o600))
 			s.do(add)
 			s.do("cairn replication add photos east")
 			s.do("cairn site add east --replace --endpoint http://east:9000 --no-tls --secret-key-file user.secret --access-key " + key.AccessKey)
 			east.do("cairn user disable west")
+			time.Sleep(5 * time.Minute) // until the last error is from a call with the disabled key
 			s.said = add
 		}, last: func(s *advisedStore) { s.do(s.said + " --replace") }},
 		{name: "site slow", id: "replication-lag:east", says: "bandwidth limit", cause: func(s *advisedStore) {
@@ -165,7 +166,7 @@ func TestSiteCommandsWorkFromRegistrationToRemoval(t *testing.T) {
 		defer func() { s.halt(); s.nodes["east"].halt() }()
 		s.fill()
 		east, add := s.startEast()
-		s.do("cairn audit on --file")
+		s.do("cairn audit start --file")
 		if out := s.do("cairn status"); lineOf(out, "  replication") != "" {
 			t.Errorf("a store without rules:\n%s", out)
 		}

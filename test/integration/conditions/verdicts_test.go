@@ -137,7 +137,7 @@ func TestNotHealthyAfterRestoreWithoutData(t *testing.T) {
 		defer m.halt()
 		m.fill()
 		m.do("cairn verify")
-		m.do("cairn backup metadata --to backup")
+		m.do("cairn backup metadata --output backup")
 		_, err := m.s3("DELETE", "/photos/2", nil)
 		m.must(err)
 		time.Sleep(10 * time.Minute)

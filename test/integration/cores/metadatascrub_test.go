@@ -83,7 +83,7 @@ func TestMetadataScrubKeepsTheMajority(t *testing.T) {
 	})
 }
 
-// 'cairn aside free' finds damage on another node before that node's own scrub does.
+// 'cairn aside delete' finds damage on another node before that node's own scrub does.
 func TestFreeAsideScrubsAllNodes(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {

@@ -179,7 +179,7 @@ func TestInterruptedMoveWaitsForTheOperator(t *testing.T) {
 		w.west.fails("replication failover docs --to east --yes", "nothing was changed")
 		w.link()
 		backlog(w.west, w.east, "docs/large", "x")
-		w.west.fails("replication failover docs --to east --yes --wait 2s", "cancelled", "--wait")
+		w.west.fails("replication failover docs --to east --yes --wait 2s", "cancelled", "--timeout")
 		w.west.root.do("PUT docs/open", "again")
 
 		for _, then := range []string{"--cancel", "--to east"} {

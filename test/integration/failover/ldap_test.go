@@ -17,7 +17,10 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-func TestSecondaryBlocksDirectoryUsersWithoutItsPrimary(t *testing.T) {
+type signInFunc func(s *store, name, want string)
+
+// withDirectoryUser runs a test with a mirrored store, and the key of the directory user ann.
+func withDirectoryUser(t *testing.T, test func(*world, *ldaptest.Server, admin.UserKey, signInFunc)) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		directory := ldaptest.New()
@@ -50,8 +53,56 @@ func TestSecondaryBlocksDirectoryUsersWithoutItsPrimary(t *testing.T) {
 		signIn(w.west, "ann", "SessionToken")
 		var key admin.UserKey
 		testkit.Must(w.T, json.Unmarshal([]byte(w.west.do("user rotate ann --json")), &key))
+		w.east.as(key.AccessKey, key.SecretKey).accepts("GET docs")
+		test(w, directory, key, signIn)
+	})
+}
+
+func TestLocalBlocksReplicateAfterAFailoverWithoutTheDirectory(t *testing.T) {
+	for _, name := range []string{"forced", "planned", "immediate failback"} {
+		t.Run(name, func(t *testing.T) {
+			withDirectoryUser(t, func(w *world, directory *ldaptest.Server, key admin.UserKey, _ signInFunc) {
+				ann := w.west.as(key.AccessKey, key.SecretKey)
+				w.west.halt()
+				directory.SetDisabled("ann", true)
+				w.east.do("ldap sync")
+				directory.Fail(ldaptest.Down)
+				if name == "forced" {
+					w.east.do("replication failover --force --yes")
+				}
+				w.west.start()
+				time.Sleep(20 * time.Second)
+				if name != "forced" {
+					w.west.do("replication failover --to east --yes")
+				}
+				if name == "planned" {
+					time.Sleep(80 * time.Second)
+				}
+				if name != "immediate failback" {
+					ann.rejects("GET docs", "", "InvalidAccessKeyId")
+				}
+				w.east.do("replication failover --to west --yes")
+				ann.rejects("GET docs", "", "InvalidAccessKeyId")
+				directory.Fail(ldaptest.None)
+				directory.SetDisabled("ann", false)
+				w.west.do("ldap sync")
+				ann.do("GET docs", "")
+			})
+		})
+	}
+}
+
+func TestDisableNamesARenamedDirectoryUser(t *testing.T) {
+	withDirectoryUser(t, func(w *world, directory *ldaptest.Server, _ admin.UserKey, _ signInFunc) {
+		directory.SetAttribute("ann", "uid", "anna")
+		w.west.do("ldap sync")
+		w.west.do("user disable ann", "this user is anna")
+	})
+}
+
+func TestSecondaryBlocksDirectoryUsersWithoutItsPrimary(t *testing.T) {
+	withDirectoryUser(t, func(w *world, directory *ldaptest.Server, key admin.UserKey, signIn signInFunc) {
 		ann := w.east.as(key.AccessKey, key.SecretKey)
-		ann.accepts("GET docs")
 		signIn(w.east, "ann", "SessionToken")
 		signIn(w.east, "reader", "primary store first")
 

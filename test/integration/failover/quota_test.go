@@ -46,7 +46,7 @@ func TestFullQuotaRejectsOnlyGrowth(t *testing.T) {
 		c.rejects("PUT team/a", "abcdefg", quotaExceeded)
 
 		backup := s.backUp()
-		s.do("limits remove --bucket team", "no limits")
+		s.do("limits delete --bucket team", "no limits")
 		s.restore(backup)
 		c.rejects("PUT team/a", "abcdefg", quotaExceeded)
 		s.do("limits set --bucket team --size 5", "200%", "3 of 3", "Nothing is deleted")
@@ -57,7 +57,7 @@ func TestFullQuotaRejectsOnlyGrowth(t *testing.T) {
 		c.do("DELETE team/a?versionId=null", "")
 		c.do("PUT team/a", "a")
 
-		s.do("limits remove --bucket team")
+		s.do("limits delete --bucket team")
 		c.do("PUT team/a", "12345")
 		s.do("limits set --bucket team --size 10")
 		c.rejects("PUT team/a", "1", quotaExceeded)
@@ -79,7 +79,7 @@ func TestAccountQuotaCoversAllItsBuckets(t *testing.T) {
 		c.rejects("PUT three", "", "TooManyBuckets")
 		c.rejects("PUT two/k", "12345", "account's quota of 10")
 		s.do("limits", "account other", "6 B of 10 B", "2 of 2", "bucket two", "default of the account")
-		s.do("limits set --bucket two --size 1TB")
+		s.do("limits set --bucket two --size 1TB", "limits of its account also apply")
 		c.do("DELETE one/k", "")
 		c.do("PUT two/k", "1234567890")
 		c.do("DELETE two/k", "")
@@ -97,6 +97,8 @@ func TestLimitsExplainBadInput(t *testing.T) {
 		for size, want := range map[string]string{"1TB": "1000000000000", "1tib": "1099511627776", "1.5T": "1649267441664", "2PB": "2000000000000000"} {
 			w.west.do("limits set --bucket team --json --size "+size, `"size":`+want+"}")
 		}
+		w.west.do("limits set --bucket team --json --read-bytes 10MB/s --write-requests 50/s", `"read-bytes":10000000`, `"write-requests":50`)
+		w.west.fails("limits set --bucket team --size 10MB/s", "specify a size")
 		for flags, want := range map[string]string{
 			"--bucket team --size 1,5T": "1.5TiB", "--bucket team --size 0": "specify none", "--bucket team --size=-1G": "at least 1",
 			"--bucket team --size 1e30": "specify a size", "--bucket team --objects 1k": "whole number", "--bucket team": "at least one limit",
@@ -127,7 +129,7 @@ func TestSecondaryHasTheLimitsAndAllDataOfThePrimary(t *testing.T) {
 		}
 		w.west.do("replication failover --to east --yes")
 		w.east.root.rejects("PUT team/k", "1", quotaExceeded)
-		w.east.do("limits remove --bucket team")
+		w.east.do("limits delete --bucket team")
 		w.west.shows("limits list --bucket team", "no limits")
 	})
 }
@@ -142,7 +144,7 @@ func TestReplicaAboveTheQuotaWaitsAtItsSource(t *testing.T) {
 		w.east.root.gets("GET team/small", "small")
 		w.west.shows("replication status", "quota")
 		w.east.root.rejects("GET team/large", "", "NoSuchKey")
-		w.east.do("limits remove --bucket team")
+		w.east.do("limits delete --bucket team")
 		time.Sleep(time.Minute)
 		w.east.root.gets("GET team/large", "largelarge")
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
+	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -121,6 +122,23 @@ func TestUsageOfLastMonthSurvivesAFailover(t *testing.T) {
 		}
 		if l := east.usage("--month this").Total; l.Writes != 1 || l.ByteDays != 8 {
 			east.Errorf("got %+v, want 1 write and 8 bytes", l)
+		}
+	})
+}
+
+func TestUsageOmitsQuotaRejections(t *testing.T) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+		s.root.do("PUT team", "")
+		s.do("limits set --bucket team --size 3")
+		s.root.do("PUT team/a", "12")
+		s.root.rejects("PUT team/b", "1234", quotaExceeded)
+		s.halt()
+		s.cluster = func(cfg *config.Config) { cfg.Compat = config.CompatMinIO }
+		s.start()
+		s.root.rejects("PUT team/b", "1234", "XMinioAdminBucketQuotaExceeded")
+		time.Sleep(62 * time.Second)
+		if l := s.usage("--month this").Total; l.Writes != 1 {
+			s.Errorf("got %+v, want 1 write", l)
 		}
 	})
 }

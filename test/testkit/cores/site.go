@@ -2,8 +2,10 @@ package cores
 
 import (
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,11 +26,24 @@ func NewSite(t testing.TB, name string, network *netsim.Network, front http.Hand
 	c := New(o)
 	listener, err := host.Listen(name + ":9000")
 	testkit.Must(t, err)
-	server := &http.Server{Handler: front}
+	// Counting in the handler would miss a request that has been read, but whose handler starts after Close.
+	var connections atomic.Int64
+	server := &http.Server{Handler: front, ConnState: func(_ net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			connections.Add(1)
+		case http.StateClosed, http.StateHijacked:
+			connections.Add(-1)
+		}
+	}}
 	go server.Serve(listener)
 	t.Cleanup(func() {
 		server.Close()
 		host.Kill()
+		// Close does not wait for handlers. One that met the closed store would still retry when simulated time ends.
+		for end := time.Now().Add(time.Minute); connections.Load() > 0 && time.Now().Before(end); {
+			time.Sleep(10 * time.Millisecond)
+		}
 		if err := c.Close(); err != nil {
 			t.Errorf("site %s ended with %v, want a clean shutdown", name, err)
 		}

@@ -111,6 +111,17 @@ func (s *Server) add(name, class, attribute string) {
 // AddUser adds a user. It replaces one with the same name by another person.
 func (s *Server) AddUser(name string) { s.locked(func() { s.add(name, "person", "uid") }) }
 
+// Delete deletes a user or group.
+func (s *Server) Delete(name string) { s.locked(func() { delete(s.entries, DN(name)) }) }
+
+// Rename changes the DN of a user or group.
+func (s *Server) Rename(name, to string) {
+	s.locked(func() {
+		s.entries[DN(to)] = s.entries[DN(name)]
+		delete(s.entries, DN(name))
+	})
+}
+
 // SetDisabled disables or enables a user.
 func (s *Server) SetDisabled(name string, disabled bool) {
 	s.locked(func() { s.entries[DN(name)]["nsAccountLock"] = []string{fmt.Sprint(disabled)} })
