@@ -119,6 +119,9 @@ func (w *world) both(bucket string) {
 	w.east.root.makeBucket(bucket)
 	w.west.do("replication add " + bucket + " east --deletes")
 	w.east.do("replication add " + bucket + " west --deletes")
+	// A new rule begins with a walk. Whatever a test breaks next must not decide by chance whether that walk ends.
+	w.west.drain()
+	w.east.drain()
 }
 
 // says returns an error unless the text or error contains all parts.
