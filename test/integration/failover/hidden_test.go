@@ -44,6 +44,14 @@ func TestPrimaryCannotEndTheHistoryOfTheSecondary(t *testing.T) {
 
 		w.west.root.do("DELETE photos", "")
 		w.east.shows("bucket history photos --days 31", "31 days", "1 version (5 B)") // it has become a local bucket
+
+		w.west.root.makeBucket("photos")
+		w.west.root.do("PUT photos/b", "new")
+		w.west.fails("replication failover --to east --yes", "another bucket of this name", "cairn replication mirror")
+		w.west.do("replication mirror east --yes")
+		w.west.do("replication failover --to east --yes")
+		w.east.wantsCurrent("photos/b", "new")
+		w.east.do("bucket history photos", "31 days", "1 version (5 B)")
 	})
 }
 
