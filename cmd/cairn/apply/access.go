@@ -95,6 +95,9 @@ func (p *planner) planBucketTags(ctx context.Context, b resource) {
 	when := creating
 	if matters {
 		when = p.phaseFor(anyBucket, anyEffect)
+		if p.exchanges[anyBucket] == 2 { // no lockout covers anonymous clients and other accounts
+			p.warn(b.at, "the tags or abac of several buckets change one after the other, so a copy can meet one old and one new tag: to prevent that, remove access in an earlier run")
+		}
 	}
 	switch set, removed := b.tagChanges(); {
 	case !b.differs("tags"):

@@ -234,3 +234,50 @@ buckets:
 	})
 	s.wantRejected(strings.Replace(fmt.Sprintf(file, "u"), "arn:aws:iam::ACCOUNT:user/u", "AIDA"+strings.Repeat("A", 17), 1), "a deleted one")
 }
+
+// Only old permissions reach a new bucket before its Deny does, wherever the run is interrupted.
+func TestNewBucketHasItsDenyBeforeAnyGrant(t *testing.T) {
+	const (
+		key  = "keys: {%[1]s: {secret: {env: SECRET}}}"
+		deny = `{Effect: Deny, Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::%[1]s/*"}`
+		user = "users: {%[1]s: {" + key + `, inlinePolicies: {p: {Statement: {Effect: Allow, Action: "s3:*", Resource: "arn:aws:s3:::%[2]s/*"}}}}}`
+	)
+	s, runs := startStore(t), 0
+	for _, old := range []string{"users: {other-%[1]s: {}}", "users: {%[1]s: {" + key + "}}", strings.Replace(user, "%[2]s", "old", 1)} {
+		for _, statements := range []string{deny, deny + ", " + strings.Replace(deny, "Deny", "Allow", 1)} {
+			for done, steps := 0, 1; done < steps; done++ {
+				runs++
+				name := fmt.Sprint("name", runs)
+				s.apply(fmt.Sprintf(old, name))
+				file := fmt.Sprintf(user+"\nbuckets: {%[1]s: {policy: {Statement: ["+statements+"]}}}", name, name)
+				p := s.plan(file)
+				steps, p.steps = len(p.steps), p.steps[:done]
+				testkit.Must(t, p.Run(t.Context()))
+				s.checkEachStep(file, func() {
+					if u, _ := admin.GetUser.Call(t.Context(), s.Admin, name); len(u.Keys) == 0 {
+						return // unknown keys would be throttled as guesses
+					}
+					_, _, err := s.as(name, testSecret).send(t.Context(), &client.Request{Method: "PUT", Bucket: name, Key: "k"})
+					if !client.HasStatus(err, 403) && !client.HasStatus(err, 404) {
+						t.Errorf("after an interruption at step %d, the upload returns %v, want 403 or 404:\n%s", done, err, file)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestPlanWarnsOfTagsThatChangeOneAfterTheOther(t *testing.T) {
+	s := startStore(t)
+	const file = "buckets: {src: {abac: Enabled, tags: {t: %s}}, dst: {abac: %s, tags: {t: %s}}}"
+	s.apply(fmt.Sprintf(file, "old", "Enabled", "old"))
+	for text, want := range map[string]int{
+		fmt.Sprintf(file, "new", "Enabled", "old"):  0,
+		fmt.Sprintf(file, "new", "Enabled", "new"):  1,
+		fmt.Sprintf(file, "new", "Disabled", "old"): 1,
+	} {
+		if got := s.plan(text).Warnings; len(got) != want {
+			t.Errorf("%s gives the warnings %q, want %d", text, got, want)
+		}
+	}
+}
