@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -222,7 +223,7 @@ func testMountRecipe(t *testing.T, s recipeShell) {
 	s.run(t, "fusermount3 --version")
 	device, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
-		t.Skipf("NOT RUN: the kernel does not offer FUSE here: %v", err)
+		tier.Unavailable(t, "the kernel does not offer FUSE here: %v", err)
 	}
 	device.Close()
 	put(t, s.server.client(), "files", "projects/log", []byte("first\n"))

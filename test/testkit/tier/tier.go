@@ -26,6 +26,16 @@ func Release(t testing.TB) {
 	}
 }
 
+// Unavailable ends a test that this machine cannot run. It fails in the release tier, and is skipped in the others.
+func Unavailable(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if selected(t) == "release" {
+		t.Fatalf("the release tier must run this test: "+format, args...)
+	} else {
+		t.Skipf("NOT RUN: "+format, args...)
+	}
+}
+
 // selected returns the value of CAIRN_TIER. An unknown value fails the test, because a typo must not skip tests.
 func selected(t testing.TB) string {
 	t.Helper()
