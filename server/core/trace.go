@@ -3,7 +3,10 @@ package core
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"time"
 
+	"cairn/cluster/sysstate"
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/status"
@@ -15,6 +18,12 @@ func (c *Core) Trace(ctx context.Context, filter status.TraceFilter, send func(s
 	if err := c.checkNodeFilter(filter.Node); err != nil {
 		return err
 	}
+	if filter.Bucket != "" && c.lacksBucket(ctx, filter.Bucket) {
+		note := fmt.Sprintf("bucket %.80q does not exist; requests for that name are still shown", filter.Bucket)
+		if err := send(status.TraceEvent{Note: note}); err != nil {
+			return err
+		}
+	}
 	all := livetrace.Cluster{Nodes: c.nodeNames, Watch: func(ctx context.Context, node string, send livetrace.Send) error {
 		if node == string(c.nodeID()) {
 			return c.Tracer.Watch(ctx, filter, send)
@@ -25,6 +34,20 @@ func (c *Core) Trace(ctx context.Context, filter status.TraceFilter, send func(s
 		all.Nodes = func() []string { return []string{filter.Node} }
 	}
 	return all.Merge(ctx, send)
+}
+
+// lacksBucket reports whether a bucket certainly does not exist. It gives up early: a trace must work in an outage.
+func (c *Core) lacksBucket(ctx context.Context, name string) bool {
+	if c.Controller.NotReady() != "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	err := c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+		_, err := r.BucketByName(name)
+		return err
+	})
+	return errs.Is(err, errs.NoSuchBucket)
 }
 
 func (n *node) trace(ctx context.Context, peer string, filter status.TraceFilter, send livetrace.Send) error {

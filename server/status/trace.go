@@ -21,6 +21,7 @@ type TraceEvent struct {
 	Watching bool           `json:"watching,omitempty"` // the node's requests are included from now on
 	Missing  string         `json:"missing,omitempty"`  // why they are not included from now on
 	Dropped  int64          `json:"dropped,omitempty"`  // requests that were left out because the watcher was too slow
+	Note     string         `json:"note,omitempty"`     // a possible mistake in the filter; such an event has no node
 }
 
 // TracedRequest is a finished request.

@@ -74,6 +74,8 @@ func (t *traceCmd) Run(ctx context.Context, d Deps) error {
 
 func (t *traceCmd) print(d Deps, e status.TraceEvent, first bool) (err error) {
 	switch r := e.Request; {
+	case e.Note != "":
+		terminal.Fprintf(d.Stderr, "note: %s\n", e.Note)
 	case e.Node == "":
 	case t.JSON:
 		err = terminal.NewEncoder(d.Stdout).Encode(e)

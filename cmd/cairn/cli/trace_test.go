@@ -2,14 +2,17 @@ package cli
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"cairn/s3api/client"
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/test/testkit"
 )
 
 // trace calls fn for each event until it returns false.
@@ -53,4 +56,23 @@ func TestTraceOfAPrefixIncludesCopiesAndBatches(t *testing.T) {
 		}
 		return len(missing) > 0
 	})
+}
+
+func TestTraceNotesABucketThatDoesNotExist(t *testing.T) {
+	store := startLiveStore(t)
+	notes := func() string {
+		var stderr strings.Builder
+		store.trace(t, status.TraceFilter{Bucket: "photos"}, func(e status.TraceEvent) bool {
+			testkit.Must(t, (&traceCmd{JSON: true}).print(Deps{Stdout: io.Discard, Stderr: &stderr}, e, true))
+			return !e.Watching
+		})
+		return stderr.String()
+	}
+	if got := notes(); !strings.Contains(got, `bucket "photos" does not exist`) {
+		t.Errorf("got %q, want a note about the bucket", got)
+	}
+	store.send(t, client.Request{Method: "PUT"})
+	if got := notes(); got != "" {
+		t.Errorf("got %q for a bucket that exists, want no note", got)
+	}
 }
