@@ -422,11 +422,16 @@ func (n *node) joinOrCreate(ctx context.Context, tune *Tuning, advertise string)
 	return n.join(ctx, cfg, advertise, token)
 }
 
+// rejoinAdvice is for a node with an empty data directory, which cannot know whether it is new.
+func (n *node) rejoinAdvice() string {
+	return fmt.Sprintf("If this node was a member and has lost its data directory and drives, first run 'cairn cluster leave %s' on another node, then join with a new token", n.self)
+}
+
 // join asks a cluster to admit this node with the token in text.
 func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string) error {
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
-			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (--cluster-init)", n.self)
+			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (--cluster-init). %s", n.self, n.rejoinAdvice())
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {
@@ -445,7 +450,7 @@ func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text
 		Progress: func(err error) { log.Warn("not admitted yet, will retry", "err", err) },
 	})
 	if errs.Is(err, errs.AccessDenied) {
-		return fmt.Errorf("%w. Use a new join token, which 'cairn cluster token' prints on a member", err)
+		return fmt.Errorf("%w. Use a new join token, which 'cairn cluster token' prints on a member. %s", err, n.rejoinAdvice())
 	}
 	if err != nil {
 		return err

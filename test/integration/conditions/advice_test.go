@@ -56,6 +56,7 @@ type advised struct {
 	fails bool                // the recommended command reports the problem with its exit code
 	from  string              // a part of the text in the source, unless that is in the table of conditions
 	says  string              // a part of the text that first or last follows
+	other string              // a command that the text recommends for another state
 	words bool                // it recommends no command: last does what it says
 	first func(*advisedStore) // does what the text asks for before the command
 	last  func(*advisedStore) // does what it asks for afterwards
@@ -480,7 +481,7 @@ func advisedStates() []advised {
 				return !slices.ContainsFunc(s.status().Drives, func(d status.Drive) bool { return d.Path == gone && d.State != "removed" && !d.Retired })
 			})
 		}},
-		{name: "token expired", nodes: []string{"a1", "b1", "c1"}, from: "Use a new join token", cause: func(s *advisedStore) {
+		{name: "token expired", other: "cairn cluster leave c2", nodes: []string{"a1", "b1", "c1"}, from: "Use a new join token", cause: func(s *advisedStore) {
 			late := addNode(s.T, s.network, "c2")
 			s.token(late, "--valid", "1m")
 			s.nodes["c2"] = late
@@ -530,7 +531,7 @@ func advisedStates() []advised {
 			again.launch()
 			s.nodes["c2"] = again
 		}, text: func(s *advisedStore) string { return s.nodes["c2"].logged("cluster leave") }, last: func(s *advisedStore) { s.nodes["c2"].serving() }},
-		{name: "node without a token", from: "belongs to no cluster yet: let it join one with the token that", nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
+		{name: "node without a token", other: "cairn cluster leave c2", from: "belongs to no cluster yet: let it join one with the token that", nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
 			text: func(s *advisedStore) string { return s.nodes["c2"].refusal() }, last: func(s *advisedStore) {
 				s.nodes["c2"].setting("join-token", strings.TrimSpace(s.said))
 				s.nodes["c2"].start()
@@ -628,7 +629,7 @@ func (a *advised) run(t *testing.T) {
 	} else {
 		said = a.text(s)
 	}
-	commands := advice(said)
+	commands := slices.DeleteFunc(advice(said), func(command string) bool { return command == a.other })
 	if a.words && len(commands) > 0 || !a.words && len(commands) != 1 {
 		t.Fatalf("%d commands are recommended: %s", len(commands), said)
 	}
