@@ -236,6 +236,8 @@ type Config struct {
 	// Dense reports whether other requests may soon be rejected because slow clients hold connections or buffers. nil:
 	// never. It is called occasionally for each slow request, and must be cheap.
 	Dense func() bool
+	// Admit is called before each request, and may wait briefly. An error rejects the request with 503. It may be nil.
+	Admit func(context.Context) error
 
 	HostID  string       // x-amz-id-2; default random
 	Logger  *slog.Logger // default none

@@ -142,9 +142,15 @@ type auditInfo struct {
 // isAudited reports whether the results for the parts of the request may be needed, for Audit or for access logs.
 func (q *request) isAudited() bool { return q.auditInfo.moment != 0 || q.auditInfo.seen.Logging != "" }
 
-// admit asks Audit whether the request can begin. A request that is rejected here is not reported, because nothing was
-// done.
+// admit asks Config.Admit and Audit whether the request can begin. A request that is rejected here is not reported,
+// because nothing was done.
 func (q *request) admit() error {
+	if admit := q.h.cfg.Admit; admit != nil {
+		if err := admit(q.r.Context()); err != nil {
+			q.auditInfo.moment = 0
+			return &s3err.Error{Code: s3err.ServiceUnavailable, Message: reason(err), Err: err}
+		}
+	}
 	if q.auditInfo.moment == 0 {
 		return nil
 	}

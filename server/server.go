@@ -242,7 +242,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
-		Ready: s.Ready, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
+		Ready: s.Ready, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
@@ -369,6 +369,7 @@ func (s *Server) s3Config() s3api.Config {
 		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
+		Admit:        s.core.AwaitTopology,
 		Expiry:       s.core.Expiry,
 		Tracer:       &s.core.Tracer,
 		Destinations: s.core.Events,

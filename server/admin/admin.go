@@ -10,6 +10,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"log/slog"
 	"net/http"
@@ -29,6 +30,9 @@ type Config struct {
 	Metrics   http.Handler // serves /metrics; nil serves none
 	Guard     Guard        // authorizes callers other than root; nil rejects them all
 	Logger    *slog.Logger // nil logs nothing
+	// Admit is called before each operation that needs the cluster, and may wait briefly. An error rejects the request
+	// with 503. It may be nil.
+	Admit func(context.Context) error
 }
 
 // Handler is an operation with its implementation, which may be called concurrently.
@@ -53,7 +57,14 @@ func New(handlers []Handler, cfg Config) http.Handler {
 	})
 	for _, h := range append(processHandlers(cfg), handlers...) {
 		for _, route := range h.Routes {
+			gated := cfg.Admit != nil && needsCluster(route.Pattern)
 			mux.HandleFunc(route.Pattern, func(w http.ResponseWriter, r *http.Request) {
+				if gated {
+					if err := cfg.Admit(r.Context()); err != nil {
+						http.Error(w, err.Error(), http.StatusServiceUnavailable)
+						return
+					}
+				}
 				if err := h.serve(w, r); err != nil && cfg.Logger != nil {
 					cfg.Logger.Debug("response not sent", "route", route.Pattern, "error", err)
 				}
@@ -67,6 +78,16 @@ func New(handlers []Handler, cfg Config) http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// needsCluster reports false for the routes that examine or rescue a node that cannot reach its cluster.
+func needsCluster(pattern string) bool {
+	switch pattern {
+	case GetStatus.pattern, GetTraffic.pattern, ListWorkers.pattern, GetAlarms.pattern, Trace.pattern, Diagnose.pattern,
+		GetAudit.pattern, FindRecords.pattern, Recover.pattern, exportKeys.pattern, getImportKey.pattern, importKeys.pattern:
+		return false
+	}
+	return strings.Contains(pattern, " /v1/")
 }
 
 // Routes returns the table of an API with these handlers, sorted by path.

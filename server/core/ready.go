@@ -2,13 +2,17 @@ package core
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 )
 
 // Ready returns nil if the request of a client would succeed on this node: every part of the metadata has a leader, on
@@ -30,6 +34,22 @@ func (c *Core) Ready() error {
 		return err
 	}
 	return c.refusing()
+}
+
+// topologyWait limits how long a request waits for the first topology of a node.
+const topologyWait = 5 * time.Second
+
+// AwaitTopology returns nil once this node has a topology, or Unavailable if that is not expected soon. A node without a
+// copy of the system group starts with none. Requests must not begin until then, because every check of the format would
+// take the store for one of the first release.
+func (c *Core) AwaitTopology(ctx context.Context) error {
+	const pause = 20 * time.Millisecond
+	for waited := time.Duration(0); c.Controller.Topology().Version == 0; waited += pause {
+		if waited >= topologyWait || c.Controller.AwaitSession(ctx) != nil || !retry.Sleep(ctx, pause) {
+			return errs.New(errs.Unavailable, "", "", "this node has not received the cluster's topology yet: try again, or use another node")
+		}
+	}
+	return nil
 }
 
 // readiness is what a topology says about whether the store can serve requests.

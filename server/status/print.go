@@ -79,7 +79,7 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	s.printReplication(line)
 	s.printImport(line)
 	s.printSetAside(line, all)
-	if s.Format.Store < s.Format.Newest {
+	if s.Format.Store != 0 && s.Format.Store < s.Format.Newest { // 0: the node has no topology yet
 		line("format", "%d; the upgrade to format %d is not finalized: %s", s.Format.Store, s.Format.Newest, cmp.Or(s.Format.Waits, "finalizing now"))
 	}
 }

@@ -115,8 +115,7 @@ func open(ctx context.Context, o *Options, c *netcluster.Cluster, n *netcluster.
 	if err != nil {
 		return nil, err
 	}
-	// A node that has just joined is not ready, and takes the store for format 1 until it has a topology. Tests call
-	// nodes without the readiness check of a load balancer.
+	// Tests call nodes without the APIs of a server, which make requests wait for the first topology (Core.AwaitTopology).
 	for end := time.Now().Add(5 * time.Second); token != "" && s.Controller.Topology().Version == 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
