@@ -273,7 +273,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		go s.tls.Watch(s.core.Runner.Service(watching, "TLS certificate"), 10*time.Second)
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
-	config.ReportListening(ctx, s3Listener.Addr(), adminAddr)
+	config.ReportListening(ctx, config.Listening{S3: s3Listener.Addr(), Admin: adminAddr, SetApplyProblem: s.core.SetApplyProblem})
 	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
 
 	select {

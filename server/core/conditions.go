@@ -32,6 +32,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
 	add("audit", "", auditTrouble(c.Audit.Here()))
+	if text := c.applyProblem.Load(); text != nil {
+		add("file-not-applied", "", *text)
+	}
 	for _, t := range slices.Concat(c.quotas.Troubles(), c.History.Troubles()) {
 		add(t.Name, t.Subject, t.Text)
 	}
@@ -43,6 +46,9 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	}
 	return all
 }
+
+// SetApplyProblem sets the text of the condition file-not-applied; "" ends it.
+func (c *Core) SetApplyProblem(text string) { c.applyProblem.Store(&text) }
 
 // tokenSoon is how long before a key service's token expires operators are notified.
 const tokenSoon = 7 * 24 * time.Hour

@@ -214,6 +214,7 @@ type Core struct {
 	figures        overview.Figures
 	proofs         overview.ZoneRuleTracker
 	readiness      atomic.Pointer[readiness]
+	applyProblem   atomic.Pointer[string]
 	cfg            config.Config
 	env            Env
 	serves         bool            // opened as a server, whose configuration determines whether metadata is encrypted; other processes leave that as it is

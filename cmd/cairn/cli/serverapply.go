@@ -3,8 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"time"
 
@@ -23,14 +23,22 @@ func withApply(d Deps, file *apply.File) Deps {
 		defer applying.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		return serve(config.OnListening(ctx, func(s3, admin net.Addr) {
+		return serve(config.OnListening(ctx, func(l config.Listening) {
 			at := cfg
-			at.Listen, at.AdminListen = s3.String(), admin.String()
+			at.Listen, at.AdminListen = l.S3.String(), l.Admin.String()
 			applying.Go(func() {
-				switch err := applyLocally(ctx, d, &at, file, logger); {
+				// The status omits the error, which can quote the file.
+				err := applyLocally(ctx, d, &at, file, logger, func() {
+					l.SetApplyProblem(fmt.Sprintf("It keeps trying to apply %s. Its log has the reason", cfg.Apply))
+				})
+				switch {
+				case err == nil:
+					l.SetApplyProblem("")
 				case errors.Is(err, apply.ErrReadOnly):
+					l.SetApplyProblem("")
 					logger.Info("file skipped", "file", cfg.Apply, "reason", err)
-				case err != nil && ctx.Err() == nil:
+				case ctx.Err() == nil:
+					l.SetApplyProblem(fmt.Sprintf("Its log has the reason. Correct %s, then restart the node", cfg.Apply))
 					logger.Error("file not applied: correct it, then restart the server", "file", cfg.Apply, "error", err)
 				}
 			})
@@ -39,7 +47,7 @@ func withApply(d Deps, file *apply.File) Deps {
 	return d
 }
 
-func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.File, logger *slog.Logger) (err error) {
+func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.File, logger *slog.Logger, onRetry func()) (err error) {
 	store := apply.Store{Admin: adminAddress("http://" + here(cfg.AdminListen)).client(d), Progress: func(string) {}}
 	defer store.Admin.HTTP.CloseIdleConnections()
 	store.Admin.AccessKey, store.Admin.SecretKey = cfg.RootAccessKey, cfg.RootSecretKey
@@ -60,6 +68,7 @@ func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.F
 		if err == nil {
 			logger.Info("file applied", "file", cfg.Apply, "changes", len(plan.Changes))
 		} else if mayPass(err) && ctx.Err() == nil {
+			onRetry()
 			logger.Warn("file not applied yet", "file", cfg.Apply, "error", err)
 			return true, err
 		}

@@ -280,6 +280,11 @@ func ofDisks() []Row {
 		Title: "A clone of node %s was started",
 		find:  reported("node-cloned"),
 	}, {
+		Name: "file-not-applied", Severity: status.Notice,
+		When:  "a server could not apply the file of --apply",
+		Title: "Node %s has not applied the file of --apply",
+		find:  reported("file-not-applied"),
+	}, {
 		Name: "drive-retired", Severity: status.Notice,
 		When:  "the configuration still names a drive that was retired",
 		Title: "Drive %s was retired",

@@ -28,6 +28,7 @@ func unadvised() map[string]string {
 		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
 		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
+		"file-not-applied":     "TestStatusShowsAFileThatWasNotApplied follows its advice",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
