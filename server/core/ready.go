@@ -39,9 +39,9 @@ func (c *Core) Ready() error {
 // topologyWait limits how long a request waits for the first topology of a node.
 const topologyWait = 5 * time.Second
 
-// AwaitTopology returns nil once this node has a topology, or Unavailable if that is not expected soon. A node without a
-// copy of the system group starts with none. Requests must not begin until then, because every check of the format would
-// take the store for one of the first release.
+// AwaitTopology returns nil once this node has a topology, or Unavailable if that is not expected soon. A node without
+// a copy of the system group starts with none. Requests must not begin until then, because every check of the format
+// would take the store for one of the first release.
 func (c *Core) AwaitTopology(ctx context.Context) error {
 	const pause = 20 * time.Millisecond
 	for waited := time.Duration(0); c.Controller.Topology().Version == 0; waited += pause {
