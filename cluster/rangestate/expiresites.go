@@ -142,11 +142,7 @@ func (m *Machine) restoreMarker(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if m.format < cluster.Format4 || row.DeleteMarker {
 		return nil
 	}
-	// A null marker would be a second null version.
-	tomb, err := m.tombstoneAbove(b.Id, key, row.Seq, func(t *metapb.ObjectRow) bool {
-		c := t.GetSync().GetExpiry()
-		return c != nil && c.Successor == 0 && t.DeleteMarker && !t.NullVersion
-	})
+	tomb, err := m.tombstoneAbove(b.Id, key, row.Seq, markerMayReturn)
 	if tomb == nil {
 		return err
 	}
@@ -159,6 +155,12 @@ func (m *Machine) restoreMarker(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	}
 	m.stampArrival(b, marker)
 	return m.place(b, key, marker)
+}
+
+// markerMayReturn reports whether restoreMarker applies to a tombstone. A null marker would be a second null version.
+func markerMayReturn(tomb *metapb.ObjectRow) bool {
+	c := tomb.GetSync().GetExpiry()
+	return c != nil && c.Successor == 0 && tomb.DeleteMarker && !tomb.NullVersion
 }
 
 // revive removes the tombstone of a version that the caller is about to place, and queues the version for the sites

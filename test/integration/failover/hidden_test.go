@@ -275,3 +275,31 @@ func TestRestoreCoversVersionsThatOnlyTheOtherSiteStillHas(t *testing.T) {
 		w.east.root.rejects("GET docs/new", "", "NoSuchKey")
 	})
 }
+
+func TestExpiredMarkerDoesNotStopARestoreAtMirroredSites(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.shortenDays()
+		w.mirrored("docs")
+		s, c := w.west, w.west.root
+		s.do("bucket history docs --days 365")
+		c.do("PUT docs/a", "good")
+		s.drain()
+		restore := "bucket restore docs --yes --at " + time.Now().UTC().Format(time.RFC3339Nano)
+		time.Sleep(time.Second)
+		c.do("DELETE docs/a", "")
+		c.do("PUT docs?lifecycle", lifecycleRule("<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"+expireNoncurrent(1)))
+		time.Sleep(9 * lifecycleDay)
+		c.do("DELETE docs?lifecycle", "")
+		s.drain()
+		w.east.wantsVersions("a", 0)
+
+		s.do(restore)
+		s.drain()
+		time.Sleep(time.Minute) // for a marker to return
+		for _, s := range []*store{w.west, w.east} {
+			s.wantsCurrent("docs/a", "good")
+			s.wantsVersions("a", 2) // the version and its copy
+		}
+	})
+}
