@@ -30,7 +30,10 @@ const soonDays = 7
 func (s *selection) decideAll(ctx context.Context, keys []*keyState) (err error) {
 	s.refreshLosses(ctx)
 	for _, k := range keys {
-		if k.lost, err = s.isLost(ctx, k); err != nil {
+		if k.lost, err = s.isLost(ctx, k.key, k.then); err != nil {
+			return err
+		}
+		if k.nowLost, err = s.isLost(ctx, k.key, k.now); err != nil {
 			return err
 		}
 		arn := k.then.GetAttributes().GetEncryption().GetMaster()
@@ -51,7 +54,7 @@ func (s *selection) decide(k *keyState) {
 	enc := k.then.GetAttributes().GetEncryption()
 	customerKey := k.method == copyVersion && enc.GetMode() == metapb.Encryption_SSE_C
 	if customerKey {
-		k.method, customerKey = noChange, !sameObject(k.then, k.now, s.KeepPublic)
+		k.method, customerKey = noChange, !s.looksRestored(k)
 		k.notes.addIf(k.differsAtPeer(), noteOtherSite)
 	}
 	if s.showFirst(k); k.method == showRows && k.returnsOnTop() && (customerKey || !k.laterAtPeer) {
@@ -138,7 +141,7 @@ func (s *selection) chooseMethod(k *keyState) method {
 	switch {
 	case s.mayHide() && !k.immovable && !k.locked && !k.laterStay && !k.laterAtPeer && len(k.hide)+len(k.show) > 0:
 		return moveRows
-	case sameObject(k.then, k.now, s.KeepPublic) && !k.differsAtPeer():
+	case s.looksRestored(k) && !k.differsAtPeer():
 		return noChange
 	case isObject(k.then):
 		return copyVersion
@@ -146,7 +149,12 @@ func (s *selection) chooseMethod(k *keyState) method {
 	return addMarker
 }
 
-// sameObject reports whether a copy of then would give clients nothing that they do not get from now.
+// looksRestored reports whether a copy of k.then would give clients nothing that they do not get from k.now.
+func (s *selection) looksRestored(k *keyState) bool {
+	return k.then == k.now || !k.nowLost && sameObject(k.then, k.now, s.KeepPublic)
+}
+
+// sameObject reports whether now has the content and the properties that a copy of then would have.
 func sameObject(then, now *metapb.ObjectRow, keepPublic bool) bool {
 	if then == now || !isObject(then) || !isObject(now) {
 		return isObject(then) == isObject(now)

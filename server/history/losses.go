@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/proto/metapb"
 	"cairn/storage"
 )
 
@@ -32,14 +33,14 @@ func (s *selection) refreshLosses(ctx context.Context) {
 	s.losses = &losses{byKey, time.Now()}
 }
 
-// isLost reports whether the version of the selected time is known to have lost data.
-func (s *selection) isLost(ctx context.Context, k *keyState) (bool, error) {
-	if !isObject(k.then) {
+// isLost reports whether a version, which may be nil, is known to have lost data.
+func (s *selection) isLost(ctx context.Context, key string, version *metapb.ObjectRow) (bool, error) {
+	if !isObject(version) {
 		return false, nil
 	}
-	for _, owner := range s.losses.byKey[storage.Key(k.key)] {
+	for _, owner := range s.losses.byKey[storage.Key(key)] {
 		row, err := s.cfg.VersionOf(ctx, owner) // each part has its own write
-		if err != nil || row != nil && bytes.Equal(row.WriteId, k.then.WriteId) {
+		if err != nil || row != nil && bytes.Equal(row.WriteId, version.WriteId) {
 			return err == nil, err
 		}
 	}

@@ -77,3 +77,25 @@ func TestLostHiddenVersionIsNotReportedAsTheVisibleObject(t *testing.T) {
 		}
 	})
 }
+
+func TestLostVersionIsReplacedByAnEqualOne(t *testing.T) {
+	withBothMethods(t, func(t *testing.T, f *restoreFixture) {
+		write := func() {
+			f.putMultipart("parts")
+			f.put(strings.Repeat("same", 1000), "plain")
+		}
+		write()
+		want, q := f.contents(), f.moment()
+		write()
+		f.loseData("parts")
+		f.loseData("plain")
+		_, err := f.Core.Checker.Verify(f.ctx, false, nil)
+		f.must(err)
+		for _, reverted := range []int64{2, 0} {
+			if job := f.restore(q); job.Reverted != reverted {
+				t.Fatalf("want %d reverted keys: %+v", reverted, job)
+			}
+			f.wantContents(want)
+		}
+	})
+}

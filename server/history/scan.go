@@ -92,6 +92,7 @@ type keyState struct {
 	showsPublic bool // show has a version with a public ACL
 	changed     bool // since the start of the restore
 	lost        bool // then cannot be read completely
+	nowLost     bool // now cannot
 	forgotten   bool // it is not known which versions were visible
 
 	newest    uint64 // the number of now or, after showRows, of the version that is the newest then
