@@ -3,13 +3,10 @@ package history
 import (
 	"cmp"
 	"context"
-	"math"
-	"strings"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
-	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/s3api/rows"
 	"cairn/server/status"
@@ -31,6 +28,7 @@ type job struct {
 	Principal  string                `json:"principal"` // for events
 	Era        cluster.Era           `json:"era"`
 	StartedMS  int64                 `json:"started"`
+	Ahead      startNumbers          `json:"ahead,omitempty"`
 	FinishedMS int64                 `json:"finished"`
 	Canceled   bool                  `json:"canceled"` // the node that runs it then ends it
 	Next       []byte                `json:"next"`     // all keys before this one are in Tally
@@ -69,7 +67,7 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 		return nil, err
 	}
 	j := &job{Request: s.RestoreRequest, User: who.DisplayName, Principal: by.Principal, Era: r.cfg.Meta.Era(), Warnings: s.warnings()}
-	if j.StartedMS, err = s.markStart(ctx); err != nil {
+	if j.StartedMS, j.Ahead, err = s.markStart(ctx); err != nil {
 		return nil, err
 	}
 	var out *status.RestoreJob
@@ -89,35 +87,6 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 	})
 	r.poke()
 	return out, err
-}
-
-// markStart returns a time that separates all earlier changes of the selected keys from all later ones. Each range has
-// its own clock, so it takes the latest of their times, and waits until all have passed it.
-func (s *selection) markStart(ctx context.Context) (ms int64, err error) {
-	keys := []string{cmp.Or(s.Key, s.Prefix, "\x00")}
-	for _, g := range s.cfg.Meta.AllRanges() {
-		at, key := g.Bounds.Start, string(g.Bounds.Start.Key)
-		if s.Key == "" && uint64(at.Bucket) == s.BucketID && key > keys[0] && strings.HasPrefix(key, s.Prefix) {
-			keys = append(keys, key)
-		}
-	}
-	op := &metapb.RestoreKeysOp{Bucket: s.BucketID}
-	for _, key := range keys { // no version has this number, so the commands only advance the clocks
-		op.Entries = append(op.Entries, &metapb.RestoreEntry{Key: []byte(key), IfNewest: math.MaxUint64, Hide: []uint64{math.MaxUint64}})
-	}
-	if _, err := s.cfg.Meta.RestoreKeys(ctx, nil, op); err != nil {
-		return 0, err
-	}
-	op.AfterMs = s.atMS
-	for _, e := range op.Entries {
-		page, err := s.cfg.Meta.History(ctx, &metapb.HistoryQuery{Bucket: s.BucketID, Prefix: e.Key, Exact: true, Limit: 1})
-		if err != nil {
-			return 0, err
-		}
-		op.AfterMs = max(op.AfterMs, page.TimeMs)
-	}
-	_, err = s.cfg.Meta.RestoreKeys(ctx, nil, op)
-	return op.AfterMs, err
 }
 
 // Job returns the running or latest restore of a bucket. NotFound: there is none.

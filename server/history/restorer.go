@@ -50,6 +50,7 @@ type selection struct {
 	atMS      int64
 	nowMS     int64
 	startedMS int64 // later changes are left alone
+	ahead     startNumbers
 
 	reverter *objects.Reverter // set by prepare
 	kmsKeys  map[string]bool   // whether they are usable
