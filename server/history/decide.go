@@ -190,6 +190,7 @@ func (s *selection) describe(k *keyState) {
 	default:
 		k.notes |= noteRemoved
 	}
+	s.describeUndo(k)
 	k.notes.addIf(k.locked, noteLocked)
 	k.notes.addIf(k.olderDue && shows, noteExpiring)
 	if !isObject(k.then) || k.then == k.before && !k.needsData() {

@@ -63,7 +63,7 @@ func TestNullVersionWithAnUnknownPastIsNotReplaced(t *testing.T) {
 		f.setVersioning(false)
 		f.put("latest", "unknown")
 		want["unknown"] = f.contents()["unknown"]
-		f.wantNotes(f.restore(q).Notes, "unknown[unknown]", "suspended[unknown]")
+		f.wantNotes(f.restore(q).Notes, "unknown[unknown]", "suspended[unknown]", "undo-suspended[known]")
 		f.wantContents(want)
 	})
 }
@@ -111,9 +111,7 @@ func TestBucketWithHistoryOffNeedsHiddenVersionsForARestore(t *testing.T) {
 		}
 		f.must(f.store.SetHistory(f.ctx, f.Name, 1))
 		f.must(f.Delete(f.ctx, "a"))
-		row, err := f.Core.Meta.BucketNamed(f.ctx, f.Name)
-		f.must(err)
-		f.must(f.store.ChangeHistory(f.ctx, row, func(h *metapb.BucketHistory) { h.Days = 0 }))
+		f.endHistory()
 		f.restore(q)
 		f.wantContents(want)
 	})
@@ -172,9 +170,7 @@ func TestKeptVersionsReturnAfterHistoryIsTurnedOff(t *testing.T) {
 		for _, id := range ids {
 			f.deleteVersion("a", id)
 		}
-		row, err := f.Core.Meta.BucketNamed(f.ctx, f.Name)
-		f.must(err)
-		f.must(f.store.ChangeHistory(f.ctx, row, func(h *metapb.BucketHistory) { h.Days = 0 }))
+		f.endHistory()
 		job := f.restore(q)
 		f.wantContents(want)
 		for _, id := range ids {

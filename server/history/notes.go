@@ -34,6 +34,8 @@ const (
 	noteOtherSite
 	noteNewIDs
 	noteOlderVersions
+	noteUndoImpossible
+	noteUndoSuspended
 	noteUndoExpires
 	noteUndoCustomerKey
 
@@ -74,9 +76,11 @@ func noteKinds() []noteKind {
 		{noteLocked, "locked", "These keys have newer versions under object lock, which stay as noncurrent versions."},
 		{noteOtherSite, "other-site", "Another site may still show later versions of these keys that were deleted here. Only the client has their encryption key (SSE-C): if that site differs after the restore, copy them here with that key."},
 		{noteNewIDs, "new-ids", "Deleted versions of these keys return with new version IDs, because of replication or because another null version stays."},
-		{noteOlderVersions, "older-versions", "Some deleted noncurrent versions of these keys cannot return. They stay in the history until they expire."},
-		{noteUndoExpires, "undo-expires", "The present versions of these keys become noncurrent, and a lifecycle rule then deletes them for good, which ends the undo. It may already have deleted the versions of that time. Change the rule or turn on history first."},
-		{noteUndoCustomerKey, "undo-customer-key", "The present versions of these keys become noncurrent. An undo may not bring them back, because only the client has their encryption key (SSE-C)."},
+		{noteOlderVersions, status.NoteOlderVersions, "Some deleted noncurrent versions of these keys cannot return. They stay in the history until they expire."},
+		{noteUndoImpossible, status.NoteUndoImpossible, "Cannot be undone: history is off, so another restore does not remove these objects again. An undo needs history to be on before the restore begins."},
+		{noteUndoSuspended, "undo-suspended", "Versioning is suspended. Enable it before an undo, which otherwise leaves these keys as they are."},
+		{noteUndoExpires, "undo-expires", "The replaced versions of these keys become noncurrent, and a lifecycle rule then deletes them for good, which ends the undo. It may already have deleted the versions of that time. To keep them, change the rule or turn on history."},
+		{noteUndoCustomerKey, "undo-customer-key", "The replaced versions of these keys become noncurrent. An undo may not bring them back, because only the client has their encryption key (SSE-C)."},
 	}
 }
 

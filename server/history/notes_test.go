@@ -13,9 +13,9 @@ func TestPublicPolicyIsNamedIfOnlyNoncurrentVersionsReturn(t *testing.T) {
 	const doc = `{"Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject*","Resource":"arn:aws:s3:::photos/*"}]}`
 	public, err := policy.Parse([]byte(doc), policy.Bucket{Name: "photos"})
 	testkit.Must(t, err)
-	s, marker := &selection{reverter: &objects.Reverter{}}, &metapb.ObjectRow{DeleteMarker: true}
+	s, marker := &selection{bucket: &metapb.SysBucket{}, reverter: &objects.Reverter{}}, &metapb.ObjectRow{DeleteMarker: true}
 	s.reverter.Bucket.Policy = public
-	k := &keyState{then: marker, before: marker, now: marker, method: moveRows, showsOlder: true}
+	k := &keyState{oldest: &metapb.ObjectRow{}, then: marker, before: marker, now: marker, method: moveRows, showsOlder: true}
 	if s.describe(k); k.notes&notePublicPolicy == 0 {
 		t.Errorf("got the notes %b, want notePublicPolicy", k.notes)
 	}

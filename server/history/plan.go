@@ -4,16 +4,10 @@ import (
 	"context"
 	"fmt"
 
-	"cairn/proto/metapb"
-	"cairn/s3api/lifecycle"
 	"cairn/s3api/limit"
 	"cairn/server/status"
-	"cairn/storage"
 	"cairn/storage/errs"
 )
-
-// undoHorizonDays is how far a plan looks ahead for rules that delete the replaced versions.
-const undoHorizonDays = 3650
 
 // Plan returns what a restore would do now. progress may be nil.
 func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress func(status.ScanProgress)) (*status.RestorePlan, error) {
@@ -40,7 +34,6 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 		for _, k := range keys {
 			if k.method != noChange {
 				expiresMS = min(expiresMS, k.expiresMS)
-				s.checkUndo(k)
 			}
 		}
 		if sum.add(keys); progress != nil {
@@ -58,23 +51,6 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 		s.checkCopies(ctx, plan)
 	}
 	return plan, ctx.Err()
-}
-
-// checkUndo notes what may keep another restore from bringing back the present version of a key that changes.
-func (s *selection) checkUndo(k *keyState) {
-	if k.method == moveRows || k.now == k.then || !isObject(k.now) {
-		return
-	}
-	k.notes.addIf(k.now.GetAttributes().GetEncryption().GetMode() == metapb.Encryption_SSE_C, noteUndoCustomerKey)
-	if s.bucket.History.GetDays() > 0 || s.rules.Empty() {
-		return
-	}
-	o := lifecycle.Object{
-		Key: storage.Key(k.key), Size: k.now.Size, Tags: k.now.GetAttributes().GetTags(), ModifiedMS: k.now.ModifiedMs,
-		Kind: lifecycle.Noncurrent, NoncurrentMS: s.nowMS,
-		Class: storage.DeepArchive, // so that no transition comes first
-	}
-	k.notes.addIf(s.rules.Decide(&o, s.nowMS+undoHorizonDays*s.cfg.LifecycleDay.Milliseconds()).What != lifecycle.Nothing, noteUndoExpires)
 }
 
 // checkCopies adds what the bucket's settings mean for the copies of a plan.

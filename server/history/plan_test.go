@@ -57,6 +57,6 @@ func TestPlanNamesKeysWhoseUndoIsAtRisk(t *testing.T) {
 		if f.history {
 			want = nil
 		}
-		f.wantNotes(f.plan(q).Notes, want...)
+		f.wantNotes(f.restore(q).Notes, want...)
 	})
 }

@@ -49,7 +49,7 @@ func restoreAndUndo(t *testing.T, f *restoreFixture) {
 	f.must(err)
 	evening := f.contents()
 	if f.suspended && !f.history { // each null version may have replaced another one
-		f.wantNotes(f.plan(q).Notes, "unknown[deleted empty parts tagged was deleted]", "suspended[deleted empty parts tagged was deleted]")
+		f.wantNotes(f.plan(q).Notes, "unknown[deleted empty parts tagged was deleted]", "suspended[deleted empty parts tagged was deleted]", "undo-suspended[new]")
 		f.setVersioning(true)
 	}
 

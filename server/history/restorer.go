@@ -97,6 +97,10 @@ func (r *Restorer) selectPast(ctx context.Context, q status.RestoreRequest) (*se
 		if found, err := s.hasHidden(ctx); found || err != nil {
 			return s, err
 		}
+		// A restore may have shown the last hidden version, and its result advises a plan for the keys that remain.
+		if _, err := r.Job(ctx, s.Bucket); !errs.Is(err, errs.NotFound) {
+			return s, err
+		}
 		return nil, errs.Newf(errs.InvalidState, restoreOp, "", "bucket %s has neither versioning nor history, so its past is unknown. To keep it from now on, run 'cairn bucket history %s --days 30'", s.Bucket, s.Bucket)
 	}
 	return s, nil

@@ -41,6 +41,13 @@ type RestoreNote struct {
 	Examples []string `json:"examples"`
 }
 
+// Kinds of notes that commands act on.
+const (
+	NoteOlderVersions  = "older-versions"
+	NoteUndoPrefix     = "undo-" // begins each kind that limits an undo
+	NoteUndoImpossible = NoteUndoPrefix + "impossible"
+)
+
 // RestorePlan is what a restore would do.
 type RestorePlan struct {
 	RestoreRequest

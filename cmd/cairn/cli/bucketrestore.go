@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"cairn/server/admin"
@@ -191,10 +192,24 @@ func (c *bucketRestoreCmd) print(d Deps, job *status.RestoreJob) error {
 	if job.State == status.RestoreRunning || job.State == status.RestoreDone && job.Unchanged == job.Examined {
 		return nil
 	}
+	printUndo(d, job)
+	return nil
+}
+
+func printUndo(d Deps, job *status.RestoreJob) {
+	heading := "To undo this restore:"
+	for _, n := range job.Notes {
+		if n.Kind == status.NoteUndoImpossible && n.Keys == job.Changed() {
+			terminal.Fprintf(d.Stdout, "\nThis restore cannot be undone.\n")
+			return
+		}
+		if strings.HasPrefix(n.Kind, status.NoteUndoPrefix) {
+			heading = "To undo this restore, as far as the notes above allow:"
+		}
+	}
 	undo := job.RestoreRequest
 	undo.At = job.Started.In(d.Now().Location())
-	terminal.Fprintf(d.Stdout, "\nTo undo this restore:\n  %s --keep-public\n", restoreCommand(undo))
-	return nil
+	terminal.Fprintf(d.Stdout, "\n%s\n  %s --keep-public\n", heading, restoreCommand(undo))
 }
 
 // restoreCommand returns the command line for the keys and the time of a request.
