@@ -1,6 +1,9 @@
 package status
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // RestoreRequest selects the objects and the time of a restore.
 type RestoreRequest struct {
@@ -79,6 +82,11 @@ type RestoreJob struct {
 	Warnings []string      `json:"warnings"`
 	Notes    []RestoreNote `json:"notes"`
 	Error    string        `json:"error,omitempty"` // why a running restore is waiting
+}
+
+// Incomplete reports whether the restore has left out keys or noncurrent versions.
+func (j *RestoreJob) Incomplete() bool {
+	return j.Failed+j.Skipped > 0 || slices.ContainsFunc(j.Notes, func(n RestoreNote) bool { return n.Kind == NoteOlderVersions })
 }
 
 // ChangesQuery selects the objects and the period whose changes are counted.

@@ -73,7 +73,7 @@ func (j *RestoreJob) outcome() string {
 	switch {
 	case j.State != RestoreDone:
 		return j.State
-	case j.Failed+j.Skipped > 0:
+	case j.Incomplete():
 		return "done, but incomplete"
 	case len(j.Warnings) > 0:
 		return "done, but versions may be missing: see the warning"

@@ -36,7 +36,7 @@ type bucketRestoreCmd struct {
 func (bucketRestoreCmd) Help() string {
 	return `Makes a bucket, a folder or one key look as it did at an earlier time. The bucket needs versioning or history. The command shows its plan and asks first. A time without a zone is in this machine's zone.
 
-The restore runs in the store, and continues if this command or a server stops. It leaves keys alone that clients change meanwhile. At the end, it prints the command that undoes it. The exit code is 1 if a key could not be restored.`
+The restore runs in the store, and continues if this command or a server stops. It leaves keys alone that clients change meanwhile. At the end, it prints the command that undoes it, if there is one. The exit code is 1 if a key could not be restored. It is 3 if keys were only left alone, or noncurrent versions could not return.`
 }
 
 func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
@@ -133,6 +133,8 @@ func (c *bucketRestoreCmd) Run(ctx context.Context, d Deps) error {
 	case job.Failed > 0:
 		return fmt.Errorf("%d of %d keys could not be restored. To list the keys that remain, run: %s --plan --examples %d",
 			job.Failed, job.Examined, restoreCommand(job.RestoreRequest), job.Failed+job.Skipped)
+	case job.Incomplete():
+		return &codedError{code: ExitProblems}
 	}
 	return nil
 }

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"cairn/server/admin"
+	"cairn/server/status"
+)
+
+// restoreBackend is a server whose latest restore is job.
+type restoreBackend struct {
+	backend
+	job status.RestoreJob
+}
+
+func (b *restoreBackend) handlers() []admin.Handler {
+	return append(b.backend.handlers(), admin.GetRestore.Handle(func(context.Context, string) (*status.RestoreJob, error) { return &b.job, nil }))
+}
+
+func TestRestoreResultHasItsExitCodeAndUndo(t *testing.T) {
+	for _, c := range []struct {
+		counts status.RestoreCounts
+		note   string
+		code   int
+		want   string
+	}{
+		{status.RestoreCounts{Reverted: 2}, "archived", ExitOK, "To undo this restore:"},
+		{status.RestoreCounts{Reverted: 1, Skipped: 1}, "skipped", ExitProblems, "incomplete"},
+		{status.RestoreCounts{Reverted: 2}, "older-versions", ExitProblems, "incomplete"},
+		{status.RestoreCounts{Failed: 1, Skipped: 1}, "lost", ExitFailed, "incomplete"},
+		{status.RestoreCounts{Recreated: 1, Unchanged: 1}, "undo-impossible", ExitOK, "cannot be undone"},
+		{status.RestoreCounts{Recreated: 1, Reverted: 1}, "undo-impossible", ExitOK, "as far as the notes above allow"},
+		{status.RestoreCounts{Reverted: 2}, "undo-suspended", ExitOK, "as far as the notes above allow"},
+	} {
+		c.counts.Examined = 2
+		dir, addr := runningAs(t, &restoreBackend{job: status.RestoreJob{
+			State: status.RestoreDone, RestoreCounts: c.counts, Notes: []status.RestoreNote{{Kind: c.note, Keys: 1}},
+		}})
+		args := []string{"bucket", "restore", "photos", "--status", "-d", dir, "--admin", addr}
+		code, out, errOut := run(t, Deps{}, args...)
+		if code != c.code || !strings.Contains(out, c.want) || strings.Contains(out, "--at") == (c.want == "cannot be undone") {
+			t.Errorf("%s: want exit code %d and %q, got %d:\n%s%s", c.note, c.code, c.want, code, out, errOut)
+		}
+		if code, _, _ := run(t, Deps{}, append(args, "--json")...); code != c.code {
+			t.Errorf("%s with --json: want exit code %d, got %d", c.note, c.code, code)
+		}
+	}
+}
