@@ -18,7 +18,7 @@ type buffers struct {
 	wait time.Duration // how long get waits for other requests to release memory
 	mu   struct {
 		sync.Mutex
-		lanes     [6]lane
+		lanes     [lagLane + 1]lane
 		free      [sizes][]*buffer
 		freeBytes int64
 		freeLow   int64 // the lowest value of freeBytes since the last trim: this much was not needed
@@ -79,6 +79,7 @@ const (
 
 	burstLane   direction = 4 // for writes to hard disks; see adaptLane
 	rebuildLane direction = 5 // for runs that are rebuilt
+	lagLane     direction = 6 // for what hanging drives hold; see chargeAsLag
 )
 
 // workKey is the context key of a bool: whether the work is done in the background.
@@ -117,8 +118,10 @@ func laneOf(ctx context.Context, d direction) direction {
 type buffer struct {
 	b    []byte // has the requested length; its capacity counts against the budget
 	pool *buffers
-	lane direction
+	lane direction // from which it was taken
 	refs atomic.Int32
+
+	charged direction // the lane that counts it now; guarded by pool.mu
 }
 
 func newBuffers(max int64, wait time.Duration) *buffers {
@@ -127,6 +130,7 @@ func newBuffers(max int64, wait time.Duration) *buffers {
 	p.mu.lanes[outbound].max = max / 2
 	p.mu.lanes[background+inbound].max = max / 8
 	p.mu.lanes[background+outbound].max = max / 8
+	p.mu.lanes[lagLane].max = max / 2
 	p.mu.lanes[burstLane].flat, p.mu.lanes[rebuildLane].flat = true, true
 	return p
 }
@@ -219,7 +223,7 @@ func (p *buffers) take(d direction, n int) *buffer {
 		p.mu.lanes[d].add(int64(cap(b.b)), 1) // a larger buffer was available for reuse
 		p.mu.Unlock()
 	}
-	b.b, b.lane = b.b[:n], d
+	b.b, b.lane, b.charged = b.b[:n], d, d
 	b.refs.Store(1)
 	return b
 }
@@ -260,6 +264,32 @@ func (p *buffers) trim() {
 
 func (b *buffer) retain() { b.refs.Add(1) }
 
+// chargeAsLag returns the budget of a buffer that a drive may hold for a long time, if lagLane has room for it. Writes
+// that need every drive lend all their memory to one that hangs before the first of them gives up, and no write could
+// begin until it responds. No write depends on the memory for bursts.
+func (p *buffers) chargeAsLag(b *buffer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if l := &p.mu.lanes[lagLane]; b.charged != burstLane && l.used+int64(cap(b.b)) <= l.max {
+		p.transferLocked(b, lagLane)
+	}
+}
+
+// transfer charges a buffer to another lane. The caller holds a reference.
+func (p *buffers) transfer(b *buffer, to direction) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.transferLocked(b, to)
+}
+
+func (p *buffers) transferLocked(b *buffer, to direction) {
+	from := b.charged
+	p.mu.lanes[from].add(int64(cap(b.b)), -1)
+	p.mu.lanes[to].add(int64(cap(b.b)), 1)
+	b.charged = to
+	p.grantLocked(from)
+}
+
 // release drops one reference. The caller must not access the memory afterwards.
 func (b *buffer) release() {
 	switch refs := b.refs.Add(-1); {
@@ -270,12 +300,12 @@ func (b *buffer) release() {
 	}
 	p, size := b.pool, int64(cap(b.b))
 	p.mu.Lock()
-	p.mu.lanes[b.lane].add(size, -1)
+	p.mu.lanes[b.charged].add(size, -1)
 	if class := sizeClass(cap(b.b)); class < sizes && p.mu.freeBytes+size <= p.freeMax+p.mu.lanes[burstLane].max+p.mu.lanes[rebuildLane].max {
 		p.mu.free[class] = append(p.mu.free[class], b)
 		p.mu.freeBytes += size
 	}
-	p.grantLocked(b.lane)
+	p.grantLocked(b.charged)
 	p.mu.Unlock()
 }
 

@@ -131,3 +131,25 @@ func TestRoomForSmallBuffers(t *testing.T) {
 		t.Error("background work has no memory left")
 	}
 }
+
+func TestBuffersOfHangingDrivesFreeTheirLaneUpToALimit(t *testing.T) {
+	const budget, size = 16 << 20, 1 << 20
+	p := newBuffers(budget, time.Second)
+	var held []*buffer
+	for b := p.tryGet(inbound, size); b != nil && len(held) < 100; b = p.tryGet(inbound, size) {
+		p.chargeAsLag(b)
+		p.chargeAsLag(b) // a second drive holds it too
+		held = append(held, b)
+	}
+	if want := budget/2 + p.mu.lanes[inbound].limit(weightOf(size)); p.inUse() != want {
+		t.Errorf("hanging drives hold %d bytes, want %d", p.inUse(), want)
+	}
+	for _, b := range held {
+		b.release()
+	}
+	for d := range p.mu.lanes {
+		if used := p.mu.lanes[d].used; used != 0 {
+			t.Errorf("lane %d counts %d bytes after all releases, want 0", d, used)
+		}
+	}
+}

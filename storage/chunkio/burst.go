@@ -117,14 +117,3 @@ func (p *buffers) resize(d direction, bytes, maxBytes int64) {
 		l.max = min(l.max+bytes, maxBytes)
 	}
 }
-
-// transfer charges a buffer to another lane. The caller holds a reference.
-func (p *buffers) transfer(b *buffer, to direction) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	from := b.lane
-	p.mu.lanes[from].add(int64(cap(b.b)), -1)
-	p.mu.lanes[to].add(int64(cap(b.b)), 1)
-	b.lane = to
-	p.grantLocked(from)
-}

@@ -29,8 +29,9 @@
 // # Slow drives
 //
 // A drive that hangs holds the buffers of its appends. What it holds after the end of their writes
-// is its lag. A drive with lag is avoided and gets no grace. Above lagMax, it gets nothing more, so
-// it can use only its share of the memory. Likewise, a drive with overdue reads is not asked first.
+// is its lag. A drive with lag is avoided and gets no grace. Above lagMax, it gets nothing more, and
+// the excess counts against a separate budget. So it can use only its share of the memory for writes.
+// Likewise, a drive with overdue reads is not asked first.
 //
 // # Hard disks
 //
@@ -104,7 +105,7 @@ type Config struct {
 	// free space. If Spaces or its result is nil, nothing is known. It is called often and must be fast.
 	Spaces func() *placement.Spaces
 
-	BufferBytesMax   int64         // memory for writes and reads of clients, one half for each; background work has another quarter of it; 0 means 256 MiB
+	BufferBytesMax   int64         // memory for writes and reads of clients, one half for each; background work has another quarter of it, and hanging drives a half; 0 means 256 MiB
 	HardDiskBytesMax int64         // additional memory for writes to hard disks; rebuilding them has another sixth of it
 	BufferWait       time.Duration // how long to wait for buffers before returning Busy; 0 means 5 s
 	HedgeAfter       time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms

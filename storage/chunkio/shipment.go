@@ -241,7 +241,9 @@ func (s *shipment) leaveLocked() {
 	s.left = true
 	s.late = s.out &^ s.answered
 	for late := s.late; late != 0; late &= late - 1 {
-		s.slots[bits.TrailingZeros64(late)].drive.lag.Add(lagOf(s.buf))
+		if s.slots[bits.TrailingZeros64(late)].drive.lag.Add(lagOf(s.buf)) > s.w.plane.lagMax {
+			s.w.plane.buffers.chargeAsLag(s.buf)
+		}
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 
 // TestWritesContinueWhileADriveHangs also logs the latencies in docs/benchmarks.md. They are in simulated time.
 func TestWritesContinueWhileADriveHangs(t *testing.T) {
-	tier.Release(t)
+	tier.Integration(t)
 	const writes, every = 600, 100 * time.Millisecond
 	for _, drives := range []int{3, 6} {
 		for _, level := range []string{"no level", "auto"} {
