@@ -272,6 +272,12 @@ groups:
         annotations:
           summary: "A clone of node {{ $labels.subject }} was started"
           action: "'cairn status' shows what to do"
+      - alert: CairnFileNotApplied
+        expr: max by (job, subject) (cairn_condition{condition="file-not-applied"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} has not applied the file of --apply"
+          action: "'cairn status' shows what to do"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m

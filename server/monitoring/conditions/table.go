@@ -280,7 +280,7 @@ func ofDisks() []Row {
 		Title: "A clone of node %s was started",
 		find:  reported("node-cloned"),
 	}, {
-		Name: "file-not-applied", Severity: status.Notice,
+		Name: "file-not-applied", Severity: status.Warning,
 		When:  "a server could not apply the file of --apply",
 		Title: "Node %s has not applied the file of --apply",
 		find:  reported("file-not-applied"),
