@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 // TestDocsAccessCommandsWork runs every command of docs/access.md, word for word but for addresses, in one shell, as
@@ -24,7 +25,7 @@ import (
 func TestDocsAccessCommandsWork(t *testing.T) {
 	cli, knows := awsPath(t)
 	if !knows {
-		t.Skip("NOT RUN: aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")
+		tier.Unavailable(t, "aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")
 	}
 	cli = readyAWS(t, cli)
 	text, err := os.ReadFile(testkit.RepoPath("docs", "access.md"))

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // awsCLIs are the aws commands of this machine by their major version. Both versions are in use, and they sign, check
@@ -178,7 +180,7 @@ func TestAWSCLICRT(t *testing.T) {
 		alone = append(alone, "--map-root-user")
 	}
 	if out, err := exec.Command(alone[0], append(alone[1:], "ip", "link", "set", "lo", "up")...).CombinedOutput(); err != nil {
-		t.Skipf("NOT RUN: no network of its own to be had here: %v %s", err, out)
+		tier.Unavailable(t, "this machine cannot create a network namespace: %v %s", err, out)
 	}
 	dir := t.TempDir()
 	writeTree(t, filepath.Join(dir, "tree"))
