@@ -116,6 +116,19 @@ func TestConsoleFindsDamageAndRestoresFolderAndFile(t *testing.T) {
 	w.starts("#/history/" + bucket)
 	w.click("Cancel restore")
 	w.see("Restore finished")
+	testkit.Must(t, w.run(`{ const plain = fetch; window.fetch = async (url, how) => {
+		const resp = await plain(url, how);
+		if (!url.includes('restore?')) return resp;
+		const notes = ['undo-impossible', 'older-versions'].map((kind) => ({kind, text: 'A note.', keys: 1, examples: []}));
+		return Response.json({...await resp.json(), notes});
+	} }`, nil))
+	w.starts("#/b/" + bucket)
+	w.starts("#/history/" + bucket)
+	w.see("Restore incomplete")
+	w.see("It cannot be undone")
+	if got := w.offered("body"); slices.Contains(got, "Undo…") {
+		t.Errorf("a restore that cannot be undone offers %q, want no undo", got)
+	}
 	w.starts("#/usage")
 	w.see("B in history")
 	w.starts("#/settings/" + bucket)

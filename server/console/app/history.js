@@ -53,9 +53,11 @@ async function restoreStatus(box, bucket, onEnded) {
     job = now;
     fill(progress, h('p', null, `Changed ${count(changed(job))} of ${plural(job.examined, 'file')} checked.`), h('p', { class: 'problem' }, job.error), warnings(job), notes(job.notes, 'state warn'));
     if (job.state === before?.state && job.started === before.started) return; // the button keeps the focus
-    fill(box, card(running ? 'Restoring…' : job.state === 'canceled' ? 'Restore canceled' : job.failed + job.skipped ? 'Restore incomplete' : 'Restore finished', target(job), progress,
-      h('p', { class: 'quiet' }, running ? 'The restore continues without this page. If you cancel it, restored files stay restored.' : `To undo it, restore to ${exactTime(job.started)} (${iso(job.started)}).`),
-      offer(running ? button('Cancel restore', () => admin('POST', 'bucket/restore/cancel?' + query({ bucket })).then(show, oops))
+    const noted = (kind) => job.notes?.find((n) => n.kind === kind)?.keys;
+    const final = noted('undo-impossible') === changed(job);
+    fill(box, card(running ? 'Restoring…' : job.state === 'canceled' ? 'Restore canceled' : job.failed + job.skipped || noted('older-versions') ? 'Restore incomplete' : 'Restore finished', target(job), progress,
+      h('p', { class: 'quiet' }, running ? 'The restore continues without this page. If you cancel it, restored files stay restored.' : final ? 'It cannot be undone.' : `To undo it, restore to ${exactTime(job.started)} (${iso(job.started)}).`),
+      (running || !final) && offer(running ? button('Cancel restore', () => admin('POST', 'bucket/restore/cancel?' + query({ bucket })).then(show, oops))
         : button('Undo…', () => confirmRestore({ ...job, at: job.started }, onStarted, true)), 'cairn:RestoreBucket', { bucket })));
     if (before && !running) onEnded();
   };
