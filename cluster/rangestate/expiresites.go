@@ -142,7 +142,11 @@ func (m *Machine) restoreMarker(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	if m.format < cluster.Format4 || row.DeleteMarker {
 		return nil
 	}
-	tomb, err := m.tombstoneAbove(b.Id, key, row.Seq, markerMayReturn)
+	// A null marker would be a second null version.
+	tomb, err := m.tombstoneAbove(b.Id, key, row.Seq, func(t *metapb.ObjectRow) bool {
+		c := t.GetSync().GetExpiry()
+		return c != nil && c.Successor == 0 && t.DeleteMarker && !t.NullVersion
+	})
 	if tomb == nil {
 		return err
 	}
@@ -155,12 +159,6 @@ func (m *Machine) restoreMarker(b *metapb.BucketRow, key []byte, row *metapb.Obj
 	}
 	m.stampArrival(b, marker)
 	return m.place(b, key, marker)
-}
-
-// markerMayReturn reports whether restoreMarker applies to a tombstone. A null marker would be a second null version.
-func markerMayReturn(tomb *metapb.ObjectRow) bool {
-	c := tomb.GetSync().GetExpiry()
-	return c != nil && c.Successor == 0 && tomb.DeleteMarker && !tomb.NullVersion
 }
 
 // revive removes the tombstone of a version that the caller is about to place, and queues the version for the sites

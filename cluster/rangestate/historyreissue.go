@@ -1,9 +1,6 @@
 package rangestate
 
-import (
-	"cairn/proto/metapb"
-	"cairn/storage"
-)
+import "cairn/proto/metapb"
 
 // A hidden version cannot return under its ID if another site may have its tombstone, or if it is a null version and
 // another one stays. A restore then reissues it: its row moves to the next free number, and becomes a new version for
@@ -53,30 +50,6 @@ func mayPass(row, other *metapb.ObjectRow) bool {
 func sameOriginal(a, b *metapb.ObjectRow) bool {
 	return min(a.Nonce-b.Nonce, b.Nonce-a.Nonce) <= gapsMax &&
 		a.ModifiedMs == b.ModifiedMs && a.Etag == b.Etag && a.DeleteMarker == b.DeleteMarker
-}
-
-// deleteExpiredMarkers deletes for good the markers that lifecycle rules have removed above the versions to show. They
-// would return when these versions arrive at another site (see restoreMarker), and hide them at all sites.
-func (k *keyRestore) deleteExpiredMarkers() error {
-	if len(k.newNumbers) == 0 {
-		return nil
-	}
-	var markers []storage.VersionID
-	_, err := k.m.tombstoneAbove(k.b.Id, k.key, k.show[0].Seq, func(t *metapb.ObjectRow) bool {
-		if markerMayReturn(t) {
-			markers = append(markers, IDOf(t))
-		}
-		return false
-	})
-	if err != nil {
-		return err
-	}
-	for _, id := range markers {
-		if err := k.m.deleteAgain(k.b, k.key, id, false); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // reissue makes a row that has left the history a new version. The caller must store it.

@@ -314,9 +314,6 @@ func (k *keyRestore) finalEvents() []versionEvent {
 // apply hides the oldest version first and shows the newest one first, so that the versions in between never become
 // current, and the rows that load has read stay valid.
 func (k *keyRestore) apply() (*metapb.RangeResult, error) {
-	if err := k.deleteExpiredMarkers(); err != nil {
-		return nil, err
-	}
 	was := k.cur.GetSeq()
 	for _, row := range k.hide {
 		if err := k.hideVersion(row); err != nil {

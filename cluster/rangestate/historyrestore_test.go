@@ -42,31 +42,3 @@ func TestLastEventOfARestoreDescribesTheNewestVersion(t *testing.T) {
 	restore(deleted, marker, removed, created, marked)
 	restore(written, first, removed, created)
 }
-
-func TestExpiredMarkersDoNotReturnAboveARestoredVersion(t *testing.T) {
-	for _, versionFirst := range []bool{false, true} {
-		a, b := pair(t)
-		a.configure(withHistory(versioningOn, 7), b)
-		old, written := a.written(), a.moment()
-		converge(a, b)
-		a.erase(old, false)
-		for range 2 {
-			marker := mName{"k", a.on("k", a.delete(1, "k")).Entries[0].VersionSeq}
-			converge(a, b)
-			a.mustExpire(marker)
-		}
-		converge(a, b)
-		b.wantVersions()
-
-		a.mustRestore(a.planRestore(written))
-		restored := nameOf(a.live()[0])
-		if versionFirst {
-			b.receive("k", a.row(restored))
-			deliver(b, a)
-			a.wantVersions(restored)
-		}
-		converge(a, b)
-		a.wantVersions(restored)
-		b.wantVersions(restored)
-	}
-}

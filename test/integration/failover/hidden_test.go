@@ -276,30 +276,34 @@ func TestRestoreCoversVersionsThatOnlyTheOtherSiteStillHas(t *testing.T) {
 	})
 }
 
-func TestExpiredMarkerDoesNotStopARestoreAtMirroredSites(t *testing.T) {
+// The marker that a rule has removed at west still hides a version that only east has.
+func TestRestoreOfADeletedKeyExposesNothingAtAnotherSite(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.shortenDays()
-		w.mirrored("docs")
 		s, c := w.west, w.west.root
+		c.makeBucket("docs")
+		w.east.root.makeBucket("docs")
+		s.do("replication add docs east --deletes")
 		s.do("bucket history docs --days 365")
-		c.do("PUT docs/a", "good")
+		c.do("PUT docs/a", "first")
+		c.do("DELETE docs/a", "")
 		s.drain()
+		time.Sleep(time.Second)
 		restore := "bucket restore docs --yes --at " + time.Now().UTC().Format(time.RFC3339Nano)
 		time.Sleep(time.Second)
+		w.east.root.do("PUT docs/a", "secret")
+		time.Sleep(time.Second)
 		c.do("DELETE docs/a", "")
+		s.drain()
 		c.do("PUT docs?lifecycle", lifecycleRule("<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"+expireNoncurrent(1)))
-		time.Sleep(9 * lifecycleDay)
+		time.Sleep(12 * lifecycleDay)
 		c.do("DELETE docs?lifecycle", "")
 		s.drain()
-		w.east.wantsVersions("a", 0)
+		s.wantsVersions("a", 0)
 
 		s.do(restore)
 		s.drain()
-		time.Sleep(time.Minute) // for a marker to return
-		for _, s := range []*store{w.west, w.east} {
-			s.wantsCurrent("docs/a", "good")
-			s.wantsVersions("a", 2) // the version and its copy
-		}
+		w.east.root.rejects("GET docs/a", "", "NoSuchKey")
 	})
 }
