@@ -178,8 +178,8 @@ func (k *keyRestore) readNewest() (err error) {
 	return err
 }
 
-// ClockProbe returns an entry that changes nothing, because no version has its number. Its rejection has the time, the
-// latest version number and the end of the key's range.
+// ClockProbe returns an entry that changes nothing, because no version has its number. Its rejection has the time and
+// the end of the key's range.
 func ClockProbe(key string) *metapb.RestoreEntry {
 	return &metapb.RestoreEntry{Key: []byte(key), IfNewest: math.MaxUint64, Hide: []uint64{math.MaxUint64}}
 }
@@ -188,7 +188,7 @@ func ClockProbe(key string) *metapb.RestoreEntry {
 func (k *keyRestore) load(e *metapb.RestoreEntry) (*metapb.RangeResult, error) {
 	if e.IfNewest == math.MaxUint64 { // see ClockProbe
 		res := refuse(errs.Conflict, "")
-		res.TimeMs, res.VersionSeq, res.Ranges = k.m.now(), k.m.clock.Version, []*metapb.SysGroup{rangeOf(k.m.desc)}
+		res.TimeMs, res.Ranges = k.m.now(), []*metapb.SysGroup{rangeOf(k.m.desc)}
 		return res, nil
 	}
 	if err := k.readNewest(); err != nil || k.newest.GetSeq() != e.IfNewest {

@@ -41,7 +41,7 @@ func (r *Restorer) readBatch(ctx context.Context, j *job) (*batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.startedMS, s.ahead, s.losses = j.StartedMS, j.Ahead, j.losses
+	s.startedMS, s.losses = j.StartedMS, j.losses
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}

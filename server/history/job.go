@@ -28,7 +28,6 @@ type job struct {
 	Principal  string                `json:"principal"` // for events
 	Era        cluster.Era           `json:"era"`
 	StartedMS  int64                 `json:"started"`
-	Ahead      startNumbers          `json:"ahead,omitempty"`
 	FinishedMS int64                 `json:"finished"`
 	Canceled   bool                  `json:"canceled"` // the node that runs it then ends it
 	Next       []byte                `json:"next"`     // all keys before this one are in Tally
@@ -67,7 +66,7 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 		return nil, err
 	}
 	j := &job{Request: s.RestoreRequest, User: who.DisplayName, Principal: by.Principal, Era: r.cfg.Meta.Era(), Warnings: s.warnings()}
-	if j.StartedMS, j.Ahead, err = s.markStart(ctx); err != nil {
+	if j.StartedMS, err = s.markStart(ctx); err != nil {
 		return nil, err
 	}
 	var out *status.RestoreJob

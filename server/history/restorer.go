@@ -50,7 +50,6 @@ type selection struct {
 	atMS      int64
 	nowMS     int64
 	startedMS int64 // later changes are left alone
-	ahead     startNumbers
 
 	reverter *objects.Reverter // set by prepare
 	kmsKeys  map[string]bool   // whether they are usable
@@ -98,7 +97,9 @@ func (r *Restorer) selectPast(ctx context.Context, q status.RestoreRequest) (*se
 			return s, err
 		}
 		// A restore may have shown the last hidden version, and its result advises a plan for the keys that remain.
-		if _, err := r.Job(ctx, s.Bucket); !errs.Is(err, errs.NotFound) {
+		switch last, err := r.Job(ctx, s.Bucket); {
+		case errs.Is(err, errs.NotFound):
+		case err != nil || !s.At.After(last.Started):
 			return s, err
 		}
 		return nil, errs.Newf(errs.InvalidState, restoreOp, "", "bucket %s has neither versioning nor history, so its past is unknown. To keep it from now on, run 'cairn bucket history %s --days 30'", s.Bucket, s.Bucket)

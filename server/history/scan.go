@@ -126,7 +126,7 @@ func (k *keyState) add(s *selection, b *metapb.BucketRow, row *metapb.ObjectRow)
 	if !was || isPublic(row) {
 		updated = max(updated, storage.Seq(row.GetSync().GetAclAt()))
 	}
-	k.changed = k.changed || rangestate.ChangedSince(row, s.startedMS) || s.afterStart(k.key, updated)
+	k.changed = k.changed || rangestate.ChangedSince(row, s.startedMS) || updated != 0 && storage.NumberMS(updated) > s.startedMS
 	k.forgotten = k.forgotten || s.atMS < row.GetHistory().GetForgottenMs() && s.atMS >= rangestate.CreatedMS(row)
 	// The row remembers its replication, because the rule may have been removed since.
 	replicated := b.GetReplication() != nil || row.GetHistory().GetCopyOnly() && b.GetVersioning() != metapb.Versioning_VERSIONING_NEVER

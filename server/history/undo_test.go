@@ -5,6 +5,7 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 func (f *restoreFixture) endHistory() {
@@ -63,5 +64,18 @@ func TestPlanNamesKeysWhoseUndoNeedsVersioning(t *testing.T) {
 		f.setVersioning(true)
 		f.undo(job)
 		f.wantContents(want)
+	})
+}
+
+func TestEarlierRestoreDoesNotMakeALaterPastKnown(t *testing.T) {
+	withBucket(t, bucketKind{history: true}, func(t *testing.T, f *restoreFixture) {
+		f.put("old", "a")
+		f.restore(f.moment())
+		f.endHistory()
+		q := f.moment()
+		f.must(f.Delete(f.ctx, "a"))
+		if _, err := f.Core.Restores.Plan(f.ctx, q, nil); !errs.Is(err, errs.InvalidState) {
+			t.Errorf("got %v, want a refusal because the bucket has neither versioning nor history", err)
+		}
 	})
 }
