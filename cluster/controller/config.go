@@ -36,6 +36,7 @@ type Groups interface {
 	DropDrive(id storage.DriveID) <-chan struct{}
 	Birth(g cluster.Group, birth func(b *pebble.Batch) error) error
 	AddReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) error
+	DemoteReplica(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) error
 	RemoveReplica(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID) error
 	Propose(ctx context.Context, g cluster.GroupID, data []byte) ([]byte, error)
 	Read(ctx context.Context, g cluster.GroupID, fn func(r pebble.Reader) error) error

@@ -280,6 +280,12 @@ func (rm *replicaManager) isLost(m cluster.Replica, state multiraft.ReplicaState
 
 // doMove makes a move; aside says that a replica could not be made, and that it is better tried on another drive.
 func (rm *replicaManager) doMove(ctx context.Context, rec cluster.Group, members []cluster.Replica, m plan.Move) (aside bool, err error) {
+	if m.Demote != "" {
+		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+		defer cancel()
+		rm.log.Info("keeping metadata replica without a vote", "group", rec.ID, "replica", m.Demote)
+		return false, rm.cfg.Groups.DemoteReplica(ctx, rec.ID, m.Demote)
+	}
 	if m.Remove != "" {
 		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 		defer cancel()

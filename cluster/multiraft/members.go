@@ -162,6 +162,19 @@ func (h *Host) RemoveReplica(ctx context.Context, id cluster.GroupID, rid cluste
 	return h.DestroyReplica(Removal{id, rid, otherCopies(h.groupStatus(id), rid, h.cfg.Remote != nil)})
 }
 
+// DemoteReplica makes a voter a non-voter, which keeps its rows and follows the log. For the quorum, this is a removal,
+// and the rules of RemoveReplica apply. Errors: NotLeader, Unavailable.
+func (h *Host) DemoteReplica(ctx context.Context, id cluster.GroupID, rid cluster.ReplicaID) error {
+	lead, err := h.leader("multiraft.demoteReplica", id)
+	if err == nil && lead.id == rid {
+		lead, err = lead.remover(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return lead.change(ctx, lead.changeVoters(rid, false, func() raft.Future { return lead.raft.DemoteVoter(raft.ServerID(rid), 0, 0) }))
+}
+
 const opRemove = "multiraft.removeReplica"
 
 // remover returns the local leader that may remove the leader r. That is r itself, unless it is one of two voters. If r

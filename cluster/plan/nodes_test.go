@@ -39,6 +39,9 @@ func step(t *cluster.Topology, id cluster.GroupID) Move {
 	if !m.Add.IsZero() {
 		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(m.Add.String()), Drive: m.Add, Voter: !m.Follow})
 	}
+	for i, r := range g.Replicas {
+		g.Replicas[i].Voter = r.Voter && r.ID != m.Demote
+	}
 	t.Groups[id] = g
 	return m
 }
@@ -61,6 +64,14 @@ func votersOf(t *cluster.Topology, replicas []cluster.Replica) (drives []cluster
 	return drives, perNode
 }
 
+func nodesWithACopy(t *cluster.Topology, id cluster.GroupID) int {
+	nodes := map[cluster.NodeID]bool{}
+	for _, r := range t.Groups[id].Replicas {
+		nodes[t.Drives[r.Drive].Node] = true
+	}
+	return len(nodes)
+}
+
 // From any voters, and with the moves of the groups in any order, all groups end as safe as IdealReplicas says.
 func TestVotersSpreadOverNodes(t *testing.T) {
 	for seed := range uint64(3000) {
@@ -81,8 +92,12 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 		for quiet, steps := map[cluster.GroupID]bool{}, 0; len(quiet) < groups; steps++ {
 			id := cluster.SystemGroup + cluster.GroupID(rng.IntN(groups))
 			before, _ := votersOf(top, top.Groups[id].Replicas)
+			nodesBefore := nodesWithACopy(top, id)
 			if quiet[id] = true; step(top, id) != (Move{}) {
 				clear(quiet)
+			}
+			if nodesWithACopy(top, id) < min(nodesBefore, 2) {
+				t.Fatalf("seed %d: drives %v: step %d leaves all copies on one node, want two nodes to keep one", seed, perNode, steps)
 			}
 			ideal, _ := votersOf(top, IdealReplicas(top, RemainingDrives(top)))
 			if after, _ := votersOf(top, top.Groups[id].Replicas); len(after) < min(len(before), len(ideal)) || steps > 500 {

@@ -42,7 +42,8 @@ type Move struct {
 	As     cluster.ReplicaID // if not empty, the follower on this drive that becomes the voter
 	Follow bool              // the drive gets a follower instead
 	Remove cluster.ReplicaID
-	Why    string // for the log
+	Demote cluster.ReplicaID // the voter that becomes a follower
+	Why    string            // for the log
 }
 
 // Next returns the next move of the group. With followers set, and on two nodes, every node without a voter gets one
@@ -69,10 +70,29 @@ func (v *View) Next(followers bool) Move {
 		return v.plan()
 	case !m.Add.IsZero():
 		return v.promote(m, follow)
+	case v.Primary != "" && v.isOnlyCopyOfItsNode(m.Remove):
+		// Otherwise, the primary would have the only copy until a new follower has caught up.
+		return Move{Demote: m.Remove}
 	case m != Move{}:
 		return m
 	}
 	return v.planFollowers(voters, follow)
+}
+
+// isOnlyCopyOfItsNode reports whether id is an intact member on a remaining drive, and its node has no other one.
+func (v *View) isOnlyCopyOfItsNode(id cluster.ReplicaID) bool {
+	intact := map[cluster.NodeID][]cluster.ReplicaID{}
+	for _, m := range v.Members {
+		if d := v.drive(m.Drive); !m.Lost && !d.ID.IsZero() {
+			intact[d.Node] = append(intact[d.Node], m.ID)
+		}
+	}
+	for _, ids := range intact {
+		if len(ids) == 1 && ids[0] == id {
+			return true
+		}
+	}
+	return false
 }
 
 // rejoin returns the next move of a pair that has continued without a replica, which is now a non-voter. m is the move

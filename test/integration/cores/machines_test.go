@@ -122,6 +122,47 @@ func atLeader(t *testing.T, c *netcluster.Cluster, do func(*core.Core) error) {
 	})
 }
 
+func TestSecondMachineKeepsItsReplicasWhenTheThirdLeaves(t *testing.T) {
+	tier.Integration(t)
+	for leaver := range 3 { // so that the leader is the one that leaves, loses its vote, or stays
+		bubble.Test(t, func(t *testing.T) {
+			all := startMachines(t, machines(t, true, 1, 1, 1))
+			defer end(t, all)
+			gone, primary, second := all.Nodes[leaver], all.Nodes[(leaver+1)%3], all.Nodes[(leaver+2)%3]
+			awaitProtection(t, primary, "Any one")
+			var w written
+			w.add(t, primary)
+			before := coreAt(primary).Controller.Topology()
+			if _, err := coreAt(primary).Leave(t.Context(), status.RemovalTarget{Node: string(gone.Name)}, true, true); err != nil {
+				t.Fatal(err)
+			}
+			awaitProtection(t, primary, "Machine ")
+			time.Sleep(time.Minute)
+			after := coreAt(primary).Controller.Topology()
+			for id, g := range after.Groups {
+				for _, r := range g.Replicas {
+					if !slices.ContainsFunc(before.Groups[id].Replicas, func(old cluster.Replica) bool { return old.ID == r.ID }) {
+						t.Errorf("group %d has the new replica %s, want both machines to keep theirs", id, r.ID)
+					}
+					if r.Voter && after.Drives[r.Drive].Node == second.Name {
+						primary, second = second, primary
+					}
+				}
+			}
+
+			w.add(t, second) // its replicas must still follow
+			time.Sleep(10 * time.Second)
+			gone.Kill()
+			primary.Kill()
+			time.Sleep(10 * time.Second)
+			if plan, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil {
+				t.Fatalf("the recovery of %+v: %v", plan, err)
+			}
+			w.check(t, second)
+		})
+	}
+}
+
 func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 	for name, c := range map[string]struct {
 		ownZones bool
