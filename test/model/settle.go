@@ -135,13 +135,22 @@ func (s *site) awaitRepair() *status.Status {
 			return false
 		}
 		s.followAdvice(st, time.Since(began))
-		return healthy(st) && !moving(st) && s.claimsExpectedTolerance(st) && s.faultless() && !slices.ContainsFunc(s.machines, func(m *machine) bool { return !m.ready() })
+		return healthy(st) && !moving(st) && !lacksVoter(st) && s.claimsExpectedTolerance(st) && s.faultless() &&
+			!slices.ContainsFunc(s.machines, func(m *machine) bool { return !m.ready() })
 	}
 	if eventually(limit, done) && s.damage.reshaped {
 		time.Sleep(catchUpTime) // rewriting begins a minute after the last change
 		s.damage.reshaped = !eventually(limit, done)
 	}
 	return st
+}
+
+// lacksVoter reports whether a status lists a voter that does not work. The data can be healthy meanwhile: a cluster
+// waits five minutes before it replaces a replica that has vanished from a working drive.
+func lacksVoter(st *status.Status) bool {
+	return slices.ContainsFunc(st.Groups, func(g status.Group) bool {
+		return slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.Voter && r.State != "leader" && r.State != "follower" })
+	})
 }
 
 // removed reports whether a status says that the machine is no longer a node of its cluster.
