@@ -94,6 +94,12 @@ func (h *history) note(format string, args ...any) {
 	h.log = append(h.log, time.Now().Format("15:04:05 ")+fmt.Sprintf(format, args...))
 }
 
+// sleepPastMidnight waits until so many days have begun.
+func sleepPastMidnight(days int) {
+	time.Sleep(time.Until(time.UnixMilli((time.Now().UnixMilli()/historyDay.Milliseconds() + int64(days)) * historyDay.Milliseconds())))
+	time.Sleep(time.Second)
+}
+
 func (h *history) run() {
 	lock := h.rnd.IntN(4) == 0
 	if err := h.Objects.CreateBucket(h.Context(), harness.Account, "bucket", objects.BucketOptions{Region: "us-east-1", ObjectLock: lock, Encrypted: harness.Encrypted()}); err != nil {
@@ -110,8 +116,7 @@ func (h *history) run() {
 			days = 31 // after that, S3 allows transitions to the classes of infrequent access
 		}
 		h.note("midnight, %d days on", days)
-		time.Sleep(time.Until(time.UnixMilli((time.Now().UnixMilli()/historyDay.Milliseconds() + int64(days)) * historyDay.Milliseconds())))
-		time.Sleep(time.Second)
+		sleepPastMidnight(days)
 		h.reread = true
 		h.settle()
 		if h.rnd.IntN(5) == 0 {
@@ -120,6 +125,7 @@ func (h *history) run() {
 			h.close()
 			h.fs = fs
 			h.open()
+			sleepPastMidnight(1) // the store's time catches up at any time of the day
 		}
 		if h.rnd.IntN(10) == 0 {
 			h.note("split")
