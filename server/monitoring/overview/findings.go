@@ -44,19 +44,24 @@ func isTracked(kind string) bool {
 	return false
 }
 
-// Set replaces the known problems with those of a check that began at the given time.
+// Set replaces the known problems with those of a check that began at the given time. A check that could not reach
+// all rows and found no damage changes nothing, because the known damage may be in those rows.
 func (f *Findings) Set(began time.Time, problems []status.Problem) {
-	now := FindingsReport{At: began}
+	var damage, unchecked []status.Problem
 	for _, p := range problems {
-		if p.Repaired || isTracked(p.Kind) {
-			continue
+		switch {
+		case p.Repaired || isTracked(p.Kind):
+		case p.Unchecked:
+			unchecked = append(unchecked, p)
+		default:
+			damage = append(damage, p)
 		}
-		if len(now.Problems) == findingsMax {
-			now.More++
-			continue
-		}
-		now.Problems = append(now.Problems, p)
 	}
+	if len(damage) == 0 && slices.ContainsFunc(unchecked, func(p status.Problem) bool { return p.Kind == verify.KindMetadata }) {
+		return
+	}
+	all := slices.Concat(damage, unchecked)
+	now := FindingsReport{At: began, Problems: all[:min(len(all), findingsMax)], More: int64(max(0, len(damage)-findingsMax))}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.loaded, f.mu.is = true, now

@@ -67,7 +67,7 @@ func (v *verifier) checkSystem(ctx context.Context, found func(status.Problem)) 
 		return context.Cause(ctx)
 	}
 	if err != nil {
-		found(status.Problem{Kind: verify.KindMetadata, Unchecked: errs.Is(err, errs.Unavailable), Detail: "the system group cannot be read: " + err.Error()})
+		found(status.Problem{Kind: verify.KindMetadata, Unchecked: verify.Unreachable(err), Detail: "the system group cannot be read: " + err.Error()})
 		return nil
 	}
 	return v.checkBuckets(ctx, mismatches, found)

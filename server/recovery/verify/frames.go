@@ -16,7 +16,7 @@ func (r *run) scan(ctx context.Context) error {
 	r.unread, r.partial = map[storage.DriveID]int64{}, map[storage.DriveID]bool{}
 	for id, d := range r.topo.Drives {
 		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
-			detail := "the drive was not checked. Bring it back, or put an empty directory in its place to rebuild it"
+			detail := "the drive was not checked. Bring it or its node back. Only if the drive is permanently lost, put an empty directory in its place to rebuild it"
 			if r.onDownNode(id) {
 				detail = fmt.Sprintf("node %s is down, so the drive was not checked. Start the node and verify again", d.Node)
 			}

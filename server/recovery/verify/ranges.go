@@ -79,8 +79,13 @@ func (r *run) unreadable(at cluster.Pos, err error) (next cluster.Pos, more bool
 	if more {
 		to = r.place(next)
 	}
-	r.problem(status.Problem{Kind: KindMetadata, Detail: fmt.Sprintf("the range of the keys from %s to %s cannot be read: %v; what belongs there is not verified", r.place(at), to, err)})
+	r.problem(status.Problem{Kind: KindMetadata, Unchecked: Unreachable(err), Detail: fmt.Sprintf("the range of the keys from %s to %s cannot be read: %v; what belongs there is not verified", r.place(at), to, err)})
 	return next, more
+}
+
+// Unreachable reports whether an error means that metadata could not be reached, which says nothing about its contents.
+func Unreachable(err error) bool {
+	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Timeout) || errs.Is(err, errs.NotLeader)
 }
 
 func (r *run) place(at cluster.Pos) string {

@@ -8,7 +8,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/storage/errs"
 )
 
 // odd is a replica that differs from most others of its group, or cannot be read.
@@ -102,7 +101,7 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 // absent reports whether a replica could not be reached, which says nothing about its contents. A node that has just
 // stopped is not recorded as down yet.
 func (r *run) absent(x *Replica) bool {
-	return x.Err != nil && (errs.Is(x.Err, errs.Unavailable) || errs.Is(x.Err, errs.Timeout) || r.onDownNode(x.Drive))
+	return x.Err != nil && (Unreachable(x.Err) || r.onDownNode(x.Drive))
 }
 
 // reportReplicas reports the replicas that differ and, if requested, replaces them. It replaces one only if the others

@@ -358,9 +358,24 @@ func TestRanges(t *testing.T) {
 	w.ranges = slices.Delete(w.ranges, 1, 2)
 	rep = w.check(t, true)
 	wantOnly(t, rep, "", KindMetadata)
+	for kind, want := range map[errs.Kind]bool{errs.Unavailable: true, errs.NotLeader: true, errs.Corrupt: false} {
+		got := w.check(t, true, func(c *Config) { c.Meta = failingWalk{c.Meta, kind} }).Problems[0]
+		if got.Kind != KindMetadata || got.Unchecked != want {
+			t.Errorf("%v: want unchecked to be %t: %s", kind, want, got)
+		}
+	}
 	if rep.Found != 1 || !strings.Contains(strings.Join(rep.Notes, "\n"), "ranges or rows that could not be read") {
 		t.Errorf("%v\n%v", rep.Problems, rep.Notes)
 	}
+}
+
+type failingWalk struct {
+	Meta
+	kind errs.Kind
+}
+
+func (f failingWalk) Walk(context.Context, cluster.Pos, func(*rangestate.Item) error) (*Range, error) {
+	return nil, errs.New(f.kind, "test", "", "no rows")
 }
 
 // TestNullVersions: a version without a version ID is found through a row that refers to it.
