@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -124,6 +125,26 @@ users: {u: {policies: [ReadOnlyAccess], keys: {ukey: {secret: {env: SECRET}}}, i
 		if s.apply(finish); !user.allowed("GET", "data", "") {
 			t.Errorf("want the lockout to end with\n%s", finish)
 		}
+	}
+}
+
+func TestInterruptionReportsALockout(t *testing.T) {
+	s := startStore(t)
+	const file = `users: {u: {inlinePolicies: {
+  %s: {Statement: {Effect: Deny, Action: "*", Resource: "arn:aws:s3:::data/a"}},
+  %s: {Statement: {Effect: Deny, Action: "*", Resource: "arn:aws:s3:::data/b"}}}}, %s}`
+	s.apply(fmt.Sprintf(file, "p", "q", ""))
+	swapped := fmt.Sprintf(file, "q", "p", "v: {policies: [ReadOnlyAccess]}")
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	// The requests create v, lock u, exchange two policies, unlock u, and attach the policy of v.
+	for i, want := range []bool{false, true, true, true, true, false} {
+		p := s.plan(swapped)
+		if err := p.Run(stopped); strings.Contains(fmt.Sprint(err), "stay locked out") != want {
+			t.Errorf("request %d: got %v, want a lockout: %t", i, err, want)
+		}
+		p.steps = p.steps[:1]
+		testkit.Must(t, p.Run(t.Context()))
 	}
 }
 

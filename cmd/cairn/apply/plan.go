@@ -140,11 +140,28 @@ func (p *Plan) Run(ctx context.Context) error {
 			} else if client.HasStatus(err, 403) || is && refused.Status == 403 {
 				advice = "apply the file again with credentials that allow this change"
 			}
+			if mayBeLockedOut(p.steps[i:]) {
+				advice += ". Any users and roles that apply has locked stay locked out until you run it again: all their requests are denied"
+			}
 			return fmt.Errorf("cannot change %s: %w; stopped after %d of %d requests: %s", s.at, err, i, len(p.steps), advice)
 		}
 		p.store.Progress(fmt.Sprintf("changing the store: %d of %d requests", i+1, len(p.steps)))
 	}
 	return nil
+}
+
+// mayBeLockedOut reports whether the remaining steps end more lockouts than they begin. The first one has failed, but
+// may have taken effect.
+func mayBeLockedOut(remaining []*step) bool {
+	locked := 0
+	for i, s := range remaining {
+		if s.phase == unlocking {
+			locked++
+		} else if s.phase == locking && i > 0 {
+			locked--
+		}
+	}
+	return locked > 0
 }
 
 func (p *planner) reject(at location, format string, args ...any) {

@@ -38,8 +38,8 @@ func withApply(d Deps, file *apply.File) Deps {
 					l.SetApplyProblem("")
 					logger.Info("file skipped", "file", cfg.Apply, "reason", err)
 				case ctx.Err() == nil:
-					l.SetApplyProblem(fmt.Sprintf("Its log has the reason. Correct %s, then restart the node", cfg.Apply))
-					logger.Error("file not applied: correct it, then restart the server", "file", cfg.Apply, "error", err)
+					l.SetApplyProblem(fmt.Sprintf("Its log says why %s was not applied. Fix the cause, then restart the node", cfg.Apply))
+					logger.Error("file not applied: fix the cause, then restart the server", "file", cfg.Apply, "error", err)
 				}
 			})
 		}), cfg, logger)
