@@ -46,7 +46,7 @@ func (c *bucketChangesCmd) Run(ctx context.Context, d Deps) (err error) {
 	changes.Print(d.Stdout, now.Location())
 	if !changes.Suggested.IsZero() {
 		terminal.Fprintf(d.Stdout, "\nTo plan a restore to the moment before the first large burst of overwrites and deletions:\n  %s --plan\n",
-			restoreCommand(status.RestoreRequest{Bucket: c.Bucket, Prefix: c.Prefix, At: changes.Suggested.In(now.Location())}))
+			d.selected.restoreCommand(status.RestoreRequest{Bucket: c.Bucket, Prefix: c.Prefix, At: changes.Suggested.In(now.Location())}))
 	}
 	return nil
 }

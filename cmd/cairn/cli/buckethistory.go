@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"cairn/server/admin"
@@ -55,7 +56,9 @@ func (c *bucketHistoryCmd) Run(ctx context.Context, d Deps) (err error) {
 		if c.JSON {
 			return printJSON(d.Stdout, h)
 		}
-		h.Print(d.Stdout)
+		var text strings.Builder
+		h.Print(&text)
+		terminal.Fprintf(d.Stdout, "%s", terminal.Formatted(d.selected.inAdvice(text.String())))
 		return nil
 	})
 }

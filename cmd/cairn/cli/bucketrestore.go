@@ -70,6 +70,7 @@ func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 	} else if c.JSON {
 		out = d.Stderr
 	}
+	d.selected.inNotes(c.plan.Notes)
 	c.plan.Print(out, d.Now())
 	for _, n := range c.plan.Notes {
 		if n.Kind == "private" && !c.KeepPublic {
@@ -132,7 +133,7 @@ func (c *bucketRestoreCmd) Run(ctx context.Context, d Deps) error {
 		return errors.New("the restore was canceled before it had examined all keys")
 	case job.Failed > 0:
 		return fmt.Errorf("%d of %d keys could not be restored. To list the keys that remain, run: %s --plan --examples %d",
-			job.Failed, job.Examined, restoreCommand(job.RestoreRequest), job.Failed+job.Skipped)
+			job.Failed, job.Examined, d.selected.restoreCommand(job.RestoreRequest), job.Failed+job.Skipped)
 	case job.Incomplete():
 		return &codedError{code: ExitProblems}
 	}
@@ -148,7 +149,7 @@ func (c *bucketRestoreCmd) follow(ctx context.Context, d Deps, job *status.Resto
 	if err != nil {
 		return nil, err
 	}
-	terminal.Fprintf(d.Stderr, "The restore has started. It continues without this command, unless you run 'cairn bucket restore %s --cancel'.\n", c.Bucket)
+	terminal.Fprintln(d.Stderr, d.selected.inAdvice(fmt.Sprintf("The restore has started. It continues without this command, unless you run 'cairn bucket restore %s --cancel'.", c.Bucket)))
 	printed, answered := d.Now(), d.Now()
 	for pause := (retry.Backoff{Min: 20 * time.Millisecond, Max: time.Second}); job.State == status.RestoreRunning; {
 		if !pause.Wait(ctx) {
@@ -187,9 +188,10 @@ func (c *bucketRestoreCmd) print(d Deps, job *status.RestoreJob) error {
 	if c.plan == nil {
 		job.RestoreRequest.Print(d.Stdout, d.Now())
 	}
+	d.selected.inNotes(job.Notes)
 	job.PrintResult(d.Stdout)
 	if job.State == status.RestoreRunning && !c.Status {
-		terminal.Fprintf(d.Stdout, "\nTo see the progress, run 'cairn bucket restore %s --status'.\n", job.Bucket)
+		terminal.Fprintf(d.Stdout, "\n%s\n", d.selected.inAdvice(fmt.Sprintf("To see the progress, run 'cairn bucket restore %s --status'.", job.Bucket)))
 	}
 	if job.State == status.RestoreRunning || job.State == status.RestoreDone && job.Unchanged == job.Examined {
 		return nil
@@ -211,11 +213,11 @@ func printUndo(d Deps, job *status.RestoreJob) {
 	}
 	undo := job.RestoreRequest
 	undo.At = job.Started.In(d.Now().Location())
-	terminal.Fprintf(d.Stdout, "\n%s\n  %s --keep-public\n", heading, restoreCommand(undo))
+	terminal.Fprintf(d.Stdout, "\n%s\n  %s --keep-public\n", heading, d.selected.restoreCommand(undo))
 }
 
 // restoreCommand returns the command line for the keys and the time of a request.
-func restoreCommand(q status.RestoreRequest) string {
+func (s selection) restoreCommand(q status.RestoreRequest) string {
 	line := fmt.Sprintf("cairn bucket restore %s --at '%s'", q.Bucket, status.ExactTime(q.At))
 	if q.Prefix != "" {
 		line += " --prefix=" + shellQuote(q.Prefix)
@@ -223,7 +225,7 @@ func restoreCommand(q status.RestoreRequest) string {
 	if q.Key != "" {
 		line += " --key=" + shellQuote(q.Key)
 	}
-	return line
+	return line + s.flags
 }
 
 func scanProgress(d Deps) func(status.ScanProgress) {

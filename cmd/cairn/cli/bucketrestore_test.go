@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/server/status"
 )
 
@@ -47,4 +48,25 @@ func TestRestoreResultHasItsExitCodeAndUndo(t *testing.T) {
 			t.Errorf("%s with --json: want exit code %d, got %d", c.note, c.code, code)
 		}
 	}
+}
+
+func TestPrintedCommandsSelectTheSameStore(t *testing.T) {
+	store, s := startLiveStore(t, func(c *config.Config) { c.DataDir += "/a$1" }), newSession(t)
+	local := " --data-dir='" + store.dir + "' --admin-listen=http://" + store.admin
+	s.want(ExitOK, "context add prod --admin "+store.admin+store.keyFlags(t), "")
+	s.want(ExitOK, "bucket create photos --context prod", "")
+	s.want(ExitUsage, "bucket restore photos --context prod", "'cairn bucket changes photos --context=prod'")
+	s.want(ExitOK, "bucket history photos --days 2 --context prod", "")
+	s.want(ExitOK, "bucket history photos --days 1 -d "+store.dir+" --admin "+store.admin, "--days 2"+local+"'")
+	t.Setenv(contextVariable, "prod")
+	s.want(ExitOK, "bucket history photos", "--days 2 --context=prod'")
+
+	dir, addr := runningAs(t, &restoreBackend{job: status.RestoreJob{
+		State: status.RestoreCanceled, RestoreRequest: status.RestoreRequest{Key: "see 'cairn status'"},
+		Notes: []status.RestoreNote{{Text: "Check 'cairn keys list'.", Keys: 1}},
+	}})
+	local = " --data-dir=" + dir + " --admin-listen=http://" + addr
+	s.want(ExitFailed, "bucket restore photos --status"+local, ` --key='see '\''cairn status'\'''`+local+" --keep-public\n")
+	s.want(ExitFailed, "bucket restore photos --status"+local, "list"+local+"'")
+	s.want(ExitFailed, "bucket restore photos --status --json"+local, "'cairn keys list'")
 }

@@ -159,7 +159,7 @@ func runParsed(ctx context.Context, parsed *kong.Context, d Deps) (err error) {
 			return printMessage(d, run)
 		}
 	}
-	return run(d)
+	return d.selected.inError(parsed.Selected(), run(d))
 }
 
 func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {

@@ -4,10 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/server/status"
+	"cairn/storage/terminal"
 )
 
 // contextVariable selects a context for all commands of a shell. No file stores a current context: it would redirect
@@ -23,6 +27,7 @@ type contextFlag struct {
 type selection struct {
 	context   *storeContext   // if set, the only source of addresses and credentials
 	defaulted map[string]bool // the flags that neither the command line nor a variable or the configuration file sets
+	flags     string          // select the same store in another command; quoted for a shell, each after a space
 }
 
 // remote reports whether the command works on the store of a context.
@@ -36,13 +41,70 @@ func selectStore(parsed *kong.Context, d Deps) (s selection, err error) {
 	s.defaulted = map[string]bool{}
 	for _, f := range parsed.Selected().Flags {
 		s.defaulted[f.Name] = !given(parsed, f)
+		if locatesStore(f) && (isTyped(parsed, f) || len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "") {
+			s.flags += shellFlag(f.Name, fmt.Sprint(f.Target.Interface()))
+		}
 	}
 	name, err := contextName(parsed)
 	if name != "" {
 		s.context, err = loadContext(d, name)
+		s.flags = shellFlag("context", name)
 	}
 	return s, err
 }
+
+func locatesStore(f *kong.Flag) bool {
+	return f.Tag.Has("locates") || slices.Contains([]string{"config", "data-dir", "admin", "admin-listen", "listen"}, f.Name)
+}
+
+func isTyped(parsed *kong.Context, f *kong.Flag) bool {
+	return slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == f && !p.Resolved })
+}
+
+func shellFlag(name, value string) string {
+	if !regexp.MustCompile(`^[\w./:-]+$`).MatchString(value) {
+		value = shellQuote(value)
+	}
+	return " --" + name + "=" + value
+}
+
+// inAdvice adds the flags that select the store to each 'cairn ...' in a text.
+func (s selection) inAdvice(text string) string {
+	return regexp.MustCompile(` 'cairn [\w .-]+'`).ReplaceAllStringFunc(text, func(command string) string {
+		if strings.HasSuffix(command, " --help'") || strings.Fields(command)[1] == "context" {
+			return command
+		}
+		return strings.TrimSuffix(command, "'") + terminal.Escape(s.flags) + "'"
+	})
+}
+
+// inNotes applies inAdvice to the notes of a restore.
+func (s selection) inNotes(notes []status.RestoreNote) {
+	for i := range notes {
+		notes[i].Text = s.inAdvice(notes[i].Text)
+	}
+}
+
+// inError applies inAdvice to an error of a command that works with history. The advice of other commands can mean
+// another store or node.
+func (s selection) inError(command *kong.Node, err error) error {
+	if err == nil || command == nil {
+		return err
+	}
+	switch command.Target.Addr().Interface().(type) {
+	case *bucketRestoreCmd, *bucketHistoryCmd, *bucketChangesCmd, *bucketPurgeCmd:
+		return &rewordedError{err, s.inAdvice(err.Error())}
+	}
+	return err
+}
+
+type rewordedError struct {
+	err  error
+	text string
+}
+
+func (e *rewordedError) Error() string { return e.text }
+func (e *rewordedError) Unwrap() error { return e.err }
 
 // contextName returns the selected context, or "" for the local server. Flags override variables. Two flags or two
 // variables that may mean different stores are an error.
@@ -54,7 +116,7 @@ func contextName(parsed *kong.Context) (string, error) {
 	var names []string
 	var localFlag, localVariable string
 	for _, f := range command.Flags {
-		typed := slices.ContainsFunc(parsed.Path, func(p *kong.Path) bool { return p.Flag == f && !p.Resolved })
+		typed := isTyped(parsed, f)
 		switch {
 		case f.Name == "context" && typed:
 			if list, ok := parsed.FlagValue(f).([]string); ok {
@@ -62,7 +124,7 @@ func contextName(parsed *kong.Context) (string, error) {
 			} else {
 				names = []string{fmt.Sprint(parsed.FlagValue(f))}
 			}
-		case !f.Tag.Has("locates") && !slices.Contains([]string{"config", "data-dir", "admin", "admin-listen", "listen"}, f.Name):
+		case !locatesStore(f):
 		case typed:
 			localFlag = f.Name
 		case len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "":
