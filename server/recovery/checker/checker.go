@@ -102,7 +102,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	if report == nil {
 		report = &status.Report{}
 	}
-	if err == nil && !slices.ContainsFunc(report.Problems, func(p status.Problem) bool { return p.Kind == verify.KindDrive }) {
+	if err == nil && !slices.ContainsFunc(report.Problems, verify.LeavesShardsUnchecked) {
 		known.Verified(began, drives)
 	}
 	known.Save(true)

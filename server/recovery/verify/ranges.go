@@ -88,6 +88,11 @@ func Unreachable(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Timeout) || errs.Is(err, errs.NotLeader)
 }
 
+// LeavesShardsUnchecked reports whether a problem is a drive or a range that the verification has not reached.
+func LeavesShardsUnchecked(p status.Problem) bool {
+	return p.Kind == KindDrive || p.Kind == KindMetadata && p.Unchecked
+}
+
 func (r *run) place(at cluster.Pos) string {
 	if at == (cluster.Pos{}) {
 		return "the first one"
