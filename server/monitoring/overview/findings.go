@@ -2,6 +2,7 @@ package overview
 
 import (
 	"encoding/json"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -44,8 +45,32 @@ func isTracked(kind string) bool {
 	return false
 }
 
-// Set replaces the known problems with those of a check that began at the given time. A check that could not reach
-// all rows and found no damage changes nothing, because the known damage may be in those rows.
+func isDamage(p status.Problem) bool { return !p.Repaired && !p.Unchecked && !isTracked(p.Kind) }
+
+func isUnreachedRange(p status.Problem) bool { return p.Unchecked && p.Kind == verify.KindMetadata }
+
+// CarryOver returns the problems that a later check found. If that has not reached all rows, it adds the damage of r,
+// which may be in those rows.
+func (r *FindingsReport) CarryOver(found []status.Problem) []status.Problem {
+	if !slices.ContainsFunc(found, isUnreachedRange) {
+		return found
+	}
+	return slices.Concat(found, slices.DeleteFunc(slices.Clone(r.Problems), func(old status.Problem) bool {
+		return !isDamage(old) || slices.ContainsFunc(found, func(p status.Problem) bool { return reflect.DeepEqual(p, old) })
+	}))
+}
+
+// Update is Set for a check that does not know the findings of other nodes. If it has not reached all rows and found no
+// damage, it is dated so that it supersedes only the earlier check of this node.
+func (f *Findings) Update(began time.Time, found []status.Problem) {
+	last := f.Latest()
+	if slices.ContainsFunc(found, isUnreachedRange) && !slices.ContainsFunc(found, isDamage) {
+		began = last.At.Add(time.Nanosecond)
+	}
+	f.Set(began, last.CarryOver(found))
+}
+
+// Set replaces the known problems with those of a check that began at the given time.
 func (f *Findings) Set(began time.Time, problems []status.Problem) {
 	var damage, unchecked []status.Problem
 	for _, p := range problems {
@@ -56,9 +81,6 @@ func (f *Findings) Set(began time.Time, problems []status.Problem) {
 		default:
 			damage = append(damage, p)
 		}
-	}
-	if len(damage) == 0 && slices.ContainsFunc(unchecked, func(p status.Problem) bool { return p.Kind == verify.KindMetadata }) {
-		return
 	}
 	all := slices.Concat(damage, unchecked)
 	now := FindingsReport{At: began, Problems: all[:min(len(all), findingsMax)], More: int64(max(0, len(damage)-findingsMax))}

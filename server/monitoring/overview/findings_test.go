@@ -18,14 +18,28 @@ func TestUnavailableMetadataNeitherAddsNorClearsDamage(t *testing.T) {
 	f := Findings{File: discardedFile{}}
 	unavailable := slices.Repeat([]status.Problem{{Kind: verify.KindMetadata, Unchecked: true}}, findingsMax+1)
 	damaged := slices.Concat(unavailable, []status.Problem{{Kind: verify.KindMetadata}})
+	other := slices.Concat(unavailable, []status.Problem{{Kind: verify.KindReplica}})
 	for i, c := range []struct {
 		found []status.Problem
 		want  int
-	}{{unavailable, 0}, {damaged, 1}, {unavailable, 1}, {nil, 0}} {
-		f.Set(time.Unix(int64(i), 0), c.found)
+	}{{unavailable, 0}, {damaged, 1}, {unavailable, 1}, {damaged, 1}, {other, 2}, {nil, 0}} {
+		f.Update(time.Unix(int64(i), 0), c.found)
 		var r status.Redundancy
 		if addFindings([]*FindingsReport{f.Latest()}, &r); len(r.Faults) != c.want || r.MoreFaults != 0 {
 			t.Errorf("check %d: got %d faults and %d more, want %d", i, len(r.Faults), r.MoreFaults, c.want)
 		}
+		if (len(r.NotKnown) > 0) != (c.found != nil) {
+			t.Errorf("check %d: the status does not know %q, want such a line only after an incomplete check", i, r.NotKnown)
+		}
+	}
+}
+
+func TestCheckWithoutAQuorumHidesNoDamageThatAnotherNodeFound(t *testing.T) {
+	other := &FindingsReport{At: time.Unix(1, 0), Problems: []status.Problem{{Kind: verify.KindContent}}}
+	f := Findings{File: discardedFile{}}
+	f.Update(time.Unix(2, 0), []status.Problem{{Kind: verify.KindMetadata, Unchecked: true}})
+	var r status.Redundancy
+	if addFindings([]*FindingsReport{f.Latest(), other}, &r); len(r.Faults) != 1 {
+		t.Errorf("got the faults %v, want that of the other node", r.Faults)
 	}
 }

@@ -107,7 +107,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	}
 	known.Save(true)
 	if err == nil {
-		c.Findings.Set(began, report.Problems)
+		c.Findings.Update(began, report.Problems)
 		c.VerifyImport(ctx, report) // an import has its own alarms
 	}
 	return *report, err

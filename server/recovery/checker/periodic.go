@@ -75,10 +75,10 @@ func (w *MetadataCheck) Step(ctx context.Context) (int64, bool, error) {
 		w.began = time.Time{}
 		return 0, false, err
 	}
-	known := slices.DeleteFunc(last.Problems, func(p status.Problem) bool {
+	known := slices.DeleteFunc(slices.Clone(last.Problems), func(p status.Problem) bool {
 		return !needsFullVerify(p.Kind) || unchecked && p.Kind == verify.KindReplica
 	})
-	c.Findings.Set(now, slices.Concat(known, replicas, found))
+	c.Findings.Set(now, last.CarryOver(slices.Concat(known, replicas, found)))
 	return int64(len(found)), false, nil
 }
 
