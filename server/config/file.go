@@ -34,6 +34,9 @@ type FileFlag struct {
 // Path is the file's name, or empty.
 func (f FileFlag) Path() string { return f.path }
 
+// String returns the path, so that formatting a flag never reveals the secrets in its file.
+func (f FileFlag) String() string { return f.path }
+
 // UnmarshalText reads the file of that name.
 func (f *FileFlag) UnmarshalText(text []byte) error {
 	content, err := textfile.Read(string(text))

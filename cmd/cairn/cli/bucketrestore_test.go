@@ -2,6 +2,8 @@ package cli
 
 import (
 	"context"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -58,6 +60,11 @@ func TestPrintedCommandsSelectTheSameStore(t *testing.T) {
 	s.want(ExitUsage, "bucket restore photos --context prod", "'cairn bucket changes photos --context=prod'")
 	s.want(ExitOK, "bucket history photos --days 2 --context prod", "")
 	s.want(ExitOK, "bucket history photos --days 1 -d "+store.dir+" --admin "+store.admin, "--days 2"+local+"'")
+	file := filepath.Join(t.TempDir(), "cairn.yaml")
+	if err := os.WriteFile(file, []byte("data-dir: "+store.dir), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s.want(ExitOK, "bucket history photos -c "+file+" --admin "+store.admin, "--days 2 --config="+file+" --admin-listen=")
 	t.Setenv(contextVariable, "prod")
 	s.want(ExitOK, "bucket history photos", "--days 2 --context=prod'")
 
