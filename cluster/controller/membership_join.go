@@ -143,7 +143,11 @@ func (ms *membership) Member(id cluster.NodeID) error {
 	}
 	// One that this node does not know yet may have joined a moment ago.
 	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
-		return errs.Newf(errs.Foreign, "member", string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
+		op := "member"
+		if ms.sessions.lease.connected() && ms.view.isCurrent() { // otherwise, the name may have joined again
+			op = opConfirmedRemoval
+		}
+		return errs.Newf(errs.Foreign, op, string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -30,6 +31,7 @@ type sessions struct {
 	rejected    chan error    // see Rejected
 	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
 	ended       bool          // a goodbye was said; guarded by call
+	forked      atomic.Bool   // see NoteRefusal
 
 	clones map[cluster.NodeID]clone // guarded by mu
 }
@@ -84,6 +86,10 @@ func (ss *sessions) renew(ctx context.Context) bool {
 	defer func() { <-ss.call }()
 	if ss.ended {
 		return true // a goodbye is not taken back
+	}
+	if ss.forked.Load() {
+		ss.handleRejection("This machine was removed from the cluster, which was recovered without it")
+		return true
 	}
 	to := ss.view.systemLeader()
 	for range 2 {

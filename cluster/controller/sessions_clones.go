@@ -3,6 +3,7 @@ package controller
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -95,6 +96,18 @@ func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool 
 		}
 	}
 	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
+}
+
+// opConfirmedRemoval is the operation in the refusal of a removed node by a node with a current topology. Nodes of
+// different releases compare it, so it must not change.
+const opConfirmedRemoval = "membership"
+
+// NoteRefusal takes the error of a connection to another node. A removed node can lead the system group only if the
+// cluster was recovered without it. It would then grant its own sessions, and serve a second store.
+func (ss *sessions) NoteRefusal(err error) {
+	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.Foreign && e.Op == opConfirmedRemoval && ss.view.LeadsSystem() {
+		ss.forked.Store(true)
+	}
 }
 
 // Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still

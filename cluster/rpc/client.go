@@ -44,6 +44,10 @@ type ClientConfig struct {
 	PingTimeout    time.Duration // after which a pinged peer that sent nothing at all counts as failed; default 1.5 s
 	CallTimeout    time.Duration // of unary calls whose ctx has no deadline; default 30 s
 	CallsMax       int           // in flight on one connection, including streams; default 2048, which is less than servers allow; further calls return Busy
+
+	// OnGreetingError gets the error of each failed greeting. With TLS, a refusal is from a node of this store. It must
+	// not block, and may be nil.
+	OnGreetingError func(error)
 }
 
 func (c *ClientConfig) setDefaults() {

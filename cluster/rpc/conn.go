@@ -190,6 +190,9 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 	}
 	conn, p, rtt, err := g.greet(ctx, w)
 	if err != nil {
+		if cfg.OnGreetingError != nil {
+			cfg.OnGreetingError(err)
+		}
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	l := &link{conn: conn, wire: w, peer: p, rtt: max(rtt, 1)}

@@ -499,7 +499,8 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	format := func() cluster.Format { return c.Controller.Topology().Format }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
-		Addresses: func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
+		Addresses:       func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
+		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
 	})
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,

@@ -163,6 +163,41 @@ func TestSecondMachineKeepsItsReplicasWhenTheThirdLeaves(t *testing.T) {
 	}
 }
 
+func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		all := startMachines(t, machines(t, false, 1, 1))
+		defer end(t, all)
+		primary, second := all.Nodes[0], all.Nodes[1]
+		awaitProtection(t, primary, "Machine "+string(second.Name))
+		primary.Kill()
+		time.Sleep(10 * time.Second)
+		if _, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil {
+			t.Fatal(err)
+		}
+		wait.NoError(t, time.Minute, func() error {
+			_, err := coreAt(second).Leave(t.Context(), status.RemovalTarget{Node: string(primary.Name)}, true, true)
+			return err
+		})
+		wait.Until(t, 30*time.Minute, "the primary is removed", func() bool {
+			return coreAt(second).Controller.Topology().Nodes[primary.Name].State == cluster.NodeRemoved
+		})
+
+		if err := primary.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		select {
+		case <-coreAt(primary).Controller.Rejected():
+			t.Logf("it stopped after %v", time.Since(began))
+		case <-time.After(15 * time.Second):
+			t.Error("the former primary still runs, want it rejected")
+		}
+		var w written
+		w.add(t, second)
+	})
+}
+
 func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 	for name, c := range map[string]struct {
 		ownZones bool
