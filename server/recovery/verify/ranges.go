@@ -88,9 +88,9 @@ func Unreachable(err error) bool {
 	return errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Timeout) || errs.Is(err, errs.NotLeader)
 }
 
-// LeavesShardsUnchecked reports whether a problem is a drive or a range that the verification has not reached.
+// LeavesShardsUnchecked reports whether a problem is a drive or metadata that the verification could not read.
 func LeavesShardsUnchecked(p status.Problem) bool {
-	return p.Kind == KindDrive || p.Kind == KindMetadata && p.Unchecked
+	return p.Kind == KindDrive || p.Kind == KindMetadata
 }
 
 func (r *run) place(at cluster.Pos) string {

@@ -360,7 +360,7 @@ func TestRanges(t *testing.T) {
 	wantOnly(t, rep, "", KindMetadata)
 	for kind, want := range map[errs.Kind]bool{errs.Unavailable: true, errs.NotLeader: true, errs.Corrupt: false} {
 		got := w.check(t, true, func(c *Config) { c.Meta = failingWalk{c.Meta, kind} }).Problems[0]
-		if got.Kind != KindMetadata || got.Unchecked != want || LeavesShardsUnchecked(got) != want {
+		if got.Kind != KindMetadata || got.Unchecked != want || !LeavesShardsUnchecked(got) {
 			t.Errorf("%v: want unchecked to be %t: %s", kind, want, got)
 		}
 	}
