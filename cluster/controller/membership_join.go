@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
@@ -143,10 +144,7 @@ func (ms *membership) Member(id cluster.NodeID) error {
 	}
 	// One that this node does not know yet may have joined a moment ago.
 	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
-		op := "member"
-		if ms.sessions.lease.connected() && ms.view.isCurrent() { // otherwise, the name may have joined again
-			op = opConfirmedRemoval
-		}
+		op := fmt.Sprintf(removalOpFormat, cluster.EraOf(t.Version))
 		return errs.Newf(errs.Foreign, op, string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
 	}
 	return nil

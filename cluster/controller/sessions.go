@@ -88,7 +88,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 		return true // a goodbye is not taken back
 	}
 	if ss.forked.Load() {
-		ss.handleRejection("This machine was removed from the cluster, which was recovered without it")
+		ss.handleRejection(forkedReason)
 		return true
 	}
 	to := ss.view.systemLeader()

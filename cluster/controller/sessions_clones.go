@@ -98,14 +98,25 @@ func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool 
 	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
 }
 
-// opConfirmedRemoval is the operation in the refusal of a removed node by a node with a current topology. Nodes of
-// different releases compare it, so it must not change.
-const opConfirmedRemoval = "membership"
+// Other releases read these texts, so they must not change.
+const (
+	removalOpFormat = "member in era %d" // the operation in the refusal of a removed node
+	forkedReason    = "This machine was removed from the cluster, which was recovered without it"
+)
 
 // NoteRefusal takes the error of a connection to another node. A removed node can lead the system group only if the
-// cluster was recovered without it. It would then grant its own sessions, and serve a second store.
+// cluster was recovered without it. It would then grant its own sessions, and serve a second store. Only a later era
+// counts: both sides may have removed each other, and a node that lags may not know that the name has joined again.
 func (ss *sessions) NoteRefusal(err error) {
-	if e, ok := errors.AsType[*errs.Error](err); ok && e.Kind == errs.Foreign && e.Op == opConfirmedRemoval && ss.view.LeadsSystem() {
+	refusal, ok := errors.AsType[*errs.Error](err)
+	if !ok || refusal.Kind != errs.Foreign {
+		return
+	}
+	var theirs cluster.Era
+	if _, err := fmt.Sscanf(refusal.Op, removalOpFormat, &theirs); err != nil {
+		return
+	}
+	if own := ss.view.Topology().Version; own != 0 && theirs > cluster.EraOf(own) && ss.view.LeadsSystem() {
 		ss.forked.Store(true)
 	}
 }
@@ -151,6 +162,9 @@ func checkNotRejected(cfg *Config) error {
 }
 
 func rejectedText(cfg *Config, why string) string {
+	if why == forkedReason {
+		return why + ". The other machines have all later changes. Keep its drives until 'cairn status' there says that the data is healthy. You can then empty them and the data directory, and let it join again"
+	}
 	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
 		why, filepath.Join(cfg.DataDir, rejectedName))
 }

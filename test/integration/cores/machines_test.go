@@ -16,6 +16,7 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
@@ -165,37 +166,50 @@ func TestSecondMachineKeepsItsReplicasWhenTheThirdLeaves(t *testing.T) {
 
 func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
 	tier.Integration(t)
-	bubble.Test(t, func(t *testing.T) {
-		all := startMachines(t, machines(t, false, 1, 1))
-		defer end(t, all)
-		primary, second := all.Nodes[0], all.Nodes[1]
-		awaitProtection(t, primary, "Machine "+string(second.Name))
-		primary.Kill()
-		time.Sleep(10 * time.Second)
-		if _, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)}); err != nil {
-			t.Fatal(err)
-		}
-		wait.NoError(t, time.Minute, func() error {
-			_, err := coreAt(second).Leave(t.Context(), status.RemovalTarget{Node: string(primary.Name)}, true, true)
-			return err
-		})
-		wait.Until(t, 30*time.Minute, "the primary is removed", func() bool {
-			return coreAt(second).Controller.Topology().Nodes[primary.Name].State == cluster.NodeRemoved
-		})
+	for _, removedEachOther := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			all := startMachines(t, machines(t, false, 1, 1))
+			defer end(t, all)
+			primary, second := all.Nodes[0], all.Nodes[1]
+			remove := func(at, gone *netcluster.Node) {
+				wait.NoError(t, time.Minute, func() error {
+					_, err := coreAt(at).Leave(t.Context(), status.RemovalTarget{Node: string(gone.Name)}, true, true)
+					return err
+				})
+				wait.Until(t, 30*time.Minute, "the node is removed", func() bool {
+					return coreAt(at).Controller.Topology().Nodes[gone.Name].State == cluster.NodeRemoved
+				})
+			}
+			awaitProtection(t, primary, "Machine "+string(second.Name))
+			time.Sleep(time.Minute) // until the second machine has everything on its drive
+			second.Kill()
+			if removedEachOther {
+				remove(primary, second)
+			}
+			primary.Kill()
+			testkit.Must(t, second.Start(t.Context()))
+			time.Sleep(10 * time.Second)
+			_, err := coreAt(second).Recovery.Recover(t.Context(), []string{string(primary.Name)})
+			testkit.Must(t, err)
+			remove(second, primary)
 
-		if err := primary.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		began := time.Now()
-		select {
-		case <-coreAt(primary).Controller.Rejected():
-			t.Logf("it stopped after %v", time.Since(began))
-		case <-time.After(15 * time.Second):
-			t.Error("the former primary still runs, want it rejected")
-		}
-		var w written
-		w.add(t, second)
-	})
+			testkit.Must(t, primary.Start(t.Context()))
+			time.Sleep(15 * time.Second)
+			if len(coreAt(second).Controller.Rejected()) > 0 {
+				t.Fatal("the recovered machine was rejected, want it to continue")
+			}
+			select {
+			case err := <-coreAt(primary).Controller.Rejected():
+				if !strings.Contains(err.Error(), "have all later changes") {
+					t.Errorf("got %q, want no advice to replace the other machine", err)
+				}
+			default:
+				t.Error("the former primary still runs, want it rejected")
+			}
+			var w written
+			w.add(t, second)
+		})
+	}
 }
 
 func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
