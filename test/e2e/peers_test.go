@@ -193,7 +193,7 @@ func TestUpgradeSwitchesToPeers(t *testing.T) {
 	}
 	old, withPeers := pods[0], slices.Clone(pods[0].args)
 	old.args[len(old.args)-1] = "--cluster-init"
-	old.runs(release{commit: releasedLast}.binary).launch()
+	old.runs(release{commit: releasedThird}.binary).launch()
 	store := wantOneCluster(t, old)
 	pods[1].launch()
 	wantOneCluster(t, pods...)

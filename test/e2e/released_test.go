@@ -19,7 +19,8 @@ import (
 const (
 	releasedFirst  = "26555a0654dd7a178dee277773827feefa5efe67" // format 1
 	releasedSecond = "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c" // format 2
-	releasedLast   = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
+	releasedThird  = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
+	releasedFourth = "526309353d91e1d50b5b4544d2e8ce154d57daef" // format 4
 )
 
 // release is a released commit and the newest data format that it knows.
@@ -31,7 +32,7 @@ type release struct {
 // releases returns the releases to test, oldest first: all of them, or only the newest with CAIRN_RELEASES=last.
 func releases(t *testing.T) []release {
 	t.Helper()
-	all := []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedLast, 3}}
+	all := []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}}
 	switch which := os.Getenv("CAIRN_RELEASES"); which {
 	case "", "all":
 	case "last":
