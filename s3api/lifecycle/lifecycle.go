@@ -100,9 +100,6 @@ type Action struct {
 // MinimumBytes is the size below which objects are not moved, unless a rule or the configuration specifies otherwise.
 const MinimumBytes = 128 << 10
 
-// infrequentDays is the minimum age of a version for the infrequent access classes, whatever a rule specifies.
-const infrequentDays = 30
-
 // Expires returns when a current version will expire or an upload will be aborted, and by which rule. ok is false if
 // that will not happen. It checks every rule but allocates nothing.
 func Expires(cfg *metapb.LifecycleConfig, o Object, day time.Duration) (at time.Time, ruleID string, ok bool) {

@@ -62,9 +62,6 @@ func plainMove(cfg *metapb.LifecycleConfig, r *metapb.LifecycleRule, i int, t *m
 	if t.DateMs == 0 {
 		due = plainMidnight(from, int(t.Days))
 	}
-	if strings.HasSuffix(t.StorageClass, "_IA") {
-		due = max(due, plainMidnight(from, 30))
-	}
 	return wish{Action{Transition, storage.StorageClass(t.StorageClass), r.Id, due}, i, slices.Index(plainClasses, t.StorageClass)}, true
 }
 

@@ -212,9 +212,6 @@ func (c *choice) moves(r rule, t *metapb.LifecycleTransition, fromMS int64) {
 	if due == 0 {
 		due = after(fromMS, t.Days, c.rules.dayMS)
 	}
-	if class == storage.StandardIA || class == storage.OnezoneIA {
-		due = max(due, after(fromMS, infrequentDays, c.rules.dayMS))
-	}
 	if due > c.nowMS || !MayMove(c.o.Class, class) || !mayLeave(c.o, class, c.nowMS) || !largeEnough(r.Filter, c.rules.varies, c.o, class) {
 		return
 	}

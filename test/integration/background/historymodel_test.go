@@ -233,9 +233,6 @@ func (m *model) move(key string, i int, v *version, now int64) (to storage.Stora
 			if at == 0 {
 				at = midnight(from, t.Days)
 			}
-			if class == storage.StandardIA || class == storage.OnezoneIA {
-				at = max(at, midnight(from, 30))
-			}
 			archive := class == storage.Glacier || class == storage.DeepArchive
 			large := v.size >= 128<<10 || r.Filter.HasSizeGreater || r.Filter.HasSizeLess || m.varies && archive
 			switch {
