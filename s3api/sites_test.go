@@ -226,7 +226,7 @@ func TestWebsitesAnswerPreflightsOnlyByRules(t *testing.T) {
 func TestPlusInPublicLinksFindsSpacesAndPluses(t *testing.T) {
 	s := newSites(t)
 	s.make("", "bucket", "<IndexDocument><Suffix>i</Suffix></IndexDocument>", "a b", "a+b", "g++", "c +", "d e/i")
-	for path, key := range map[string]string{"/a+b": "a b", "/a%2Bb": "a+b", "/g++": "g++", "/c+%2B": "c +"} {
+	for path, key := range map[string]string{"/a+b": "a+b", "/a%20b": "a b", "/d+e/i": "d e/i", "/a%2Bb": "a+b", "/g++": "g++", "/c+%2B": "c +"} {
 		for _, a := range []answer{s.unsigned("GET", "/bucket"+path), s.ask("GET", "bucket.web.test", path)} {
 			if a.body != "<p>"+key {
 				t.Errorf("%s: got %q, want the object %q", a.Request.URL, a.body, key)
