@@ -396,7 +396,7 @@ func (s *Store) PutBucketPublicAccessBlock(ctx context.Context, acct Account, na
 }
 
 // DefaultClassSetting is the setting with the storage class of objects that are created without one:
-// INTELLIGENT_TIERING. For STANDARD, the setting is absent. Other gateways apply a change within a minute.
+// INTELLIGENT_TIERING. For STANDARD, the setting is absent.
 const DefaultClassSetting = "default-storage-class"
 
 // TagsCountSetting is the setting of a bucket whose tags are used for authorization.

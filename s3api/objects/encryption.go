@@ -51,7 +51,7 @@ type EncryptionInput struct {
 type CustomerKey [32]byte
 
 // EncryptionSetting is the setting that specifies how a bucket's new objects are encrypted: a metapb.BucketEncryption.
-// Without it, an object is encrypted only if its request specifies that. Other gateways apply a change within a minute.
+// Without it, an object is encrypted only if its request specifies that.
 const EncryptionSetting = "encryption"
 
 // bucketEncryption decodes EncryptionSetting. A value that it cannot decode comes from a later version. Then it returns

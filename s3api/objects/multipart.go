@@ -277,7 +277,7 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 			}
 			out = &PutOutput{
 				ETag: res.Etag, VersionID: resultVersion(res), Checksums: res.Checksums, Modified: msTime(res.TimeMs), Size: int64(res.Size),
-				Attributes: up.GetAttributes(), Encryption: up.GetAttributes().GetEncryption(), Lifecycle: s.rulesOfWrite(ctx, b),
+				Attributes: up.GetAttributes(), Encryption: up.GetAttributes().GetEncryption(), Lifecycle: s.current(ctx, b).Lifecycle,
 			}
 			return nil
 		}
@@ -481,7 +481,7 @@ func (s *Store) ListParts(ctx context.Context, acct Account, in *ListPartsInput)
 			return err
 		}
 		out = &ListPartsOutput{Upload: uploadFromRow(&b, in.Key, up), Truncated: more}
-		out.Upload.Lifecycle = s.rulesOfWrite(ctx, b)
+		out.Upload.Lifecycle = s.current(ctx, b).Lifecycle
 		for _, r := range rows {
 			out.Parts = append(out.Parts, Part{Number: int(r.Number), ETag: r.Etag, Size: int64(r.Size), Modified: msTime(r.ModifiedMs), Checksums: r.Checksums})
 			out.Next = int(r.Number)

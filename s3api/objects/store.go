@@ -120,8 +120,7 @@ type bucketCache struct {
 
 type cachedBucket struct {
 	Bucket
-	mark uint64    // metaclient.Client.ConfigMark from before the lookup
-	read time.Time // when it was looked up, or when a request started to look it up again
+	mark uint64 // metaclient.Client.ConfigMark from before the lookup
 }
 
 func (c *bucketCache) get(name string) (b Bucket, mark uint64, ok bool) {
@@ -159,27 +158,7 @@ func (c *bucketCache) put(b Bucket, mark uint64) {
 	if c.m == nil || len(c.m) >= c.max {
 		c.m = make(map[string]cachedBucket) // dropping all entries is simple, rare and cheap: each one costs one read
 	}
-	c.m[b.Name] = cachedBucket{b, mark, time.Now()}
-}
-
-// old reports whether the entry of that name is older than age. Only the first caller gets true, so only one request
-// looks up the bucket again.
-func (c *bucketCache) old(name string, age time.Duration) bool {
-	now := time.Now()
-	c.mu.RLock()
-	b, ok := c.m[name]
-	c.mu.RUnlock()
-	if !ok || now.Sub(b.read) < age {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if b, ok = c.m[name]; !ok || now.Sub(b.read) < age {
-		return false
-	}
-	b.read = now
-	c.m[name] = b
-	return true
+	c.m[b.Name] = cachedBucket{b, mark}
 }
 
 func (c *bucketCache) drop(name string) {
@@ -236,14 +215,9 @@ func (s *Store) Authorize(ctx context.Context, acct Account, bucket string, key 
 	return s.withBucket(ctx, acct, bucket, key, func(Bucket) error { return nil })
 }
 
-const (
-	// rulesWait is how long a response waits for lifecycle rules. They are available immediately, unless this node is cut
-	// off.
-	rulesWait = 250 * time.Millisecond
-	// rulesAge is the maximum age of the rules that the response to a write uses. The range does not report how many
-	// configuration changes it knows.
-	rulesAge = time.Minute
-)
+// rulesWait is how long a request waits for the settings of its bucket. They are available immediately, unless this
+// node is cut off.
+const rulesWait = 250 * time.Millisecond
 
 // rulesAt returns the lifecycle rules of a bucket whose range knows the given generation of its configuration. It
 // returns nil if there are no rules, or if they cannot be determined now. Responses only mention the rules, so no
@@ -253,33 +227,19 @@ func (s *Store) rulesAt(ctx context.Context, b Bucket, generation uint64) *metap
 	if b.Generation >= generation {
 		return b.Lifecycle
 	}
-	return s.rulesNow(ctx, b)
+	now, _ := s.refresh(ctx, b)
+	return now.Lifecycle
 }
 
-// rulesOfWrite returns the lifecycle rules of a bucket after a write, or if its range does not report its generation.
-// Changes from other gateways appear at most rulesAge late.
-func (s *Store) rulesOfWrite(ctx context.Context, b Bucket) *metapb.LifecycleConfig {
-	if !s.buckets.old(b.Name, rulesAge) {
-		return b.Lifecycle
-	}
-	return s.rulesNow(ctx, b)
-}
-
-// current returns a bucket that is about to be written to, with its lifecycle rules and default storage class. Changes
-// from other gateways appear at most rulesAge late.
+// current returns a bucket from withBucket with the latest lifecycle rules, default storage class and default
+// encryption. Under a lease, it already has them. A node that cannot reach the system group uses those that it knows.
 func (s *Store) current(ctx context.Context, b Bucket) Bucket {
-	if s.buckets.old(b.Name, rulesAge) {
+	if _, leased := s.cfg.Meta.ConfigMark(); !leased {
 		if now, ok := s.refresh(ctx, b); ok {
 			return now
 		}
 	}
 	return b
-}
-
-// rulesNow looks up the bucket again and returns its lifecycle rules.
-func (s *Store) rulesNow(ctx context.Context, b Bucket) *metapb.LifecycleConfig {
-	now, _ := s.refresh(ctx, b)
-	return now.Lifecycle
 }
 
 // refresh looks up the bucket and caches it. ok is false if that is not possible now, or if another bucket has its

@@ -331,7 +331,7 @@ type PutOutput struct {
 	Attributes *metapb.Attributes
 	Encryption *metapb.Encryption // read-only; nil: the object is not encrypted, or this is unknown, as for Attributes
 	// Lifecycle contains the bucket's rules, read-only; nil: there are none, or they are unknown. For a part, they are
-	// unknown. Rules from another gateway may appear a minute late.
+	// unknown.
 	Lifecycle *metapb.LifecycleConfig
 }
 

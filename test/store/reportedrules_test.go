@@ -22,6 +22,9 @@ import (
 type lookups struct {
 	n   int
 	err error
+
+	mark    uint64
+	expired bool // the gateway has no lease
 }
 
 func (l *lookups) ConfigRead(func(pebble.Reader) error) error {
@@ -32,7 +35,7 @@ func (l *lookups) ConfigRead(func(pebble.Reader) error) error {
 	return errs.New(errs.Unavailable, "test", "", "no lease: ask the system group")
 }
 
-func (l *lookups) ConfigMark() (uint64, bool) { return 0, true }
+func (l *lookups) ConfigMark() (uint64, bool) { return l.mark, !l.expired }
 
 func (l *lookups) AwaitConfig(context.Context, uint64) error { return nil }
 
@@ -109,8 +112,8 @@ func leased(c *core.Core, l *lookups) *objects.Store {
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
-// Reads report the rules that the bucket's range applies, whichever gateway has set them, and
-// that writes report them at most a minute late. For this, the configuration is read only if the rules have changed.
+// Reads report the rules that the bucket's range applies, whichever gateway has set them. Writes follow the lease. Under
+// a lease, the configuration is read only if it has changed.
 func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := openWith(t, harness.Options{Tune: shareKeys})
@@ -135,7 +138,7 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		all("")
 
 		other.putRules("1")
-		want("a write", g.put(), "", 0) // not yet
+		want("a write", g.put(), "", 0) // the lease has not reported the change yet
 		want("a version", g.head("null"), "", 0)
 		want("HEAD", g.head(""), "1", 1)
 		all("1")
@@ -144,13 +147,17 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		all("2")
 
 		other.putRules("3")
-		time.Sleep(61 * time.Second)
-		want("a late write", g.put(), "3", 1)
+		l.mark++
+		want("a write after the lease has reported a change", g.put(), "3", 1)
 		all("3")
-		time.Sleep(61 * time.Second)
-		want("HEAD", g.head(""), "3", 0) // uses the generation from the range
-		want("a copy", g.copy(), "3", 1)
-		all("3")
+
+		l.expired = true
+		other.putRules("3a")
+		want("a write without a lease", g.put(), "3a", 1)
+		other.putRules("3b")
+		want("a copy without a lease", g.copy(), "3b", 1)
+		l.expired = false
+		all("3b")
 
 		g.putRules("4")
 		read = l.n
@@ -172,9 +179,9 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		l.err = errs.New(errs.Timeout, "test", "", "cut off")
 		want("HEAD", g.head(""), "", 1)
 		want("GET", g.get(), "", 1)
-		time.Sleep(61 * time.Second)
+		l.expired = true
 		want("a write", g.put(), "", 1)
-		l.err = nil
+		l.err, l.expired = nil, false
 		want("HEAD", g.head(""), "5", 1)
 		all("5")
 	})
