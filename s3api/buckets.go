@@ -135,8 +135,8 @@ func createBucket(q *request) (*response, error) {
 		return nil, err
 	}
 	err = q.h.backend.CreateBucket(q.r.Context(), q.acct, q.bucket, opt)
-	// In us-east-1, S3 returns success if the owner repeats the request, as it always has. Only MinIO's clients can
-	// name another region here, and expect the conflict.
+	// In us-east-1, S3 returns success if the owner repeats the request, as it always has. A client that names another
+	// region expects the conflict.
 	if err != nil && q.h.cfg.Region == DefaultRegion && cmp.Or(q.wants.location, DefaultRegion) == DefaultRegion && errs.Is(err, errs.BucketAlreadyOwned) {
 		if b, headErr := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); headErr != nil || b.Lock.Enabled || !opt.ObjectLock {
 			err = headErr
@@ -169,26 +169,6 @@ func (q *request) newBucket() ([]*metapb.KV, error) {
 	q.acct.Request.Also = append(q.acct.Request.Also, "s3:TagResource")
 	return tags, err
 }
-
-// checkLocation accepts this region, no region, and S3's old name of eu-west-1. For MinIO's clients, it accepts all.
-func (h *handler) checkLocation(location string) error {
-	region := location
-	if region == "EU" {
-		region = "eu-west-1"
-	}
-	if region == "" || region == h.regionFor(region) {
-		return nil
-	}
-	field := s3err.Field{Name: "LocationConstraint", Value: errs.Clip(location)}
-	if !looksLikeRegion(region) {
-		return s3err.New(s3err.InvalidLocationConstraint, "", field)
-	}
-	return s3err.New(s3err.IllegalLocationConstraintException,
-		"The "+errs.Clip(location)+" location constraint is incompatible for the region specific endpoint this request was sent to.", field)
-}
-
-// looksLikeRegion reports whether a name has the form of AWS's regions, such as eu-west-1.
-func looksLikeRegion(name string) bool { return strings.Count(name, "-") >= 2 }
 
 // xmlError converts an error of package s3xml to an S3 error.
 func xmlError(err error) error {

@@ -29,8 +29,6 @@ const (
 	// minioBucket is the first segment of MinIO's own paths, so MinIO has no bucket with this name.
 	minioBucket = "minio"
 	healthPath  = "/" + minioBucket + "/health/"
-	// regionBytesMax limits a region that a client chooses, because the verifier caches signing keys by region.
-	regionBytesMax = 64
 )
 
 // serveHealth handles MinIO's health checks, and reports whether the request was one. They bypass the pipeline: a probe
@@ -58,14 +56,6 @@ func (h *handler) serveHealth(w http.ResponseWriter, r *http.Request) bool {
 	w.WriteHeader(status)
 	io.WriteString(w, text)
 	return true
-}
-
-// regionFor returns the region for which a request must be signed, if its client has signed it for claimed.
-func (h *handler) regionFor(claimed string) string {
-	if h.cfg.MinIO != nil && len(claimed) <= regionBytesMax {
-		return claimed
-	}
-	return h.cfg.Region
 }
 
 // isReservedBucket reports whether a bucket with this name cannot be created.

@@ -358,6 +358,7 @@ func (q *request) refuse(err error) (e *s3err.Error, status int) {
 	for _, f := range e.Header {
 		q.set(f.Name, f.Value)
 	}
+	q.setErrorRegion(e.Code)
 	status = e.Code.Status()
 	q.auditInfo.refused, q.auditInfo.why = e, err
 	if status == http.StatusServiceUnavailable {

@@ -364,6 +364,7 @@ func (s *Server) s3Config() s3api.Config {
 	queryAPI, jsonAPI := services(s.core, finder, s.cfg.Compat == config.CompatMinIO, s.env.Logger)
 	return s3api.Config{
 		Region: s.cfg.Region, Domains: s.cfg.Domains, Now: s.env.Now, Proven: s.core.Groups.ClientAgrees, RequestsMax: s.cfg.MaxRequests,
+		AnyRegion:   s.cfg.AcceptsAnyRegion(),
 		XMLBytesMax: max(16<<20, int64(s.cfg.BufferBytes)/3*2),
 		Logger:      s.env.Logger, Metrics: s.metrics, Usage: s.core.Usage,
 		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,

@@ -68,7 +68,7 @@ type Config struct {
 	ClusterPlaintext bool     `name:"cluster-plaintext" env:"CAIRN_CLUSTER_PLAINTEXT" group:"cluster" help:"Disable TLS between nodes. Every client that can reach the cluster address can then read and change all data. Use the same value on every node."`
 	SimulateNetwork  string   `name:"simulate-network" env:"CAIRN_SIMULATE_NETWORK" placeholder:"FILE" group:"cluster" help:"For tests: a JSON file with latency, packet loss, bandwidth and partitions between zones and nodes. cairn checks it every second."`
 
-	Region          string   `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" group:"s3" help:"Region that clients must sign for (default ${region})."`
+	Region          string   `name:"region" env:"CAIRN_REGION" default:"${region}" placeholder:"NAME" group:"s3" help:"Region that clients must sign for. Unless it is set, cairn accepts every region and reports ${region}."`
 	Domains         []string `name:"domain" env:"CAIRN_DOMAINS" placeholder:"NAME" group:"s3" help:"Domain for virtual-hosted requests: s3.example.com enables http://BUCKET.s3.example.com/KEY. Repeat it for more. Without a domain, only path-style requests work."`
 	ObjectOwnership string   `name:"object-ownership" env:"CAIRN_OBJECT_OWNERSHIP" default:"${object_ownership}" placeholder:"NAME" group:"s3" help:"Default object ownership of new buckets (default ${object_ownership}). ObjectWriter is for programs that need ACLs, and was S3's default until 2023. BucketOwnerPreferred is a compromise. Use the same value on every node."`
 	// DefaultEncryption is EncryptAES256 or EncryptNone.
@@ -120,6 +120,8 @@ type Config struct {
 	RootSecretKey string `kong:"-" key:"root-secret-key"`
 	// Accounts in addition to root, from the file only.
 	Accounts []Account `kong:"-" key:"accounts"`
+
+	regionRequired bool // see RequireRegion
 }
 
 // Account is an S3 user with keys of its own: it owns the buckets it makes and sees no other's.

@@ -104,7 +104,7 @@ func Keys() []string {
 			key = field.Tag.Get("name")
 		}
 		switch key {
-		case "config":
+		case "", "config":
 		case "drive", "domain": // lists: the plural reads better
 			keys = append(keys, key+"s")
 		default:
