@@ -121,7 +121,8 @@ type Config struct {
 	// Accounts in addition to root, from the file only.
 	Accounts []Account `kong:"-" key:"accounts"`
 
-	regionRequired bool // see RequireRegion
+	// RegionSet is true if the operator has set Region, even to its default.
+	RegionSet bool `kong:"-"`
 }
 
 // Account is an S3 user with keys of its own: it owns the buckets it makes and sees no other's.

@@ -155,7 +155,7 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		other.putRules("3a")
 		want("a write without a lease", g.put(), "3a", 1)
 		other.putRules("3b")
-		want("a copy without a lease", g.copy(), "3b", 1)
+		want("an upload without a lease", g.multipart(), "3b", 2) // at its start and its end
 		l.expired = false
 		all("3b")
 

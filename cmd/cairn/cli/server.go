@@ -54,9 +54,7 @@ const stopGrace = 10 * time.Second
 // Run is called by kong.
 func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 	cfg := s.Config
-	if !d.selected.defaulted["region"] {
-		cfg.RequireRegion()
-	}
+	cfg.RegionSet = !d.selected.defaulted["region"]
 	if err := cfg.Complete(); err != nil {
 		return usage(err)
 	}
