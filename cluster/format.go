@@ -12,6 +12,7 @@ const (
 	Format2 Format = 2
 	Format3 Format = 3
 	Format4 Format = 4
+	Format5 Format = 5
 
-	FormatNewest = Format4 // the newest format that this binary can read and write; it can also read all earlier ones
+	FormatNewest = Format5 // the newest format that this binary can read and write; it can also read all earlier ones
 )

@@ -215,7 +215,7 @@ func (q *request) known(acct objects.Account) {
 	version, _ := q.param("versionId")
 	upload, _ := q.param("uploadId")
 	q.acct.Request = objects.Request{
-		Action: q.op.actionOf(version), Also: q.alsoAsks(), GrantsTo: q.grantsTo(), SourceAction: q.op.sourceAction, ID: q.id, HostID: q.h.cfg.HostID, SourceIP: ip,
+		Action: q.op.actionOf(version), Also: q.alsoAsks(), GrantsTo: q.grantsTo(), SourceAction: q.op.sourceAction, ID: q.id, HostID: q.h.cfg.HostID, SourceIP: ip, AccessKey: q.auditInfo.accessKey,
 		Owner: q.hdr("X-Amz-Expected-Bucket-Owner"), SourceOwner: q.hdr("X-Amz-Source-Expected-Bucket-Owner"), VersionID: version, UploadID: upload, Keys: q,
 	}
 	if q.h.cfg.Audit != nil || q.h.cfg.Usage != nil {

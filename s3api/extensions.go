@@ -3,8 +3,6 @@ package s3api
 import (
 	"strings"
 
-	"cairn/proto/metapb"
-	"cairn/s3api/notification"
 	"cairn/s3api/s3err"
 )
 
@@ -41,35 +39,4 @@ func (q *request) refuseExtension() error {
 		}
 	}
 	return nil
-}
-
-// MinIO names an event target arn:minio:sqs:REGION:NAME:KIND. cairn stores that as arn:aws:sqs:REGION:minio-KIND:NAME,
-// which every release understands, and returns the original form, because mc finds a rule by its ARN.
-const (
-	minioQueue   = "arn:minio:sqs:"
-	minioAccount = "minio-"
-)
-
-// storedARN returns the ARN under which a client's ARN of an event target is stored.
-func (q *request) storedARN(arn string) string {
-	rest, is := strings.CutPrefix(arn, minioQueue)
-	if part := strings.Split(rest, ":"); is && len(part) == 3 && q.h.cfg.MinIO != nil {
-		return "arn:aws:sqs:" + part[0] + ":" + minioAccount + part[2] + ":" + part[1]
-	}
-	return arn
-}
-
-// shownARNs reverses storedARN in a copy of a configuration.
-func (q *request) shownARNs(cfg *metapb.NotificationConfig) *metapb.NotificationConfig {
-	if q.h.cfg.MinIO == nil {
-		return cfg
-	}
-	cfg = cfg.CloneVT()
-	for _, rule := range cfg.GetRules() {
-		arn, _ := notification.ParseARN(rule.Arn)
-		if kind, is := strings.CutPrefix(arn.Account, minioAccount); is && arn.Kind == metapb.NotificationRule_KIND_QUEUE {
-			rule.Arn = minioQueue + arn.Region + ":" + arn.Name + ":" + kind
-		}
-	}
-	return cfg
 }

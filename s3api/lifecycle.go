@@ -38,7 +38,7 @@ func putBucketLifecycle(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cfg.Rules, err = lifecycleRules(doc); err != nil {
+	if cfg.Rules, err = q.lifecycleRules(doc); err != nil {
 		return nil, err
 	}
 	if err := q.h.backend.PutBucketLifecycle(q.r.Context(), q.acct, q.bucket, cfg); err != nil {

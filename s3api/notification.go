@@ -66,7 +66,7 @@ func putBucketNotification(q *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := notificationConfig(doc, q.storedARN)
+	cfg, err := q.notificationConfig(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +86,8 @@ func putBucketNotification(q *request) (*response, error) {
 	return q.ok(), nil
 }
 
-// notificationConfig reads a NotificationConfiguration and returns the one to store; nil if it is empty. stored
-// converts the ARNs.
-func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.NotificationConfig, error) {
+// notificationConfig reads a NotificationConfiguration and returns the one to store; nil if it is empty.
+func (q *request) notificationConfig(doc []byte) (*metapb.NotificationConfig, error) {
 	sent, err := s3xml.ParseNotification(doc)
 	var many *s3xml.TooMany
 	switch {
@@ -99,7 +98,10 @@ func notificationConfig(doc []byte, stored func(arn string) string) (*metapb.Not
 	}
 	asked := make([]notification.RequestedRule, len(sent.Rules))
 	for i, r := range sent.Rules {
-		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: stored(r.ARN), Events: r.Events, Filters: r.Filters}
+		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: r.ARN, Events: r.Events, Filters: r.Filters}
+	}
+	if err := q.markMinIORules(asked); err != nil {
+		return nil, err
 	}
 	cfg, err := notification.Config(asked, sent.EventBridge, newRuleID)
 	var invalid *notification.Invalid

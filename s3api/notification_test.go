@@ -282,7 +282,7 @@ func TestRequestsAreTold(t *testing.T) {
 		"form":   func() answer { return h.want(h.post("/bucket", form), 204, "") },
 	} {
 		a := do()
-		want := objects.Account{ID: "alice-id", DisplayName: "Alice", Request: objects.Request{Action: "s3:PutObject", ID: a.Header.Get("X-Amz-Request-Id"), HostID: "host-id", SourceIP: "127.0.0.1"}}
+		want := objects.Account{ID: "alice-id", DisplayName: "Alice", Request: objects.Request{Action: "s3:PutObject", ID: a.Header.Get("X-Amz-Request-Id"), HostID: "host-id", SourceIP: "127.0.0.1", AccessKey: "ALICE"}}
 		mu.Lock()
 		for i := range asked {
 			asked[i].Request.Keys = nil

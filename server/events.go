@@ -39,7 +39,7 @@ func (s *Server) eventHandlers() []admin.Handler {
 }
 
 func (s *Server) putEventTarget(ctx context.Context, spec *admin.TargetSpec) error {
-	t := &metapb.SysTarget{Name: spec.Name, Kind: spec.Kind, QueueMax: spec.QueueMax, CloudEvents: spec.CloudEvents}
+	t := &metapb.SysTarget{Name: spec.Name, Kind: spec.Kind, QueueMax: spec.QueueMax, CloudEvents: spec.CloudEvents, MinioFormat: spec.MinIOFormat}
 	bad := func(format string, args ...any) error {
 		return errs.Newf(errs.InvalidArgument, "events", spec.Name, format, args...)
 	}

@@ -3,6 +3,7 @@ package rangestate
 import (
 	"fmt"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
 	"cairn/storage/errs"
@@ -163,6 +164,9 @@ func (m *Machine) tell(e *event, bucket uint64, key []byte, row *metapb.ObjectRo
 	r.VersionSeq, r.VersionNonce, r.NullVersion, r.Versioned = res.VersionSeq, res.VersionNonce, res.NullVersion, res.Versioned
 	r.Size, r.Etag, r.ForeignId = row.GetSize(), row.GetEtag(), res.ForeignId
 	r.Requester = m.requester
+	if m.format >= cluster.Format5 { // for every target, because its format can change while events wait
+		r.Attributes = notification.ReportedAttributes(row.GetAttributes())
+	}
 	r.StorageClass, r.AccessTier, r.RestoreExpiryMs = e.class, e.tier, e.expiryMS
 	r.Target, r.Rule, r.Bridge, r.Replication = e.target, e.rule, e.bridge, e.replication
 	size := uint64(r.SizeVT())

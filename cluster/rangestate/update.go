@@ -132,7 +132,7 @@ func (m *Machine) tryUpdate(op *metapb.UpdateVersionOp) (*metapb.RangeResult, er
 	return res, m.store(op.Bucket, op.Key, row, isCurrent)
 }
 
-// askUpdate is like ask, for an update. Changes of locks cause no event, and restores only if a new one is started.
+// askUpdate is like ask, for an update. A restore causes an event only if a new one is started.
 func (m *Machine) askUpdate(b *metapb.BucketRow, op *metapb.UpdateVersionOp, row *metapb.ObjectRow, begun bool) (event, *metapb.RangeResult, error) {
 	if op.GetTags() != nil {
 		kind := notification.ObjectTaggingPut
@@ -143,6 +143,12 @@ func (m *Machine) askUpdate(b *metapb.BucketRow, op *metapb.UpdateVersionOp, row
 	}
 	if op.GetAcl() != nil {
 		return m.ask(b, notification.ObjectACLPut, op.Bucket, op.Key)
+	}
+	switch op.Change.(type) { // no rule selects these events before format 5
+	case *metapb.UpdateVersionOp_Retention:
+		return m.ask(b, notification.ObjectRetentionPut, op.Bucket, op.Key)
+	case *metapb.UpdateVersionOp_LegalHold:
+		return m.ask(b, notification.ObjectLegalHoldPut, op.Bucket, op.Key)
 	}
 	if !begun {
 		return event{}, nil, nil

@@ -4929,6 +4929,7 @@ type EventRow struct {
 	Bridge          bool                   `protobuf:"varint,21,opt,name=bridge,proto3" json:"bridge,omitempty"`                                            // the bucket sends all its events to EventBridge
 	Replication     *ReplicationEvent      `protobuf:"bytes,22,opt,name=replication,proto3" json:"replication,omitempty"`                                   // of the events Replication:*
 	ForeignId       string                 `protobuf:"bytes,23,opt,name=foreign_id,json=foreignId,proto3" json:"foreign_id,omitempty"`                      // Origin.version_id
+	Attributes      *Attributes            `protobuf:"bytes,24,opt,name=attributes,proto3" json:"attributes,omitempty"`                                     // format 5: notification.ReportedAttributes of the version
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -5122,6 +5123,13 @@ func (x *EventRow) GetForeignId() string {
 		return x.ForeignId
 	}
 	return ""
+}
+
+func (x *EventRow) GetAttributes() *Attributes {
+	if x != nil {
+		return x.Attributes
+	}
+	return nil
 }
 
 type ReplicationEvent struct {
@@ -6198,6 +6206,7 @@ type Requester struct {
 	SourceIp      string                 `protobuf:"bytes,2,opt,name=source_ip,json=sourceIp,proto3" json:"source_ip,omitempty"`
 	RequestId     string                 `protobuf:"bytes,3,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	HostId        string                 `protobuf:"bytes,4,opt,name=host_id,json=hostId,proto3" json:"host_id,omitempty"`
+	User          string                 `protobuf:"bytes,5,opt,name=user,proto3" json:"user,omitempty"` // format 5: the name of the user, or else the access key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6256,6 +6265,13 @@ func (x *Requester) GetRequestId() string {
 func (x *Requester) GetHostId() string {
 	if x != nil {
 		return x.HostId
+	}
+	return ""
+}
+
+func (x *Requester) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -13612,6 +13628,7 @@ type SysTarget struct {
 	WhenFull      WhenFull               `protobuf:"varint,9,opt,name=when_full,json=whenFull,proto3,enum=cairn.meta.v1.WhenFull" json:"when_full,omitempty"`
 	AgeMaxMs      int64                  `protobuf:"varint,10,opt,name=age_max_ms,json=ageMaxMs,proto3" json:"age_max_ms,omitempty"`        // older ones are given up; 0: the default
 	CloudEvents   bool                   `protobuf:"varint,11,opt,name=cloud_events,json=cloudEvents,proto3" json:"cloud_events,omitempty"` // CloudEvents instead of S3's records
+	MinioFormat   bool                   `protobuf:"varint,12,opt,name=minio_format,json=minioFormat,proto3" json:"minio_format,omitempty"` // format 5: MinIO's messages instead of S3's records
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -13719,6 +13736,13 @@ func (x *SysTarget) GetAgeMaxMs() int64 {
 func (x *SysTarget) GetCloudEvents() bool {
 	if x != nil {
 		return x.CloudEvents
+	}
+	return false
+}
+
+func (x *SysTarget) GetMinioFormat() bool {
+	if x != nil {
+		return x.MinioFormat
 	}
 	return false
 }
@@ -14365,6 +14389,7 @@ type NotificationRule struct {
 	Events        []string               `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"` // S3's names, with s3:, perhaps with *
 	Prefix        string                 `protobuf:"bytes,5,opt,name=prefix,proto3" json:"prefix,omitempty"` // of the key, written as in a form; empty: every key
 	Suffix        string                 `protobuf:"bytes,6,opt,name=suffix,proto3" json:"suffix,omitempty"`
+	Minio         bool                   `protobuf:"varint,7,opt,name=minio,proto3" json:"minio,omitempty"` // format 5: events, prefix and suffix have MinIO's meaning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -14439,6 +14464,13 @@ func (x *NotificationRule) GetSuffix() string {
 		return x.Suffix
 	}
 	return ""
+}
+
+func (x *NotificationRule) GetMinio() bool {
+	if x != nil {
+		return x.Minio
+	}
+	return false
 }
 
 // PublicAccessBlock is S3's configuration of that name.
@@ -19359,7 +19391,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\bearly_hi\x18\n" +
 	" \x01(\x04R\aearlyHi\x12\x19\n" +
 	"\bearly_lo\x18\v \x01(\x04R\aearlyLo\x12%\n" +
-	"\x0erestored_bytes\x18\f \x01(\x04R\rrestoredBytes\"\xc7\x05\n" +
+	"\x0erestored_bytes\x18\f \x01(\x04R\rrestoredBytes\"\x82\x06\n" +
 	"\bEventRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\rR\x04type\x12\x17\n" +
@@ -19388,7 +19420,10 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06bridge\x18\x15 \x01(\bR\x06bridge\x12A\n" +
 	"\vreplication\x18\x16 \x01(\v2\x1f.cairn.meta.v1.ReplicationEventR\vreplication\x12\x1d\n" +
 	"\n" +
-	"foreign_id\x18\x17 \x01(\tR\tforeignId\"\xcc\x01\n" +
+	"foreign_id\x18\x17 \x01(\tR\tforeignId\x129\n" +
+	"\n" +
+	"attributes\x18\x18 \x01(\v2\x19.cairn.meta.v1.AttributesR\n" +
+	"attributes\"\xcc\x01\n" +
 	"\x10ReplicationEvent\x12\x12\n" +
 	"\x04rule\x18\x01 \x01(\tR\x04rule\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x1d\n" +
@@ -19483,13 +19518,14 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\vEntriesPage\x12-\n" +
 	"\x05queue\x18\x01 \x01(\v2\x17.cairn.meta.v1.QueueRowR\x05queue\x12\x12\n" +
 	"\x04seqs\x18\x02 \x03(\x04R\x04seqs\x123\n" +
-	"\aentries\x18\x03 \x03(\v2\x19.cairn.meta.v1.QueueEntryR\aentries\"~\n" +
+	"\aentries\x18\x03 \x03(\v2\x19.cairn.meta.v1.QueueEntryR\aentries\"\x92\x01\n" +
 	"\tRequester\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1b\n" +
 	"\tsource_ip\x18\x02 \x01(\tR\bsourceIp\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x03 \x01(\tR\trequestId\x12\x17\n" +
-	"\ahost_id\x18\x04 \x01(\tR\x06hostId\"\xc0\x01\n" +
+	"\ahost_id\x18\x04 \x01(\tR\x06hostId\x12\x12\n" +
+	"\x04user\x18\x05 \x01(\tR\x04user\"\xc0\x01\n" +
 	"\x0eEventTargetRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12\x16\n" +
@@ -20168,7 +20204,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\fevents_after\x18\x02 \x03(\v2\x19.cairn.meta.v1.EventsWaitR\veventsAfter\"9\n" +
 	"\rBucketSetting\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\x80\x03\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xa3\x03\n" +
 	"\tSysTarget\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -20185,7 +20221,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"age_max_ms\x18\n" +
 	" \x01(\x03R\bageMaxMs\x12!\n" +
-	"\fcloud_events\x18\v \x01(\bR\vcloudEvents\"6\n" +
+	"\fcloud_events\x18\v \x01(\bR\vcloudEvents\x12!\n" +
+	"\fminio_format\x18\f \x01(\bR\vminioFormat\"6\n" +
 	"\bSealedKV\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"\xe1\x01\n" +
@@ -20237,14 +20274,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x10newer_noncurrent\x18\x02 \x01(\rR\x0fnewerNoncurrent\"n\n" +
 	"\x12NotificationConfig\x125\n" +
 	"\x05rules\x18\x01 \x03(\v2\x1f.cairn.meta.v1.NotificationRuleR\x05rules\x12!\n" +
-	"\fevent_bridge\x18\x02 \x01(\bR\veventBridge\"\x83\x02\n" +
+	"\fevent_bridge\x18\x02 \x01(\bR\veventBridge\"\x99\x02\n" +
 	"\x10NotificationRule\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x128\n" +
 	"\x04kind\x18\x02 \x01(\x0e2$.cairn.meta.v1.NotificationRule.KindR\x04kind\x12\x10\n" +
 	"\x03arn\x18\x03 \x01(\tR\x03arn\x12\x16\n" +
 	"\x06events\x18\x04 \x03(\tR\x06events\x12\x16\n" +
 	"\x06prefix\x18\x05 \x01(\tR\x06prefix\x12\x16\n" +
-	"\x06suffix\x18\x06 \x01(\tR\x06suffix\"K\n" +
+	"\x06suffix\x18\x06 \x01(\tR\x06suffix\x12\x14\n" +
+	"\x05minio\x18\a \x01(\bR\x05minio\"K\n" +
 	"\x04Kind\x12\x10\n" +
 	"\fKIND_UNKNOWN\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -20961,270 +20999,271 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	61,  // 55: cairn.meta.v1.Frozen.clock:type_name -> cairn.meta.v1.GroupClock
 	77,  // 56: cairn.meta.v1.EventRow.requester:type_name -> cairn.meta.v1.Requester
 	64,  // 57: cairn.meta.v1.EventRow.replication:type_name -> cairn.meta.v1.ReplicationEvent
-	66,  // 58: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
-	68,  // 59: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
-	68,  // 60: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
-	68,  // 61: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
-	71,  // 62: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
-	29,  // 63: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
-	74,  // 64: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
-	65,  // 65: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
-	67,  // 66: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
-	65,  // 67: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
-	67,  // 68: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
-	53,  // 69: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
-	82,  // 70: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
-	63,  // 71: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
-	145, // 72: cairn.meta.v1.Conditions.if_unchanged:type_name -> cairn.meta.v1.VersionState
-	77,  // 73: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
-	87,  // 74: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
-	88,  // 75: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
-	89,  // 76: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
-	100, // 77: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
-	101, // 78: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
-	103, // 79: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
-	104, // 80: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
-	105, // 81: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
-	106, // 82: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
-	110, // 83: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
-	107, // 84: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
-	114, // 85: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
-	112, // 86: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
-	117, // 87: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
-	119, // 88: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
-	121, // 89: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
-	122, // 90: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
-	124, // 91: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
-	90,  // 92: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
-	97,  // 93: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
-	98,  // 94: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
-	125, // 95: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
-	127, // 96: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
-	128, // 97: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
-	129, // 98: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
-	131, // 99: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
-	132, // 100: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
-	133, // 101: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
-	134, // 102: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
-	135, // 103: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
-	137, // 104: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
-	138, // 105: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
-	139, // 106: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
-	142, // 107: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
-	43,  // 108: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
-	91,  // 109: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
-	92,  // 110: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
-	93,  // 111: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
-	94,  // 112: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
-	143, // 113: cairn.meta.v1.RangeCommand.restore_keys:type_name -> cairn.meta.v1.RestoreKeysOp
-	146, // 114: cairn.meta.v1.RangeCommand.free_history:type_name -> cairn.meta.v1.FreeHistoryOp
-	51,  // 115: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
-	60,  // 116: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
-	95,  // 117: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
-	51,  // 118: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
-	74,  // 119: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
-	60,  // 120: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
-	60,  // 121: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
-	95,  // 122: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
-	98,  // 123: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
-	29,  // 124: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
-	85,  // 125: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
-	102, // 126: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
-	85,  // 127: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
-	46,  // 128: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
-	47,  // 129: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
-	48,  // 130: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
-	23,  // 131: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
-	85,  // 132: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
-	29,  // 133: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
-	42,  // 134: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
-	142, // 135: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
-	25,  // 136: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
-	109, // 137: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
-	45,  // 138: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
-	108, // 139: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
-	27,  // 140: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
-	19,  // 141: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
-	18,  // 142: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
-	111, // 143: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
-	21,  // 144: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
-	116, // 145: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
-	13,  // 146: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
-	113, // 147: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
-	115, // 148: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
-	14,  // 149: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
-	116, // 150: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
-	118, // 151: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
-	120, // 152: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
-	123, // 153: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
-	126, // 154: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
-	130, // 155: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	53,  // 156: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 157: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	42,  // 158: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
-	136, // 159: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	68,  // 160: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	68,  // 161: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	68,  // 162: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	140, // 163: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	141, // 164: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 165: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 166: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 167: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 168: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	144, // 169: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
-	145, // 170: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
-	68,  // 171: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
-	23,  // 172: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	147, // 173: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	150, // 174: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	53,  // 175: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 176: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 177: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	51,  // 178: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	60,  // 179: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	60,  // 180: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	151, // 181: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	175, // 182: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	152, // 183: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	148, // 184: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	149, // 185: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	150, // 186: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	154, // 187: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 188: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 189: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	174, // 190: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 191: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	173, // 192: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	165, // 193: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	164, // 194: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	171, // 195: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	161, // 196: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 197: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	53,  // 198: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	157, // 199: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	159, // 200: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	39,  // 201: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	32,  // 202: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
-	158, // 203: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	167, // 204: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	53,  // 205: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 206: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	163, // 207: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 208: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	167, // 209: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	166, // 210: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	167, // 211: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	168, // 212: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	168, // 213: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	169, // 214: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	170, // 215: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 216: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	172, // 217: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 218: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	176, // 219: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	179, // 220: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	180, // 221: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	181, // 222: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	182, // 223: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	196, // 224: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	197, // 225: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	199, // 226: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	200, // 227: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	201, // 228: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	202, // 229: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	203, // 230: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	212, // 231: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	213, // 232: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	233, // 233: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	234, // 234: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	214, // 235: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	215, // 236: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	216, // 237: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	218, // 238: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	219, // 239: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	220, // 240: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	221, // 241: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	222, // 242: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	226, // 243: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	227, // 244: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	228, // 245: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	229, // 246: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	183, // 247: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	185, // 248: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	186, // 249: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	187, // 250: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	188, // 251: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	190, // 252: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	191, // 253: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	192, // 254: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	195, // 255: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	232, // 256: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	230, // 257: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	223, // 258: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	224, // 259: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	225, // 260: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	194, // 261: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	193, // 262: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	184, // 263: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	148, // 264: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	149, // 265: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	150, // 266: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	152, // 267: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	176, // 268: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	148, // 269: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	148, // 270: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	189, // 271: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	152, // 272: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	162, // 273: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	154, // 274: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	162, // 275: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	176, // 276: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	176, // 277: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	149, // 278: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	149, // 279: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	198, // 280: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	150, // 281: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	156, // 282: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 283: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 284: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	53,  // 285: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 286: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	174, // 287: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 288: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	210, // 289: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	211, // 290: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	209, // 291: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	208, // 292: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	207, // 293: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	206, // 294: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	108, // 295: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	205, // 296: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	157, // 297: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	159, // 298: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	204, // 299: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	32,  // 300: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
-	39,  // 301: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 302: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	171, // 303: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	164, // 304: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	165, // 305: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	173, // 306: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	152, // 307: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	217, // 308: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	151, // 309: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	189, // 310: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	149, // 311: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	162, // 312: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	231, // 313: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 314: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	150, // 315: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	156, // 316: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	317, // [317:317] is the sub-list for method output_type
-	317, // [317:317] is the sub-list for method input_type
-	317, // [317:317] is the sub-list for extension type_name
-	317, // [317:317] is the sub-list for extension extendee
-	0,   // [0:317] is the sub-list for field type_name
+	26,  // 58: cairn.meta.v1.EventRow.attributes:type_name -> cairn.meta.v1.Attributes
+	66,  // 59: cairn.meta.v1.QueueRow.walk:type_name -> cairn.meta.v1.ReplicationWalk
+	68,  // 60: cairn.meta.v1.ReplicationWalk.after:type_name -> cairn.meta.v1.VersionPos
+	68,  // 61: cairn.meta.v1.VersionsQuery.after:type_name -> cairn.meta.v1.VersionPos
+	68,  // 62: cairn.meta.v1.VersionsQuery.through:type_name -> cairn.meta.v1.VersionPos
+	71,  // 63: cairn.meta.v1.VersionsPage.rows:type_name -> cairn.meta.v1.KeyedRow
+	29,  // 64: cairn.meta.v1.KeyedRow.row:type_name -> cairn.meta.v1.ObjectRow
+	74,  // 65: cairn.meta.v1.QueuesPage.queues:type_name -> cairn.meta.v1.QueueState
+	65,  // 66: cairn.meta.v1.QueueState.row:type_name -> cairn.meta.v1.QueueRow
+	67,  // 67: cairn.meta.v1.QueueState.failed:type_name -> cairn.meta.v1.QueueEntry
+	65,  // 68: cairn.meta.v1.EntriesPage.queue:type_name -> cairn.meta.v1.QueueRow
+	67,  // 69: cairn.meta.v1.EntriesPage.entries:type_name -> cairn.meta.v1.QueueEntry
+	53,  // 70: cairn.meta.v1.EventLogRow.waits:type_name -> cairn.meta.v1.EventsWait
+	82,  // 71: cairn.meta.v1.MergedOutboxes.ranges:type_name -> cairn.meta.v1.MergedOutbox
+	63,  // 72: cairn.meta.v1.DeadEventRow.event:type_name -> cairn.meta.v1.EventRow
+	145, // 73: cairn.meta.v1.Conditions.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	77,  // 74: cairn.meta.v1.RangeCommand.requester:type_name -> cairn.meta.v1.Requester
+	87,  // 75: cairn.meta.v1.RangeCommand.put_bucket:type_name -> cairn.meta.v1.PutBucketOp
+	88,  // 76: cairn.meta.v1.RangeCommand.fence_bucket:type_name -> cairn.meta.v1.FenceBucketOp
+	89,  // 77: cairn.meta.v1.RangeCommand.drop_bucket:type_name -> cairn.meta.v1.DropBucketOp
+	100, // 78: cairn.meta.v1.RangeCommand.put_object:type_name -> cairn.meta.v1.PutObjectOp
+	101, // 79: cairn.meta.v1.RangeCommand.delete_objects:type_name -> cairn.meta.v1.DeleteObjectsOp
+	103, // 80: cairn.meta.v1.RangeCommand.create_upload:type_name -> cairn.meta.v1.CreateUploadOp
+	104, // 81: cairn.meta.v1.RangeCommand.put_part:type_name -> cairn.meta.v1.PutPartOp
+	105, // 82: cairn.meta.v1.RangeCommand.complete_upload:type_name -> cairn.meta.v1.CompleteUploadOp
+	106, // 83: cairn.meta.v1.RangeCommand.abort_upload:type_name -> cairn.meta.v1.AbortUploadOp
+	110, // 84: cairn.meta.v1.RangeCommand.rewrite_data:type_name -> cairn.meta.v1.RewriteDataOp
+	107, // 85: cairn.meta.v1.RangeCommand.update_version:type_name -> cairn.meta.v1.UpdateVersionOp
+	114, // 86: cairn.meta.v1.RangeCommand.expire:type_name -> cairn.meta.v1.ExpireOp
+	112, // 87: cairn.meta.v1.RangeCommand.touch:type_name -> cairn.meta.v1.TouchOp
+	117, // 88: cairn.meta.v1.RangeCommand.drop_garbage:type_name -> cairn.meta.v1.DropGarbageOp
+	119, // 89: cairn.meta.v1.RangeCommand.expand_doomed:type_name -> cairn.meta.v1.ExpandDoomedOp
+	121, // 90: cairn.meta.v1.RangeCommand.sweep:type_name -> cairn.meta.v1.SweepOp
+	122, // 91: cairn.meta.v1.RangeCommand.drop_repair:type_name -> cairn.meta.v1.DropRepairOp
+	124, // 92: cairn.meta.v1.RangeCommand.tick:type_name -> cairn.meta.v1.TickOp
+	90,  // 93: cairn.meta.v1.RangeCommand.split:type_name -> cairn.meta.v1.SplitOp
+	97,  // 94: cairn.meta.v1.RangeCommand.check_bounds:type_name -> cairn.meta.v1.CheckBoundsOp
+	98,  // 95: cairn.meta.v1.RangeCommand.judge_bounds:type_name -> cairn.meta.v1.JudgeBoundsOp
+	125, // 96: cairn.meta.v1.RangeCommand.ack_events:type_name -> cairn.meta.v1.AckEventsOp
+	127, // 97: cairn.meta.v1.RangeCommand.hold_events:type_name -> cairn.meta.v1.HoldEventsOp
+	128, // 98: cairn.meta.v1.RangeCommand.trim_events:type_name -> cairn.meta.v1.TrimEventsOp
+	129, // 99: cairn.meta.v1.RangeCommand.fire_timers:type_name -> cairn.meta.v1.FireTimersOp
+	131, // 100: cairn.meta.v1.RangeCommand.drop_dead_events:type_name -> cairn.meta.v1.DropDeadEventsOp
+	132, // 101: cairn.meta.v1.RangeCommand.events_ready:type_name -> cairn.meta.v1.EventsReadyOp
+	133, // 102: cairn.meta.v1.RangeCommand.recovered:type_name -> cairn.meta.v1.RecoveredOp
+	134, // 103: cairn.meta.v1.RangeCommand.put_replica:type_name -> cairn.meta.v1.PutReplicaOp
+	135, // 104: cairn.meta.v1.RangeCommand.settle_entries:type_name -> cairn.meta.v1.SettleEntriesOp
+	137, // 105: cairn.meta.v1.RangeCommand.walked:type_name -> cairn.meta.v1.WalkedOp
+	138, // 106: cairn.meta.v1.RangeCommand.resync:type_name -> cairn.meta.v1.ResyncOp
+	139, // 107: cairn.meta.v1.RangeCommand.import:type_name -> cairn.meta.v1.ImportOp
+	142, // 108: cairn.meta.v1.RangeCommand.amend_import:type_name -> cairn.meta.v1.AmendImportOp
+	43,  // 109: cairn.meta.v1.RangeCommand.order_by_date:type_name -> cairn.meta.v1.OrderByDateOp
+	91,  // 110: cairn.meta.v1.RangeCommand.freeze:type_name -> cairn.meta.v1.FreezeOp
+	92,  // 111: cairn.meta.v1.RangeCommand.merge:type_name -> cairn.meta.v1.MergeOp
+	93,  // 112: cairn.meta.v1.RangeCommand.settle_merge:type_name -> cairn.meta.v1.SettleMergeOp
+	94,  // 113: cairn.meta.v1.RangeCommand.thaw:type_name -> cairn.meta.v1.ThawOp
+	143, // 114: cairn.meta.v1.RangeCommand.restore_keys:type_name -> cairn.meta.v1.RestoreKeysOp
+	146, // 115: cairn.meta.v1.RangeCommand.free_history:type_name -> cairn.meta.v1.FreeHistoryOp
+	51,  // 116: cairn.meta.v1.PutBucketOp.row:type_name -> cairn.meta.v1.BucketRow
+	60,  // 117: cairn.meta.v1.SplitOp.at:type_name -> cairn.meta.v1.PosPB
+	95,  // 118: cairn.meta.v1.SplitOp.replicas:type_name -> cairn.meta.v1.ChildReplica
+	51,  // 119: cairn.meta.v1.MergeOp.bucket:type_name -> cairn.meta.v1.BucketRow
+	74,  // 120: cairn.meta.v1.MergeOp.queues:type_name -> cairn.meta.v1.QueueState
+	60,  // 121: cairn.meta.v1.ChildRow.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 122: cairn.meta.v1.ChildRow.end:type_name -> cairn.meta.v1.PosPB
+	95,  // 123: cairn.meta.v1.ChildRow.replicas:type_name -> cairn.meta.v1.ChildReplica
+	98,  // 124: cairn.meta.v1.CheckRow.found:type_name -> cairn.meta.v1.JudgeBoundsOp
+	29,  // 125: cairn.meta.v1.PutObjectOp.row:type_name -> cairn.meta.v1.ObjectRow
+	85,  // 126: cairn.meta.v1.PutObjectOp.conditions:type_name -> cairn.meta.v1.Conditions
+	102, // 127: cairn.meta.v1.DeleteObjectsOp.entries:type_name -> cairn.meta.v1.DeleteEntry
+	85,  // 128: cairn.meta.v1.DeleteEntry.conditions:type_name -> cairn.meta.v1.Conditions
+	46,  // 129: cairn.meta.v1.CreateUploadOp.row:type_name -> cairn.meta.v1.UploadRow
+	47,  // 130: cairn.meta.v1.PutPartOp.row:type_name -> cairn.meta.v1.PartRow
+	48,  // 131: cairn.meta.v1.CompleteUploadOp.parts:type_name -> cairn.meta.v1.ManifestPart
+	23,  // 132: cairn.meta.v1.CompleteUploadOp.checksums:type_name -> cairn.meta.v1.Checksum
+	85,  // 133: cairn.meta.v1.CompleteUploadOp.conditions:type_name -> cairn.meta.v1.Conditions
+	29,  // 134: cairn.meta.v1.CompleteUploadOp.replica:type_name -> cairn.meta.v1.ObjectRow
+	42,  // 135: cairn.meta.v1.CompleteUploadOp.replica_rights:type_name -> cairn.meta.v1.ReplicaRights
+	142, // 136: cairn.meta.v1.CompleteUploadOp.imported:type_name -> cairn.meta.v1.AmendImportOp
+	25,  // 137: cairn.meta.v1.UpdateVersionOp.tags:type_name -> cairn.meta.v1.Tags
+	109, // 138: cairn.meta.v1.UpdateVersionOp.retention:type_name -> cairn.meta.v1.Retention
+	45,  // 139: cairn.meta.v1.UpdateVersionOp.restore:type_name -> cairn.meta.v1.Restore
+	108, // 140: cairn.meta.v1.UpdateVersionOp.acl:type_name -> cairn.meta.v1.SetACL
+	27,  // 141: cairn.meta.v1.SetACL.acl:type_name -> cairn.meta.v1.ACL
+	19,  // 142: cairn.meta.v1.RewriteDataOp.data:type_name -> cairn.meta.v1.Data
+	18,  // 143: cairn.meta.v1.RewriteDataOp.release:type_name -> cairn.meta.v1.ChunkRef
+	111, // 144: cairn.meta.v1.RewriteDataOp.tier:type_name -> cairn.meta.v1.ChangeTier
+	21,  // 145: cairn.meta.v1.RewriteDataOp.encryption:type_name -> cairn.meta.v1.Encryption
+	116, // 146: cairn.meta.v1.RewriteDataOp.judged:type_name -> cairn.meta.v1.Judged
+	13,  // 147: cairn.meta.v1.ChangeTier.to:type_name -> cairn.meta.v1.Tiering.Tier
+	113, // 148: cairn.meta.v1.TouchOp.entries:type_name -> cairn.meta.v1.TouchEntry
+	115, // 149: cairn.meta.v1.ExpireOp.entries:type_name -> cairn.meta.v1.ExpireEntry
+	14,  // 150: cairn.meta.v1.ExpireEntry.what:type_name -> cairn.meta.v1.ExpireEntry.What
+	116, // 151: cairn.meta.v1.ExpireEntry.judged:type_name -> cairn.meta.v1.Judged
+	118, // 152: cairn.meta.v1.DropGarbageOp.ids:type_name -> cairn.meta.v1.GarbageID
+	120, // 153: cairn.meta.v1.ExpandDoomedOp.only:type_name -> cairn.meta.v1.DoomedID
+	123, // 154: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
+	126, // 155: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
+	130, // 156: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
+	53,  // 157: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 158: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	42,  // 159: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
+	136, // 160: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	68,  // 161: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	68,  // 162: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	68,  // 163: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	140, // 164: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	141, // 165: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 166: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 167: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 168: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 169: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	144, // 170: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
+	145, // 171: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	68,  // 172: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
+	23,  // 173: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	147, // 174: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	150, // 175: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	53,  // 176: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 177: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 178: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	51,  // 179: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	60,  // 180: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 181: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	151, // 182: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	175, // 183: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	152, // 184: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	148, // 185: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	149, // 186: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 187: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	154, // 188: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 189: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 190: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	174, // 191: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 192: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	173, // 193: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	165, // 194: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	164, // 195: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	171, // 196: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	161, // 197: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 198: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	53,  // 199: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	157, // 200: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	159, // 201: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	39,  // 202: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	32,  // 203: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
+	158, // 204: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	167, // 205: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	53,  // 206: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 207: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	163, // 208: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 209: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	167, // 210: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	166, // 211: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	167, // 212: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	168, // 213: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	168, // 214: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	169, // 215: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	170, // 216: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 217: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	172, // 218: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 219: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	176, // 220: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	179, // 221: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	180, // 222: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	181, // 223: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	182, // 224: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	196, // 225: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	197, // 226: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	199, // 227: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	200, // 228: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	201, // 229: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	202, // 230: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	203, // 231: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	212, // 232: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	213, // 233: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	233, // 234: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	234, // 235: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	214, // 236: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	215, // 237: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	216, // 238: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	218, // 239: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	219, // 240: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	220, // 241: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	221, // 242: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	222, // 243: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	226, // 244: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	227, // 245: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	228, // 246: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	229, // 247: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	183, // 248: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	185, // 249: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	186, // 250: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	187, // 251: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	188, // 252: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	190, // 253: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	191, // 254: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	192, // 255: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	195, // 256: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	232, // 257: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	230, // 258: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	223, // 259: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	224, // 260: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	225, // 261: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	194, // 262: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	193, // 263: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	184, // 264: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	148, // 265: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	149, // 266: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 267: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	152, // 268: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	176, // 269: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	148, // 270: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	148, // 271: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	189, // 272: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	152, // 273: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	162, // 274: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	154, // 275: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	162, // 276: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	176, // 277: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	176, // 278: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	149, // 279: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	149, // 280: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	198, // 281: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	150, // 282: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	156, // 283: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 284: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 285: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	53,  // 286: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 287: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	174, // 288: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 289: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	210, // 290: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	211, // 291: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	209, // 292: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	208, // 293: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	207, // 294: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	206, // 295: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	108, // 296: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	205, // 297: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	157, // 298: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	159, // 299: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	204, // 300: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	32,  // 301: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
+	39,  // 302: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 303: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	171, // 304: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	164, // 305: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	165, // 306: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	173, // 307: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	152, // 308: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	217, // 309: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	151, // 310: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	189, // 311: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	149, // 312: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	162, // 313: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	231, // 314: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 315: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	150, // 316: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	156, // 317: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	318, // [318:318] is the sub-list for method output_type
+	318, // [318:318] is the sub-list for method input_type
+	318, // [318:318] is the sub-list for extension type_name
+	318, // [318:318] is the sub-list for extension extendee
+	0,   // [0:318] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }

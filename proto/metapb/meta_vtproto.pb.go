@@ -1239,6 +1239,7 @@ func (m *EventRow) CloneVT() *EventRow {
 	r.Bridge = m.Bridge
 	r.Replication = m.Replication.CloneVT()
 	r.ForeignId = m.ForeignId
+	r.Attributes = m.Attributes.CloneVT()
 	if rhs := m.Key; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -1590,6 +1591,7 @@ func (m *Requester) CloneVT() *Requester {
 	r.SourceIp = m.SourceIp
 	r.RequestId = m.RequestId
 	r.HostId = m.HostId
+	r.User = m.User
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -4341,6 +4343,7 @@ func (m *SysTarget) CloneVT() *SysTarget {
 	r.WhenFull = m.WhenFull
 	r.AgeMaxMs = m.AgeMaxMs
 	r.CloudEvents = m.CloudEvents
+	r.MinioFormat = m.MinioFormat
 	if rhs := m.Settings; rhs != nil {
 		tmpContainer := make([]*KV, len(rhs))
 		for k, v := range rhs {
@@ -4592,6 +4595,7 @@ func (m *NotificationRule) CloneVT() *NotificationRule {
 	r.Arn = m.Arn
 	r.Prefix = m.Prefix
 	r.Suffix = m.Suffix
+	r.Minio = m.Minio
 	if rhs := m.Events; rhs != nil {
 		tmpContainer := make([]string, len(rhs))
 		copy(tmpContainer, rhs)
@@ -8310,6 +8314,9 @@ func (this *EventRow) EqualVT(that *EventRow) bool {
 	if this.ForeignId != that.ForeignId {
 		return false
 	}
+	if !this.Attributes.EqualVT(that.Attributes) {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8828,6 +8835,9 @@ func (this *Requester) EqualVT(that *Requester) bool {
 		return false
 	}
 	if this.HostId != that.HostId {
+		return false
+	}
+	if this.User != that.User {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -13393,6 +13403,9 @@ func (this *SysTarget) EqualVT(that *SysTarget) bool {
 	if this.CloudEvents != that.CloudEvents {
 		return false
 	}
+	if this.MinioFormat != that.MinioFormat {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -13759,6 +13772,9 @@ func (this *NotificationRule) EqualVT(that *NotificationRule) bool {
 		return false
 	}
 	if this.Suffix != that.Suffix {
+		return false
+	}
+	if this.Minio != that.Minio {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -20237,6 +20253,18 @@ func (m *EventRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Attributes != nil {
+		size, err := m.Attributes.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xc2
+	}
 	if len(m.ForeignId) > 0 {
 		i -= len(m.ForeignId)
 		copy(dAtA[i:], m.ForeignId)
@@ -21407,6 +21435,13 @@ func (m *Requester) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.User) > 0 {
+		i -= len(m.User)
+		copy(dAtA[i:], m.User)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.User)))
+		i--
+		dAtA[i] = 0x2a
 	}
 	if len(m.HostId) > 0 {
 		i -= len(m.HostId)
@@ -28849,6 +28884,16 @@ func (m *SysTarget) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MinioFormat {
+		i--
+		if m.MinioFormat {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x60
+	}
 	if m.CloudEvents {
 		i--
 		if m.CloudEvents {
@@ -29568,6 +29613,16 @@ func (m *NotificationRule) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Minio {
+		i--
+		if m.Minio {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
 	}
 	if len(m.Suffix) > 0 {
 		i -= len(m.Suffix)
@@ -35934,6 +35989,10 @@ func (m *EventRow) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Attributes != nil {
+		l = m.Attributes.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -36346,6 +36405,10 @@ func (m *Requester) SizeVT() (n int) {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	l = len(m.HostId)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.User)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -39507,6 +39570,9 @@ func (m *SysTarget) SizeVT() (n int) {
 	if m.CloudEvents {
 		n += 2
 	}
+	if m.MinioFormat {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -39770,6 +39836,9 @@ func (m *NotificationRule) SizeVT() (n int) {
 	l = len(m.Suffix)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Minio {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -51378,6 +51447,42 @@ func (m *EventRow) UnmarshalVT(dAtA []byte) error {
 			}
 			m.ForeignId = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 24:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Attributes", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Attributes == nil {
+				m.Attributes = &Attributes{}
+			}
+			if err := m.Attributes.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -54061,6 +54166,38 @@ func (m *Requester) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.HostId = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 5:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field User", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.User = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -71932,6 +72069,26 @@ func (m *SysTarget) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.CloudEvents = bool(v != 0)
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MinioFormat", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.MinioFormat = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -73577,6 +73734,26 @@ func (m *NotificationRule) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Suffix = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Minio", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Minio = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

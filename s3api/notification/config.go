@@ -41,6 +41,7 @@ type RequestedRule struct {
 	ARN     string
 	Events  []string
 	Filters []*metapb.KV // names are not case-sensitive
+	MinIO   bool         // events and filters have MinIO's meaning
 }
 
 // Config checks the requested rules and returns the configuration to store, or nil if it is empty. newID must return a
@@ -64,10 +65,10 @@ func Config(asked []RequestedRule, eventBridge bool, newID func() string) (*meta
 		if rule.Id == "" {
 			rule.Id = newID()
 		}
-		if ids[rule.Id] {
+		if ids[rule.Id] && !rule.Minio {
 			return nil, invalid("The ids of notification configurations must differ.", "Id", rule.Id)
 		}
-		ids[rule.Id] = true
+		ids[rule.Id] = ids[rule.Id] || !rule.Minio // MinIO's IDs need not differ
 		wanted[i] = types
 		cfg.Rules = append(cfg.Rules, rule)
 	}
@@ -79,7 +80,7 @@ func Config(asked []RequestedRule, eventBridge bool, newID func() string) (*meta
 
 // check checks a single rule. types are the event types that it selects.
 func check(a *RequestedRule) (rule *metapb.NotificationRule, types set, err error) {
-	rule = &metapb.NotificationRule{Id: a.ID, Kind: a.Kind, Arn: a.ARN, Events: slices.Clone(a.Events)}
+	rule = &metapb.NotificationRule{Id: a.ID, Kind: a.Kind, Arn: a.ARN, Events: slices.Clone(a.Events), Minio: a.MinIO}
 	if len(utf16.Encode([]rune(a.ID))) > idMax {
 		return nil, 0, invalid(fmt.Sprintf("An id has at most %d characters.", idMax), "Id", a.ID)
 	}
@@ -94,11 +95,11 @@ func check(a *RequestedRule) (rule *metapb.NotificationRule, types set, err erro
 		return nil, 0, invalid("A notification configuration needs an event.", "Event", "")
 	}
 	for _, event := range a.Events {
-		found, err := events(event)
+		found, err := eventsOf(a.MinIO, event)
 		if err != nil {
 			return nil, 0, err
 		}
-		if types&found != 0 {
+		if types&found != 0 && !a.MinIO {
 			return nil, 0, invalid("Configurations overlap: an event appears twice in one of them.", "Event", event)
 		}
 		types |= found
@@ -129,7 +130,7 @@ func filter(rule *metapb.NotificationRule, filters []*metapb.KV) error {
 		default:
 			seen[name], *into = true, value
 		}
-		if _, ok := literal(*into); !ok {
+		if _, ok := literal(*into); !ok && !rule.Minio {
 			return invalid("A percent sign in the value of a filter rule begins no character.", "FilterRule.Value", *into)
 		}
 	}
@@ -144,17 +145,23 @@ func literal(value string) (s string, ok bool) {
 }
 
 // span is the set of keys that a rule's filter matches: those with its prefix and suffix.
-type span struct{ prefix, suffix string }
+type span struct {
+	prefix, suffix string
+	pattern        pattern // for a rule of MinIO, the keys must also match this
+}
 
 // spanOf returns the span of a rule. ok is false if its filter is not valid.
 func spanOf(rule *metapb.NotificationRule) (s span, ok bool) {
+	if rule.GetMinio() {
+		return minioSpan(rule.Prefix, rule.Suffix), true
+	}
 	prefix, ok := literal(rule.GetPrefix())
 	suffix, also := literal(rule.GetSuffix())
-	return span{prefix, suffix}, ok && also
+	return span{prefix: prefix, suffix: suffix}, ok && also
 }
 
 // meets reports whether two spans have a key in common. If they do, the longer prefix followed by the longer suffix is
-// such a key.
+// such a key. It ignores patterns, so a ? can make it report spans that have none.
 func (a span) meets(b span) bool {
 	prefix := strings.HasPrefix(a.prefix, b.prefix) || strings.HasPrefix(b.prefix, a.prefix)
 	suffix := strings.HasSuffix(a.suffix, b.suffix) || strings.HasSuffix(b.suffix, a.suffix)
@@ -168,6 +175,9 @@ func overlap(rules []*metapb.NotificationRule, wanted []set) error {
 	for i, a := range rules {
 		spans[i], _ = spanOf(a) // the filters have been checked
 		for j, b := range rules[:i] {
+			if (a.Minio || b.Minio) && targetOf(a) == targetOf(b) { // as at MinIO, the target gets the event once
+				continue
+			}
 			if wanted[i]&wanted[j] != 0 && spans[i].meets(spans[j]) {
 				return invalid("Configurations overlap: two of them name an event in common, and both their prefixes and their suffixes can belong to one key.",
 					"Event", strings.Join(b.Events, ",")+"; "+strings.Join(a.Events, ","))
@@ -175,6 +185,11 @@ func overlap(rules []*metapb.NotificationRule, wanted []set) error {
 		}
 	}
 	return nil
+}
+
+func targetOf(rule *metapb.NotificationRule) string {
+	arn, _ := ParseARN(rule.Arn) // it was checked
+	return arn.Target()
 }
 
 // ARN is the parsed ARN of an event target.

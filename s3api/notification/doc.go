@@ -19,6 +19,12 @@
 // begin with year=2026/, a plus is a space, and a star is a star. In S3, a special character that is not escaped never
 // matches. In cairn, it matches itself.
 //
+// # Rules of MinIO
+//
+// A rule with an ARN of MinIO is stored as it was written, and has MinIO's meaning. Its filter has wildcards and no
+// escapes. s3:ObjectCreated:* includes changes of tags and locks, and s3:ObjectRemoved:* includes expirations. It may
+// overlap with other rules for the same target. The format of the messages depends on the target, not on the rule.
+//
 // # Messages
 //
 // Records are the same as in S3: version 2.1, 2.2 for replication, and 2.3 for newer events (lifecycle, tiering, tags,

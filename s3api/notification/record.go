@@ -19,6 +19,7 @@ type Event struct {
 	Region    string
 	Bucket    string
 	Owner     string // the account that owns the bucket
+	Account   string // the number of that account; empty: Owner
 	Key       string
 	VersionID string // only for buckets that have had versions
 	Size      uint64 // bytes
@@ -28,6 +29,7 @@ type Event struct {
 
 	// Properties of the request that caused the event. If the store caused the event itself, only the IDs are set.
 	Principal string
+	User      string // the name of the user, or else the access key
 	SourceIP  string
 	RequestID string
 	HostID    string
@@ -38,6 +40,15 @@ type Event struct {
 	AccessTier      string // IntelligentTiering: the new tier, for example ARCHIVE_ACCESS
 
 	Replication *metapb.ReplicationEvent // Replication:*; read-only
+	Attributes  *metapb.Attributes       // see ReportedAttributes; read-only
+}
+
+// shownVersionID returns the version ID in messages. As in S3, they do not name the null version.
+func (e *Event) shownVersionID() string {
+	if e.VersionID == "null" {
+		return ""
+	}
+	return e.VersionID
 }
 
 // service replaces the requester if the store causes an event itself.
@@ -112,8 +123,8 @@ func (e *Event) appendRecord(b []byte, configurationID string) []byte {
 	if etag != "" {
 		b = appendField(b, `,"eTag":`, etag)
 	}
-	if e.VersionID != "" {
-		b = appendField(b, `,"versionId":`, e.VersionID)
+	if id := e.shownVersionID(); id != "" {
+		b = appendField(b, `,"versionId":`, id)
 	}
 	b = append(appendSequencer(append(b, `,"sequencer":"`...), e.Seq, e.N), `"}}`...)
 	switch e.Type {
@@ -238,7 +249,7 @@ func (e *Event) EventBridge() []byte {
 		ID:         e.ID(),
 		DetailType: e.Type.kind().bridge,
 		Source:     "aws.s3",
-		Account:    e.Owner,
+		Account:    cmp.Or(e.Account, e.Owner),
 		Time:       seconds(e.TimeMS),
 		Region:     e.Region,
 		Resources:  []string{bucketARN(e.Bucket)},
@@ -247,7 +258,7 @@ func (e *Event) EventBridge() []byte {
 	d.Version, d.EventVersion = "0", "1.0"
 	d.Bucket.Name = e.Bucket
 	o := &d.Object
-	o.Key, o.VersionID, o.Sequencer = e.Key, e.VersionID, Sequencer(e.Seq, e.N)
+	o.Key, o.VersionID, o.Sequencer = e.Key, e.shownVersionID(), Sequencer(e.Seq, e.N)
 	o.Size, o.ETag = e.object()
 	d.RequestID, d.Requester, d.SourceIP = e.RequestID, cmp.Or(e.Principal, service), e.SourceIP
 	d.Reason, d.DeletionType = e.why()

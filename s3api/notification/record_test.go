@@ -95,7 +95,7 @@ func TestRecords(t *testing.T) {
 		{ReplicationMissedThreshold, "2.2", "Replication:OperationMissedThreshold", full, sent + `"threshold":"PT15M"}`, true},
 		{ReplicationAfterThreshold, "2.2", "Replication:OperationReplicatedAfterThreshold", full, sent + `"threshold":"PT15M","replicationTime":"PT1000S"}`, true},
 	}
-	if len(cases) != typesEnd-1 {
+	if len(cases) != s3TypesEnd-1 {
 		t.Error("a type is missing")
 	}
 	for _, c := range cases {

@@ -31,7 +31,7 @@ func Compile(cfg *metapb.NotificationConfig) *Rules {
 		}
 		var types set
 		for _, event := range rule.GetEvents() {
-			found, _ := events(event) // unknown events select no types
+			found, _ := eventsOf(rule.GetMinio(), event) // unknown events select no types
 			types |= found
 		}
 		for t := range r.wanted {
@@ -50,15 +50,15 @@ func (r *Rules) Empty() bool { return r.empty }
 // EventBridge reports whether the events of all keys are selected, regardless of Match, if their type is Bridged.
 func (r *Rules) EventBridge() bool { return r.bridge }
 
-// Match calls fn with the index of each rule that selects an event of a key, in order. With a result of Config, there
-// is at most one such rule. Match allocates nothing.
+// Match calls fn with the index of each rule that selects an event of a key, in order. With a result of Config, all
+// such rules have the same target. Match allocates nothing.
 func (r *Rules) Match(event Type, key string, fn func(rule int)) {
 	if event >= typesEnd {
 		return
 	}
 	for i := range r.wanted[event] {
 		e := &r.wanted[event][i]
-		if strings.HasPrefix(key, e.prefix) && strings.HasSuffix(key, e.suffix) {
+		if strings.HasPrefix(key, e.prefix) && strings.HasSuffix(key, e.suffix) && (e.pattern == nil || e.pattern.matches(key)) {
 			fn(e.rule)
 		}
 	}

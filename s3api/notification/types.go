@@ -29,7 +29,12 @@ const (
 	ReplicationMissedThreshold             Type = 18 // a change has not arrived within its rule's threshold
 	ReplicationAfterThreshold              Type = 19 // such a change has arrived
 
-	typesEnd = 20
+	// Only rules of MinIO select the following types.
+	ObjectRetentionPut Type = 20
+	ObjectLegalHoldPut Type = 21
+
+	s3TypesEnd = 20
+	typesEnd   = 22
 )
 
 // kind contains the properties of a type.
@@ -78,6 +83,8 @@ var kinds = [typesEnd]kind{
 	ReplicationFailed:                      {"Replication:OperationFailedReplication", "", versionReplication, content},
 	ReplicationMissedThreshold:             {"Replication:OperationMissedThreshold", "", versionReplication, content},
 	ReplicationAfterThreshold:              {"Replication:OperationReplicatedAfterThreshold", "", versionReplication, content},
+	ObjectRetentionPut:                     {"ObjectRetention:Put", "", versionLater, tag},
+	ObjectLegalHoldPut:                     {"ObjectLegalHold:Put", "", versionLater, tag},
 }
 
 // Bridged reports whether EventBridge gets events of this type.
@@ -100,6 +107,14 @@ const s3Prefix = "s3:"
 // set is a set of types.
 type set uint32
 
+// eventsOf returns the types that an event selects in a rule of MinIO or of S3.
+func eventsOf(minio bool, event string) (set, error) {
+	if minio {
+		return minioEvents(event)
+	}
+	return events(event)
+}
+
 // events returns the types that an event of a configuration selects. Errors: *Invalid, *Unsupported.
 func events(event string) (set, error) {
 	if unsupported(event) {
@@ -112,7 +127,7 @@ func events(event string) (set, error) {
 	family, all := strings.CutSuffix(name, "*")
 	var found set
 	n := 0
-	for t := Type(1); t < typesEnd; t++ {
+	for t := Type(1); t < s3TypesEnd; t++ {
 		if s := t.String(); s == name || all && strings.HasSuffix(family, ":") && strings.HasPrefix(s, family) {
 			found |= 1 << t
 			n++

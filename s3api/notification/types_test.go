@@ -9,7 +9,7 @@ import (
 
 func TestTypes(t *testing.T) {
 	seen := map[string]bool{}
-	for i := Type(1); i < typesEnd; i++ {
+	for i := Type(1); i < s3TypesEnd; i++ {
 		k := i.kind()
 		if k.name == "" || i.Bridged() == strings.HasPrefix(k.name, "Replication:") || k.version == "" || seen[k.name] {
 			t.Errorf("%d: %+v", i, k)

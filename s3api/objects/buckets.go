@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/s3api/notification"
 	"cairn/s3api/replication"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -455,6 +456,12 @@ func (s *Store) PutBucketLifecycle(ctx context.Context, acct Account, bucket str
 // After it returns, changes to objects cause events according to this configuration only. NotFound, with the ARN as its
 // detail: the configuration names a target that does not exist.
 func (s *Store) PutBucketNotification(ctx context.Context, acct Account, bucket string, cfg *metapb.NotificationConfig) error {
+	if s.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+		var ok bool
+		if cfg, ok = notification.WithoutMinIO(cfg); !ok {
+			return errs.New(errs.NotImplemented, "", "", "MinIO's filters, event types and overlapping rules need the new data format: finish the upgrade with 'cairn cluster finalize'")
+		}
+	}
 	return s.configure(ctx, acct, bucket, &metapb.SetBucketConfigOp{Notification: &metapb.SetNotification{Config: cfg}})
 }
 

@@ -54,7 +54,7 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		if err := s.mayWrite(ctx, &b); err != nil {
 			return err
 		}
-		results, err := s.cfg.Meta.Delete(ctx, requester(acct), op)
+		results, err := s.cfg.Meta.Delete(ctx, s.requester(acct), op)
 		if err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ import (
 // that a policy that an attacker has left cannot stop them. It returns the requester that events name.
 func (s *Store) AuthorizeRevert(ctx context.Context, acct Account, bucket string, key storage.Key, exact, public bool) (*metapb.Requester, error) {
 	if acct.Identity == nil || acct.itself(acct.ID) {
-		return requester(acct), nil
+		return s.requester(acct), nil
 	}
 	acct.Request = Request{
 		Action: "s3:PutObject", Also: []string{"s3:DeleteObject"}, Keys: acct.Request.Keys,
@@ -32,7 +32,7 @@ func (s *Store) AuthorizeRevert(ctx context.Context, acct Account, bucket string
 	if !exact {
 		acct.Request.allBelow = &metapb.LifecycleFilter{}
 	}
-	return requester(acct), s.Authorize(ctx, acct, bucket, key)
+	return s.requester(acct), s.Authorize(ctx, acct, bucket, key)
 }
 
 // Reverter restores keys of a bucket by copying their earlier versions. It checks no permissions.

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -263,7 +264,7 @@ func (s *Store) viewOf(ctx context.Context, b Bucket, key storage.Key, fn func(r
 
 // requester returns the caller that events report for a change. Every command contains it, because only the range knows
 // whether the change causes events.
-func requester(acct Account) *metapb.Requester {
+func (s *Store) requester(acct Account) *metapb.Requester {
 	principal := "AWS:" + acct.ID
 	switch {
 	case acct.Identity != nil && acct.Identity.Service != "":
@@ -273,7 +274,21 @@ func requester(acct Account) *metapb.Requester {
 	case !acct.itself(acct.ID):
 		principal = "AWS:" + acct.Identity.UserID
 	}
-	return &metapb.Requester{Principal: principal, SourceIp: acct.Request.SourceIP, RequestId: acct.Request.ID, HostId: acct.Request.HostID}
+	r := &metapb.Requester{Principal: principal, SourceIp: acct.Request.SourceIP, RequestId: acct.Request.ID, HostId: acct.Request.HostID}
+	if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5) {
+		r.User = userName(acct)
+	}
+	return r
+}
+
+// userName returns the name by which MinIO's events know a caller: a service account counts as its user.
+func userName(acct Account) string {
+	id := acct.Identity
+	if id == nil {
+		return acct.Request.AccessKey
+	}
+	id = cmp.Or(id.Parent, id)
+	return cmp.Or(id.Username, id.Name, acct.Request.AccessKey)
 }
 
 // do proposes a command that changes an object for an account; see metaclient.Client.Do.
@@ -285,7 +300,7 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 	} else if s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
-	cmd.Requester = requester(acct)
+	cmd.Requester = s.requester(acct)
 	return s.commit(ctx, &acct, &b, key, cmd)
 }
 

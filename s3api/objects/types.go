@@ -59,6 +59,7 @@ type Request struct {
 	ID           string      // x-amz-request-id
 	HostID       string      // x-amz-id-2
 	SourceIP     string      // of the sender
+	AccessKey    string      // with which it was signed, or ""
 	JudgedAs     storage.Key // key that policies use instead of the object's, if it differs: see PutLog
 	Seen         *Seen       // receives information about the bucket; nil: not needed
 	SourceSeen   *Seen       // the same for a copy's source

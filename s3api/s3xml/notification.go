@@ -168,8 +168,12 @@ func (w *Writer) Notification(cfg *metapb.NotificationConfig) {
 		if rule.Prefix != "" || rule.Suffix != "" {
 			w.Open("Filter")
 			w.Open("S3Key")
-			w.filterRule("Prefix", rule.Prefix)
-			w.filterRule("Suffix", rule.Suffix)
+			prefix, suffix := "Prefix", "Suffix"
+			if rule.Minio { // MinIO's clients compare the names exactly
+				prefix, suffix = "prefix", "suffix"
+			}
+			w.filterRule(prefix, rule.Prefix)
+			w.filterRule(suffix, rule.Suffix)
 			w.Close("S3Key")
 			w.Close("Filter")
 		}
@@ -181,7 +185,7 @@ func (w *Writer) Notification(cfg *metapb.NotificationConfig) {
 	}
 }
 
-// filterRule writes a FilterRule, with the name as S3 returns it, unless the value is empty.
+// filterRule writes a FilterRule, unless the value is empty.
 func (w *Writer) filterRule(name, value string) {
 	if value == "" {
 		return

@@ -77,6 +77,7 @@ type TargetSpec struct {
 	QueueMax    uint64            `json:"queue_max,omitempty"` // 0: the default
 	MaxAge      string            `json:"max_age,omitempty"`   // a duration; empty: the default
 	CloudEvents bool              `json:"cloudevents,omitempty"`
+	MinIOFormat bool              `json:"minio_format,omitempty"`
 	Replace     bool              `json:"replace,omitempty"`
 }
 

@@ -3,13 +3,14 @@ package core
 import (
 	"context"
 
+	"cairn/cluster"
 	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
-	"cairn/storage/errs"
 )
 
 // settingsImporter returns the part of an import that brings users and bucket settings into the root account.
@@ -19,15 +20,13 @@ func (c *Core) settingsImporter() *settings.Importer {
 		Quotas:    c.Limits(),
 		Directory: c.Directory,
 		Root:      func() (accessKey, secret string) { return c.Root().AccessKey, c.Root().SecretKey },
-		HasTarget: func(ctx context.Context, name string) (bool, error) {
-			err := c.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-				_, err := r.Target(name)
+		Format:    func() cluster.Format { return cluster.Format(c.Meta.CommandVersion()) },
+		Target: func(ctx context.Context, name string) (t *metapb.SysTarget, err error) {
+			err = c.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+				t, err = r.Target(name)
 				return err
 			})
-			if errs.Is(err, errs.NotFound) {
-				return false, nil
-			}
-			return err == nil, err
+			return t, err
 		},
 	})
 }

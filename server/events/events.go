@@ -143,6 +143,9 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	if err := e.cfg.Kinds.Validate(t, secrets); err != nil {
 		return err
 	}
+	if t.MinioFormat && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+		return errs.New(errs.NotImplemented, "events", t.Name, "MinIO's message format needs the new data format: finish the upgrade with 'cairn cluster finalize'")
+	}
 	if len(secrets) > 0 {
 		key, err := e.cfg.Key(true)
 		if err != nil {
@@ -398,7 +401,7 @@ func (e *Events) ListTargets(ctx context.Context) ([]status.EventTarget, error) 
 	out := make([]status.EventTarget, 0, len(all))
 	for _, t := range all {
 		row := status.EventTarget{
-			Name: t.Name, Kind: t.Kind, WhenFull: "drop", QueueMax: t.QueueMax, CloudEvents: t.CloudEvents,
+			Name: t.Name, Kind: t.Kind, WhenFull: "drop", QueueMax: t.QueueMax, CloudEvents: t.CloudEvents, MinIOFormat: t.MinioFormat,
 			Created: time.UnixMilli(t.CreatedMs).UTC(), Generation: t.Generation,
 		}
 		if t.WhenFull == metapb.WhenFull_HOLD_WRITES {
@@ -487,6 +490,9 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 		failed = each(func(i int) error {
 			if opened[i] == nil {
 				return nil // of kind log
+			}
+			if rows[i].MinioFormat && bucket != "" {
+				return nil // MinIO sends no test event for a new rule, so its receivers do not expect one
 			}
 			_, err := opened[i].Send(ctx, []target.Message{testMessage(rows[i], bucket, now, body)})
 			return err

@@ -127,7 +127,7 @@ func (r *replay) kept(ctx context.Context, m *eventMerge) (err error) {
 
 // message returns an event as a message that marks it as a repetition.
 func (r *replay) message(it rangestate.EventItem) target.Message {
-	m := delivery.Message(it, r.row.Name, r.row.CloudEvents)
+	m := delivery.Message(it, r.row)
 	m.Replay = r.name
 	return m
 }

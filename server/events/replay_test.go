@@ -22,7 +22,7 @@ func TestReplayIsNoRepeat(t *testing.T) {
 	}
 	defer to.Close()
 	item := rangestate.EventItem{Seq: 7, Row: &metapb.EventRow{Key: []byte("k"), BucketName: "b", Target: "t"}}
-	first := delivery.Message(item, "t", false)
+	first := delivery.Message(item, &metapb.SysTarget{Name: "t"})
 	for range 2 {
 		if n, err := to.Send(t.Context(), []target.Message{first}); n != 1 || err != nil {
 			t.Fatal(n, err)

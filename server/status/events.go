@@ -20,10 +20,11 @@ type EventTarget struct {
 	Kind        string            `json:"kind"`
 	Settings    map[string]string `json:"settings,omitempty"`
 	Secrets     []string          `json:"secrets,omitempty"`
-	WhenFull    string            `json:"when_full"`             // drop or hold
-	QueueMax    uint64            `json:"queue_max,omitempty"`   // events that can be pending in one range; 0: the default
-	MaxAge      string            `json:"max_age,omitempty"`     // empty: the default
-	CloudEvents bool              `json:"cloudevents,omitempty"` // CloudEvents instead of S3's records
+	WhenFull    string            `json:"when_full"`              // drop or hold
+	QueueMax    uint64            `json:"queue_max,omitempty"`    // events that can be pending in one range; 0: the default
+	MaxAge      string            `json:"max_age,omitempty"`      // empty: the default
+	CloudEvents bool              `json:"cloudevents,omitempty"`  // CloudEvents instead of S3's records
+	MinIOFormat bool              `json:"minio_format,omitempty"` // MinIO's messages instead of S3's records
 	Created     time.Time         `json:"created"`
 	Generation  uint64            `json:"generation"` // counts its changes
 }
@@ -223,6 +224,9 @@ func PrintTargets(w io.Writer, all []EventTarget) {
 			}
 			if t.MaxAge != "" {
 				parts = append(parts, fmt.Sprintf("dropped after %s", t.MaxAge))
+			}
+			if t.MinIOFormat {
+				parts = append(parts, "MinIO's format")
 			}
 			if t.CloudEvents {
 				parts = append(parts, "CloudEvents")

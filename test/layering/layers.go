@@ -37,6 +37,7 @@ func layers() map[string]string {
 		"s3api/s3err":                  "1b",
 		"s3api/lifecycle":              "1b",
 		"s3api/client":                 "1c",
+		"s3api/miniolifecycle":         "1c",
 		"s3api/website":                "1c",
 		"s3api/notification":           "1b",
 		"s3api/replication":            "1c",

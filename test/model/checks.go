@@ -41,6 +41,7 @@ const (
 	FalseSpace        Check = "false-space"      // writes get 507, but status does not say that the store is full
 	FalseUsage        Check = "false-usage"      // a usage report lacks requests, or has more than clients have sent
 	SlowMetadata      Check = "slow-metadata"    // everything has settled, but metadata is on a hard disk that an SSD could replace
+	WrongEvent        Check = "wrong-event"      // a notification rule selects other keys than its filter says
 	WrongQuota        Check = "wrong-quota"      // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"   // clients notice a rolling restart
 	TooCautious       Check = "too-cautious"     // everything has settled, but a claim says less than is true

@@ -16,7 +16,7 @@ type importState struct {
 
 func startImport(c *call) error {
 	old, to := c.world.site(oldStore), c.sites[0]
-	if old == nil || c.imports.started || to.format < newestFormat {
+	if old == nil || c.imports.started || to.format < format4 {
 		return errSkip
 	}
 	c.imports.started, c.imports.running = true, true

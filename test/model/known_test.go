@@ -78,7 +78,7 @@ const oldFormat = "old-format"
 func traits(s Script) []string {
 	words := operationsIn(s)
 	for _, site := range s.Sites {
-		if words = append(words, site.Layout); site.Format < newestFormat {
+		if words = append(words, site.Layout); site.Format < format4 {
 			words = append(words, oldFormat)
 		}
 	}

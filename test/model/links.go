@@ -66,7 +66,7 @@ func (c *call) signIn(accessKey, secretKey string) (*browser, error) {
 // share lets a user create a link to its bucket, and visits it, so that the node has its credentials in memory.
 func share(c *call) error {
 	g, ok := c.pickUser(accessRevoked)
-	if !ok || c.site.format < newestFormat {
+	if !ok || c.site.format < format4 {
 		return errSkip
 	}
 	b, err := c.signIn(g.accessKey, g.secretKey)

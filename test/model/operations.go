@@ -155,6 +155,7 @@ func operatorOperations() []operation {
 		{name: "bucket-commands", feature: administration, weight: 2, commands: "bucket create,bucket public,bucket private,bucket delete", run: useBucketCommands},
 		{name: "audit-trail", feature: administration, weight: 2, commands: "audit start,audit stop", run: switchAuditTrail},
 		{name: "alarms", feature: administration, weight: 2, commands: "alarms tell,alarms acknowledge,alarms silence", run: handleAlarms},
+		{name: "put-minio-rule", feature: administration, weight: 2, run: putWithMinIORule, commands: "events target add"},
 		{name: "events", feature: administration, weight: 4, run: changeEvents,
 			commands: "events target add,events target test,events replay,events target remove"},
 	}

@@ -214,7 +214,7 @@ func loseMajority(c *call) error {
 	s := c.site
 	st, err := s.status()
 	lost := len(s.drives()) - 1
-	pair := lost == 1 && (s.format == newestFormat || !s.layout.cluster && s.format >= s.layout.since)
+	pair := lost == 1 && (s.format >= format4 || !s.layout.cluster && s.format >= s.layout.since)
 	if lost != 2 && !pair || s.damage.changes > 0 || s.damage.dataLost || err != nil {
 		return errSkip
 	}

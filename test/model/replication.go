@@ -28,7 +28,7 @@ func (s *site) register(other *site) error {
 // replicate replicates a bucket to another site, in one or both directions.
 func replicate(c *call) error {
 	other, ok := c.pickOtherStore()
-	if !ok || c.site.format < newestFormat {
+	if !ok || c.site.format < format4 {
 		return errSkip
 	}
 	deletes := c.choose(2) == 0
@@ -116,7 +116,7 @@ func setHome(c *call) error {
 func mirror(c *call) error {
 	r := c.ref
 	other, ok := c.pickOtherStore()
-	if !ok || r.primary != "" || c.site.format < newestFormat {
+	if !ok || r.primary != "" || c.site.format < format4 {
 		return errSkip
 	}
 	if err := errors.Join(c.site.register(other), other.register(c.site)); err != nil {

@@ -208,7 +208,7 @@ func (s *site) mayStayDegraded() bool {
 // claimsExpectedTolerance reports whether status promises what the manual does for the site's hardware.
 func (s *site) claimsExpectedTolerance(st *status.Status) bool {
 	claim, want := s.claimedTolerance(st, "STANDARD"), s.layout.expected
-	if s.layout.capacity != nil && s.format == newestFormat {
+	if s.layout.capacity != nil && s.format >= format4 {
 		want.drives = 1 // three copies on the three large drives would leave less than the 40% that the level auto demands
 	}
 	return s.damage.changes > 0 || s.format < s.layout.since || claim.drives >= want.drives && (claim.zone || !want.zone)
@@ -224,7 +224,7 @@ func (s *site) checkSettledStatus(st *status.Status) {
 	if healthy(st) && !excused && !s.claimsExpectedTolerance(st) {
 		w.refute(TooCautious, "%s says that it survives %q, want %+v: %+v", s.name, st.Plans[0].Survives, s.layout.expected, st.Plans[0])
 	}
-	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format == newestFormat &&
+	if p := st.Protection; healthy(st) && !excused && p.Tolerance != p.Planned && !moving(st) && s.format >= format4 &&
 		!strings.Contains(p.Text, "storage class") && !strings.Contains(p.Text, "previous layout") { // shards of a failed upload stay for a day
 		w.refute(TooCautious, "%s is healthy and has settled, but says %q, want %+v", s.name, p.Text, p.Planned)
 	}

@@ -28,6 +28,9 @@ const (
 
 const newestFormat = int(cluster.FormatNewest)
 
+// format4 is the first format with which a store keeps all promises about sites, imports and protection.
+const format4 = int(cluster.Format4)
+
 // Limits of simulated time.
 const (
 	requestTimeout = 20 * time.Second

@@ -115,7 +115,8 @@ func (p *planner) checkBucket(b resource) {
 	}
 	for _, kind := range []string{"Topic", "Queue", "LambdaFunction"} {
 		for _, rule := range asList(b.want.child("notification")[kind+"Configurations"]) {
-			if arn, _ := notification.ParseARN(asObject(rule).text(kind + "Arn")); arn.Target() != "" {
+			stored, _ := notification.StoredARN(asObject(rule).text(kind + "Arn"))
+			if arn, _ := notification.ParseARN(stored); arn.Target() != "" {
 				p.requireEntry(b.at.in("notification"), "eventTargets", arn.Target())
 			}
 		}

@@ -68,7 +68,7 @@ func targetShape() shape {
 	}
 	return record("", text("kind").is(required).doc("See 'cairn events target kinds'."), mapOf("settings", text("")),
 		mapOf("secrets", secretShape("")), text("whenFull", "drop", "hold").withDefault("drop"), number("queueMax").withDefault("0"),
-		text("maxAge").checked(age), boolean("cloudEvents"))
+		text("maxAge").checked(age), boolean("cloudEvents"), boolean("minioFormat"))
 }
 
 func limitsShape(subject string) shape {

@@ -241,7 +241,8 @@ func (s Store) readTargets(ctx context.Context, have object) error {
 			secrets[name] = secretSource("TARGET", t.Name, name)
 		}
 		have.child("eventTargets")[t.Name] = object{"kind": t.Kind, "settings": settings, "secrets": secrets, "whenFull": t.WhenFull,
-			"queueMax": fmt.Sprint(t.QueueMax), "maxAge": t.MaxAge, "cloudEvents": strconv.FormatBool(t.CloudEvents)}
+			"queueMax": fmt.Sprint(t.QueueMax), "maxAge": t.MaxAge, "cloudEvents": strconv.FormatBool(t.CloudEvents),
+			"minioFormat": strconv.FormatBool(t.MinIOFormat)}
 	}
 	return err
 }

@@ -28,9 +28,10 @@ func (p *planner) planTargets(ctx context.Context) error {
 		}
 		secrets, complete := p.targetSecrets(r, true)
 		spec := &admin.TargetSpec{Name: name, Kind: after.text("kind"), Settings: map[string]string{}, Secrets: secrets,
-			WhenFull: after.text("whenFull"), MaxAge: after.text("maxAge"), CloudEvents: after.isTrue("cloudEvents"), Replace: r.have != nil}
+			WhenFull: after.text("whenFull"), MaxAge: after.text("maxAge"), CloudEvents: after.isTrue("cloudEvents"),
+			MinIOFormat: after.isTrue("minioFormat"), Replace: r.have != nil}
 		spec.QueueMax, _ = strconv.ParseUint(after.text("queueMax"), 10, 64) // absent: the default
-		row := &metapb.SysTarget{Name: name, Kind: spec.Kind}
+		row := &metapb.SysTarget{Name: name, Kind: spec.Kind, CloudEvents: spec.CloudEvents, MinioFormat: spec.MinIOFormat}
 		for _, key := range after.child("settings").keys() {
 			spec.Settings[key] = after.child("settings").text(key)
 			row.Settings = append(row.Settings, &metapb.KV{Name: key, Value: spec.Settings[key]})

@@ -37,6 +37,7 @@ type targetAddCmd struct {
 	QueueMax    uint64        `name:"queue-max" placeholder:"N" help:"Maximum number of queued events in each metadata range (10 million)."`
 	MaxAge      time.Duration `name:"max-age" placeholder:"DURATION" help:"Discard events that have been queued for this long (168h)."`
 	CloudEvents bool          `name:"cloudevents" help:"Send CloudEvents 1.0 instead of S3's records."`
+	MinIOFormat bool          `name:"minio-format" help:"Send MinIO's messages instead of S3's records."`
 	Replace     bool          `name:"replace" help:"Replace an existing target of that name, with all its settings and secrets."`
 
 	messageFlag `embed:""`
@@ -53,7 +54,7 @@ func (targetAddCmd) Help() string {
 // Run is called by kong.
 func (a *targetAddCmd) Run(ctx context.Context, d Deps) error {
 	spec := &admin.TargetSpec{
-		Name: a.Name, Kind: a.Kind, WhenFull: a.WhenFull, QueueMax: a.QueueMax, CloudEvents: a.CloudEvents, Replace: a.Replace,
+		Name: a.Name, Kind: a.Kind, WhenFull: a.WhenFull, QueueMax: a.QueueMax, CloudEvents: a.CloudEvents, MinIOFormat: a.MinIOFormat, Replace: a.Replace,
 		Settings: map[string]string{}, Secrets: map[string]string{},
 	}
 	if a.MaxAge < 0 {

@@ -639,7 +639,7 @@ func (w *world) check(name string) (repeats int) {
 		r := w.ranges[g]
 		for _, it := range r.rows {
 			if slices.Contains(targetsOf(it.Row), name) {
-				m := Message(it, name, false)
+				m := Message(it, &metapb.SysTarget{Name: name})
 				want[m.ID], place[m.ID] = r.fate[name][it.Seq], fmt.Sprintf("%020d", it.Seq)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/notification"
+	"cairn/s3api/policy"
 	"cairn/server/events/target"
 	"cairn/storage"
 )
@@ -17,6 +18,7 @@ func Event(it rangestate.EventItem) *notification.Event {
 		Type: notification.Type(r.Type), TimeMS: r.TimeMs, Region: r.Region, Bucket: r.BucketName, Owner: r.Owner, Key: string(r.Key), Size: r.Size, ETag: r.Etag, Seq: it.Seq,
 		Principal: r.GetRequester().GetPrincipal(), SourceIP: r.GetRequester().GetSourceIp(), RequestID: r.GetRequester().GetRequestId(), HostID: r.GetRequester().GetHostId(),
 		StorageClass: r.StorageClass, RestoreExpiryMS: r.RestoreExpiryMs, AccessTier: r.AccessTier, Replication: r.Replication,
+		Account: policy.AccountNumber(r.Owner), User: r.GetRequester().GetUser(), Attributes: r.Attributes,
 	}
 	if r.Versioned {
 		e.VersionID = version(r).String()
@@ -31,16 +33,17 @@ func version(r *metapb.EventRow) storage.VersionID {
 	return storage.VersionID{Seq: storage.Seq(r.VersionSeq), Nonce: r.VersionNonce, Foreign: r.ForeignId}
 }
 
-// Message returns an event as a message for the target with that name. It has EventBridge's format if only the bucket's
-// EventBridge configuration sends it there, and otherwise that of a CloudEvent if the target is configured for it, or
-// of S3's record. The message is always the same for the same event.
-func Message(it rangestate.EventItem, targetName string, cloudEvents bool) target.Message {
+// Message returns an event as a message for a target. It has EventBridge's format if only the bucket's EventBridge
+// configuration sends it there, and otherwise the target's format. The message is always the same for the same event.
+func Message(it rangestate.EventItem, to *metapb.SysTarget) target.Message {
 	e := Event(it)
 	m := target.Message{ID: e.ID(), Bucket: e.Bucket, Key: e.Key, Event: e.Type.String(), Time: time.UnixMilli(e.TimeMS).UTC()}
 	switch {
-	case it.Row.Target != targetName && it.Row.Bridge:
+	case it.Row.Target != to.Name && it.Row.Bridge:
 		m.Body = e.EventBridge()
-	case cloudEvents:
+	case to.MinioFormat:
+		m.Body = e.MinIO()
+	case to.CloudEvents:
 		m.Body, m.Type = e.CloudEvent(it.Row.Rule), target.CloudEvent
 	default:
 		m.Body = e.Records(it.Row.Rule)

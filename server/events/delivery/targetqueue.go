@@ -232,7 +232,7 @@ func (l *targetQueue) fetch(p *pass, after uint64) (*batch, error) {
 	}
 	b := &batch{items: page.Items, messages: make([]target.Message, len(page.Items)), next: page.Next, more: page.More}
 	for i, it := range page.Items {
-		b.messages[i] = Message(it, l.name, p.o.cfg.CloudEvents)
+		b.messages[i] = Message(it, p.o.cfg)
 	}
 	return b, nil
 }

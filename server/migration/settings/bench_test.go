@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/credentials"
 	"cairn/s3api/directory"
@@ -35,12 +38,17 @@ type bench struct {
 	endpoint string
 }
 
-func newBench(t *testing.T) *bench {
+func newBench(t *testing.T, tunings ...func(*core.Tuning)) *bench {
 	b := &bench{T: t}
 	var err error
 	b.core, err = harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1,
 		Config: func(c *config.Config) { c.RootAccessKey, c.RootSecretKey = ownRoot, ownSecret },
-		Tune:   func(t *core.Tuning) { t.Raft.CommitTimeout = 5 * time.Millisecond }})
+		Tune: func(t *core.Tuning) {
+			t.Raft.CommitTimeout = 5 * time.Millisecond
+			for _, tune := range tunings {
+				tune(t)
+			}
+		}})
 	b.must(err)
 	t.Cleanup(func() { b.must(b.core.Close()) })
 	root := config.AccountID(config.RootName)
@@ -50,8 +58,12 @@ func newBench(t *testing.T) *bench {
 		return l.Do
 	}
 	b.cfg = settings.Config{Identities: b.core.Identities, Account: root, Do: local(b.core.Objects), Check: local(nil), Quotas: b.core.Limits(),
-		Root:      func() (string, string) { return ownRoot, ownSecret },
-		HasTarget: func(_ context.Context, name string) (bool, error) { return name == "hook", nil }}
+		Root:   func() (string, string) { return ownRoot, ownSecret },
+		Format: func() cluster.Format { return cluster.Format(b.core.Meta.CommandVersion()) },
+		Target: func(ctx context.Context, name string) (t *metapb.SysTarget, err error) {
+			err = b.core.Meta.System(ctx, func(r sysstate.Reader) error { t, err = r.Target(name); return err })
+			return t, err
+		}}
 	b.Importer = settings.New(b.cfg)
 	ldap, _ := directory.New(directory.Config{Identities: b.core.Identities, Account: root}) // root exists
 	b.cfg.Directory = ldap

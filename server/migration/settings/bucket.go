@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"cairn/s3api/client"
+	"cairn/s3api/s3xml"
 	"cairn/server/replication/site"
 )
 
@@ -45,10 +46,11 @@ type setting struct {
 type change struct {
 	doc         []byte // nil: there is nothing to set
 	differences []string
+	state       []byte // the document for Item.State; nil: doc
 	// requests sets it; nil: a PUT of doc. The last one makes it count as present.
 	requests []*site.Request
 	// present reports whether cairn's document is a setting of the bucket, and the same one; nil: they are compared.
-	present func(own *element) (there, same bool)
+	present func(own *s3xml.Element) (there, same bool)
 
 	own string // see Item; compare sets it
 }
@@ -196,16 +198,16 @@ func (b *bucketImport) read(ctx context.Context, s *setting) ([]byte, error) {
 		return nil, fmt.Errorf("cannot read the %s of bucket %s in the old store: %w", s.kind, b.name, err)
 	}
 	switch root := parseElement(doc); {
-	case len(bytes.TrimSpace(doc)) == 0, root != nil && root.name() == "ListBucketResult": // some stores ignore an unknown query
+	case len(bytes.TrimSpace(doc)) == 0, root != nil && root.Name == "ListBucketResult": // some stores ignore an unknown query
 		return nil, nil
 	case s.root == "" && bytes.HasPrefix(bytes.TrimSpace(doc), []byte("{")):
-	case root == nil || s.root == "" || root.name() == "html" || root.name() == "Error":
+	case root == nil || s.root == "" || root.Name == "html" || root.Name == "Error":
 		return nil, fmt.Errorf("the old store returns a malformed %s for bucket %s", s.kind, b.name)
-	case root.canonical() == "":
+	case canonical(root) == "":
 		return nil, nil
 	default:
-		root.XMLName.Local = s.root
-		doc = root.encode()
+		root.Name = s.root
+		doc = root.Encode()
 	}
 	return doc, nil
 }
@@ -231,9 +233,12 @@ func (b *bucketImport) importSetting(ctx context.Context, s setting) error {
 	if s.query == "policy" && (item.Outcome == Skipped || item.Outcome == Kept) {
 		b.unguarded = true
 	}
+	if c.state != nil {
+		c.doc = c.state
+	}
 	// The import follows the versioning, and reads the lifecycle rules when it ends.
 	if root := parseElement(c.doc); root != nil && s.query != "versioning" && s.query != "lifecycle" {
-		item.State = hashOf([]byte(root.canonical()))
+		item.State = hashOf([]byte(canonical(root)))
 	} else if root == nil && c.doc != nil {
 		item.State = hashOf(c.doc)
 	}
@@ -298,6 +303,6 @@ func (b *bucketImport) compare(ctx context.Context, s *setting, c *change) (ther
 		there, same = c.present(root)
 		return there, same, nil
 	default:
-		return root.canonical() != "", root.canonical() == parseElement(c.doc).canonical(), nil
+		return canonical(root) != "", canonical(root) == canonical(parseElement(c.doc)), nil
 	}
 }

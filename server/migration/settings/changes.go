@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"cairn/s3api/miniopolicy"
+	"cairn/s3api/s3xml"
 	"cairn/server/replication/site"
 	"cairn/storage/errs"
 )
@@ -126,7 +127,7 @@ func (c *Importer) BucketChanges(ctx context.Context, link *site.Link, name stri
 		if i < 0 {
 			return false, nil
 		}
-		there, _, err := b.compare(ctx, &settings[i], &change{present: func(own *element) (there, same bool) {
+		there, _, err := b.compare(ctx, &settings[i], &change{present: func(own *s3xml.Element) (there, same bool) {
 			switch settings[i].query { // every bucket has these
 			case "acl":
 				public, _ := publicGrants(own)
@@ -134,7 +135,7 @@ func (c *Importer) BucketChanges(ctx context.Context, link *site.Link, name stri
 			case "encryption":
 				return false, false
 			}
-			return own.canonical() != "", false
+			return canonical(own) != "", false
 		}})
 		return there, err
 	})

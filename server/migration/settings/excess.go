@@ -94,7 +94,7 @@ func (b *bucketImport) findExcess(ctx context.Context, s *setting, wanted []byte
 		if err != nil {
 			return localError(err)
 		}
-		b.exposed = b.exposed || parseElement(status).text("IsPublic") == "true"
+		b.exposed = b.exposed || parseElement(status).Text("IsPublic") == "true"
 	case !bytes.Contains(wanted, []byte(`"Deny"`)):
 		return nil
 	}

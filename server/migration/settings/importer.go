@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 
+	"cairn/cluster"
+	"cairn/proto/metapb"
 	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/minioapi"
@@ -71,9 +73,10 @@ type Config struct {
 	Check      S3 // validates a PUT request without making it; the bucket need not exist
 	// Root returns the root credentials of cairn.
 	Root func() (accessKey, secret string)
-	// HasTarget reports whether cairn has an event target with this name.
-	HasTarget func(ctx context.Context, name string) (bool, error)
-	Quotas    minioapi.Quotas
+	// Target returns the event target of cairn with this name, or NotFound.
+	Target func(ctx context.Context, name string) (*metapb.SysTarget, error)
+	Format func() cluster.Format // of the store
+	Quotas minioapi.Quotas
 }
 
 // Importer imports users and bucket settings. It is safe for concurrent use. After an error, repeat the call.

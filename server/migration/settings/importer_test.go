@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"cairn/proto/metapb"
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
 	"cairn/server/migration/settings"
@@ -293,6 +294,7 @@ func TestBucketWithObjectsKeepsItsSettings(t *testing.T) {
 	b.gets(ownRoot, "PUT photos/public-by-name", 200)
 	send(b.link(b.endpoint, ownRoot), "PUT photos?tagging=", `<Tagging><TagSet><Tag><Key>own</Key><Value>1</Value></Tag></TagSet></Tagging>`)
 	docs := settingsOf("photos")
+	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true})
 	docs["/photos?notification"] = strings.ReplaceAll(docs["/photos?notification"], ":1:", ":hook:")
 	items, err := b.Bucket(ctx, b.old("MinIO", docs).Link, "photos", false)
 	b.must(err)

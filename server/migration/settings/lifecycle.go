@@ -3,9 +3,10 @@ package settings
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 
+	"cairn/s3api/miniolifecycle"
+	"cairn/s3api/s3xml"
 	"cairn/server/replication/site"
 )
 
@@ -15,14 +16,16 @@ func (b *bucketImport) lifecycle() setting {
 
 // rules keeps the lifecycle rules that cairn accepts. No rule removes more than the original, or removes it earlier.
 func (b *bucketImport) rules(ctx context.Context, doc []byte) (c change, err error) {
-	kept := newElement("LifecycleConfiguration", "")
-	for i, rule := range parseElement(doc).all("Rule") {
-		name := "rule " + cmp.Or(rule.text("ID"), strconv.Itoa(i+1))
-		for _, difference := range convertActions(rule, b.product == AWS) {
+	kept := s3xml.NewElement("LifecycleConfiguration", "")
+	for i, rule := range parseElement(doc).All("Rule") {
+		name := "rule " + cmp.Or(rule.Text("ID"), strconv.Itoa(i+1))
+		for _, difference := range b.removeTiers(rule) {
 			c.differences = append(c.differences, name+": "+difference)
 		}
-		convertFilter(rule)
-		switch refused, err := b.put(ctx, false, &site.Request{Query: "lifecycle=", Body: newElement(kept.name(), "", rule).encode()}); {
+		for _, difference := range miniolifecycle.Rule(rule) {
+			c.differences = append(c.differences, name+": "+difference.Text)
+		}
+		switch refused, err := b.put(ctx, false, &site.Request{Query: "lifecycle=", Body: s3xml.NewElement(kept.Name, "", rule).Encode()}); {
 		case err != nil:
 			return c, err
 		case refused != "":
@@ -32,55 +35,17 @@ func (b *bucketImport) rules(ctx context.Context, doc []byte) (c change, err err
 		}
 	}
 	if len(kept.Children) > 0 {
-		c.doc, c.present = kept.encode(), sameRules(kept, "ID")
+		c.doc, c.present = kept.Encode(), sameRules(kept, "ID")
 	}
 	return c, nil
 }
 
-// convertActions removes the actions that cairn does not have. classes is whether transitions name storage classes of
-// AWS, and not remote tiers.
-func convertActions(rule *element, classes bool) (differences []string) {
+// removeTiers removes the transitions of a rule. Except at AWS, they name remote tiers, which cairn does not have.
+func (b *bucketImport) removeTiers(rule *s3xml.Element) (differences []string) {
 	for _, action := range []string{"Transition", "NoncurrentVersionTransition"} {
-		if tier := rule.text(action, "StorageClass"); !classes && rule.remove(action) && tier != "" {
+		if tier := rule.Text(action, "StorageClass"); b.product != AWS && rule.Omit(action) && tier != "" {
 			differences = append(differences, "objects are not moved to the tier "+tier)
 		}
 	}
-	expiration := rule.find("Expiration")
-	if all := expiration.text("ExpiredObjectAllVersions"); expiration.remove("ExpiredObjectAllVersions") && all == "true" {
-		differences = append(differences, "only the current version expires, not all versions: add NoncurrentVersionExpiration")
-	}
-	if rule.remove("DelMarkerExpiration") {
-		differences = append(differences, "the versions of deleted objects do not expire: add NoncurrentVersionExpiration")
-	}
-	if cmp.Or(expiration.text("Days"), expiration.text("Date")) != "" { // these include expired delete markers
-		expiration.remove("ExpiredObjectDeleteMarker")
-	}
-	noncurrent := rule.find("NoncurrentVersionExpiration")
-	if days := noncurrent.text("NoncurrentDays"); noncurrent.text("NewerNoncurrentVersions") != "" && (days == "" || days == "0") {
-		noncurrent.remove("NoncurrentDays")
-		noncurrent.Children = append(noncurrent.Children, newElement("NoncurrentDays", "1"))
-		differences = append(differences, "surplus versions expire after one day, not immediately")
-	}
 	return differences
-}
-
-// convertFilter gives a rule one Filter in the form that S3 requires, with all conditions that the rule has.
-func convertFilter(rule *element) {
-	parts := rule.all("Prefix")
-	for _, filter := range rule.all("Filter") {
-		for _, part := range filter.Children {
-			if part.name() == "And" {
-				parts = append(parts, part.Children...)
-			} else {
-				parts = append(parts, part)
-			}
-		}
-	}
-	parts = slices.DeleteFunc(parts, func(p *element) bool { return p.Text == "" && len(p.Children) == 0 })
-	if len(parts) > 1 {
-		parts = []*element{newElement("And", "", parts...)}
-	}
-	rule.remove("Prefix")
-	rule.remove("Filter")
-	rule.Children = append(rule.Children, newElement("Filter", "", parts...))
 }

@@ -21,14 +21,15 @@ import (
 )
 
 // startMinIO runs the program that MINIO names on loopback. It returns a function that runs the client that MC names.
-func startMinIO(b *bench) (endpoint string, mc func(args ...string)) {
-	if os.Getenv("MINIO") == "" || os.Getenv("MC") == "" {
-		b.Fatal("set MINIO to the path of a minio binary, and MC to that of mc")
+func startMinIO(b *bench, env ...string) (endpoint string, mc func(args ...string)) {
+	if os.Getenv("MINIO") == "" {
+		b.Fatal("set MINIO to the path of a minio binary")
 	}
 	addr, home := ports.Reserve(b.T), "HOME="+b.TempDir()
 	cmd := exec.Command(os.Getenv("MINIO"), "server", "--quiet", "--address", addr, b.TempDir())
 	cmd.Env = []string{home, "MINIO_ROOT_USER=" + oldRoot, "MINIO_ROOT_PASSWORD=" + oldSecret, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
 		"MINIO_KMS_SECRET_KEY=mykey:" + base64.StdEncoding.EncodeToString(make([]byte, 32))}
+	cmd.Env = append(cmd.Env, env...)
 	b.must(cmd.Start())
 	b.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -40,6 +41,9 @@ func startMinIO(b *bench) (endpoint string, mc func(args ...string)) {
 	}
 	return "http://" + addr, func(args ...string) {
 		b.Helper()
+		if os.Getenv("MC") == "" {
+			b.Fatal("set MC to the path of an mc binary")
+		}
 		cmd := exec.Command(os.Getenv("MC"), args...)
 		cmd.Env = []string{home, "PATH=" + os.Getenv("PATH"), "MC_HOST_m=http://" + oldRoot + ":" + oldSecret + "@" + addr}
 		if out, err := cmd.CombinedOutput(); err != nil {

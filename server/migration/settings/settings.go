@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"cairn/s3api/miniopolicy"
-	"cairn/s3api/policy"
+	"cairn/s3api/s3xml"
 	"cairn/server/replication/site"
 )
 
@@ -37,46 +37,46 @@ func leftOut(advice string) func(context.Context, []byte) (change, error) {
 
 func convertVersioning(_ context.Context, doc []byte) (c change, _ error) {
 	root := parseElement(doc)
-	if root.find("ExcludedPrefixes") != nil || root.text("ExcludeFolders") == "true" {
+	if root.Find("ExcludedPrefixes") != nil || root.Text("ExcludeFolders") == "true" {
 		c.differences = append(c.differences, "cairn also keeps versions of the excluded prefixes and folders: remove them with a lifecycle rule")
 	}
-	if root.text("MfaDelete") == "Enabled" {
+	if root.Text("MfaDelete") == "Enabled" {
 		c.differences = append(c.differences, "cairn has no MFA delete")
 	}
-	if status := root.text("Status"); status == "Enabled" || status == "Suspended" {
-		c.doc = newElement(root.name(), "", newElement("Status", status)).encode()
+	if status := root.Text("Status"); status == "Enabled" || status == "Suspended" {
+		c.doc = s3xml.NewElement(root.Name, "", s3xml.NewElement("Status", status)).Encode()
 	}
 	return c, nil
 }
 
 func convertObjectLock(_ context.Context, doc []byte) (c change, _ error) {
 	root := parseElement(doc)
-	if root.text("ObjectLockEnabled") != "Enabled" {
+	if root.Text("ObjectLockEnabled") != "Enabled" {
 		return c, nil
 	}
 	for _, unit := range []string{"Days", "Years"} { // some stores write both
-		if retention := root.find("Rule", "DefaultRetention"); retention.text(unit) == "0" {
-			retention.remove(unit)
+		if retention := root.Find("Rule", "DefaultRetention"); retention.Text(unit) == "0" {
+			retention.Omit(unit)
 		}
 	}
-	if root.text("Rule", "DefaultRetention", "Mode") == "" {
-		root.remove("Rule")
+	if root.Text("Rule", "DefaultRetention", "Mode") == "" {
+		root.Omit("Rule")
 	}
-	return change{doc: root.encode()}, nil
+	return change{doc: root.Encode()}, nil
 }
 
 func convertEncryption(_ context.Context, doc []byte) (c change, _ error) {
 	root := parseElement(doc)
-	by := root.find("Rule", "ApplyServerSideEncryptionByDefault")
-	if strings.HasPrefix(by.text("SSEAlgorithm"), "aws:kms") { // its key is not in cairn, and imported users have no kms: permissions
-		c.differences = append(c.differences, "new objects get SSE-S3 instead of SSE-KMS with the key "+cmp.Or(by.text("KMSMasterKeyID"), "aws/s3")+
+	by := root.Find("Rule", "ApplyServerSideEncryptionByDefault")
+	if strings.HasPrefix(by.Text("SSEAlgorithm"), "aws:kms") { // its key is not in cairn, and imported users have no kms: permissions
+		c.differences = append(c.differences, "new objects get SSE-S3 instead of SSE-KMS with the key "+cmp.Or(by.Text("KMSMasterKeyID"), "aws/s3")+
 			". Clients that request SSE-KMS need a key in cairn, and the permissions kms:GenerateDataKey and kms:Decrypt")
-		by.Children = []*element{newElement("SSEAlgorithm", "AES256")}
-		root.find("Rule").remove("BucketKeyEnabled")
+		by.Children = []*s3xml.Element{s3xml.NewElement("SSEAlgorithm", "AES256")}
+		root.Find("Rule").Omit("BucketKeyEnabled")
 	}
-	c.doc = root.encode()
-	c.present = func(own *element) (there, same bool) { // SSE-S3 can be the default of new buckets
-		return own.text("Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm") != "AES256", own.canonical() == root.canonical()
+	c.doc = root.Encode()
+	c.present = func(own *s3xml.Element) (there, same bool) { // SSE-S3 can be the default of new buckets
+		return own.Text("Rule", "ApplyServerSideEncryptionByDefault", "SSEAlgorithm") != "AES256", canonical(own) == canonical(root)
 	}
 	return c, nil
 }
@@ -97,17 +97,17 @@ func (b *bucketImport) convertPolicy(_ context.Context, doc []byte) (change, err
 
 // publicGrants returns the grants of an ACL to all users or to all authenticated users, as headers. others names the
 // remaining grantees, except the owner.
-func publicGrants(acl *element) (header map[string][]string, others []string) {
+func publicGrants(acl *s3xml.Element) (header map[string][]string, others []string) {
 	names := map[string]string{"READ": "Read", "WRITE": "Write", "READ_ACP": "Read-Acp", "WRITE_ACP": "Write-Acp", "FULL_CONTROL": "Full-Control"}
 	header = map[string][]string{}
-	for _, grant := range acl.find("AccessControlList").all("Grant") {
-		uri, id, name := grant.text("Grantee", "URI"), grant.text("Grantee", "ID"), names[grant.text("Permission")]
+	for _, grant := range acl.Find("AccessControlList").All("Grant") {
+		uri, id, name := grant.Text("Grantee", "URI"), grant.Text("Grantee", "ID"), names[grant.Text("Permission")]
 		switch {
 		case name != "" && (strings.HasSuffix(uri, "/global/AllUsers") || strings.HasSuffix(uri, "/global/AuthenticatedUsers")):
 			name = "X-Amz-Grant-" + name
 			header[name] = []string{strings.Join(append(header[name], `uri="`+uri+`"`), ", ")}
-		case uri != "" || id != acl.text("Owner", "ID"):
-			others = append(others, cmp.Or(uri, id, grant.text("Grantee", "EmailAddress")))
+		case uri != "" || id != acl.Text("Owner", "ID"):
+			others = append(others, cmp.Or(uri, id, grant.Text("Grantee", "EmailAddress")))
 		}
 	}
 	return header, slices.Compact(others)
@@ -125,60 +125,28 @@ func (b *bucketImport) convertACL(_ context.Context, doc []byte) (c change, _ er
 		c.differences = append(c.differences, "the public grants are left out, because the bucket policy was not imported and may have limited them")
 		return c, nil
 	}
-	ownership := newElement("OwnershipControls", "", newElement("Rule", "", newElement("ObjectOwnership", "ObjectWriter")))
-	c.doc, c.requests = doc, []*site.Request{{Query: "ownershipControls=", Body: ownership.encode()}, {Query: "acl=", Header: header}}
-	c.present = func(own *element) (there, same bool) {
+	ownership := s3xml.NewElement("OwnershipControls", "", s3xml.NewElement("Rule", "", s3xml.NewElement("ObjectOwnership", "ObjectWriter")))
+	c.doc, c.requests = doc, []*site.Request{{Query: "ownershipControls=", Body: ownership.Encode()}, {Query: "acl=", Header: header}}
+	c.present = func(own *s3xml.Element) (there, same bool) {
 		public, others := publicGrants(own)
 		return len(public)+len(others) > 0, fmt.Sprint(public) == fmt.Sprint(header)
 	}
 	return c, nil
 }
 
-// convertNotifications keeps the rules for which cairn has an event target with the same name.
-func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c change, err error) {
-	old, kept := parseElement(doc), newElement("NotificationConfiguration", "")
-	for _, rule := range old.Children {
-		arn := cmp.Or(rule.text("Queue"), rule.text("Topic"), rule.text("CloudFunction"), rule.name())
-		parts := strings.Split(arn, ":")
-		target := parts[len(parts)-1]
-		if len(parts) == 6 && parts[1] != "aws" { // arn:minio:sqs:REGION:NAME:KIND
-			target = parts[4]
-		}
-		switch has, err := b.cfg.HasTarget(ctx, target); {
-		case err != nil:
-			return c, err
-		case !has:
-			c.differences = append(c.differences, fmt.Sprintf("the rule for %s is left out, because cairn has no event target %s: add it with 'cairn events target add NAME KIND'", arn, target))
-			continue
-		}
-		next := newElement("QueueConfiguration", "", newElement("Queue", "arn:aws:sqs:us-east-1:"+policy.AccountNumber(b.cfg.Account)+":"+target))
-		for _, part := range rule.Children {
-			if name := part.name(); (name == "Id" || name == "Event" || name == "Filter") && part.canonical() != "" {
-				next.Children = append(next.Children, part)
+// sameRules returns a change.present that ignores the IDs of rules, because cairn generates those that are missing.
+// It also ignores the case of the names of filter rules.
+func sameRules(want *s3xml.Element, id string) func(*s3xml.Element) (there, same bool) {
+	return func(own *s3xml.Element) (there, same bool) {
+		wanted := parseElement(want.Encode())
+		for _, rule := range slices.Concat(own.Children, wanted.Children) {
+			rule.Omit(id)
+			for _, filter := range rule.Find("Filter", "S3Key").All("FilterRule") {
+				for _, name := range filter.All("Name") {
+					name.Value = strings.ToLower(name.Value)
+				}
 			}
 		}
-		switch refused, err := b.put(ctx, false, &site.Request{Query: "notification=", Body: newElement(kept.name(), "", next).encode()}); {
-		case err != nil:
-			return c, err
-		case refused != "":
-			c.differences = append(c.differences, fmt.Sprintf("the rule for %s is left out: %s", arn, refused))
-		default:
-			kept.Children = append(kept.Children, next)
-		}
-	}
-	if len(kept.Children) > 0 {
-		c.doc, c.present = kept.encode(), sameRules(kept, "Id")
-	}
-	return c, nil
-}
-
-// sameRules returns a change.present that ignores the IDs of rules, because cairn generates those that are missing.
-func sameRules(want *element, id string) func(*element) (there, same bool) {
-	return func(own *element) (there, same bool) {
-		wanted := parseElement(want.encode())
-		for _, rule := range slices.Concat(own.Children, wanted.Children) {
-			rule.remove(id)
-		}
-		return len(own.Children) > 0, own.canonical() == wanted.canonical()
+		return len(own.Children) > 0, canonical(own) == canonical(wanted)
 	}
 }

@@ -7,7 +7,7 @@ account:
     read-requests: 90000, write-requests: 80000, read-bytes: 1GB, write-bytes: 1000001}
   publicAccessBlock: {BlockPublicAcls: true, IgnorePublicAcls: true, BlockPublicPolicy: true, RestrictPublicBuckets: false}
 eventTargets:
-  default: {kind: log}
+  default: {kind: log, minioFormat: true}
   hook:
     kind: webhook
     settings: {url: "HOOK"}
@@ -69,6 +69,7 @@ buckets:
         - QueueArn: arn:aws:sqs:us-east-1:000000000000:hook
           Events: ["s3:ObjectCreated:Put", "s3:ObjectCreated:Copy"]
           Filter: {Key: {FilterRules: [{Name: suffix, Value: .jpg}, {Name: Prefix, Value: ""}]}}
+        - {QueueArn: "arn:minio:sqs::hook:webhook", Events: ["s3:ObjectCreated:*"], Filter: {Key: {FilterRules: [{Name: suffix, Value: "*.png"}]}}}
       LambdaFunctionConfigurations: [{LambdaFunctionArn: "arn:aws:lambda:us-east-1:000000000000:function:hook", Events: ["s3:ObjectTagging:*"]}]
       EventBridgeConfiguration: {}
     replication:

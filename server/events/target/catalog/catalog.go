@@ -62,6 +62,9 @@ const LogKind = "log"
 // Validate reports a problem with a target's name, kind, settings or secrets, and how to fix it. It does not connect to
 // the target. Errors are InvalidArgument.
 func (c Catalog) Validate(t *metapb.SysTarget, secrets map[string]string) error {
+	if t.GetCloudEvents() && t.GetMinioFormat() {
+		return errs.New(errs.InvalidArgument, "target", t.Name, "a target has one message format: choose either CloudEvents or MinIO's format")
+	}
 	_, err := c.check(t, secrets)
 	if err == nil {
 		err = c.plausible(t.Kind, secrets)
