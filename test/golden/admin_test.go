@@ -72,6 +72,8 @@ type step struct {
 	varies bool
 	sends  []string // paths of fields: the step is repeated until the response has them all
 
+	endless bool // the response is a stream without an end, so only its headers are read
+
 	// like is the subject in json.txt of the value that a command prints. With a trailing "...", it prints a list of them.
 	like string
 }
@@ -122,6 +124,10 @@ func (o *observer) request(s *store, st step) string {
 	document := routeOf(st.do) + " ."
 	var resp response
 	if !wait.Met(patience, func() bool {
+		if st.endless {
+			resp = s.openStream(st.as, line)
+			return true
+		}
 		resp = s.sendAdmin(st.as, line, o.expand(st.body))
 		return regexp.MustCompile(st.until).MatchString(fmt.Sprint(resp.StatusCode, " ", resp.text)) &&
 			o.contains(document, resp.text, st.sends)

@@ -3,6 +3,8 @@ package golden
 import (
 	"reflect"
 
+	"cairn/s3api/directory"
+	"cairn/s3api/iam"
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/server/status"
@@ -95,6 +97,42 @@ func bodies() map[string]body {
 		"POST /v1/keys/*/*":   {nil, admin.KeyChanged{}},
 		"PUT /v1/keyservices": {admin.KeyServiceSpec{}, nil},
 		"PUT /v1/keysbackup":  {nil, admin.KeysImported{}},
+
+		"GET /v1/bucket/history":         {nil, status.History{}},
+		"POST /v1/bucket/history":        {admin.PurgeToken{}, status.History{}},
+		"GET /v1/bucket/changes":         {nil, changesLine{}},
+		"GET /v1/bucket/past":            {nil, status.PastFolder{}},
+		"GET /v1/bucket/purge":           {nil, purgePlanLine{}},
+		"POST /v1/bucket/purge":          {admin.PurgeToken{}, purgeLine{}},
+		"GET /v1/bucket/restore/plan":    {nil, restorePlanLine{}},
+		"GET /v1/bucket/restore":         {nil, status.RestoreJob{}},
+		"POST /v1/bucket/restore":        {nil, status.RestoreJob{}},
+		"POST /v1/bucket/restore/cancel": {nil, status.RestoreJob{}},
+
+		"GET /v1/ldap":       {nil, iam.LDAPSettings{}},
+		"PUT /v1/ldap":       {admin.LDAPSpec{}, directory.Report{}},
+		"POST /v1/ldap/test": {admin.LDAPLogin{}, directory.Report{}},
+		"POST /v1/ldap/sync": {nil, directory.SyncResult{}},
+		"GET /v1/mappings":   {nil, admin.GroupMappings{}},
+		"POST /v1/mappings":  {nil, admin.GroupMapping{}},
+
+		"GET /v1/caller":             {nil, admin.CallerInfo{}},
+		"PUT /v1/userkeys":           {admin.UserKeySpec{}, admin.Comparison{}},
+		"POST /v1/events/compare":    {admin.TargetSecrets{}, admin.Comparison{}},
+		"POST /v1/replication/check": {admin.ReplicationCheck{}, nil},
+		"POST /v1/import/compare":    {nil, importReportLine{}},
+
+		"GET /v1/limits":       {nil, limitsLine{}},
+		"POST /v1/limits":      {nil, status.Limits{}},
+		"GET /v1/usage/report": {nil, status.UsageReport{}},
+
+		"GET /v1/protection":  {nil, status.ProtectPlan{}},
+		"POST /v1/protection": {nil, status.ProtectPlan{}},
+		"GET /v1/media":       {nil, status.MediaPlan{}},
+		"POST /v1/media":      {nil, status.MediaPlan{}},
+		"GET /v1/workers":     {nil, []status.Worker{}},
+		"GET /v1/trace":       {nil, status.TraceEvent{}},
+		"POST /v1/doctor":     {nil, doctorLine{}},
 	}
 }
 
@@ -148,4 +186,46 @@ type userLine struct {
 	User  *admin.User `json:"user,omitempty"`
 	End   bool        `json:"end,omitempty"`
 	Error string      `json:"error,omitempty"`
+}
+
+type changesLine struct {
+	Progress *status.ScanProgress `json:"progress,omitempty"`
+	Changes  *status.Changes      `json:"changes,omitempty"`
+	Error    string               `json:"error,omitempty"`
+}
+
+type restorePlanLine struct {
+	Progress *status.ScanProgress `json:"progress,omitempty"`
+	Plan     *status.RestorePlan  `json:"plan,omitempty"`
+	Error    string               `json:"error,omitempty"`
+}
+
+type purgePlanLine struct {
+	Progress *status.Purge `json:"progress,omitempty"`
+	Plan     *status.Purge `json:"plan,omitempty"`
+	Error    string        `json:"error,omitempty"`
+}
+
+type purgeLine struct {
+	Progress *status.Purge `json:"progress,omitempty"`
+	Purged   *status.Purge `json:"purged,omitempty"`
+	Error    string        `json:"error,omitempty"`
+}
+
+type importReportLine struct {
+	Progress *importer.Count  `json:"progress,omitempty"`
+	Report   *importer.Report `json:"report,omitempty"`
+	Error    string           `json:"error,omitempty"`
+}
+
+type doctorLine struct {
+	Progress  *string           `json:"progress,omitempty"`
+	Diagnosis *status.Diagnosis `json:"diagnosis,omitempty"`
+	Error     string            `json:"error,omitempty"`
+}
+
+type limitsLine struct {
+	Subject *status.Limits `json:"subject,omitempty"`
+	End     bool           `json:"end,omitempty"`
+	Error   string         `json:"error,omitempty"`
 }

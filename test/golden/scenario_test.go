@@ -48,6 +48,7 @@ func (o *observer) scenario() {
 	o.removals(west)
 	o.findRoutes(west, keys{"ANNKEY", "ann-secret-key"})
 	o.offline(fresh)
+	o.administration()
 	o.upgraded(startStoreOfFormat(t, cluster.Format3, "zones: 1"))
 }
 
@@ -345,6 +346,12 @@ func (o *observer) replication(s *store) {
 		{do: "PUT /v1/sites/{north} (unknown field)", body: `{"nonsense": 1}`},
 		{do: "POST /v1/sites/{east}/test", varies: true},
 		{do: "POST /v1/sites/{missing}/test"},
+		{do: "GET /v1/replication/plan?bucket=photos&to=east", varies: true},
+		{do: "GET /v1/replication/gaps", varies: true},
+		{do: "POST /v1/replication/check", body: `{"bucket": "photos", "rules": "<ReplicationConfiguration>` +
+			`<Role>arn:aws:iam::000000000000:role/any</Role><Rule><Status>Enabled</Status><Prefix></Prefix>` +
+			`<Destination><Bucket>arn:aws:s3:east::photos</Bucket></Destination></Rule></ReplicationConfiguration>"}`},
+		{do: "POST /v1/replication/check (bad rules)", body: `{"bucket": "photos", "rules": "nonsense"}`},
 		{do: "POST /v1/replication/rules?bucket=photos&to=east/photos&deletes=false"},
 		{do: "POST /v1/replication/rules?bucket=photos&to=missing"},
 		{do: "POST /v1/replication/rules?bucket=missing&to=east"},
@@ -389,6 +396,7 @@ func (o *observer) imports(s, old *store) {
 		{do: "POST /v1/import/start", body: options},
 		{do: "POST /v1/import/start (running)", body: options},
 		{do: "GET /v1/import (running)", until: `"running"`, varies: true},
+		{do: "POST /v1/import/compare", varies: true, sends: []string{"report"}},
 		{do: "POST /v1/import/switched"},
 		{do: "POST /v1/import/finish?nonsense=true"},
 		{do: "POST /v1/import/finish?remove-deleted=false&accept-problems=false"},
@@ -511,6 +519,9 @@ func (o *observer) removals(s *store) {
 		{do: "DELETE /v1/events/targets/{rejects}?force=maybe"},
 		{do: "DELETE /v1/events/targets/{rejects}?force=true"},
 		{do: "DELETE /v1/events/targets/{missing}"},
+		{do: "GET /v1/cluster/zone?node=n1&zone=b", varies: true, until: "^200"},
+		{do: "POST /v1/cluster/zone?node=n1&zone=b&lower=true", varies: true, until: "^200"},
+		{do: "POST /v1/cluster/zone?node=missing&zone=b"},
 	}...)
 }
 
@@ -525,4 +536,12 @@ func (o *observer) offline(s *store) {
 		{do: "cairn restore keys --json -c $CONFIG"},
 		{do: "cairn restore metadata --from $DIR/backup --replace --yes --json -c $CONFIG"},
 	}...)
+	s.start()
+	o.keep("ASIDE", `(?s)"set_aside".*?"path": *"(.*?)"`, o.run(s, step{do: "GET /v1/status (restored)", varies: true, sends: []string{"set_aside"}}))
+	o.run(s, []step{
+		{do: "POST /v1/backup/relink", varies: true, until: "^200"},
+		{do: "POST /v1/aside/free?path=$ASIDE", until: "^200"},
+		{do: "POST /v1/aside/free?path=missing"},
+	}...)
+	s.stop()
 }

@@ -188,6 +188,17 @@ func (s *store) sendAdmin(as keys, line, body string) response {
 	return s.send(req)
 }
 
+// openStream returns the status and headers of a response of the admin API, and disconnects.
+func (s *store) openStream(as keys, line string) response {
+	s.t.Helper()
+	req := s.request(s.admin, line, "")
+	req.SetBasicAuth(as.access, as.secret)
+	resp, err := s.client.Do(req)
+	must(s.t, err)
+	must(s.t, resp.Body.Close())
+	return response{Response: resp}
+}
+
 // put sends a PUT request to the S3 API, which must succeed.
 func (s *store) put(as keys, path, body string) {
 	s.t.Helper()
