@@ -267,7 +267,9 @@ func (q *request) special(err error) error {
 	case !errors.As(err, &disabled):
 		return err
 	case q.op.name == "CreateBucket":
-		return s3err.New(s3err.InvalidBucketAclWithObjectOwnership, "")
+		return s3err.New(s3err.InvalidBucketAclWithObjectOwnership, "").
+			WithAdvice("Grant access with a bucket policy, or enable ACLs with x-amz-object-ownership: ObjectWriter.")
 	}
-	return s3err.New(s3err.AccessControlListNotSupported, "")
+	return s3err.New(s3err.AccessControlListNotSupported, "").
+		WithAdvice("Instead of x-amz-acl or grants, use a bucket policy, or enable ACLs with PutBucketOwnershipControls (ObjectWriter).")
 }

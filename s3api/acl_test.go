@@ -165,7 +165,10 @@ func TestACLsDisabled(t *testing.T) {
 			t.Errorf("%s: %q", target, got)
 		}
 	}
-	h.want(h.do("POST", "/bucket/k?uploads", nil, "X-Amz-Acl", "public-read"), 400, "AccessControlListNotSupported")
+	message := h.want(h.do("POST", "/bucket/k?uploads", nil, "X-Amz-Acl", "public-read"), 400, "AccessControlListNotSupported").element("Message")
+	if !strings.Contains(message, "bucket policy") || !strings.Contains(message, "PutBucketOwnershipControls") {
+		t.Errorf("got %q, want both remedies", message)
+	}
 	h.want(h.do("PUT", "/bucket/k", nil, "X-Amz-Acl", "public-read", "X-Amz-Copy-Source", "/bucket/k"), 400, "InvalidRequest") // onto itself, without a change
 	h.want(h.do("PUT", "/bucket/l", nil, "X-Amz-Acl", "public-read", "X-Amz-Copy-Source", "/bucket/k"), 400, "AccessControlListNotSupported")
 }

@@ -327,6 +327,7 @@ type handler struct {
 	decoded   *routing.Budget // their decoded forms
 	answers   *routing.Budget // XML responses that are being sent
 	failures  iam.Failures
+	ignored   struct{ headers, params, elements ignoredNames }
 }
 
 // New returns the S3 handler. It serves every path and method: do not put it behind a mux that cleans paths.

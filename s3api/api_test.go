@@ -284,8 +284,8 @@ func TestUnsupportedHeaders(t *testing.T) {
 	h.bucket("bucket")
 	for header, want := range map[string]string{
 		"X-Amz-Server-Side-Encryption=aws:kms:dsse": "NotImplemented", "X-Amz-Server-Side-Encryption-Customer-Algorithm=AES256": "InvalidArgument",
-		"X-Amz-Bucket-Object-Lock-Enabled=true": "NotImplemented", "X-Amz-Object-Attributes=ETag": "NotImplemented", "X-Amz-Max-Parts=1": "NotImplemented", "X-Amz-Acl=aws-exec-read": "NotImplemented", "X-Amz-Acl=bucket-owner-full-control": "",
-		"X-Amz-Grant-Full-Control=x": "InvalidArgument", "X-Amz-Object-Ownership=ObjectWriter": "NotImplemented", "X-Amz-Write-Offset-Bytes=3": "NotImplemented", "X-Amz-Invented-Yesterday=1": "NotImplemented", "X-Amz-Checksum-Xxhash32=x": "InvalidRequest",
+		"X-Amz-Bucket-Object-Lock-Enabled=true": "NotImplemented", "X-Amz-Object-Attributes=ETag": "", "X-Amz-Max-Parts=1": "", "X-Amz-Acl=aws-exec-read": "NotImplemented", "X-Amz-Acl=bucket-owner-full-control": "",
+		"X-Amz-Grant-Full-Control=x": "InvalidArgument", "X-Amz-Object-Ownership=ObjectWriter": "NotImplemented", "X-Amz-Write-Offset-Bytes=3": "NotImplemented", "X-Amz-Invented-Yesterday=1": "", "X-Amz-Checksum-Xxhash32=x": "InvalidRequest",
 		"X-Amz-Storage-Class=STANDARD": "", "X-Amz-Storage-Class=REDUCED_REDUNDANCY": "", "X-Amz-Storage-Class=OUTPOSTS": "NotImplemented", "X-Amz-Storage-Class=FAST": "InvalidStorageClass",
 		"X-Amz-Website-Redirect-Location=nowhere": "InvalidRedirectLocation", "X-Amz-Website-Redirect-Location=https://x": "", "If-Modified-Since=x": "NotImplemented", "If-Match=\"x\"": "NoSuchKey",
 		"X-Amz-Expected-Bucket-Owner=alice-id": "", "X-Amz-Expected-Bucket-Owner=" + policy.AccountNumber("alice-id"): "", "X-Amz-Expected-Bucket-Owner=000000000002": "AccessDenied",
@@ -349,7 +349,7 @@ func TestChecksumsOfBodies(t *testing.T) {
 	req.ContentLength, req.URL.Opaque = -1, "//"+req.URL.Host+"/bucket/bad"
 	req.Header.Del("Content-Length")
 	h.sign(req, sigv4.UnsignedPayload, time.Now())
-	if a := h.want(h.send(req), 501, "NotImplemented"); a.element("Header") != "Transfer-Encoding" || a.element("Message") != s3err.NotImplemented.Message() {
+	if a := h.want(h.send(req), 501, "NotImplemented"); a.element("Header") != "Transfer-Encoding" || !strings.Contains(a.element("Message"), "Transfer-Encoding") {
 		t.Error(a.body)
 	}
 	if h.fake.buckets["bucket"].objects["bad"] != nil {

@@ -242,6 +242,7 @@ func (q *request) token() string {
 // hoist treats the x-amz-* parameters of a presigned URL as the headers that they replace. It omits checksums, as S3
 // does, because SDKs put the checksum of an empty body into the URL when they sign it.
 func (q *request) hoist() error {
+	q.hoisted = true
 	for _, p := range q.params {
 		if !hasPrefixFold(p.name, "x-amz-") {
 			continue

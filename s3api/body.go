@@ -115,7 +115,8 @@ func (q *request) noLength() error {
 	if !slices.Contains(q.r.TransferEncoding, "chunked") {
 		return s3err.New(s3err.MissingContentLength, "")
 	}
-	return s3err.Explain(s3err.NotImplemented, "", "Send Content-Length, or use aws-chunked with x-amz-decoded-content-length.", s3err.Field{Name: "Header", Value: "Transfer-Encoding"})
+	return s3err.New(s3err.NotImplemented, "", s3err.Field{Name: "Header", Value: "Transfer-Encoding"}).
+		WithAdvice("Instead of Transfer-Encoding alone, send Content-Length, or use aws-chunked with x-amz-decoded-content-length.")
 }
 
 // promises reads what the headers announce about the body.
@@ -198,7 +199,8 @@ func (b *body) trailerHeader(q *request) error {
 	case !q.payload.Trailer():
 		return s3err.New(s3err.InvalidRequest, "x-amz-trailer needs an x-amz-content-sha256 that announces a trailer.")
 	case alg == metapb.ChecksumAlgorithm_CHECKSUM_NONE:
-		return s3err.New(s3err.InvalidRequest, "The value specified in the x-amz-trailer header is not supported")
+		return s3err.New(s3err.InvalidRequest, "The value specified in the x-amz-trailer header is not supported").
+			WithAdvice("Replace " + errs.Clip(v) + " with one checksum, such as x-amz-checksum-crc32.")
 	case b.alg != metapb.ChecksumAlgorithm_CHECKSUM_NONE:
 		return s3err.New(s3err.InvalidRequest, "Expecting a single x-amz-checksum- header. Multiple checksum Types are not allowed.")
 	}

@@ -115,6 +115,12 @@ func (op *operation) actionOf(version string) string {
 		return "s3:GetObjectVersionAttributes"
 	case "s3:GetObjectTagging":
 		return "s3:GetObjectVersionTagging"
+	case "s3:DeleteObjectAnnotation":
+		return "s3:DeleteObjectVersionAnnotation"
+	case "s3:GetObjectAnnotation":
+		return "s3:GetObjectVersionAnnotation"
+	case "s3:ListObjectAnnotations":
+		return "s3:ListObjectVersionAnnotations"
 	case "s3:PutObjectAcl":
 		return "s3:PutObjectVersionAcl"
 	case "s3:PutObjectTagging":

@@ -185,6 +185,9 @@ func malformedDocument(code s3err.Code, err error) error {
 	if syntax, ok := errors.AsType[*s3xml.SyntaxError](err); ok && syntax.Limit > 0 {
 		return e.WithLimit(int64(syntax.Limit), syntax.Unit)
 	}
+	if syntax, ok := errors.AsType[*s3xml.SyntaxError](err); ok && syntax.Unknown != "" {
+		return e.WithAdvice("This server does not know the element " + errs.Clip(syntax.Unknown) + " in this place or form: correct or remove it.")
+	}
 	if many, ok := errors.AsType[*s3xml.TooMany](err); ok {
 		return e.WithLimit(int64(many.Max), "rules")
 	}

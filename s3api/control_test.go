@@ -72,7 +72,7 @@ func TestControlAddresses(t *testing.T) {
 	}
 	h.want(h.do("GET", controlPath+"configuration/publicAccessBlock", nil), 404, "NoSuchBucket")
 	h.bucket("bucket")
-	h.want(h.do("GET", "/bucket/key", nil, accountHeader, alice), 501, "NotImplemented")
+	h.want(h.do("GET", "/bucket/key", nil, accountHeader, alice), 404, "NoSuchKey")
 }
 
 // TestResourceTags sends the requests with which Terraform manages a bucket's tags.

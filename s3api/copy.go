@@ -104,6 +104,11 @@ func (q *request) copyInput(src copySource) (*objects.CopyInput, error) {
 	if in.ReplaceTags, err = q.directive(taggingDirective); err != nil {
 		return nil, err
 	}
+	// Both values have the same result, because no object has annotations.
+	if err := oneOf("x-amz-object-annotation-directive", q.hdr("X-Amz-Object-Annotation-Directive"),
+		"The value of x-amz-object-annotation-directive must be COPY or EXCLUDE.", "COPY", "EXCLUDE"); err != nil {
+		return nil, err
+	}
 	if in.Tags, err = q.tags(); err != nil {
 		return nil, err
 	}

@@ -50,25 +50,44 @@ func (q *request) badEncryption(name, message string) error {
 // encryption checks a header about server-side encryption, alone and together with the others. encryptionAsked and
 // customerKey read the headers that pass.
 func (q *request) encryption(name string) error {
+	known, applies := q.actsOn(name)
+	if !known {
+		return notImplementedHeader(name)
+	}
+	if !applies && q.mayIgnoreEncryption(name) {
+		q.dropHeader(name)
+		return nil
+	}
 	var err error
 	if strings.HasPrefix(name, customerKeyPrefix) || strings.HasPrefix(name, sourceCustomerKeyPrefix) {
 		err = q.checkCustomerKey(name[:strings.LastIndex(name, "-Customer-")+len("-Customer-")])
 	}
-	if err == nil {
+	if _, hasMethod := q.actsOn(encryptionHeader); err == nil && (hasMethod || name == encryptionHeader) {
 		err = q.checkMethod()
 	}
 	if err != nil {
 		return err
 	}
-	if !q.actsOn(name) {
+	if !applies {
 		return notImplementedHeader(name)
 	}
 	return nil
 }
 
-// actsOn reports whether the operation supports an encryption header. It accepts headers that S3 ignores in the
-// requests after a CreateMultipartUpload, because they only repeat the encryption of the upload.
-func (q *request) actsOn(name string) bool {
+// mayIgnoreEncryption reports whether an encryption header means nothing in an operation that does not support it.
+func (q *request) mayIgnoreEncryption(name string) bool {
+	switch q.op.name {
+	case "GetObject", "HeadObject":
+		return name != encryptionHeader // which AWS rejects
+	case "CreateBucket", "PutBucketEncryption": // the client would expect a default for the bucket's objects
+		return false
+	}
+	return !q.op.takesAttributes() && q.op.name != "UploadPart" // there, the key of a source shows that a copy was meant
+}
+
+// actsOn reports whether cairn knows an encryption header, and whether the operation supports it. It accepts headers
+// that S3 ignores in the requests after a CreateMultipartUpload, because they only repeat the encryption of the upload.
+func (q *request) actsOn(name string) (known, applies bool) {
 	makes, part, reads := false, false, false
 	switch q.op.name {
 	case "PutObject", "CopyObject", "CreateMultipartUpload", opPostObject:
@@ -80,13 +99,13 @@ func (q *request) actsOn(name string) bool {
 	}
 	switch name {
 	case encryptionHeader, kmsKeyHeader, kmsContextHeader, bucketKeyHeader:
-		return makes || part
+		return true, makes || part
 	case customerKeyPrefix + "Algorithm", customerKeyPrefix + "Key", customerKeyPrefix + "Key-Md5":
-		return makes || part || reads
+		return true, makes || part || reads
 	case sourceCustomerKeyPrefix + "Algorithm", sourceCustomerKeyPrefix + "Key", sourceCustomerKeyPrefix + "Key-Md5":
-		return q.op.variant == "copy"
+		return true, q.op.variant == "copy"
 	}
-	return false
+	return false, false
 }
 
 // checkMethod checks x-amz-server-side-encryption and the headers that belong to it.
@@ -115,7 +134,7 @@ func (q *request) checkMethod() error {
 		return q.badEncryption(bucketKeyHeader, "x-amz-server-side-encryption-bucket-key-enabled is true or false.")
 	}
 	if method == "aws:kms:dsse" {
-		return s3err.New(s3err.NotImplemented, "Dual-layer encryption (aws:kms:dsse) is not implemented: aws:kms encrypts with the same keys, once.", s3err.Field{Name: "Header", Value: strings.ToLower(encryptionHeader)})
+		return s3err.New(s3err.NotImplemented, "Dual-layer encryption (x-amz-server-side-encryption: aws:kms:dsse) is not implemented: aws:kms encrypts with the same keys, once.", s3err.Field{Name: "Header", Value: strings.ToLower(encryptionHeader)})
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func TestEncryptionHeaders(t *testing.T) {
 	h.key, h.secret = "ALICE", "alice-secret"
 	h.do("PUT", "/bucket/k", []byte("x"))
 	h.want(h.do("GET", "/bucket/k", nil, sse, "AES256"), 400, "InvalidArgument")
-	h.want(h.do("DELETE", "/bucket/k", nil, algorithm, "AES256", key, keyValue, sum, keySum), 501, "NotImplemented")
+	h.want(h.do("DELETE", "/bucket/k", nil, algorithm, "AES256", key, keyValue, sum, keySum), 204, "")
 }
 
 // TestEncryptionAsked checks that the client's encryption settings reach the store, and that responses report the

@@ -9,6 +9,7 @@ import (
 	"html"
 	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -166,6 +167,8 @@ func (f *faults) fine() int {
 		return 202
 	case f.op.name == "GetBucketPolicyStatus":
 		return 404 // there is no policy
+	case f.op.name == "GetObjectAnnotation", regexp.MustCompile(`^(Get|Delete)Bucket(Analytics|Inventory|Metrics)`).MatchString(f.op.name):
+		return 404 // none can be stored
 	case f.op.method == "DELETE", f.op.name == "PutBucketTagging", f.op.name == "PutBucketPolicy":
 		return 204
 	}
@@ -193,7 +196,7 @@ func (f *faults) valid() (method, target string, headers []string) {
 		if !m.required {
 			continue
 		}
-		value := map[string]string{"uploadId": f.upload, "partNumber": "2", "id": "a", "x-amz-copy-source": "bucket/k", "x-amz-object-attributes": "ETag"}[m.name]
+		value := map[string]string{"uploadId": f.upload, "partNumber": "2", "id": "a", "annotationName": "a", "x-amz-copy-source": "bucket/k", "x-amz-object-attributes": "ETag"}[m.name]
 		switch m.where {
 		case "query":
 			target = with(target, m.name, value)
@@ -357,7 +360,7 @@ func (f *faults) members() {
 			f.refused(fault, method, target, f.doc, append([]string{m.name, value}, headers...)...)
 		}
 		// Without these, it is a request for another operation.
-		if !m.required || m.name == "x-amz-copy-source" || m.name == "id" && method == "GET" || m.name == "uploadId" && method != "PUT" {
+		if !m.required || m.name == "x-amz-copy-source" || (m.name == "id" || m.name == "annotationName") && method == "GET" || m.name == "uploadId" && method != "PUT" {
 			continue
 		}
 		if m.where == "header" {
@@ -480,7 +483,7 @@ func (f *faults) documents() {
 		if m.kind != "struct" {
 			return
 		}
-		e.children = append(slices.Clone(was.children), &element{name: "Unknown", text: "x"})
+		e.children = append(slices.Clone(was.children), &element{name: "IfUnknown", text: "x"})
 		send("unknown element in "+path, text())
 		*e = was
 		for i, c := range was.children {

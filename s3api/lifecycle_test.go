@@ -261,6 +261,7 @@ func TestLifecycleRefusals(t *testing.T) {
 		}
 	}
 	good := all + enabled + expire
+	unknown := s3err.MalformedXML.Message() + ". This server does not know the element Other in this place or form: correct or remove it."
 	many := make([]string, 1001)
 	for i := range many {
 		many[i] = good
@@ -271,7 +272,7 @@ func TestLifecycleRefusals(t *testing.T) {
 		"InvalidArgument: Rule ID must be unique. Found same ID for more than one rule":                                lifecycleDoc("<ID>a</ID>"+good, "<ID>a</ID>"+good),
 		"InvalidRequest: Filter element can only be used in Lifecycle V2.":                                             lifecycleDoc("<Prefix>a</Prefix>"+enabled+expire, good),
 		"InvalidRequest: Base level prefix cannot be used in Lifecycle V2, prefixes are only supported in the Filter.": lifecycleDoc(good, "<Prefix>a</Prefix>"+enabled+expire),
-		"MalformedXML: " + s3err.MalformedXML.Message():                                                                []byte("<LifecycleConfiguration><Other/></LifecycleConfiguration>"),
+		"MalformedXML: " + unknown: []byte("<LifecycleConfiguration><Other/></LifecycleConfiguration>"),
 	} {
 		if _, err := lifecycleRules(doc); err == nil {
 			t.Errorf("%s: accepted", want)
@@ -323,7 +324,7 @@ func TestBucketLifecycle(t *testing.T) {
 	if a := h.want(h.putLifecycle(doc, sizes, "1K"), 400, "InvalidRequest"); a.element("Message") != "Invalid TransitionDefaultMinimumObjectSize found: 1K" {
 		t.Error(a.body)
 	}
-	h.want(h.do("PUT", "/bucket/k", nil, sizes, "varies_by_storage_class"), 501, "NotImplemented")
+	h.want(h.do("PUT", "/bucket/k", nil, sizes, "varies_by_storage_class"), 200, "")
 
 	for _, m := range []string{"GET", "PUT", "DELETE"} {
 		h.want(h.do(m, "/nobucket?lifecycle", doc, "Content-Md5", md5Of(doc)), 404, "NoSuchBucket")

@@ -41,9 +41,6 @@ func createUpload(q *request) (*response, error) {
 	if err := q.noVersion(); err != nil {
 		return nil, err
 	}
-	if err := q.unconditional(); err != nil {
-		return nil, err
-	}
 	attrs, err := q.attributes()
 	if err != nil {
 		return nil, err
@@ -119,9 +116,6 @@ func (q *request) uploadChecksum(a *metapb.Attributes) error {
 
 func uploadPart(q *request) (*response, error) {
 	id, number, err := q.partOfUpload()
-	if err == nil {
-		err = q.unconditional()
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -202,6 +196,14 @@ func (q *request) completeInput() (*objects.CompleteInput, error) {
 	parts, err := s3xml.ParseComplete(doc)
 	if err != nil {
 		return nil, xmlError(err)
+	}
+	for _, p := range parts {
+		for _, name := range p.Unknown {
+			if asksForGuarantee(name) {
+				return nil, xmlError(&s3xml.Unsupported{Element: errs.Clip(name)})
+			}
+			q.h.ignored.elements.log(q.h.cfg.Logger, "element", name, q.op.name)
+		}
 	}
 	in.Parts, err = completeParts(parts)
 	return in, err

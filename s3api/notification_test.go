@@ -180,7 +180,7 @@ func TestNotificationRefusals(t *testing.T) {
 	if a := h.want(h.do("PUT", notificationTarget, notificationDoc(""), "X-Amz-Skip-Destination-Validation", "perhaps"), 400, "InvalidArgument"); a.element("ArgumentName") != "x-amz-skip-destination-validation" {
 		t.Error(a.body)
 	}
-	h.want(h.do("GET", notificationTarget, nil, "X-Amz-Skip-Destination-Validation", "true"), 501, "NotImplemented")
+	h.want(h.do("GET", notificationTarget, nil, "X-Amz-Skip-Destination-Validation", "true"), 200, "")
 	if !h.configuration().EqualVT(before) {
 		t.Errorf("refused, and changed to %v", h.configuration())
 	}

@@ -120,7 +120,10 @@ func (q *request) serve() (*response, error) {
 	if err := q.checkName(); err != nil {
 		return nil, err
 	}
-	err := q.checkHeaders()
+	err := q.checkParams()
+	if err == nil {
+		err = q.checkHeaders()
+	}
 	if err == nil {
 		var resp *response
 		if resp, err = q.op.handle(q); err == nil {

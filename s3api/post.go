@@ -30,8 +30,11 @@ func postObject(q *request) (*response, error) {
 	if err := q.authenticateForm(fields); err != nil {
 		return nil, err
 	}
-	if fields["x-minio-fanout-list"] != "" { // the client would take one object for all that it has listed
-		return nil, notImplementedHeader("x-minio-fanout-list")
+	// The client would take one object for all that it has listed, or the upload for a conditional one.
+	for _, name := range [...]string{"x-minio-fanout-list", "if-match", "if-none-match"} {
+		if fields[name] != "" {
+			return nil, notImplementedHeader(name)
+		}
 	}
 	var policy *postPolicy // not used without a signature
 	if q.acct.ID != "" {

@@ -180,7 +180,7 @@ func TestExpectInStep(t *testing.T) {
 		"a body":                           {method: "PUT", path: "/bucket/key", length: 5, body: "hello", status: 200, told: true},
 		"a body that nobody wants":         {method: "DELETE", path: "/bucket/key", length: 5, body: "hello", status: 204, closed: true},
 		"refused before the body":          {method: "PUT", path: "/nobucket/key", length: 5, status: 404, closed: true},
-		"refused for a header":             {method: "PUT", path: "/bucket/key", length: 5, headers: []string{"X-Amz-Invented", "x"}, status: 501, closed: true},
+		"refused for a header":             {method: "PUT", path: "/bucket/key", length: 5, headers: []string{"X-Amz-If-Invented", "x"}, status: 501, closed: true},
 		"refused for the body":             {method: "PUT", path: "/bucket/key", length: 5, headers: []string{"X-Amz-Checksum-Crc32", "AAAAAA=="}, body: "hello", status: 400, told: true},
 		"refused in the middle":            {h: full, method: "PUT", path: "/bucket/key", length: 70000, body: strings.Repeat("x", 70000), status: 503, told: true},
 		"refused in the middle of much":    {h: full, method: "PUT", path: "/bucket/key", length: 1 << 20, body: strings.Repeat("x", 400<<10), status: 503, told: true, closed: true},
@@ -218,7 +218,7 @@ func TestExpectRefusedLate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		h := newBubble(t)
 		c := h.dial()
-		io.WriteString(c, h.head("PUT", "/nobucket/key", 5, "Expect", "100-continue", "X-Amz-Invented", "x"))
+		io.WriteString(c, h.head("PUT", "/nobucket/key", 5, "Expect", "100-continue", "X-Amz-If-Invented", "x"))
 		h.want(c.read(t, "PUT"), 404, "NoSuchBucket")
 		answered := time.Now()
 		if _, err := c.r.ReadByte(); err != io.EOF || time.Since(answered) < 100*time.Millisecond {

@@ -51,6 +51,7 @@ type request struct {
 
 	signedHeaders string // of Signature Version 4: lower case, separated by ';'
 	secret        string // of the caller, only for MinIO's admin API
+	hoisted       bool   // the x-amz-* parameters have become headers, see hoist
 	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
 	isSubrequest  bool   // it is part of another request, see runSubrequest
 	verified      bool   // it is a step, and a digest of the other request has covered its body
@@ -270,8 +271,7 @@ func (q *request) parseParams() (sub string, err error) {
 		case p.value == "" && q.mayChange() && !plainParam(p.name) && namesSub(p.name):
 			// Unknown parameters are ignored, as at S3. But S3 names parts of a resource by parameters without a value. If this
 			// were a part that S3 has introduced after this version, the object itself would be replaced or deleted instead.
-			return "", s3err.New(s3err.NotImplemented, "The query parameter "+errs.Clip(p.name)+" implies functionality that is not implemented.",
-				s3err.Field{Name: "ResourceType", Value: errs.Clip(p.name)})
+			return "", notImplementedParam(p.name)
 		}
 	}
 	return sub, nil
@@ -282,11 +282,11 @@ func (q *request) mayChange() bool {
 	return q.r.Method != http.MethodGet && q.r.Method != http.MethodHead
 }
 
-// namesSub reports whether a parameter could name a part of a resource. S3's names are words in letters, joined by
-// hyphens.
+// namesSub reports whether a parameter could name a part of a resource. S3's names begin with a letter, and
+// continue with letters, digits and hyphens.
 func namesSub(name string) bool {
 	for i := 0; i < len(name); i++ {
-		if c := name[i] | 0x20; (c < 'a' || c > 'z') && (name[i] != '-' || i == 0) {
+		if c := name[i] | 0x20; (c < 'a' || c > 'z') && (i == 0 || name[i] != '-' && (name[i] < '0' || name[i] > '9')) {
 			return false
 		}
 	}
@@ -351,7 +351,8 @@ func (q *request) variant(s scope, sub string) string {
 		}
 		return "form"
 	case s == service && q.r.Method == http.MethodGet:
-		if _, ok := q.param("max-directory-buckets"); ok {
+		id, _ := q.param("x-id")
+		if _, ok := q.param("max-directory-buckets"); ok || id == "ListDirectoryBuckets" {
 			return "directory"
 		}
 	}

@@ -51,6 +51,9 @@ func (op *operation) route() routing.Route {
 	if op.sub == "uploadId" {
 		params += "={upload}"
 	}
+	if op.sub == "annotation" && op.name != "ListObjectAnnotations" {
+		params += "&annotationName={id}"
+	}
 	switch op.variant {
 	case "copy":
 		r.Header = map[string]string{"X-Amz-Copy-Source": "{bucket}/{key}"}

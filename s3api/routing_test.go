@@ -146,7 +146,7 @@ func TestRefusedOperations(t *testing.T) {
 		}
 		n++
 	}
-	if n < 32 {
+	if n < 20 {
 		t.Errorf("only %d operations refused", n)
 	}
 }

@@ -195,3 +195,14 @@ func onlyValue(root, element, has string, others ...string) func(*request) (*res
 		return q.ok(), nil
 	}
 }
+
+// lastPage is the content of an empty list of configurations.
+const lastPage = "<IsTruncated>false</IsTruncated>"
+
+// noSuchConfiguration reads or deletes a configuration of a kind that no bucket can have.
+func noSuchConfiguration(q *request) (*response, error) {
+	if _, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket); err != nil {
+		return nil, err
+	}
+	return nil, s3err.New(s3err.NoSuchConfiguration, "")
+}

@@ -176,7 +176,7 @@ func TestTaggingHeader(t *testing.T) {
 		}
 	}
 	h.want(h.do("PUT", "/bucket/copy", nil, "X-Amz-Copy-Source", "bucket/src", "X-Amz-Tagging-Directive", "MOVE"), 400, "InvalidArgument")
-	h.want(h.do("GET", "/bucket/copy", nil, "X-Amz-Tagging", "a=b"), 501, "NotImplemented")
+	h.want(h.do("GET", "/bucket/copy", nil, "X-Amz-Tagging", "a=b"), 200, "")
 }
 
 func TestBucketTagging(t *testing.T) {

@@ -10,6 +10,6 @@ func Exceeded(c Code, limit int64, unit string, fields ...Field) *Error {
 
 // WithLimit adds a limit to the message, as Exceeded does, and returns e.
 func (e *Error) WithLimit(limit int64, unit string) *Error {
-	e.limit = fmt.Sprintf("The limit is %d %s.", limit, unit)
+	e.advice = fmt.Sprintf("The limit is %d %s.", limit, unit)
 	return e
 }

@@ -75,6 +75,7 @@ const (
 	MissingContentLength
 	MissingRequestBodyError
 	MissingSecurityHeader
+	NoSuchAnnotation
 	NoSuchBucket
 	NoSuchBucketPolicy
 	NoSuchCORSConfiguration
@@ -180,6 +181,7 @@ var table = [codes]info{
 	MissingContentLength:                    {"MissingContentLength", 411, "You must provide the Content-Length HTTP header."},
 	MissingRequestBodyError:                 {"MissingRequestBodyError", 400, "Request Body is empty"},
 	MissingSecurityHeader:                   {"MissingSecurityHeader", 400, "Your request was missing a required header"},
+	NoSuchAnnotation:                        {"NoSuchAnnotation", 404, "The specified annotation does not exist."},
 	NoSuchBucket:                            {"NoSuchBucket", 404, "The specified bucket does not exist"},
 	NoSuchBucketPolicy:                      {"NoSuchBucketPolicy", 404, "The bucket policy does not exist"},
 	NoSuchCORSConfiguration:                 {"NoSuchCORSConfiguration", 404, "The CORS configuration does not exist"},
@@ -271,7 +273,7 @@ type Error struct {
 	Header  []Field // extra response headers
 	Err     error   // the cause, or nil; never shown to clients
 
-	limit string // a sentence that follows the message: see Exceeded
+	advice string // a sentence that follows the message: see WithAdvice and Exceeded
 }
 
 // New returns an error with a message. "" means the default message of the code. A message that AWS does not use with
@@ -285,6 +287,13 @@ func Explain(c Code, sentence, detail string, fields ...Field) *Error {
 	return &Error{Code: c, Message: sentence, Detail: detail, Fields: fields}
 }
 
+// WithAdvice adds a sentence to AWS's message, and returns e. It is for errors that users cannot correct without it,
+// because clients do not show the detail.
+func (e *Error) WithAdvice(sentence string) *Error {
+	e.advice = sentence
+	return e
+}
+
 // Text returns the message for the client. Users search for AWS's sentences and programs compare them, so they take
 // precedence over cairn's: see Explanation.
 func (e *Error) Text() string {
@@ -292,8 +301,8 @@ func (e *Error) Text() string {
 	if text == "" || !e.Code.hasMessage(text) {
 		text = e.Code.Message()
 	}
-	if e.limit != "" {
-		return strings.TrimSuffix(text, ".") + ". " + e.limit
+	if e.advice != "" {
+		return strings.TrimSuffix(text, ".") + ". " + e.advice
 	}
 	return text
 }
@@ -412,7 +421,7 @@ func From(err error) *Error {
 		out := &Error{Code: c, Message: awsMessageOf(e), Err: err}
 		switch {
 		case use == toLimit:
-			out.limit = e.Detail
+			out.advice = e.Detail
 		case use == toDetail, use == toMessage && out.Message != "":
 			out.Detail = e.Detail
 		case use == toMessage:

@@ -32,7 +32,7 @@ func ParseCORS(b []byte) (rules []CORSRule, err error) {
 	}
 	err = eachChildOf(r, func(name string) bool { return name == "CORSRule" }, func(r *Reader, name string) error {
 		if name != "CORSRule" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		if len(rules) == CORSRulesMax {
 			return &TooMany{"CORSRule", CORSRulesMax}
@@ -76,7 +76,7 @@ func parseCORSRule(r *Reader) (rule CORSRule, err error) {
 				return nil
 			}
 		}
-		return r.fail("%s is %q", name, s)
+		return r.invalid(name, s, corsNames[:]...)
 	})
 	if err == nil && (len(rule.Methods) == 0 || len(rule.Origins) == 0) {
 		err = r.fail("a rule without AllowedMethod or AllowedOrigin")

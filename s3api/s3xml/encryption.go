@@ -15,7 +15,7 @@ func ParseEncryption(b []byte) (e Encryption, err error) {
 	rules := 0
 	err = document(b, "ServerSideEncryptionConfiguration", func(r *Reader, name string) error {
 		if rules++; name != "Rule" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return eachChild(r, func(r *Reader, name string) error { return e.rule(r, name) })
 	})
@@ -37,7 +37,7 @@ func (e *Encryption) rule(r *Reader, name string) error {
 		return eachChildOf(r, func(string) bool { return true }, func(r *Reader, name string) error {
 			s, err := word(r)
 			if err == nil && (name != "EncryptionType" || s != "SSE-C" && s != "NONE" || len(e.Blocked) > 1) {
-				err = r.fail("%s is %q", name, s)
+				err = r.invalid(name, s, "EncryptionType")
 			}
 			e.Blocked = append(e.Blocked, s)
 			return err
@@ -50,7 +50,7 @@ func (e *Encryption) rule(r *Reader, name string) error {
 		}
 		return err
 	}
-	return r.fail("unknown element %q", name)
+	return r.unknown(name)
 }
 
 func (e *Encryption) byDefault(r *Reader, name string) error {
@@ -63,7 +63,7 @@ func (e *Encryption) byDefault(r *Reader, name string) error {
 	case name == "KMSMasterKeyID" && len(s) <= 2048:
 		e.Master = s
 	default:
-		return r.fail("%s is %q", name, s)
+		return r.invalid(name, s, "SSEAlgorithm", "KMSMasterKeyID")
 	}
 	return nil
 }

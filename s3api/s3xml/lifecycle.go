@@ -74,7 +74,7 @@ func ParseLifecycle(b []byte) (rules []LifecycleRule, err error) {
 	}
 	err = eachChildOf(r, func(name string) bool { return name == "Rule" }, func(r *Reader, name string) error {
 		if name != "Rule" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		if len(rules) == LifecycleRulesMax {
 			return &TooMany{name, LifecycleRulesMax}
@@ -117,7 +117,7 @@ func parseLifecycleRule(r *Reader) (rule LifecycleRule, err error) {
 		case "DelMarkerExpiration", "AllVersionsExpiration": // extensions of MinIO
 			err = &Unsupported{name}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -143,11 +143,14 @@ func parseFilter(r *Reader, andMin int) (*LifecycleFilter, error) {
 		return f.parsePredicate(r, name)
 	}
 	err := eachChild(r, func(r *Reader, name string) error {
-		if f.And || name == "And" && n > 0 {
+		if name == "And" && n > 0 {
 			return r.fail("%q together with another element of a filter", name)
 		}
 		if name != "And" {
-			return predicate(r, name)
+			if err := predicate(r, name); err != nil || !f.And {
+				return err
+			}
+			return r.fail("%q together with another element of a filter", name)
 		}
 		f.And = true
 		return eachChild(r, predicate)
@@ -174,12 +177,14 @@ func (f *LifecycleFilter) parsePredicate(r *Reader, name string) (err error) {
 		var t Tag
 		t, err = parseTag(r)
 		f.Tags = append(f.Tags, t)
+	case "Not": // S3 has it in replication rules
+		err = &Unsupported{name}
 	case "ObjectSizeGreaterThan":
 		f.SizeGreater, err = number(r, name, math.MaxInt64)
 	case "ObjectSizeLessThan":
 		f.SizeLess, err = number(r, name, math.MaxInt64)
 	default:
-		err = r.fail("unknown element %q", name)
+		err = r.unknown(name)
 	}
 	return err
 }
@@ -201,7 +206,7 @@ func parseTransition(r *Reader, have []LifecycleTransition, noncurrent bool) ([]
 		case name == "NewerNoncurrentVersions" && noncurrent:
 			t.NewerNoncurrent, err = number(r, name, math.MaxInt32)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -234,7 +239,7 @@ func parseExpiration(r *Reader) (*LifecycleExpiration, error) {
 		case "ExpiredObjectAllVersions": // an extension of MinIO
 			err = &Unsupported{name}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -254,7 +259,7 @@ func parseNoncurrentExpiration(r *Reader) (*LifecycleNoncurrent, error) {
 		case "NewerNoncurrentVersions":
 			e.NewerNoncurrent, err = number(r, name, math.MaxInt32)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -270,7 +275,7 @@ func parseNoncurrentExpiration(r *Reader) (*LifecycleNoncurrent, error) {
 func parseAbort(r *Reader) (days *int64, err error) {
 	err = eachChild(r, func(r *Reader, name string) (err error) {
 		if name != "DaysAfterInitiation" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		days, err = number(r, name, math.MaxInt32)
 		return err

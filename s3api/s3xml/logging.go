@@ -23,7 +23,7 @@ const (
 func ParseLogging(b []byte) (l *Logging, err error) {
 	err = document(b, "BucketLoggingStatus", func(r *Reader, name string) error {
 		if name != "LoggingEnabled" || l != nil {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		l = &Logging{}
 		prefix := false
@@ -37,7 +37,7 @@ func ParseLogging(b []byte) (l *Logging, err error) {
 			case "TargetGrants":
 				err = eachChild(r, func(r *Reader, name string) error {
 					if name != "Grant" {
-						return r.fail("unknown element %q", name)
+						return r.unknown(name)
 					}
 					if len(l.Grants) == grantsMax {
 						return r.exceeds(grantsMax, "grants")
@@ -49,7 +49,7 @@ func ParseLogging(b []byte) (l *Logging, err error) {
 			case "TargetObjectKeyFormat":
 				err = l.parseFormat(r)
 			default:
-				err = r.fail("unknown element %q", name)
+				err = r.unknown(name)
 			}
 			return err
 		})
@@ -63,8 +63,11 @@ func ParseLogging(b []byte) (l *Logging, err error) {
 
 func (l *Logging) parseFormat(r *Reader) error {
 	return eachChild(r, func(r *Reader, name string) error {
-		if l.Formats || name != "SimplePrefix" && name != "PartitionedPrefix" {
-			return r.fail("unknown element %q, or a second format", name)
+		if name != "SimplePrefix" && name != "PartitionedPrefix" {
+			return r.unknown(name)
+		}
+		if l.Formats {
+			return r.fail("%q is a second format", name)
 		}
 		l.Formats = true
 		if name == "PartitionedPrefix" {
@@ -73,7 +76,7 @@ func (l *Logging) parseFormat(r *Reader) error {
 		return eachChild(r, func(r *Reader, inner string) error {
 			s, err := word(r)
 			if err == nil && (name != "PartitionedPrefix" || inner != "PartitionDateSource" || s != string(LogByEvent) && s != string(LogByDelivery)) {
-				err = r.fail("%s is %q", inner, s)
+				err = r.invalid(inner, s, "PartitionDateSource")
 			}
 			l.Format = LogFormat(s)
 			return err

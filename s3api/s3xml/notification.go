@@ -61,11 +61,11 @@ func ParseNotification(b []byte) (n Notification, err error) {
 	err = eachChildOf(r, many, func(r *Reader, name string) error {
 		if name == "EventBridgeConfiguration" {
 			n.EventBridge = true
-			return eachChild(r, func(r *Reader, name string) error { return r.fail("unknown element %q", name) })
+			return eachChild(r, func(r *Reader, name string) error { return r.unknown(name) })
 		}
 		kind := notificationKind(name)
 		if kind == metapb.NotificationRule_KIND_UNKNOWN {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		if len(n.Rules) == NotificationRulesMax {
 			return &TooMany{"configuration", NotificationRulesMax}
@@ -104,7 +104,7 @@ func parseNotificationRule(r *Reader, kind metapb.NotificationRule_Kind) (rule N
 		case name == "InvocationRole" && kind == metapb.NotificationRule_KIND_FUNCTION:
 			err = &Unsupported{name}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -117,11 +117,11 @@ func parseNotificationRule(r *Reader, kind metapb.NotificationRule_Kind) (rule N
 func parseNotificationFilter(r *Reader) (filters []*metapb.KV, err error) {
 	err = eachChild(r, func(r *Reader, name string) error {
 		if name != "S3Key" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return eachChildOf(r, func(name string) bool { return name == "FilterRule" }, func(r *Reader, name string) error {
 			if name != "FilterRule" {
-				return r.fail("unknown element %q", name)
+				return r.unknown(name)
 			}
 			if len(filters) == filterRulesMax {
 				return r.exceeds(filterRulesMax, "filter rules")
@@ -145,7 +145,7 @@ func parseFilterRule(r *Reader) (*metapb.KV, error) {
 			value = true
 			f.Value, err = r.Text()
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})

@@ -14,10 +14,11 @@ const depthMax = 16
 
 // SyntaxError means that a document is not well-formed or does not have the expected structure: MalformedXML.
 type SyntaxError struct {
-	Offset int // bytes into the document
-	Detail string
-	Limit  int // if not 0, the document has more than this number of Unit
-	Unit   string
+	Offset  int // bytes into the document
+	Detail  string
+	Limit   int // if not 0, the document has more than this number of Unit
+	Unit    string
+	Unknown string // the element, if the fault is that cairn does not know it
 }
 
 func (e *SyntaxError) Error() string {
@@ -48,6 +49,20 @@ func NewReader(b []byte) *Reader {
 
 func (r *Reader) fail(format string, args ...any) error {
 	return &SyntaxError{Offset: r.pos, Detail: fmt.Sprintf(format, args...)}
+}
+
+// unknown rejects an element, as S3 does. Ignoring it could widen a filter or a delete, or confirm a setting that is
+// not in force.
+func (r *Reader) unknown(name string) error {
+	return &SyntaxError{Offset: r.pos, Detail: fmt.Sprintf("unknown element %q", name), Unknown: name}
+}
+
+// invalid rejects the text of an element, or the element itself if it is not among the known ones.
+func (r *Reader) invalid(name, text string, known ...string) error {
+	if !slices.Contains(known, name) {
+		return r.unknown(name)
+	}
+	return r.fail("%s is %q", name, text)
 }
 
 func (r *Reader) exceeds(limit int, unit string) error {
@@ -156,7 +171,8 @@ func (r *Reader) Text() (string, error) {
 				return "", err
 			}
 		default:
-			return "", r.fail("element inside %q", r.open[len(r.open)-1])
+			name := r.open[len(r.open)-1]
+			return "", &SyntaxError{Offset: r.pos, Detail: fmt.Sprintf("element inside %q", name), Unknown: name}
 		}
 	}
 }

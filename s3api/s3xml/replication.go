@@ -20,7 +20,7 @@ type ReplicationRule struct {
 }
 
 // ParseReplication reads a ReplicationConfiguration and checks its form, but not whether its elements fit together.
-// Errors: *SyntaxError; *TooMany rules.
+// Errors: *SyntaxError; *TooMany rules; *Unsupported.
 func ParseReplication(b []byte) (role string, rules []ReplicationRule, err error) {
 	r := NewReader(b)
 	if err := r.Root("ReplicationConfiguration"); err != nil {
@@ -33,7 +33,7 @@ func ParseReplication(b []byte) (role string, rules []ReplicationRule, err error
 			role, err = word(r)
 			hasRole = true
 		case name != "Rule":
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		case len(rules) == ReplicationRulesMax:
 			err = &TooMany{name, ReplicationRulesMax}
 		default:
@@ -80,7 +80,7 @@ func (sent *ReplicationRule) parse(r *Reader) error {
 		case "Destination":
 			err = sent.parseDestination(r)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -142,7 +142,7 @@ func (sent *ReplicationRule) parseCriteria(r *Reader) error {
 		case "ReplicaModifications":
 			sent.Rule.ReplicaChanges, err = parseSwitch(r)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -165,7 +165,7 @@ func (sent *ReplicationRule) parseDestination(r *Reader) error {
 			}
 			rule.OwnerOverride = true
 		case "EncryptionConfiguration":
-			rule.KmsKey, err = parseSingleValue(r, "ReplicaKmsKeyID")
+			rule.KmsKey, err = parseReplicaKey(r)
 		case "Metrics":
 			rule.Metrics, sent.MetricsMinutes, err = parseOption(r, "EventThreshold")
 		case "ReplicationTime":
@@ -173,10 +173,29 @@ func (sent *ReplicationRule) parseDestination(r *Reader) error {
 				err = r.fail("ReplicationTime without Time")
 			}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
+}
+
+// parseReplicaKey reads the EncryptionConfiguration of a destination.
+func parseReplicaKey(r *Reader) (key string, err error) {
+	err = eachChild(r, func(r *Reader, name string) (err error) {
+		switch name {
+		case "ReplicaKmsKeyID":
+			key, err = word(r)
+		case "UseSourceMultiRegionKey":
+			var enabled *bool
+			if enabled, _, err = parseOption(r, ""); err == nil && *enabled {
+				err = &Unsupported{name}
+			}
+		default:
+			err = r.unknown(name)
+		}
+		return err
+	})
+	return key, err
 }
 
 // parseSwitch reads an option that MinIO's clients always send. They leave its Status empty if it is not set.
@@ -184,7 +203,7 @@ func parseSwitch(r *Reader) (enabled *bool, err error) {
 	sent := false
 	err = eachChild(r, func(r *Reader, name string) error {
 		if sent = true; name != "Status" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		switch status, err := word(r); {
 		case err != nil || status == "":
@@ -211,7 +230,7 @@ func parseOption(r *Reader, timer string) (enabled *bool, minutes *int64, err er
 		case timer:
 			err = eachChild(r, func(r *Reader, name string) (err error) {
 				if name != "Minutes" {
-					return r.fail("unknown element %q", name)
+					return r.unknown(name)
 				}
 				minutes, err = number(r, name, math.MaxInt32)
 				return err
@@ -220,7 +239,7 @@ func parseOption(r *Reader, timer string) (enabled *bool, minutes *int64, err er
 				err = r.fail("%s without Minutes", timer)
 			}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -243,7 +262,7 @@ func enabledOrDisabled(r *Reader) (*bool, error) {
 func parseSingleValue(r *Reader, child string) (s string, err error) {
 	err = eachChild(r, func(r *Reader, name string) (err error) {
 		if name != child {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		s, err = word(r)
 		return err

@@ -71,7 +71,7 @@ func ParseDelete(b []byte) (*Delete, error) {
 			}
 			d.Objects = append(d.Objects, o)
 		default:
-			return nil, r.fail("unknown element %q", name)
+			return nil, r.unknown(name)
 		}
 	}
 	if len(d.Objects) == 0 {
@@ -95,7 +95,7 @@ func parseDeleteObject(r *Reader) (o DeleteObject, err error) {
 		case "Size":
 			o.Size = text
 		default:
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return nil
 	})
@@ -144,7 +144,11 @@ type CompletePart struct {
 	Number    int    // not checked
 	ETag      string // as sent
 	Checksums []PartChecksum
+	Unknown   []string // names of other elements, which a newer SDK may add
 }
+
+// unknownElementsMax limits CompletePart.Unknown.
+const unknownElementsMax = 8
 
 // PartChecksum is a Checksum* element: Algorithm is the rest of its name.
 type PartChecksum struct{ Algorithm, Value string }
@@ -165,7 +169,7 @@ func ParseComplete(b []byte) ([]CompletePart, error) {
 			break
 		}
 		if name != "Part" {
-			return nil, r.fail("unknown element %q", name)
+			return nil, r.unknown(name)
 		}
 		if len(parts) == PartsMax {
 			return nil, r.exceeds(PartsMax, "parts")
@@ -196,8 +200,10 @@ func parsePart(r *Reader) (p CompletePart, err error) {
 				p.Checksums = append(p.Checksums, PartChecksum{name[len("Checksum"):], sum})
 			}
 		case name == "Size", name == "LastModified": // some SDKs repeat the part from ListParts
+		case len(p.Unknown) < unknownElementsMax:
+			p.Unknown = append(p.Unknown, name)
 		default:
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return nil
 	})
@@ -219,7 +225,7 @@ func ParseCreateBucket(b []byte) (location string, tags []Tag, err error) {
 		case "Location", "Bucket":
 			err = &Unsupported{name}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})

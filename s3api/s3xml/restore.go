@@ -21,7 +21,7 @@ func ParseRestore(b []byte) (req RestoreRequest, err error) {
 			found := false
 			err = eachChild(r, func(r *Reader, name string) error {
 				if name != "Tier" {
-					return r.fail("unknown element %q", name)
+					return r.unknown(name)
 				}
 				found = true
 				return parseTier(r, &req)
@@ -34,7 +34,7 @@ func ParseRestore(b []byte) (req RestoreRequest, err error) {
 		case "Type", "SelectParameters", "OutputLocation":
 			err = &Unsupported{name}
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})

@@ -114,7 +114,7 @@ func TestParseDelete(t *testing.T) {
 
 func TestParseComplete(t *testing.T) {
 	parts, err := ParseComplete([]byte(`<CompleteMultipartUpload xmlns="x"><Part><ETag>"a"</ETag><PartNumber>1</PartNumber><ChecksumCRC32>AAAA</ChecksumCRC32></Part><Part><PartNumber> 7 </PartNumber><ETag>b</ETag></Part></CompleteMultipartUpload>`))
-	if err != nil || fmt.Sprint(parts) != `[{1 "a" [{CRC32 AAAA}]} {7 b []}]` {
+	if err != nil || fmt.Sprint(parts) != `[{1 "a" [{CRC32 AAAA}] []} {7 b [] []}]` {
 		t.Errorf("%v %v", parts, err)
 	}
 	for _, bad := range []string{
@@ -122,7 +122,7 @@ func TestParseComplete(t *testing.T) {
 		"<CompleteMultipartUpload><Part><ETag>a</ETag><PartNumber>x</PartNumber></Part></CompleteMultipartUpload>",
 		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber></Part></CompleteMultipartUpload>",
 		"<CompleteMultipartUpload><Parts/></CompleteMultipartUpload>",
-		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>a</ETag><X/></Part></CompleteMultipartUpload>",
+		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>a</ETag><A/><B/><C/><D/><E/><F/><G/><H/><I/></Part></CompleteMultipartUpload>",
 	} {
 		if p, err := ParseComplete([]byte(bad)); err == nil {
 			t.Errorf("%q accepted: %v", bad, p)

@@ -79,7 +79,7 @@ func ParseVersioning(b []byte) (v Versioning, err error) {
 			return &Unsupported{name}
 		case mfa && s == "Disabled":
 		default:
-			return r.fail("%s is %q", name, s)
+			return r.invalid(name, s, "Status", "MfaDelete", "MFADelete")
 		}
 		return nil
 	})
@@ -94,7 +94,7 @@ type Tag struct{ Key, Value string }
 func ParseTagging(b []byte) (tags []Tag, err error) {
 	err = document(b, "Tagging", func(r *Reader, name string) error {
 		if name != "TagSet" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		tags, err = parseTags(r)
 		return err
@@ -106,7 +106,7 @@ func ParseTagging(b []byte) (tags []Tag, err error) {
 func ParseTagResource(b []byte) (tags []Tag, err error) {
 	err = document(b, "TagResourceRequest", func(r *Reader, name string) (err error) {
 		if name != "Tags" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		tags, err = parseTags(r)
 		return err
@@ -118,7 +118,7 @@ func ParseTagResource(b []byte) (tags []Tag, err error) {
 func parseTags(r *Reader) (tags []Tag, err error) {
 	err = eachChild(r, func(r *Reader, name string) error {
 		if name != "Tag" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		if len(tags) == tagsMax {
 			return r.exceeds(tagsMax, "tags")
@@ -143,7 +143,7 @@ func parseTag(r *Reader) (t Tag, err error) {
 		case "Value":
 			t.Value, value = s, true
 		default:
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return nil
 	})
@@ -176,7 +176,7 @@ func ParseLockConfiguration(b []byte) (c LockConfiguration, err error) {
 			has := false
 			err := eachChild(r, func(r *Reader, name string) (err error) {
 				if name != "DefaultRetention" {
-					return r.fail("unknown element %q", name)
+					return r.unknown(name)
 				}
 				has = true
 				c, err = parseDefaultRetention(r)
@@ -187,7 +187,7 @@ func ParseLockConfiguration(b []byte) (c LockConfiguration, err error) {
 			}
 			return err
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	if err == nil && !enabled {
 		err = &SyntaxError{Offset: len(b), Detail: "no ObjectLockEnabled"}
@@ -224,7 +224,7 @@ func parseDefaultRetention(r *Reader) (c LockConfiguration, err error) {
 			}
 			return nil
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	if err == nil && (c.Mode == "" || periods != 1) {
 		err = r.fail("a default retention needs a mode and either days or years")
@@ -261,7 +261,7 @@ func ParseRetention(b []byte) (ret Retention, err error) {
 		case "EventHold", "EventHoldDuration":
 			return &Unsupported{name}
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	if err == nil && (ret.Mode == "") != ret.Until.IsZero() {
 		err = &SyntaxError{Offset: len(b), Detail: "mode and date need each other"}
@@ -275,7 +275,7 @@ func ParseLegalHold(b []byte) (on bool, err error) {
 	err = document(b, "LegalHold", func(r *Reader, name string) error {
 		s, err := word(r)
 		if err == nil && (name != "Status" || s != "ON" && s != "OFF") {
-			err = r.fail("%s is %q", name, s)
+			err = r.invalid(name, s, "Status")
 		}
 		on, has = s == "ON", true
 		return err
@@ -303,12 +303,13 @@ func ParsePublicAccessBlock(b []byte) (p PublicAccessBlock, says bool, err error
 			"BlockPublicAcls": &p.BlockPublicAcls, "IgnorePublicAcls": &p.IgnorePublicAcls,
 			"BlockPublicPolicy": &p.BlockPublicPolicy, "RestrictPublicBuckets": &p.RestrictPublicBuckets,
 		}[name]
+		if field == nil {
+			return r.unknown(name)
+		}
 		switch strings.ToLower(s) {
 		case "true", "false":
-			if field != nil {
-				*field, says = strings.EqualFold(s, "true"), true
-				return nil
-			}
+			*field, says = strings.EqualFold(s, "true"), true
+			return nil
 		}
 		return r.fail("%s is %q", name, s)
 	})
@@ -320,12 +321,12 @@ func ParsePublicAccessBlock(b []byte) (p PublicAccessBlock, says bool, err error
 func ParseOwnershipControls(b []byte) (ownership string, err error) {
 	err = document(b, "OwnershipControls", func(r *Reader, name string) error {
 		if name != "Rule" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return eachChild(r, func(r *Reader, name string) error {
 			s, err := word(r)
 			if err == nil && (name != "ObjectOwnership" || s != "BucketOwnerEnforced" && s != "BucketOwnerPreferred" && s != "ObjectWriter") {
-				err = r.fail("%s is %q", name, s)
+				err = r.invalid(name, s, "ObjectOwnership")
 			}
 			ownership = s
 			return err
@@ -360,7 +361,7 @@ func ParseACL(b []byte) (a ACL, err error) {
 		case "AccessControlList":
 			return eachChild(r, func(r *Reader, name string) error {
 				if name != "Grant" {
-					return r.fail("unknown element %q", name)
+					return r.unknown(name)
 				}
 				if len(a.Grants) == grantsMax {
 					return r.exceeds(grantsMax, "grants")
@@ -370,7 +371,7 @@ func ParseACL(b []byte) (a ACL, err error) {
 				return err
 			})
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	return a, err
 }
@@ -384,7 +385,7 @@ func parseGrant(r *Reader) (g Grant, err error) {
 		case "Permission":
 			permission, err = word(r)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -415,7 +416,7 @@ func parseGrantee(r *Reader) (g Grant, err error) {
 			g.Email = s
 		case "DisplayName", "Type": // no effect
 		default:
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		return nil
 	})
@@ -427,7 +428,7 @@ func parseGrantee(r *Reader) (g Grant, err error) {
 func ParseValue(b []byte, root, element string, values ...string) (value string, err error) {
 	err = document(b, root, func(r *Reader, name string) (err error) {
 		if value, err = word(r); err == nil && (name != element || !slices.Contains(values, value)) {
-			err = r.fail("%s is %q", name, value)
+			err = r.invalid(name, value, element)
 		}
 		return err
 	})
@@ -442,7 +443,7 @@ func ParseAbacStatus(b []byte) (enabled bool, err error) {
 	status := ""
 	err = document(b, "AbacStatus", func(r *Reader, name string) (err error) {
 		if name != "Status" {
-			return r.fail("unknown element %q", name)
+			return r.unknown(name)
 		}
 		status, err = word(r)
 		return err
@@ -459,7 +460,7 @@ func ParseDefaultClass(b []byte) (class string, err error) {
 	err = document(b, "DefaultStorageClassConfiguration", func(r *Reader, name string) error {
 		s, err := word(r)
 		if err == nil && (name != "DefaultStorageClass" || s != "STANDARD" && s != "INTELLIGENT_TIERING") {
-			err = r.fail("%s is %q", name, s)
+			err = r.invalid(name, s, "DefaultStorageClass")
 		}
 		class = s
 		return err

@@ -47,7 +47,7 @@ func ParseTiering(b []byte) (t Tiering, err error) {
 			tier, err = parseTieringTier(r)
 			t.Tiers = append(t.Tiers, tier)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})
@@ -72,7 +72,7 @@ func parseTieringTier(r *Reader) (t TieringTier, err error) {
 		case "Days":
 			days, err = number(r, name, math.MaxInt32)
 		default:
-			err = r.fail("unknown element %q", name)
+			err = r.unknown(name)
 		}
 		return err
 	})

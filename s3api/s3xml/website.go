@@ -70,7 +70,7 @@ func ParseWebsite(b []byte) (*Website, error) {
 		case "RoutingRules":
 			return eachChildOf(r, func(name string) bool { return name == "RoutingRule" }, func(r *Reader, name string) error {
 				if name != "RoutingRule" {
-					return r.fail("unknown element %q", name)
+					return r.unknown(name)
 				}
 				if len(c.Rules) == WebsiteRulesMax {
 					return &TooMany{"RoutingRule", WebsiteRulesMax}
@@ -80,7 +80,7 @@ func ParseWebsite(b []byte) (*Website, error) {
 				return err
 			})
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func parseWebsiteRule(r *Reader) (rule WebsiteRule, err error) {
 			redirects = true
 			return texts(r, rule.Then.elements())
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 	if err == nil && (!redirects || rule.Then == WebsiteRedirect{}) {
 		err = r.fail("a RoutingRule without a Redirect that says something")
@@ -117,7 +117,7 @@ func texts(r *Reader, known []textElement) error {
 				return err
 			}
 		}
-		return r.fail("unknown element %q", name)
+		return r.unknown(name)
 	})
 }
 

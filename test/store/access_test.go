@@ -61,6 +61,8 @@ GET /shared?encryption                      s3:GetEncryptionConfiguration
 GET /shared?website                         s3:GetBucketWebsite
 GET /shared?replication                     s3:GetReplicationConfiguration
 GET /shared?intelligent-tiering             s3:GetIntelligentTieringConfiguration
+GET /shared?inventory                       s3:GetInventoryConfiguration
+DELETE /shared?metrics&id=a                 s3:PutMetricsConfiguration
 DELETE /shared                              s3:DeleteBucket
 POST /shared?delete                         s3:DeleteObject
 GET /shared/key                             s3:GetObject
@@ -68,6 +70,10 @@ HEAD /shared/key                            s3:GetObject
 GET /shared/key?versionId=null              s3:GetObjectVersion
 GET /shared/key?attributes x-amz-object-attributes:ETag s3:GetObjectAttributes s3:GetObject
 GET /shared/key?acl                         s3:GetObjectAcl
+GET /shared/key?annotation                  s3:ListObjectAnnotations
+GET /shared/key?annotation&versionId=null   s3:ListObjectVersionAnnotations
+GET /shared/key?annotation&annotationName=a s3:GetObjectAnnotation
+DELETE /shared/key?annotation&annotationName=a s3:DeleteObjectAnnotation
 GET /shared/key?tagging                     s3:GetObjectTagging
 GET /shared/key?tagging&versionId=null      s3:GetObjectVersionTagging
 PUT /shared/key?tagging                     s3:PutObjectTagging

@@ -1,0 +1,55 @@
+package s3api
+
+import (
+	"cairn/s3api/s3err"
+	"cairn/storage/errs"
+)
+
+func notImplementedParam(name string) error {
+	name = errs.Clip(name)
+	return s3err.New(s3err.NotImplemented, "The query parameter "+name+" implies functionality that is not implemented.", s3err.Field{Name: "ResourceType", Value: name})
+}
+
+// checkParams rejects the query parameters that a change can neither honor nor ignore, and logs those that are ignored.
+// parseParams has already rejected unknown subresources.
+func (q *request) checkParams() error {
+	for _, p := range q.params {
+		amz := hasPrefixFold(p.name, "x-amz-")
+		switch {
+		case q.meansOtherOperation(p):
+			return badValue(p.name, p.value, "The query parameter "+p.name+" belongs to another operation, but the rest of the request means "+
+				q.op.name+". Add what that operation requires.")
+		case p.name == q.op.sub, amz && q.hoisted, !amz && plainParam(p.name), protocolParam(p.name):
+		case q.mayChange() && p.value != "" && asksForGuarantee(p.name) && q.r.Header.Get(p.name) != p.value:
+			return notImplementedParam(p.name)
+		case p.value != "": // a name alone is often a random text against caches, or a token
+			q.h.ignored.params.log(q.h.cfg.Logger, "parameter", p.name, q.op.name)
+		}
+	}
+	return nil
+}
+
+// protocolParam reports whether a parameter belongs to Signature Version 2, S3 Control or an extension of MinIO.
+func protocolParam(name string) bool {
+	switch name {
+	case "AWSAccessKeyId", "Expires", "Signature", "content-md5", "content-type", tagKeysParam, "metadata":
+		return true
+	}
+	return false
+}
+
+// meansOtherOperation reports whether a parameter shows that the client does not want to replace or delete the object
+// or bucket itself, although its request lacks the subresource.
+func (q *request) meansOtherOperation(p param) bool {
+	if !q.mayChange() || q.op.sub != "" || q.op.variant != "" {
+		return false
+	}
+	if p.name == "x-id" && p.value != q.op.name {
+		for _, op := range q.h.routes.ops {
+			if op.name == p.value && op.method == q.op.method {
+				return true
+			}
+		}
+	}
+	return p.name == "annotationName"
+}
