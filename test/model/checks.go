@@ -28,6 +28,7 @@ const (
 	FalseTolerance    Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
 	FalseUpToDate     Check = "false-up-to-date" // "up to date", but the destination lacks a version
 	NeverCaughtUp     Check = "never-caught-up"  // the same after everything has settled
+	WrongHeader       Check = "wrong-header"     // a harmless header is rejected, or one that asks for a guarantee is ignored
 	WrongRate         Check = "wrong-rate"       // a rate limit admits too many requests, or none
 	WrongBucketAccess Check = "bucket-access"    // a bucket is not as public or private as a command has made it
 	FalseEqual        Check = "false-equal"      // "equal", but clients see a difference

@@ -108,9 +108,11 @@ func copyVersion(c *call) error {
 	if !ok || from.on(c.site.name).damaged || slices.ContainsFunc(c.ref.versionsOf(c.Bucket, c.Key), func(v *version) bool { return v.size == from.size }) {
 		return errSkip
 	}
-	return c.write(&version{size: from.size}, request{method: http.MethodPut, header: map[string]string{
+	const directive = "x-amz-object-annotation-directive" // aws-cli sends it by default
+	return c.checkAccepted(directive, c.write(&version{size: from.size}, request{method: http.MethodPut, header: map[string]string{
 		"X-Amz-Copy-Source": fmt.Sprintf("/%s/%s?versionId=%s", from.bucket, from.key, from.id), "X-Amz-Tagging-Directive": "REPLACE",
-	}})
+		directive: oneOf(c, "EXCLUDE", "COPY"),
+	}}))
 }
 
 const partBytesMin = 5 << 20
