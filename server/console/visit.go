@@ -17,6 +17,7 @@ import (
 	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 	"cairn/server/console/links"
+	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/terminal"
 )
@@ -137,9 +138,9 @@ func previewType(name string) string {
 func (v *visit) serveFilePage(key string) {
 	size := ""
 	var k client.Recorder
-	k.Sink = func(status int, h http.Header) io.Writer { // the headers are valid only now
-		if n, err := strconv.ParseInt(h.Get("Content-Length"), 10, 64); err == nil && status == http.StatusOK {
-			size = sizeText(n)
+	k.Sink = func(code int, h http.Header) io.Writer { // the headers are valid only now
+		if n, err := strconv.ParseInt(h.Get("Content-Length"), 10, 64); err == nil && code == http.StatusOK {
+			size = status.Bytes(n)
 		}
 		return &k.Body
 	}
@@ -235,7 +236,7 @@ func (v *visit) serveFolderPage(below, after string) {
 			fmt.Fprintf(b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td></td><td></td></tr>`, html.EscapeString("?p="+sigv4.EscapeQuery(rel)), label)
 		default:
 			url := html.EscapeString("?f=" + sigv4.EscapeQuery(rel))
-			fmt.Fprintf(b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td class="num">%s</td><td class="end"><a href="%[1]s&amp;as=save" download aria-label="Download %[2]s">Download</a></td></tr>`, url, label, sizeText(e.Size))
+			fmt.Fprintf(b, `<tr><td><a href="%s"><bdi>%s</bdi></a></td><td class="num">%s</td><td class="end"><a href="%[1]s&amp;as=save" download aria-label="Download %[2]s">Download</a></td></tr>`, url, label, status.Bytes(e.Size))
 		}
 		rows++
 	}
@@ -319,17 +320,4 @@ func (v *visit) endPage() {
 		until = `<p class="help">This link expires on ` + v.link.Until.UTC().Format("2 January 2006 at 15:04 UTC") + `.</p>`
 	}
 	fmt.Fprintf(v.w, "%s</main>\n</body>\n</html>\n", until)
-}
-
-// sizeText formats a size like the pages of the console.
-func sizeText(n int64) string {
-	v, unit := float64(n), 0
-	units := []string{"B", "KB", "MB", "GB", "TB", "PB"}
-	for ; v >= 999.5 && unit < len(units)-1; unit++ {
-		v /= 1000
-	}
-	if unit == 0 || v >= 99.95 {
-		return fmt.Sprintf("%.0f %s", v, units[unit])
-	}
-	return fmt.Sprintf("%.1f %s", v, units[unit])
 }

@@ -150,7 +150,7 @@ func strangeKeys(t *testing.T, w *tab, c *s3.Client) {
 		w.run(`location.hash = '#/b/photos?' + new URLSearchParams({p: `+js(key[:strings.LastIndexByte(key, '/')+1])+`, o: `+js(key)+`})`, nil)
 		size := fmt.Sprint(len("of "+key), " B")
 		if len(key) > 1000 {
-			size = "1.03 KB (1,027 bytes)"
+			size = "1.0 KiB (1,027 bytes)"
 		}
 		w.until(fmt.Sprintf("the object %.40q", key), `document.querySelector('.entry') && [...document.querySelectorAll('.details dd')].some((e) => e.innerText === `+js(size)+`)`)
 	}

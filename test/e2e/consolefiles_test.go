@@ -169,10 +169,10 @@ func (w *workplace) seesIncompleteUploads() {
 	}
 	for i, hash := range []string{"#/usage", "#/buckets", "#/usage/uploads"} {
 		w.starts(hash)
-		w.shows(fmt.Sprint("uploads-", i), "60 KB in 1 incomplete upload")
+		w.shows(fmt.Sprint("uploads-", i), "58.6 KiB in 1 incomplete upload")
 	}
 	w.starts("#/usage/uploads?p=video%2F")
-	w.see("video/a b+c.mov\n60 KB")
+	w.see("video/a b+c.mov\n58.6 KiB")
 	w.click("Delete upload")
 	w.click("Delete upload")
 	w.see("Upload deleted")

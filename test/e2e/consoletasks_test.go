@@ -441,7 +441,7 @@ func (w *workplace) seesUsage() {
 		w.click("Storage usage")
 	}
 	w.see("By age")
-	w.until("the largest folder first, with its previous version", `/^Large200 KB.*1 \(100 KB\)$/.test(document.querySelector('table.usage tbody tr').textContent)`)
+	w.until("the largest folder first, with its previous version", `/^Large195 KiB.*1 \(97\.7 KiB\)$/.test(document.querySelector('table.usage tbody tr').textContent)`)
 	w.done()
 	w.checkKeyboard("usage")
 }

@@ -1,7 +1,6 @@
 // Sizes, numbers and dates in the language of the browser.
 
-const units = ['byte', 'kilobyte', 'megabyte', 'gigabyte', 'terabyte', 'petabyte'];
-const short = ['B', 'KB', 'MB', 'GB', 'TB', 'PB'];
+const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
 // Creating a formatter takes as long as drawing several rows, so each is created once.
 const made = new Map();
 const formatter = (Kind, options = {}) => {
@@ -13,13 +12,14 @@ const number = (options) => formatter(Intl.NumberFormat, options);
 
 export const count = (n) => number().format(n || 0);
 
+// bytes has the units and the rounding of the command line (status.Bytes).
 export function bytes(n) {
   if (n === null || n === undefined) return '–';
   let i = 0;
   let v = Number(n);
-  while (Math.abs(v) >= 999.5 && i < units.length - 1) { v /= 1000; i++; }
-  const digits = i === 0 || v >= 99.95 ? 0 : v >= 9.995 ? 1 : 2;
-  return number({ maximumFractionDigits: digits }).format(v) + ' ' + short[i];
+  while (Math.abs(v) >= 1024 && i < units.length - 1) { v /= 1024; i++; }
+  const digits = i === 0 || Math.abs(v) >= 100 ? 0 : 1;
+  return number({ minimumFractionDigits: digits, maximumFractionDigits: digits, roundingMode: 'halfEven', useGrouping: false }).format(v) + ' ' + units[i];
 }
 
 export const rate = (n) => bytes(n) + '/s';

@@ -69,7 +69,7 @@ const choose = (draw) => dialog('Set limits', (d) => form([
 
 // exactSize returns a size without rounding.
 function exactSize(n) {
-  const units = [['TB', 1e12], ['TiB', 2 ** 40], ['GB', 1e9], ['GiB', 2 ** 30], ['MB', 1e6], ['MiB', 2 ** 20], ['kB', 1e3], ['B', 1]];
+  const units = [['TB', 1e12], ['TiB', 2 ** 40], ['GB', 1e9], ['GiB', 2 ** 30], ['MB', 1e6], ['MiB', 2 ** 20], ['KB', 1e3], ['KiB', 2 ** 10], ['B', 1]];
   const [unit, size] = units.find(([, each]) => n % each === 0);
   return `${n / size} ${unit}`;
 }

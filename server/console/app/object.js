@@ -73,7 +73,7 @@ async function about(body, of) {
   fill(body, archived(head) ? h('p', { class: 'note' }, icon('lock'), thawing(head) ? 'This object is being restored from the archive.' : 'This object is archived. Restore it to read it.', !thawing(head) && offer(button('Restore', () => restore(of), { small: true }), 's3:RestoreObject', { bucket: of.bucket, key: of.key }))
     : preview(of.bucket, of.key, head.get('Content-Type') || '', size),
   panel('about', facts([
-    ['Name', shown(of.key)], ['Size', size > 999 ? `${bytes(size)} (${size.toLocaleString()} bytes)` : bytes(size)], ['Last modified', when(head.get('Last-Modified'))], ['Type', head.get('Content-Type')],
+    ['Name', shown(of.key)], ['Size', size >= 1024 ? `${bytes(size)} (${size.toLocaleString()} bytes)` : bytes(size)], ['Last modified', when(head.get('Last-Modified'))], ['Type', head.get('Content-Type')],
     ['Storage class', head.get('x-amz-storage-class') || 'STANDARD'], ['ETag', h('code', null, (head.get('ETag') || '').replaceAll('"', ''))], ['Version', of.versioned && h('code', null, head.get('x-amz-version-id'))],
     ['Encryption', head.get('x-amz-server-side-encryption')], ['Expires', head.get('x-amz-expiration') && rule(head.get('x-amz-expiration'))], ...own,
   ]), offer(button('Change type and metadata', () => metadata(of).catch(oops), { small: true, icon: 'settings' }), 's3:PutObject', { bucket: of.bucket, key: of.key })));

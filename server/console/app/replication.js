@@ -147,13 +147,13 @@ function addSite(done) {
     field('Endpoint', 'endpoint', { required: true, placeholder: 'https://s3.east.example.com', ...exact, help: 'The S3 address of the site, as this store’s servers reach it.', oninput: (e) => { plain.hidden = !/^\s*http:/i.test(e.target.value); } }), plain,
     field('Access key', 'key', { required: true, ...exact, help: 'If the site runs cairn, choose “Receive from another store” in its console to get a key.' }),
     field('Secret key', 'secret', { type: 'password', required: true, autocomplete: 'new-password' }), other,
-    h('details', null, h('summary', null, 'Bandwidth, region and certificate'), field('Limit in MB/s', 'limit', { type: 'number', min: '0.001', max: '1000000', step: 'any' }), field('Region', 'region', exact),
+    h('details', null, h('summary', null, 'Bandwidth, region and certificate'), field('Limit in MiB/s', 'limit', { type: 'number', min: '0.001', max: '1000000', step: 'any' }), field('Region', 'region', exact),
       field('Certificate authority', 'ca', { rows: 3, help: 'In PEM format. Leave it empty to trust the system’s authorities.' })),
   ], 'Test and add', async (v) => {
     if (!plain.hidden && !v.plain) throw new Error('Use an HTTPS endpoint, or select “Allow an endpoint without TLS”.');
     if (v.ca.includes('PRIVATE KEY-----')) throw new Error('“Certificate authority” contains a private key. Enter only the certificate.');
     const { site, notes = [] } = await admin('PUT', sitePath(v.name.trim()), JSON.stringify({
-      kind: v.kind, endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), secret_key: v.secret.trim(), ca: v.ca.trim(), no_tls: !plain.hidden, bytes_per_second: Math.round(v.limit * 1e6),
+      kind: v.kind, endpoint: v.endpoint.trim(), region: v.region.trim(), access_key: v.key.trim(), secret_key: v.secret.trim(), ca: v.ca.trim(), no_tls: !plain.hidden, bytes_per_second: Math.round(v.limit * 2 ** 20),
       ...(v.kind === 's3' && { bucket: v.bucket.trim(), allow_unencrypted: !!v.unencrypted }),
     })).catch((err) => { throw new Error(err.message.replace('--kind s3', 'the kind “Another S3 store”')); });
     if (site.rejects?.includes('encryption') && !site.allow_unencrypted) notes.push('The site can’t encrypt, so encrypted objects will fail. Enable encryption there, or add the site again with “Allow unencrypted copies”');
