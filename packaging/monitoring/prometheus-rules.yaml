@@ -36,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A copy of metadata group {{ $labels.subject }} has stopped"
-          action: "'cairn status' shows what to do"
+          action: "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
       - alert: CairnMetadataDamaged
         expr: max by (job, subject) (cairn_condition{condition="metadata-damaged"}) > 0
         labels: {severity: critical}
@@ -49,7 +49,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Some data cannot be repaired yet"
-          action: "'cairn status' shows what to do"
+          action: "Bring back or replace drives that are down, and free space on full ones. 'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete"
       - alert: CairnZoneRule
         expr: max by (job, subject) (cairn_condition{condition="zone-rule"}) > 0
         for: 10m
@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The drives cannot give the chosen protection level"
-          action: "'cairn status' shows what to do"
+          action: "Objects get less protection. Add drives or nodes, or choose another level: 'cairn protect' lists those that are possible"
       - alert: CairnMediumUnmet
         expr: max by (job, subject) (cairn_condition{condition="medium-unmet"}) > 0
         for: 1m
@@ -139,66 +139,66 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.subject }} cannot be removed yet"
-          action: "'cairn status' shows what to do"
+          action: "'cairn status' shows what the removal is waiting for. Bring back nodes and drives that are down, or add drives if space is short. To cancel the removal, repeat its command with --cancel"
       - alert: CairnQuota
         expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "The quota of {{ $labels.subject }} is at least 90% full"
-          action: "'cairn status' shows what to do"
+          action: "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'"
       - alert: CairnQuotaUnknown
         expr: max by (job, subject) (cairn_condition{condition="quota-unknown"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} cannot read the usage for quotas"
-          action: "'cairn status' shows what to do"
+          action: "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow"
       - alert: CairnHistoryShortened
         expr: max by (job, subject) (cairn_condition{condition="history-shortened"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "The history of bucket {{ $labels.subject }} will become shorter"
-          action: "'cairn status' shows what to do"
+          action: "'cairn bucket history {{ $labels.subject }}' shows when the period changes. If that is not intended, set the previous period again with --days before then"
       - alert: CairnBucketRestore
         expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "The restore of bucket {{ $labels.subject }} is incomplete"
-          action: "'cairn status' shows what to do"
+          action: "'cairn bucket restore {{ $labels.subject }} --status' shows the cause. Remove it, and repeat the restore if it has failed"
       - alert: CairnDataDirectoryFull
         expr: max by (job, subject) (cairn_condition{condition="data-directory-full"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The data directory of node {{ $labels.subject }} has no space left"
-          action: "'cairn status' shows what to do"
+          action: "Free space on that file system, but do not delete cairn's files"
       - alert: CairnClock
         expr: max by (job, subject) (cairn_condition{condition="clock"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.subject }} is wrong or unconfirmed"
-          action: "'cairn status' shows what to do"
+          action: "Check the machine's clock, and synchronize it with NTP. 'cairn status' shows what is wrong with it"
       - alert: CairnCryptoFault
         expr: max by (job, subject) (cairn_condition{condition="crypto-fault"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "Node {{ $labels.subject }} has failed a cryptographic self-test"
-          action: "'cairn status' shows what to do"
+          action: "The node has stopped using that code. Test the machine's processor and memory, and restart the node with --standard-crypto. If the hardware is sound, please report a bug"
       - alert: CairnDirectory
         expr: max by (job, subject) (cairn_condition{condition="directory"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} cannot check the users of the directory"
-          action: "'cairn status' shows what to do"
+          action: "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause"
       - alert: CairnAudit
         expr: max by (job, subject) (cairn_condition{condition="audit"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Audit records of node {{ $labels.subject }} are not delivered"
-          action: "'cairn status' shows what to do"
+          action: "'cairn audit status' shows the cause. Repair the bucket or target that receives the records: cairn then delivers those that are waiting"
       - alert: CairnEventsWait
         expr: max by (job, target) (cairn_events_oldest_seconds) > 300
         for: 5m
@@ -271,47 +271,47 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A clone of node {{ $labels.subject }} was started"
-          action: "'cairn status' shows what to do"
+          action: "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back"
       - alert: CairnFileNotApplied
         expr: max by (job, subject) (cairn_condition{condition="file-not-applied"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} has not applied the file of --apply"
-          action: "'cairn status' shows what to do"
+          action: "'cairn status' and the node's log show the cause. cairn retries temporary failures. Otherwise, correct the file and restart the node"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "Replication to site {{ $labels.subject }} is interrupted"
-          action: "'cairn status' shows what to do"
+          action: "Changes stay queued. 'cairn replication status' shows the cause. Remove it, and check the connection with 'cairn site test {{ $labels.subject }}'"
       - alert: CairnReplicationLag
         expr: max by (job, subject) (cairn_condition{condition="replication-lag"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Replication to site {{ $labels.subject }} is late"
-          action: "'cairn status' shows what to do"
+          action: "Check the network and the site's bandwidth limit. 'cairn replication status' shows what is left"
       - alert: CairnReplicationFailed
         expr: max by (job, subject) (cairn_condition{condition="replication-failed"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Some versions cannot be replicated to site {{ $labels.subject }}"
-          action: "'cairn status' shows what to do"
+          action: "'cairn replication status' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy"
       - alert: CairnReplicationDiffers
         expr: max by (job, subject) (cairn_condition{condition="replication-differs"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.subject }} differs from this store"
-          action: "'cairn status' shows what to do"
+          action: "'cairn replication verify' lists the differences and what to do. The alarm ends when a comparison no longer finds them"
       - alert: CairnReplicationStore
         expr: max by (job, subject) (cairn_condition{condition="replication-store"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The store does not replicate completely with site {{ $labels.subject }}"
-          action: "'cairn status' shows what to do"
+          action: "Remove the cause that 'cairn status' shows. Until then, the other store can lack buckets, or accept access keys that you have deleted here"
       - alert: CairnReplicationRestored
         expr: max by (job, subject) (cairn_condition{condition="replication-restored"}) > 0
         for: 1m
@@ -332,11 +332,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The import cannot continue"
-          action: "'cairn status' shows what to do"
+          action: "Requests that need the old store fail. Restart it, or repair its network connection or the permissions of the import's key: 'cairn import status' shows the cause. Then the import continues"
       - alert: CairnImportProblems
         expr: max by (job, subject) (cairn_condition{condition="import-problems"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The import has problems"
-          action: "'cairn status' shows what to do"
+          action: "If versions cannot be copied, check the drives and the log of the old store: cairn retries them. 'cairn import report' lists the problems of a comparison. Remove their causes, and finish the import again"

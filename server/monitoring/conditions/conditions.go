@@ -1,7 +1,7 @@
 // Package conditions contains the only table of what can be wrong with a store: the name of each condition, its
 // severity, how long it has to last, and what to do. Everything that reports problems uses this table: the warnings of
-// 'cairn status', alarms, the metric cairn_condition, the Prometheus rules in packaging/monitoring and the table in
-// docs/monitoring.md. The last two are generated: go test ./server/monitoring/conditions -update.
+// 'cairn status', alarms, the metric cairn_condition, the Prometheus rules in packaging/monitoring and
+// docs/alarms.md. The last two are generated: go test ./server/monitoring/conditions -update.
 //
 // A new condition needs a row here, and a state in test/integration/conditions that follows its advice. If only the
 // node itself can detect it, it also needs a status.Trouble of the same name (see troublesHere in package core).
@@ -25,7 +25,7 @@ type Row struct {
 	After    time.Duration // how long it must last before there is an alarm; status shows it immediately
 	When     string        // for the manual: the cause
 	Title    string        // with %s for its subject
-	Do       string        // the next step, with %s as in Title; "" if each case has its own
+	Do       string        // the next step, with %s as in Title; a case can have more specific advice
 	Unready  bool          // a node with this condition fails its readiness check
 	Shown    bool          // the summary of status already shows it, so there is no warning
 	Rules    []Rule        // for Prometheus; nil: one is derived from the row. Without Alert: there is none

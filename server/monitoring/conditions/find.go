@@ -68,11 +68,12 @@ func metadataDamaged(v *View) []found {
 	return one(r.MoreFaults > 0 || slices.ContainsFunc(r.Faults, func(p status.Problem) bool { return p.Node == "" })) // problems that a node reports about itself are separate conditions
 }
 
+const stoppedCopyAdvice = "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
+
 func stoppedCopies(v *View) (all []found) {
-	const do = "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
 	for _, g := range v.Status.Groups {
 		if g.Leader != "" && g.Trouble != "" {
-			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble + ". " + do})
+			all = append(all, found{subject: strconv.FormatUint(g.ID, 10), text: g.Trouble + ". " + stoppedCopyAdvice})
 		}
 	}
 	return all

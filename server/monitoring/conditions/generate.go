@@ -3,6 +3,7 @@ package conditions
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -49,7 +50,7 @@ func (r *Row) Alerts() []Rule {
 			rule.For = cmp.Or(rule.For, duration(r.After))
 		}
 		rule.Summary = cmp.Or(rule.Summary, fill(r.Title, placeLabel))
-		rule.Action = cmp.Or(rule.Action, fill(r.Do, placeLabel), "'cairn status' shows what to do")
+		rule.Action = cmp.Or(rule.Action, fill(r.Do, placeLabel))
 	}
 	return all
 }
@@ -74,27 +75,24 @@ func duration(d time.Duration) string {
 	return fmt.Sprintf("%ds", d/time.Second)
 }
 
-// Manual returns the table of docs/monitoring.md.
+// Manual returns the generated part of docs/alarms.md.
 func Manual() string {
 	var b strings.Builder
-	b.WriteString("| alarm | severity | when | after | Prometheus | what to do |\n| --- | --- | --- | --- | --- | --- |\n")
-	for _, r := range Table() {
-		rules := r.Alerts()
-		if len(rules) == 0 {
-			continue
-		}
-		name, when, after := "`"+r.Name+"`", r.When, "-"
-		if r.find == nil {
-			name = "-"
-		}
+	rows := Table()
+	slices.SortFunc(rows, func(a, b Row) int { return cmp.Compare(a.Name, b.Name) })
+	for _, r := range rows {
+		severity := camel(r.Severity)
 		if r.After > 0 {
-			after = duration(r.After)
+			severity += " after " + duration(r.After)
 		}
+		fmt.Fprintf(&b, "\n## %s\n\n**%s:** %s.", r.Name, severity, r.When)
 		if r.Unready {
-			when += " (`/health/ready` fails)"
+			b.WriteString(" `/health/ready` fails.")
 		}
-		do := cmp.Or(r.Do, "see the alarm")
-		fmt.Fprintf(&b, "| %s | %s | %s | %s | `%s` | %s |\n", name, r.Severity, when, after, rules[0].Alert, strings.ReplaceAll(fill(do, "NAME"), "|", `\|`))
+		for _, rule := range r.Alerts() {
+			fmt.Fprintf(&b, " Prometheus: `%s`.", rule.Alert)
+		}
+		fmt.Fprintf(&b, "\n\n%s.\n", fill(r.Do, "NAME"))
 	}
 	return b.String()
 }

@@ -13,6 +13,7 @@ func importConditions() []Row {
 		Name: "import-waiting", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "the old store is unreachable or rejects the requests of an import",
 		Title: "The import cannot continue",
+		Do:    "Requests that need the old store fail. Restart it, or repair its network connection or the permissions of the import's key: 'cairn import status' shows the cause. Then the import continues",
 		find: func(v *View) []found {
 			i := v.Status.Import
 			if i == nil || i.Error == "" {
@@ -24,6 +25,7 @@ func importConditions() []Row {
 		Name: "import-problems", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "an import cannot copy some versions, or its comparison found problems",
 		Title: "The import has problems",
+		Do:    "If versions cannot be copied, check the drives and the log of the old store: cairn retries them. 'cairn import report' lists the problems of a comparison. Remove their causes, and finish the import again",
 		find: func(v *View) []found {
 			switch i := v.Status.Import; {
 			case i == nil:

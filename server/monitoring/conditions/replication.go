@@ -13,6 +13,7 @@ func replicationConditions() []Row {
 		Name: "replication-interrupted", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "a site is unreachable or rejects replication, because of its credentials, permissions, clock or versioning",
 		Title: "Replication to site %s is interrupted",
+		Do:    "Changes stay queued. 'cairn replication status' shows the cause. Remove it, and check the connection with 'cairn site test %s'",
 		find: findSites(func(r *status.Replication) bool { return r.Error != "" }, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("Changes of the bucket %s stay queued: %s", r.Bucket, r.Error), &r.ErrorSince
 		}),
@@ -20,6 +21,7 @@ func replicationConditions() []Row {
 		Name: "replication-lag", Severity: status.Warning, After: time.Minute,
 		When:  "a change has not reached a site after 15 minutes, or after the threshold of its rule",
 		Title: "Replication to site %s is late",
+		Do:    "Check the network and the site's bandwidth limit. 'cairn replication status' shows what is left",
 		find: findSites(func(r *status.Replication) bool { return r.Late() && r.Error == "" }, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("Changes of the bucket %s have waited longer than the threshold (%.0f min). Check the network and the site's bandwidth limit. 'cairn replication status %[1]s' shows what is left", r.Bucket, r.Threshold().Minutes())
 		}),
@@ -27,6 +29,7 @@ func replicationConditions() []Row {
 		Name: "replication-failed", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "a site has rejected some versions, or they cannot be read",
 		Title: "Some versions cannot be replicated to site %s",
+		Do:    "'cairn replication status' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy",
 		find: findSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy", r.Bucket)
 		}),
@@ -34,6 +37,7 @@ func replicationConditions() []Row {
 		Name: "replication-differs", Severity: status.Warning,
 		When:  "a comparison found versions that a site lacks, or has in a different state",
 		Title: "Site %s differs from this store",
+		Do:    "'cairn replication verify' lists the differences and what to do. The alarm ends when a comparison no longer finds them",
 		find: findSites((*status.Replication).Differs, func(r *status.Replication, f *found) {
 			f.text, f.since = fmt.Sprintf("'cairn replication verify %s' lists the differences and what to do. The alarm ends when a comparison no longer finds them", r.Bucket), &r.Comparison.At
 		}),
@@ -41,6 +45,7 @@ func replicationConditions() []Row {
 		Name: "replication-store", Severity: status.Warning, After: 5 * time.Minute,
 		When:  "users and bucket settings do not reach the secondary store, or a bucket does not replicate with the whole store",
 		Title: "The store does not replicate completely with site %s",
+		Do:    "Remove the cause that 'cairn status' shows. Until then, the other store can lack buckets, or accept access keys that you have deleted here",
 		find:  mirrorProblem,
 	}, {
 		Name: "replication-restored", Severity: status.Critical, After: time.Minute,

@@ -49,6 +49,7 @@ func ofData() []Row {
 		Name: "metadata-copy", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "a copy of the metadata has stopped",
 		Title: "A copy of metadata group %s has stopped",
+		Do:    stoppedCopyAdvice,
 		find:  stoppedCopies,
 	}, {
 		Name: "metadata-damaged", Severity: status.Critical, Shown: true,
@@ -60,6 +61,7 @@ func ofData() []Row {
 		Name: "repair-stuck", Severity: status.Warning, After: time.Hour,
 		When:  "cairn cannot repair some data",
 		Title: "Some data cannot be repaired yet",
+		Do:    "Bring back or replace drives that are down, and free space on full ones. 'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete",
 		find:  repairStuck,
 	}, {
 		Name: "zone-rule", Severity: status.Warning, After: 10 * time.Minute, Shown: true,
@@ -77,6 +79,7 @@ func ofData() []Row {
 		Name: "level-unmet", Severity: status.Warning, After: time.Minute,
 		When:  "drives or nodes were removed, and the others cannot give the level that was chosen with `cairn protect`",
 		Title: "The drives cannot give the chosen protection level",
+		Do:    "Objects get less protection. Add drives or nodes, or choose another level: 'cairn protect' lists those that are possible",
 		find:  levelUnmet,
 	}, {
 		Name: "medium-unmet", Severity: status.Warning, After: time.Minute,
@@ -105,6 +108,7 @@ func ofKeys() []Row {
 		Name: "old-key-shares", Severity: status.Notice,
 		When:  "drives or keys have changed while a drive is down, so the other drives keep their previous key shares",
 		Title: "The drives of node %s still have previous key shares",
+		Do:    "Bring back or replace the drives that are down. Until then, drives that you remove can add up to the store's key: erase them before you give them away",
 		find:  reported("old-key-shares"),
 	}, {
 		Name: "key-service", Severity: status.Critical, After: time.Minute,
@@ -122,6 +126,7 @@ func ofKeys() []Row {
 		Name: "certificate", Severity: status.Warning,
 		When:  "a certificate expires soon and was not renewed",
 		Title: "A certificate expires soon",
+		Do:    "For S3, write a new certificate to the files of --tls-cert and --tls-key. For a node, see its log, and check that it can reach another node at the cluster port. For the certificate authority, run 'cairn cluster rotate-ca'",
 		Rules: []Rule{{Alert: "CairnCertificateEnds", Expr: `min by (job, of, node) (cairn_certificate_days_left{of!="authority"}) < 30 or min by (job, of, node) (cairn_certificate_days_left{of="authority"}) < 365`,
 			Summary: "The {{ $labels.of }} certificate {{ $labels.node }} expires in {{ $value }} days", Action: "'cairn status' shows how to renew it"}},
 		find: certificates,
@@ -140,6 +145,7 @@ func ofNodes() []Row {
 		Name: "not-ready", Severity: status.Critical, After: time.Minute, Unready: true,
 		When:  "a node is running, but responds to all requests with 503",
 		Title: "Node %s serves no requests",
+		Do:    "Run 'cairn status' on that node for the reason. If it cannot record requests for the audit trail, free space in its data directory, and see 'cairn audit status'",
 		Rules: []Rule{{Alert: "CairnNotReady", Expr: `cairn_ready == 0`, For: "2m", Summary: "{{ $labels.instance }} serves no requests", Action: "'cairn status' on that node shows the reason"}},
 		find:  notReady,
 	}, {
@@ -159,51 +165,61 @@ func ofNodes() []Row {
 		Name: "leave-stuck", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "the removal of a node or drive needs an operator",
 		Title: "%s cannot be removed yet",
+		Do:    "'cairn status' shows what the removal is waiting for. Bring back nodes and drives that are down, or add drives if space is short. To cancel the removal, repeat its command with --cancel",
 		find:  leavesStuck,
 	}, {
 		Name: "quota", Severity: status.Warning,
 		When:  "a bucket or an account has used 90% of its quota",
 		Title: "The quota of %s is at least 90% full",
+		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
 		find:  reported("quota"),
 	}, {
 		Name: "quota-unknown", Severity: status.Warning,
 		When:  "a node cannot read the usage of buckets with quotas in time",
 		Title: "Node %s cannot read the usage for quotas",
+		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
 		find:  reported("quota-unknown"),
 	}, {
 		Name: "history-shortened", Severity: status.Warning,
 		When:  "a shorter period of a bucket's history is waiting to begin",
 		Title: "The history of bucket %s will become shorter",
+		Do:    "'cairn bucket history %s' shows when the period changes. If that is not intended, set the previous period again with --days before then",
 		find:  reported("history-shortened"),
 	}, {
 		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
 		When:  "a bucket's latest restore is stuck, or has failed in the last 24 hours",
 		Title: "The restore of bucket %s is incomplete",
+		Do:    "'cairn bucket restore %s --status' shows the cause. Remove it, and repeat the restore if it has failed",
 		find:  reported("bucket-restore"),
 	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
 		When:  "the file system of a node's data directory is almost full",
 		Title: "The data directory of node %s has no space left",
+		Do:    "Free space on that file system, but do not delete cairn's files",
 		find:  reported("data-directory-full"),
 	}, {
 		Name: "clock", Severity: status.Warning, After: time.Minute,
 		When:  "a node's clock is wrong, or nothing confirms it",
 		Title: "The clock of %s is wrong or unconfirmed",
+		Do:    "Check the machine's clock, and synchronize it with NTP. 'cairn status' shows what is wrong with it",
 		find:  clocks,
 	}, {
 		Name: "crypto-fault", Severity: status.Critical,
 		When:  "cairn's own AES-GCM has failed a self-test, so the processor, the memory or the build is faulty",
 		Title: "Node %s has failed a cryptographic self-test",
+		Do:    "The node has stopped using that code. Test the machine's processor and memory, and restart the node with --standard-crypto. If the hardware is sound, please report a bug",
 		find:  reported("crypto-fault"),
 	}, {
 		Name: "directory", Severity: status.Warning, After: 2 * time.Minute,
 		When:  "the LDAP directory is unreachable, or returns incomplete results",
 		Title: "Node %s cannot check the users of the directory",
+		Do:    "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause",
 		find:  reported("directory"),
 	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "audit records cannot be delivered, or were dropped",
 		Title: "Audit records of node %s are not delivered",
+		Do:    "'cairn audit status' shows the cause. Repair the bucket or target that receives the records: cairn then delivers those that are waiting",
 		find:  reported("audit"),
 	}, {
 		Name: "events", Severity: status.Warning,
@@ -266,6 +282,7 @@ func ofDisks() []Row {
 		Name: "room", Severity: status.Warning, After: time.Minute,
 		When:  "at the present rate, the drives will be full within 14 days (`cairn alarms tell ops --room-days 30`)",
 		Title: "The drives will soon be full",
+		Do:    "Add drives to the zone that 'cairn status' names, or delete objects",
 		Rules: []Rule{{Alert: "CairnRoomEnds", Expr: `min by (job) (cairn_room_seconds) < 14 * 86400`, For: "30m", Summary: "The drives will be full in {{ $value | humanizeDuration }}", Action: "Add drives, or delete objects"}},
 		find:  room,
 	}, {
@@ -278,16 +295,19 @@ func ofDisks() []Row {
 		Name: "node-cloned", Severity: status.Warning,
 		When:  "a copy of a running node was started within the last hour",
 		Title: "A clone of node %s was started",
+		Do:    "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back",
 		find:  reported("node-cloned"),
 	}, {
 		Name: "file-not-applied", Severity: status.Warning,
 		When:  "a server could not apply the file of --apply",
 		Title: "Node %s has not applied the file of --apply",
+		Do:    "'cairn status' and the node's log show the cause. cairn retries temporary failures. Otherwise, correct the file and restart the node",
 		find:  reported("file-not-applied"),
 	}, {
 		Name: "drive-retired", Severity: status.Notice,
 		When:  "the configuration still names a drive that was retired",
 		Title: "Drive %s was retired",
+		Do:    "Remove the drive from the node's configuration",
 		find:  drivesRetired,
 	}, {
 		Name: "paused", Severity: status.Notice,
