@@ -32,6 +32,13 @@ const usersPage = 1000
 // addUser serves admin.AddUser. The user belongs to the account of the bucket, because it would have no
 // permissions in buckets of other accounts.
 func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKey, err error) {
+	var also []string
+	if u.DeleteVersions {
+		if !u.Write {
+			return k, errs.New(errs.InvalidArgument, "", u.Name, "a read-only user cannot delete versions: allow writes too")
+		}
+		also = []string{"s3:DeleteObjectVersion"}
+	}
 	if _, _, err := s.findUser(ctx, u.Name); !errs.Is(err, errs.NotFound) {
 		if err == nil {
 			err = errs.New(errs.InvalidState, "", u.Name, "there is a user of this name already: 'cairn user rotate "+u.Name+"' gives it another key")
@@ -61,7 +68,7 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	if _, err := d.Create(ctx, e); err != nil {
 		return k, err
 	}
-	policy := iam.BucketAccess(u.Bucket, u.Prefix, u.Write)
+	policy := iam.BucketAccess(u.Bucket, u.Prefix, u.Write, also...)
 	err = d.PutInline(ctx, iam.KindUser, u.Name, "bucket-"+u.Bucket, policy)
 	switch {
 	case err != nil:

@@ -7,8 +7,9 @@ import (
 
 // BucketAccess returns a policy for access to one bucket, or to the keys with a prefix in it. The policy allows reading
 // and listing. With write, it also allows putting and deleting objects. It allows reading noncurrent versions, but not
-// deleting them. ListBuckets returns only this bucket, so that programs and the console find it.
-func BucketAccess(bucket, prefix string, write bool) string {
+// deleting them. ListBuckets returns only this bucket, so that programs and the console find it. also names further
+// actions to allow on the same objects.
+func BucketAccess(bucket, prefix string, write bool, also ...string) string {
 	type statement struct {
 		Sid, Effect string
 		Action      []string
@@ -26,6 +27,7 @@ func BucketAccess(bucket, prefix string, write bool) string {
 	if write {
 		objects.Action = append(objects.Action, "s3:PutObject", "s3:PutObjectTagging", "s3:DeleteObject", "s3:DeleteObjectTagging", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts", "s3:RestoreObject")
 	}
+	objects.Action = append(objects.Action, also...)
 	var b strings.Builder
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)

@@ -75,6 +75,8 @@ type UserSpec struct {
 	Bucket string `json:"bucket"`
 	Prefix string `json:"prefix,omitempty"` // of the keys that the user is allowed to use; empty: all
 	Write  bool   `json:"write,omitempty"`  // the user may also write; otherwise only read
+	// DeleteVersions lets a user with Write also delete versions.
+	DeleteVersions bool `json:"delete_versions,omitempty"`
 	// AccessKey and SecretKey are the user's keys; empty: they are generated.
 	AccessKey string `json:"access_key,omitempty"`
 	SecretKey string `json:"secret_key,omitempty"`

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -39,6 +40,7 @@ type userCreateCmd struct {
 	Prefix     string     `name:"prefix" allowempty:"" placeholder:"PREFIX" help:"Allow only object keys with this prefix, such as logs/ ."`
 	ReadOnly   bool       `name:"read-only" xor:"access" required:"" help:"Allow the user to list and read."`
 	ReadWrite  bool       `name:"read-write" xor:"access" required:"" help:"Allow the user to list, read, write and delete."`
+	Versions   bool       `name:"delete-versions" help:"With --read-write: also allow the user to delete versions permanently. A server of rclone 1.60 needs this to rename its own uploads in a bucket with versioning."`
 	AccessKey  string     `name:"access-key" allowempty:"" and:"key" placeholder:"KEY" help:"Use this access key, which clients have from another store. By default, cairn generates one."`
 	SecretFile string     `name:"secret-key-file" allowempty:"" and:"key" placeholder:"FILE" help:"A text file with the secret key for --access-key, or - for the standard input."`
 	JSON       bool       `name:"json" help:"Print JSON, for programs."`
@@ -51,12 +53,15 @@ func (userCreateCmd) Help() string {
   cairn user create backup --bucket photos --read-write
   cairn user create viewer --bucket photos --read-only --prefix 2027/
 
-If the bucket has versioning, the user cannot delete old versions: you can restore everything that the user deletes or overwrites.`
+If the bucket has versioning, the user cannot delete old versions: you can restore everything that the user deletes or overwrites. With --delete-versions, you need the bucket's history for that: see 'cairn bucket history --help'.`
 }
 
 // Run is called by kong.
 func (a *userCreateCmd) Run(ctx context.Context, d Deps) error {
-	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite}
+	spec := &admin.UserSpec{Name: a.Name, Bucket: a.Bucket, Prefix: a.Prefix, Write: a.ReadWrite, DeleteVersions: a.Versions}
+	if a.Versions && !a.ReadWrite {
+		return usage(errors.New("--delete-versions needs --read-write"))
+	}
 	if a.AccessKey != "" || a.SecretFile != "" {
 		keys, err := (&siteAddCmd{AccessKey: a.AccessKey, SecretFile: a.SecretFile}).spec()
 		if err != nil {
@@ -121,7 +126,7 @@ func reachable(endpoint, adminBase string) string {
 
 type userListCmd struct {
 	Flags adminFlags `embed:""`
-	JSON  bool       `name:"json" help:"Print lines of JSON, for programs: one for each user."`
+	JSON  bool       `name:"json" lines:"" help:"Print lines of JSON, for programs: one for each user."`
 }
 
 // Run is called by kong.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -171,5 +172,22 @@ func TestUserCommandsWarnOfSurprises(t *testing.T) {
 		if code != ExitOK || !strings.Contains(out+errout, want) {
 			t.Errorf("%s: got %d %q, want %q", command, code, out+errout, want)
 		}
+	}
+}
+
+func TestUsersMayDeleteVersionsOnlyOnRequest(t *testing.T) {
+	store, s := " -d "+startLiveStore(t).dir, newSession(t)
+	s.want(ExitOK, "bucket create files --versioning"+store, "")
+	const create = "user create --bucket files --prefix in/ "
+	s.want(ExitUsage, create+"reader --read-only --delete-versions"+store, "needs --read-write")
+	for _, user := range []string{"reader --read-only", "writer --read-write", "mover --read-write --delete-versions"} {
+		s.want(ExitOK, create+user+store, "")
+	}
+	for request, want := range map[string]bool{
+		"reader s3:DeleteObjectVersion files/in/a": false, "writer s3:DeleteObjectVersion files/in/a": false,
+		"mover s3:DeleteObjectVersion files/in/a": true, "mover s3:DeleteObjectVersion files/out/a": false,
+		"mover s3:BypassGovernanceRetention files/in/a": false,
+	} {
+		s.want(ExitOK, "auth explain --json --as "+request+store, fmt.Sprintf(`"allowed":%t`, want))
 	}
 }
