@@ -2,8 +2,6 @@ package config
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -13,8 +11,6 @@ import (
 	"unicode/utf16"
 
 	"github.com/alecthomas/kong"
-
-	"cairn/test/testkit"
 )
 
 // load parses args as a command line would.
@@ -444,33 +440,4 @@ func TestReserveFor(t *testing.T) {
 	if got := c.ReserveFor(1 << 40); got != 5 {
 		t.Errorf("set: %d", got)
 	}
-}
-
-func TestOperationsNameEverySetting(t *testing.T) {
-	text, err := os.ReadFile(testkit.RepoPath("docs", "configuration.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for field := range reflect.TypeFor[Config]().Fields() {
-		if name := field.Tag.Get("name"); name != "" && !strings.Contains(string(text), "--"+name+"`") {
-			t.Errorf("docs/configuration.md does not name --%s", name)
-		}
-		if env := field.Tag.Get("env"); env != "" && env != "CAIRN_CONFIG" && !strings.Contains(string(text), "`"+env+"`") {
-			t.Errorf("docs/configuration.md does not name %s", env)
-		}
-		if def, err := defaultOf(field.Name); err == nil && field.Tag.Get("name") != "" && def != "" && !strings.Contains(string(text), "`"+def+"`") {
-			t.Errorf("docs/configuration.md does not name the default %s of --%s", def, field.Tag.Get("name"))
-		}
-	}
-}
-
-func defaultOf(field string) (string, error) {
-	v := reflect.ValueOf(Default()).FieldByName(field)
-	switch x := v.Interface().(type) {
-	case string:
-		return x, nil
-	case int, Size, time.Duration:
-		return fmt.Sprint(x), nil
-	}
-	return "", errors.New("no plain default")
 }

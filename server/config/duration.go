@@ -52,9 +52,9 @@ func durationUnit(name string) (unit string, factor time.Duration) {
 	switch name = strings.ToLower(name); name {
 	case "ns", "us", "µs", "μs", "ms", "s", "m", "h":
 		return name, 1
-	case "sec", "second", "seconds":
+	case "sec", "secs", "second", "seconds":
 		return "s", 1
-	case "min", "minute", "minutes":
+	case "min", "mins", "minute", "minutes":
 		return "m", 1
 	case "hour", "hours":
 		return "h", 1

@@ -99,7 +99,7 @@ func printActions(w io.Writer, all []SimulatedAction) {
 	for _, a := range all {
 		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", a.name(), a.Count, Bytes(a.Bytes), Bytes(a.DrivesBefore), Bytes(a.DrivesAfter))
 		if a.EarlyByteDays > 0 {
-			terminal.Fprintf(w, "  early by %s GB-days", gbDays(a.EarlyByteDays))
+			terminal.Fprintf(w, "  early by %s GiB-days", gbDays(a.EarlyByteDays))
 		}
 		fmt.Fprintln(w)
 	}

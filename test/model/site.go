@@ -191,6 +191,9 @@ func (s *site) runJSON(result any, command string, args ...string) error {
 // runJSON runs a command with --json and decodes its output. It also does so if the command has found problems.
 func runJSON(run func(string, ...string) (string, error), result any, command string, args ...string) error {
 	out, err := run(command, append(args, "--json")...)
+	if strings.HasPrefix(out, `{"ok":false`) { // an error object instead of the result
+		return err
+	}
 	if decodeErr := json.Unmarshal([]byte(out), result); decodeErr != nil {
 		return errors.Join(err, decodeErr)
 	}

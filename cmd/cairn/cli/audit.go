@@ -117,11 +117,11 @@ type auditFindCmd struct {
 	Changes bool       `name:"changes" help:"Only requests that may have changed something."`
 	Request string     `name:"request" placeholder:"ID" help:"Only the request with this x-amz-request-id."`
 	Event   string     `name:"event" placeholder:"ID" help:"Only the record with this eventID."`
-	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: 2027-01-02, 2027-01-02T15:04:05Z, or an age such as 90m or 7d."`
-	Until   string     `name:"until" placeholder:"TIME" help:"Only requests before this time."`
+	Since   string     `name:"since" placeholder:"TIME" help:"Only requests since this time: '2h ago', 'yesterday 18:00' or '2027-01-02 15:04 +01:00'. A date without a zone is in UTC."`
+	Until   string     `name:"until" placeholder:"TIME" help:"Only requests before this time. A date without a zone is in UTC."`
 	Limit   int        `name:"limit" default:"100" placeholder:"N" help:"Maximum number of records, newest first (100, at most 1000)."`
 	Follow  bool       `name:"follow" short:"f" help:"Keep printing new records."`
-	JSON    bool       `name:"json" help:"Print the complete records as JSON, one per line."`
+	JSON    bool       `name:"json" lines:"" help:"Print the complete records as JSON, one per line."`
 }
 
 // Help is shown under the usage line.
@@ -140,11 +140,8 @@ func (a *auditFindCmd) Run(ctx context.Context, d Deps) error {
 		q.Changes = &a.Changes
 	}
 	var err error
-	if q.Since, err = moment("--since", a.Since, d.Now()); err != nil {
-		return usage(err)
-	}
-	if q.Until, err = moment("--until", a.Until, d.Now()); err != nil {
-		return usage(err)
+	if q.Since, q.Until, err = a.period(d); err != nil {
+		return err
 	}
 	client, err := a.Flags.client(d)
 	if err != nil {
@@ -204,19 +201,14 @@ func (a *auditFindCmd) print(w io.Writer, records []status.AuditRecord) error {
 	return t.Flush()
 }
 
-// moment reads a time as people write it; the zero time for "".
-func moment(flag, text string, now time.Time) (time.Time, error) {
-	text = strings.TrimSpace(text)
-	if text == "" {
-		return time.Time{}, nil
+// period reads --since and --until.
+func (a *auditFindCmd) period(d Deps) (since, until time.Time, err error) {
+	read := func(flag, text string) (time.Time, error) { // the age "+2h" is a released form
+		return d.readTime(flag, strings.TrimPrefix(strings.TrimSpace(text), "+"), timeRules{datesInUTC: true})
 	}
-	for _, form := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02"} {
-		if t, err := time.Parse(form, text); err == nil {
-			return t, nil
-		}
+	if since, err = read("--since", a.Since); err != nil {
+		return since, until, err
 	}
-	if d, err := config.ParseDuration(text); err == nil && d > 0 {
-		return now.Add(-d), nil
-	}
-	return time.Time{}, fmt.Errorf("%s is %q: want a time like 2027-01-02T15:04:05Z or 2027-01-02, or how long ago, as 90m or 7d", flag, text)
+	until, err = read("--until", a.Until)
+	return since, until, err
 }

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"cairn/server/admin"
@@ -24,13 +24,14 @@ type bucketChangesCmd struct {
 func (c *bucketChangesCmd) Run(ctx context.Context, d Deps) (err error) {
 	c.Bucket = trimBucketURL(c.Bucket)
 	q, now := status.ChangesQuery{Bucket: c.Bucket, Prefix: c.Prefix, Step: c.Step}, d.Now()
-	if q.Since, err = status.ParseSince(c.Since, now); err != nil {
-		return usage(fmt.Errorf("--since: %w", err))
+	if c.Since == "" {
+		return usage(errors.New("--since is empty: specify a time"))
 	}
-	if c.Until != "" {
-		if q.Until, err = status.ParseTime(c.Until, now); err != nil {
-			return usage(fmt.Errorf("--until: %w", err))
-		}
+	if q.Since, err = d.readTime("--since", c.Since, timeRules{}); err != nil {
+		return err
+	}
+	if q.Until, err = d.readTime("--until", c.Until, timeRules{}); err != nil {
+		return err
 	}
 	client, err := c.Flags.client(d)
 	if err != nil {

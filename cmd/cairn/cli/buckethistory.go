@@ -97,7 +97,7 @@ func (bucketPurgeCmd) Help() string {
   cairn bucket purge photos --key people/ann.jpg`
 }
 
-func (c *bucketPurgeCmd) parse(now time.Time) error {
+func (c *bucketPurgeCmd) parse(d Deps) error {
 	for _, text := range []*string{c.Prefix, c.Key, c.Before} {
 		if text != nil && *text == "" { // a script's unset variable would select everything
 			return errors.New("--prefix, --key and --before must not be empty")
@@ -111,13 +111,13 @@ func (c *bucketPurgeCmd) parse(now time.Time) error {
 	if c.Before == nil {
 		return nil
 	}
-	before, err := status.ParseSince(*c.Before, now)
+	before, err := d.readTime("--before", *c.Before, timeRules{})
 	c.request.Through = before.Add(-time.Millisecond)
 	return err
 }
 
 func (c *bucketPurgeCmd) showPlan(ctx context.Context, d Deps) error {
-	if err := c.parse(d.Now()); err != nil {
+	if err := c.parse(d); err != nil {
 		return usage(err)
 	}
 	client, err := c.Flags.client(d)

@@ -49,9 +49,9 @@ func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 	case c.At == "":
 		return usage(fmt.Errorf("specify the time with --at. To find it, run 'cairn bucket changes %s'", c.Bucket))
 	}
-	at, err := status.ParseTime(c.At, d.Now())
+	at, err := d.readTime("--at", c.At, timeRules{exact: true})
 	if err != nil {
-		return usage(fmt.Errorf("--at: %w", err))
+		return err
 	}
 	client, err := c.Flags.client(d)
 	if err != nil {

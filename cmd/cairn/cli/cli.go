@@ -21,15 +21,6 @@ import (
 	"cairn/storage/terminal"
 )
 
-// Exit codes of all commands. The description below lists them.
-const (
-	ExitOK       = 0
-	ExitFailed   = 1 // it could not be done
-	ExitUsage    = 2 // wrong flags or configuration
-	ExitProblems = 3 // a verification found problems
-	ExitCritical = 4 // only 'cairn status --check': it found critical problems
-)
-
 // Deps contains the dependencies of the commands.
 type Deps struct {
 	Version string
@@ -60,6 +51,8 @@ type Deps struct {
 	// unless it only plans, continues with that metadata.
 	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)
 
+	output   *output
+	json     bool // the command line has --json
 	selected selection
 	message  *message // nil unless the command prints one
 }
@@ -92,8 +85,13 @@ func usage(err error) error {
 // Run executes the command line args (without the program's name) and returns the exit code.
 func Run(ctx context.Context, args []string, d Deps) (code int) {
 	out := &output{w: d.Stdout}
-	d.Stdout = out
-	return report(out.whole(execute(ctx, args, d)), d.Stderr)
+	d.Stdout, d.output, d.json = out, out, wantsJSON(args)
+	err := out.whole(execute(ctx, args, d))
+	code = report(err, d.Stderr)
+	if d.json {
+		printJSONError(err, out, d.Stderr)
+	}
+	return code
 }
 
 // execute is Run without the check that the output was complete.
@@ -154,16 +152,14 @@ func runParsed(ctx context.Context, parsed *kong.Context, d Deps) (err error) {
 		}
 		return parsed.Run(d)
 	}
-	if n := parsed.Selected(); n != nil {
-		if c, ok := n.Target.Addr().Interface().(interface{ wantsMessage() bool }); ok && c.wantsMessage() {
-			return printMessage(d, run)
-		}
+	if d.output.shape = shapeOf(parsed.Selected()); d.output.shape == jsonMessage {
+		return printMessage(d, run)
 	}
 	return d.selected.inError(parsed.Selected(), run(d))
 }
 
 func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {
-	options := append(config.Options(), kong.Name("cairn"), kong.Description(description), kong.Vars{"version": "cairn " + d.Version},
+	options := append(config.Options(), kong.Name("cairn"), kong.Description(description+exitCodeHelp()), kong.Vars{"version": "cairn " + d.Version},
 		kong.Writers(d.Stdout, d.Stderr), kong.Exit(func(code int) { panic(exitPanic(code)) }),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, NoExpandSubcommands: true}), kong.Help(printHelp),
 		kong.BindTo(ctx, (*context.Context)(nil)), kong.Bind(d), installedConfig(d.Installed))
@@ -173,6 +169,9 @@ func newParser(ctx context.Context, d Deps, grammar any) (*kong.Kong, error) {
 // printHelp prints the help of a command. If the command accepts all settings of a server, it shows only those that
 // find the server: the others would bury its own flags.
 func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
+	for n := ctx.Selected(); n != nil; n = n.Parent {
+		n.Group = nil // or its subcommands would appear under the title of its group
+	}
 	left := false
 	if n := ctx.Selected(); n != nil && n.Name != "server" {
 		for _, f := range n.Flags {
@@ -266,9 +265,7 @@ Get started:
   cairn bucket create photos                     a first bucket
   cairn verify                                   check all stored data
 
-The manual is in the directory docs of the source code and of each release, and in /usr/share/doc/cairn/docs if cairn was installed from a package.
-
-Exit codes: 0 success, 1 failure, 2 invalid flags or configuration, 3 verification found problems.`
+The manual is in the directory docs of the source code and of each release, and in /usr/share/doc/cairn/docs if cairn was installed from a package.`
 
 type versionCmd struct {
 	messageFlag `embed:""`

@@ -3,6 +3,7 @@ package cli
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,10 +28,10 @@ func TestWorkersShowsStatesAndLastErrors(t *testing.T) {
 		{Node: "b1", State: "unknown", LastError: "unreachable"},
 	}
 	dir, addr := runningAs(t, &workersServer{workers: workers})
-	const want = `NODE  WORKER  STATE    LAST RUN              LAST ERROR
-a1    repair  backoff  2027-01-02T03:04:05Z  2027-01-02T03:04:05Z no space
-a1    scrub   waiting  -                     -
-b1    -       unknown  -                     unreachable
+	const want = `NODE  WORKER  PURPOSE                              STATE    LAST RUN              LAST ERROR
+a1    repair  rebuilds shards that a write missed  backoff  2027-01-02T03:04:05Z  2027-01-02T03:04:05Z no space
+a1    scrub   reads all data to find damage        waiting  -                     -
+b1    -       -                                    unknown  -                     unreachable
 `
 	if code, out, stderr := run(t, Deps{}, "workers", "-d", dir, "--admin", addr); code != ExitOK || out != want {
 		t.Errorf("want exit code 0 and\n%sgot %d and\n%s%s", want, code, out, stderr)
@@ -39,5 +40,15 @@ b1    -       unknown  -                     unreachable
 	var got []status.Worker
 	if err := json.Unmarshal([]byte(out), &got); err != nil || !reflect.DeepEqual(got, workers) {
 		t.Errorf("want %+v as JSON, got %s (%v)", workers, out, err)
+	}
+}
+
+func TestHelpGroupsOnlyTheTopCommands(t *testing.T) {
+	_, top, _ := run(t, Deps{}, "--help")
+	if !strings.Contains(top, "\nStart:\n  server ") || strings.Contains(top, "\nCommands:") {
+		t.Errorf("want every command in a group, got\n%s", top)
+	}
+	if _, below, _ := run(t, Deps{}, "events", "target", "--help"); !strings.Contains(below, "\nCommands:") {
+		t.Errorf("want subcommands without a group, got\n%s", below)
 	}
 }

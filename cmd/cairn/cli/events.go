@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"time"
 
 	"cairn/server/admin"
@@ -55,10 +56,10 @@ func (s *eventStatusCmd) Run(ctx context.Context, d Deps) error {
 type eventTailCmd struct {
 	Flags    adminFlags `embed:""`
 	Bucket   string     `arg:"" optional:"" name:"bucket" help:"Only events of this bucket. Without it, events of all buckets."`
-	From     string     `name:"from" placeholder:"PLACE" help:"Where to start: a position from an earlier line, a time (2027-01-02T15:04:05Z), begin (the oldest stored event) or now. The default is now, or begin with --no-follow."`
+	From     string     `name:"from" placeholder:"TIME|POSITION" help:"Where to start: a position from an earlier line, a time ('2027-01-02 15:04', '2h ago'), begin (the oldest stored event) or now. The default is now, or begin with --no-follow."`
 	Follow   bool       `name:"follow" short:"f" xor:"follow" help:"Wait for new events. This is the default."`
 	NoFollow bool       `name:"no-follow" xor:"follow" help:"Exit after the last stored event."`
-	JSON     bool       `name:"json" help:"Print lines of JSON. This is the default."`
+	JSON     bool       `name:"json" lines:"" help:"Print lines of JSON. This is the default."`
 }
 
 // Help is shown under the usage line.
@@ -81,7 +82,11 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	q := admin.StreamQuery{Bucket: t.Bucket, From: t.From, Follow: !t.NoFollow}
+	from, err := streamStart(d, t.From)
+	if err != nil {
+		return err
+	}
+	q := admin.StreamQuery{Bucket: t.Bucket, From: from, Follow: !t.NoFollow}
 	if q.From == "" && t.NoFollow {
 		q.From = "begin"
 	}
@@ -117,6 +122,16 @@ func (t *eventTailCmd) Run(ctx context.Context, d Deps) error {
 	}
 }
 
+// streamStart converts a time in --from for the server, which interprets positions, begin and now itself.
+func streamStart(d Deps, from string) (string, error) {
+	_, err := parseTime(from, d.Now(), timeRules{})
+	if from == "" || from == "now" || err != nil && regexp.MustCompile(`^[A-Za-z][\w-]*\s*$`).MatchString(from) {
+		return from, nil
+	}
+	at, err := d.readTime("--from", from, timeRules{})
+	return at.UTC().Format(time.RFC3339Nano), err
+}
+
 // tailPause is how long a tail that was cut off waits before it is begun again.
 const tailPause = 500 * time.Millisecond
 
@@ -132,7 +147,7 @@ func cut(err error) bool {
 type eventReplayCmd struct {
 	Flags  adminFlags `embed:""`
 	Target string     `arg:"" name:"target" help:"The name of the target."`
-	From   string     `name:"from" placeholder:"PLACE" help:"Where to start: a position, a time (2027-01-02T15:04:05Z) or begin, the oldest stored event (default)."`
+	From   string     `name:"from" placeholder:"TIME|POSITION" help:"Where to start: a position, a time ('2027-01-02 15:04', '2h ago') or begin, the oldest stored event (default)."`
 	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"Only events of this bucket."`
 	Dead   bool       `name:"dead" help:"Send the events that the target permanently rejected, instead of the stored ones. Events that it now accepts are removed from the dead letters."`
 
@@ -155,7 +170,11 @@ func (r *eventReplayCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	query := admin.ReplayQuery{Target: r.Target, From: r.From, Bucket: r.Bucket, Dead: r.Dead}
+	from, err := streamStart(d, r.From)
+	if err != nil {
+		return err
+	}
+	query := admin.ReplayQuery{Target: r.Target, From: from, Bucket: r.Bucket, Dead: r.Dead}
 	p, err := admin.ReplayEvents.Call(ctx, client, query, func(p status.ReplayProgress) {
 		terminal.Fprintf(d.Stderr, "replay: %d sent, %d rejected\n", p.Sent, p.Refused)
 	})
@@ -176,7 +195,7 @@ type eventDeadCmd struct {
 	Flags  adminFlags `embed:""`
 	Target string     `arg:"" optional:"" name:"target" help:"The name of the target. Without it, all targets."`
 	Limit  int        `name:"limit" default:"1000" placeholder:"N" help:"Maximum number of events (1000)."`
-	JSON   bool       `name:"json" help:"Print lines of JSON. This is the default."`
+	JSON   bool       `name:"json" lines:"" help:"Print lines of JSON. This is the default."`
 }
 
 // Help is shown under the usage line.

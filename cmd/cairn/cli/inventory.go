@@ -25,7 +25,7 @@ type inventoryCmd struct {
 	Fields   []string   `name:"fields" placeholder:"NAME,..." help:"Columns in addition to Bucket and Key, with the names of S3 Inventory (default: all)."`
 	Prefix   string     `name:"prefix" placeholder:"PREFIX" help:"Only keys with this prefix."`
 	Header   bool       `name:"header" help:"Start with a line of column names. S3's own files have none."`
-	JSON     bool       `name:"json" help:"Print lines of JSON instead of CSV, for programs. Keys are not percent-encoded."`
+	JSON     bool       `name:"json" lines:"" help:"Print lines of JSON instead of CSV, for programs. Keys are not percent-encoded."`
 }
 
 // Help is shown under the usage line.

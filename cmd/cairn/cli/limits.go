@@ -21,7 +21,7 @@ type limitsFlags struct {
 	Account string `name:"account" placeholder:"ACCOUNT" help:"Select an account, or the account of --user or --role."`
 	User    string `name:"user" placeholder:"USER" help:"Select a user, with its sessions and service accounts."`
 	Role    string `name:"role" placeholder:"ROLE" help:"Select a role, with all its sessions."`
-	JSON    bool   `name:"json" help:"Print lines of JSON, for programs."`
+	JSON    bool   `name:"json" lines:"" help:"Print lines of JSON, for programs."`
 }
 
 func (f *limitsFlags) subject() status.LimitSubject {

@@ -12,12 +12,16 @@ type output struct {
 	mu  sync.Mutex
 	w   io.Writer
 	err error // the first
+
+	used  bool // something was written
+	shape jsonShape
 }
 
 func (o *output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	n, err := o.w.Write(p)
+	o.used = o.used || n > 0
 	if err != nil && o.err == nil {
 		o.err = err
 	}

@@ -3,8 +3,10 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -214,6 +216,7 @@ func TestFullDisk(t *testing.T) {
 			if f.Name == "json" {
 				try(append(args, "--json")...)
 				wantOnlyJSON(t, d, append(args, "--json"))
+				wantErrorObjectWithoutNetwork(t, d, append(args, "--json"))
 			}
 		}
 	}
@@ -230,5 +233,20 @@ func wantOnlyJSON(t *testing.T, d Deps, args []string) {
 			t.Errorf("%q: want only JSON, got %s", args, out)
 			return
 		}
+	}
+}
+
+func wantErrorObjectWithoutNetwork(t *testing.T, d Deps, args []string) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var out strings.Builder
+	d.Stdout, d.Stderr = &out, io.Discard
+	d.Dial = func(context.Context, string, string) (net.Conn, error) {
+		cancel() // ends retries
+		return nil, errors.New("the network is down")
+	}
+	if code := Run(ctx, args, d); code != ExitOK && !isErrorObject(out.String()) {
+		t.Errorf("%q: want only an error object after exit code %d, got %q", args, code, &out)
 	}
 }

@@ -29,16 +29,22 @@ func TestReferencesAreCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, n := range parser.Model.Children {
+		if n.Group == nil {
+			t.Fatalf("%s: want the tag group in commands.go", n.Name)
+		}
+	}
 	operations := server.AdminOperations()
-	actions := map[string][]routing.Route{}
+	actions := map[string]bool{}
 	for _, r := range admin.Routes(operations) {
 		if name, ok := strings.CutPrefix(r.Action, "cairn:"); ok {
-			actions[name] = append(actions[name], r)
+			actions[name] = true
 		}
 	}
 	const pageMark = updateCommand + " -->\n"
-	checkGenerated(t, "docs/commands.md", pageMark, commandReference(parser))
-	checkGenerated(t, "docs/admin-api.md", pageMark, routeReference(t, operations)+actionReference(actions))
+	checkGenerated(t, "docs/commands.md", pageMark, exitCodeReference()+commandIndex(parser)+commandReference(parser))
+	checkGenerated(t, "docs/configuration.md", pageMark, settingsReference(parser))
+	checkGenerated(t, "docs/admin-api.md", pageMark, routeReference(t, operations))
 	checkGenerated(t, "s3api/policy/adminactions.go", "= `\n", strings.Join(slices.Sorted(maps.Keys(actions)), "\n")+"\n`\n")
 }
 
@@ -74,17 +80,47 @@ func codeList(names ...string) string {
 	return "`" + strings.Join(names, "`, `") + "`"
 }
 
+func escapeMarkdown(text string) string {
+	return strings.NewReplacer("*", `\*`, "<", "&lt;", "\n", " ").Replace(text)
+}
+
+func exitCodeReference() string {
+	page := "\n| Code | Meaning |\n| --- | --- |\n"
+	for code, meaning := range exitCodes() {
+		page += tableRow(fmt.Sprint(code), meaning)
+	}
+	return page
+}
+
+func commandIndex(parser *kong.Kong) string {
+	var groups []string
+	links := map[string][]string{}
+	for _, n := range children(parser.Model.Node) {
+		groups = append(groups, n.Group.Title)
+		links[n.Group.Title] = append(links[n.Group.Title], fmt.Sprintf("[%s](#%s)", n.Name, pageName(n)))
+	}
+	page := "\n## All commands\n\n"
+	for _, group := range slices.Compact(groups) {
+		page += fmt.Sprintf("- **%s** %s\n", group, strings.Join(links[group], ", "))
+	}
+	return page
+}
+
 func commandReference(parser *kong.Kong) (page string) {
-	escape := strings.NewReplacer("*", `\*`, "<", "&lt;", "\n", " ").Replace
+	group := ""
 	for _, n := range visible(parser.Model.Node)[1:] {
-		page += fmt.Sprintf("\n%s %s\n\n%s\n", strings.Repeat("#", min(n.Depth()+2, 4)), n.FullPath(), escape(n.Help))
+		if title := n.ClosestGroup().Title; title != group {
+			group = title
+			page += "\n## " + strings.TrimSuffix(title, ":") + "\n"
+		}
+		page += fmt.Sprintf("\n%s %s\n\n%s\n", strings.Repeat("#", min(n.Depth()+3, 4)), n.FullPath(), escapeMarkdown(n.Help))
 		rows := ""
 		for _, p := range n.Positional {
-			rows += tableRow(codeList(p.Summary()), escape(p.Help))
+			rows += tableRow(codeList(p.Summary()), escapeMarkdown(p.Help))
 		}
 		for _, f := range n.Flags {
-			if !f.Hidden && f.Group == nil && !slices.Contains([]string{"config", "data-dir", "admin-listen", "context"}, f.Name) {
-				rows += tableRow(codeList(f.String()), escape(f.Help))
+			if !f.Hidden && f.Group == nil && f.Help != "Print JSON, for programs." && !slices.Contains([]string{"config", "data-dir", "admin-listen", "context"}, f.Name) {
+				rows += tableRow(codeList(f.String()), escapeMarkdown(f.Help))
 			}
 		}
 		if rows != "" {
@@ -101,7 +137,7 @@ func shownPattern(r routing.Route) string {
 }
 
 func routeReference(t *testing.T, operations []admin.Handler) string {
-	page := "\n## Routes\n\n| Route | Parameters | Description, or the equivalent command |\n| --- | --- | --- |\n"
+	page := "\n## Routes\n\n| Route | Action | Parameters | Description, or the equivalent command |\n| --- | --- | --- | --- |\n"
 	for _, o := range operations {
 		doc := o.Doc
 		if !strings.HasSuffix(doc, ".") {
@@ -109,6 +145,9 @@ func routeReference(t *testing.T, operations []admin.Handler) string {
 		}
 		if len(o.Routes) > 1 {
 			doc += " " + codeList(shownPattern(o.Routes[1])) + " only plans."
+			if needs := permission(o.Routes[1]); needs != permission(o.Routes[0]) {
+				doc += " It needs " + needs + "."
+			}
 		}
 		if o.Body != nil {
 			var fields []string
@@ -122,22 +161,36 @@ func routeReference(t *testing.T, operations []admin.Handler) string {
 		if o.Response != "" {
 			doc += " The response is " + o.Response + "."
 		}
-		page += tableRow(codeList(shownPattern(o.Routes[0])), codeList(o.Params...), doc)
+		page += tableRow(codeList(shownPattern(o.Routes[0])), permission(o.Routes[0]), codeList(o.Params...), doc)
+	}
+	for _, r := range admin.Routes(nil) {
+		page += tableRow(codeList(shownPattern(r)), permission(r), "", "")
 	}
 	return page
 }
 
-func actionReference(actions map[string][]routing.Route) string {
-	page := "\n## Actions\n\n| Action | Resource | Routes |\n| --- | --- | --- |\n"
-	for _, name := range slices.Sorted(maps.Keys(actions)) {
-		resource := "store"
-		var patterns []string
-		for _, r := range actions[name] {
-			if patterns = append(patterns, shownPattern(r)); r.Resource == routing.Bucket {
-				resource = "store or one bucket"
-			}
+// permission describes what a caller of the route needs.
+func permission(r routing.Route) string {
+	switch {
+	case r.Access == routing.Public:
+		return "none"
+	case r.Resource == routing.Bucket:
+		return codeList(r.Action) + " (or one bucket)"
+	}
+	return codeList(r.Action)
+}
+
+func settingsReference(parser *kong.Kong) (page string) {
+	command, _ := deepestCommand(parser.Model.Node, []string{"server"})
+	group := ""
+	for _, f := range command.Flags {
+		if f.Group.Title != group {
+			group = f.Group.Title
+			page += "\n### " + strings.TrimSpace(strings.TrimSuffix(group, ":")+"\n\n"+f.Group.Description)
+			page += "\n\n| Flag and variable | Default | Meaning |\n| --- | --- | --- |\n"
 		}
-		page += tableRow(codeList("cairn:"+name), resource, codeList(patterns...))
+		help := strings.Replace(f.Help, " (default "+f.Default+")", "", 1)
+		page += tableRow(codeList(f.String())+"<br>"+codeList(f.Envs...), codeList(strings.Fields(f.Default)...), escapeMarkdown(help))
 	}
 	return page
 }

@@ -14,7 +14,7 @@ import (
 )
 
 type replicationCmd struct {
-	Add     replicationAddCmd     `cmd:"" effect:"changes" help:"Replicate everything in a bucket to a site."`
+	Add     replicationAddCmd     `cmd:"" effect:"changes" help:"Replicate a bucket's objects to a site, except those with SSE-KMS or SSE-C."`
 	Status  replicationStatusCmd  `cmd:"" effect:"reads" help:"Show the lag of each destination, and what fails."`
 	Verify  replicationVerifyCmd  `cmd:"" effect:"changes" help:"Compare buckets with their destinations."`
 	Resync  replicationResyncCmd  `cmd:"" effect:"changes" help:"Send all versions that a bucket's destinations lack."`
@@ -38,7 +38,9 @@ type replicationAddCmd struct {
 
 // Help is shown under the usage line.
 func (replicationAddCmd) Help() string {
-	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).`
+	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).
+
+Objects with SSE-C cannot be replicated. A site of kind s3 gets only the latest state of each key, with its own version IDs and dates.`
 }
 
 // Run is called by kong.

@@ -41,10 +41,10 @@ type salvageCmd struct {
 
 // salvageFlags specify the objects to search for, and where.
 type salvageFlags struct {
-	Drives []string  `arg:"" name:"drive" help:"The directories of the drives, from all nodes."`
-	Bucket uint64    `name:"bucket" placeholder:"NUMBER" help:"Only objects of this bucket. Drives know only the bucket's number, as shown by 'cairn salvage list'."`
-	Prefix string    `name:"prefix" placeholder:"PREFIX" help:"Only keys with this prefix."`
-	Since  time.Time `name:"since" placeholder:"TIME" help:"Only objects that were written at this time or later, such as 2026-12-21T09:00:00Z."`
+	Drives []string `arg:"" name:"drive" help:"The directories of the drives, from all nodes."`
+	Bucket uint64   `name:"bucket" placeholder:"NUMBER" help:"Only objects of this bucket. Drives know only the bucket's number, as shown by 'cairn salvage list'."`
+	Prefix string   `name:"prefix" placeholder:"PREFIX" help:"Only keys with this prefix."`
+	Since  string   `name:"since" placeholder:"TIME" help:"Only objects that were written at this time or later, such as '2026-12-21 09:00' or '2h ago'."`
 
 	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file, to find its keys."`
 	SealKeyFile string          `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" help:"For encrypted objects: the file with your own seal key, if you configured one."`
@@ -147,8 +147,12 @@ func (f *salvageFlags) scan(ctx context.Context, d Deps) (*salvage.Found, error)
 		dirs = append(dirs, path)
 	}
 	want := salvage.Filter{Bucket: storage.BucketID(f.Bucket), Prefix: f.Prefix}
-	if !f.Since.IsZero() {
-		want.SinceMS = f.Since.UnixMilli()
+	since, err := d.readTime("--since", f.Since, timeRules{})
+	if err != nil {
+		return nil, err
+	}
+	if !since.IsZero() {
+		want.SinceMS = since.UnixMilli()
 	}
 	fsys, err := f.fileSystem(dirs)
 	if err != nil {
@@ -194,7 +198,7 @@ func describe(o *salvage.Object) salvaged {
 
 type salvageListCmd struct {
 	What salvageFlags `embed:""`
-	JSON bool         `name:"json" help:"Print one line of JSON for each object, for programs."`
+	JSON bool         `name:"json" lines:"" help:"Print one line of JSON for each object, for programs."`
 }
 
 // Help is shown under the usage line.

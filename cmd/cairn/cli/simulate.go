@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"time"
 
 	"cairn/server/admin"
 	"cairn/server/status"
@@ -18,7 +17,7 @@ import (
 type lifecycleSimulateCmd struct {
 	Flags       adminFlags `embed:""`
 	Bucket      string     `arg:"" name:"bucket" help:"The bucket to check."`
-	At          string     `name:"at" placeholder:"DATE" help:"The simulated time: a date (midnight UTC) or a time such as 2027-01-01T12:00:00Z (default: now)."`
+	At          string     `name:"at" placeholder:"TIME" help:"The simulated time, such as 2027-01-01 or '2027-01-01 12:00 +01:00' (default: now). A date without a zone is in UTC."`
 	Rules       string     `name:"rules" placeholder:"FILE" help:"File with rules to test instead of the bucket's own (- for the standard input): XML or JSON, as used by S3 and 'aws s3api'."`
 	MinimumSize string     `name:"transition-default-minimum-object-size" placeholder:"NAME" help:"With --rules: all_storage_classes_128K (the default) or varies_by_storage_class, as in aws-cli."`
 	Examples    int        `name:"examples" default:"3" placeholder:"N" help:"Number of example keys for each action of a rule (default 3)."`
@@ -29,7 +28,7 @@ type lifecycleSimulateCmd struct {
 func (lifecycleSimulateCmd) Help() string {
 	return `Shows what lifecycle rules would do with the current objects at a given time. For each rule, it lists expired and moved objects, their costs, and examples. It uses the same code as the server, and changes nothing.
 
-It simulates a single pass. Consequences of that pass, such as the removal of a delete marker after its last version expired, appear in a simulation for a later time. Bytes on drives are estimated from the storage classes. Early GB-days count data that leaves its storage class before the minimum storage duration.`
+It simulates a single pass. Consequences of that pass, such as the removal of a delete marker after its last version expired, appear in a simulation for a later time. Bytes on drives are estimated from the storage classes. Early GiB-days count data that leaves its storage class before the minimum storage duration.`
 }
 
 // Run is called by kong.
@@ -43,8 +42,8 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	var err error
 	if s.At != "" {
-		if q.At, err = simulatedTime(s.At); err != nil {
-			return usage(err)
+		if q.At, err = d.readTime("--at", s.At, timeRules{datesInUTC: true}); err != nil {
+			return err
 		}
 	}
 	if s.Rules != "" {
@@ -73,18 +72,6 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	report.Print(d.Stdout)
 	return nil
-}
-
-// simulatedTime reads a date or a time.
-func simulatedTime(text string) (time.Time, error) {
-	if t, err := time.Parse(time.DateOnly, text); err == nil {
-		return t, nil
-	}
-	t, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		return t, fmt.Errorf("--at is %q: use a date like 2027-01-01 or a time like 2027-01-01T12:00:00Z", text)
-	}
-	return t, nil
 }
 
 // readRules reads a file of rules, or the standard input.

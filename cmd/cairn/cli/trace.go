@@ -24,7 +24,7 @@ type traceCmd struct {
 	Slower  time.Duration `name:"slower-than" placeholder:"DURATION" help:"Only requests that took at least this long, such as 100ms."`
 	Limit   int           `name:"limit" placeholder:"N" help:"Stop after this many requests."`
 	Timeout time.Duration `name:"timeout" placeholder:"DURATION" help:"Stop after this time."`
-	JSON    bool          `name:"json" help:"Print lines of JSON, for programs."`
+	JSON    bool          `name:"json" lines:"" help:"Print lines of JSON, for programs."`
 }
 
 // Help is shown under the usage line.

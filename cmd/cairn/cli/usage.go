@@ -11,7 +11,7 @@ import (
 type usageCmd struct {
 	Flags  adminFlags `embed:""`
 	Bucket string     `arg:"" optional:"" name:"bucket" help:"Only this bucket."`
-	JSON   bool       `name:"json" xor:"format" help:"Print JSON, for programs: a line for each bucket and the totals, or one report."`
+	JSON   bool       `name:"json" xor:"format" lines:"" help:"Print JSON, for programs: a line for each bucket and the totals, or one report."`
 
 	Month   string `placeholder:"MONTH" help:"Report stored bytes, requests and traffic of a month: 2026-12, december, this or last."`
 	By      string `placeholder:"WHAT" help:"List the report by bucket (the default), account or day."`
@@ -23,7 +23,7 @@ type usageCmd struct {
 func (usageCmd) Help() string {
 	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. Buckets are sorted by creation time.
 
-This is fast even for large stores, because cairn keeps counters. Bytes on drives are estimated from the storage classes; the last line shows the measured value. Early GB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
+This is fast even for large stores, because cairn keeps counters. Bytes on drives are estimated from the storage classes; the last line shows the measured value. Early GiB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
 
 With --month, --by, --account or --csv, the command prints the report of a month instead, by default of the current one.`
 }

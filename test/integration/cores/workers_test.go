@@ -2,7 +2,6 @@ package cores
 
 import (
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -55,7 +54,7 @@ func TestEveryNodeShowsTheErrorOfAFailingService(t *testing.T) {
 		wait.Until(t, patience, "no service of a healthy cluster is failing", func() bool {
 			return !slices.ContainsFunc(first.Workers(ctx), func(w status.Worker) bool { return w.State == "failing" })
 		})
-		wantDocumented(t, first.Workers(ctx))
+		wantPurposes(t, first.Workers(ctx))
 		c.Nodes[2].Kill()
 		all := first.Workers(ctx)
 		if last := all[len(all)-1]; last.State != "unknown" || last.LastError != "the node is unreachable" {
@@ -69,15 +68,12 @@ func TestEveryNodeShowsTheErrorOfAFailingService(t *testing.T) {
 	})
 }
 
-func wantDocumented(t *testing.T, workers []status.Worker) {
+func wantPurposes(t *testing.T, workers []status.Worker) {
 	t.Helper()
-	manual, err := os.ReadFile("../../../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	purposes := status.WorkerPurposes()
 	for _, w := range workers {
-		if w.Node == workers[0].Node && !strings.Contains(string(manual), "`"+w.Name+"`") {
-			t.Errorf("add %q to the table of background services in docs/monitoring.md", w.Name)
+		if w.Node == workers[0].Node && purposes[w.Name] == "" {
+			t.Errorf("add %q to status.WorkerPurposes", w.Name)
 		}
 	}
 }

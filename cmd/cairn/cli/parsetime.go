@@ -1,38 +1,66 @@
-package status
+package cli
 
 import (
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/storage/terminal"
 )
 
 const timeExamples = "write it like '2026-12-26 18:00', '2026-12-26 18:00 +01:00', 'yesterday 18:00' or '2h ago'"
 
 var (
-	clockTime  = regexp.MustCompile(`(?i)^(\d{4}-\d\d-\d\d|today|yesterday)?(?:(?:^|t|,? (?:at )?)(\d\d?)(:\d\d)(:\d\d(?:\.\d{1,9})?)?(?: ?([ap]m)\b)?)? ?([a-z+-]\S*)?$`)
+	clockTime  = regexp.MustCompile(`(?i)^(\d{4}-\d\d-\d\d|today|yesterday)?(?:(?:^|t|,? (?:at )?)(\d\d?)(:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?([ap]m)\b)?)? ?([a-z+-]\S*)?$`)
 	localDate  = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d`)
-	timeSpan   = regexp.MustCompile(`^(\d+(?:\.\d+)?) ?([a-zA-Z]+) ?`)
 	zoneOffset = regexp.MustCompile(`^(?:UTC|GMT)?([+-])(0?\d|1[0-4])(?::?([0-5]\d))?$`)
 )
 
-// ParseTime reads a moment as people write it. A time without a zone is in that of now. It rejects text that can mean
+// timeRules are the differences between the flags that take a time.
+type timeRules struct {
+	// exact rejects a day without a time and a duration without "ago". Otherwise, a day means its beginning.
+	exact bool
+	// datesInUTC reads a numeric date without a zone as UTC. Use it only for flags that were released that way.
+	datesInUTC bool
+}
+
+// readTime reads the time in a flag, and prints what it has understood. It returns the zero time for "".
+func (d Deps) readTime(flag, text string, rules timeRules) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	now := d.Now()
+	t, err := parseTime(text, now, rules)
+	if err != nil {
+		return t, usage(fmt.Errorf("%s: %w", flag, err))
+	}
+	tense := []string{"in the past", "now", "in the future"}[t.Compare(now)+1]
+	understood := fmt.Sprintf("%s means %s, which is %s.", flag, status.ExactTime(t), tense)
+	if local, err := parseTime(text, now, timeRules{}); err == nil && !local.Equal(t) {
+		terminal.Fprintf(d.Stderr, "warning: %s For local time, write '%s'.\n", understood, status.ExactTime(local))
+	} else if !d.json || d.Ask != nil { // programs that read JSON may merge both outputs
+		terminal.Fprintln(d.Stderr, understood)
+	}
+	return t, nil
+}
+
+// parseTime reads a moment as people write it. A time without a zone is in that of now. It rejects text that can mean
 // several moments, with the reason.
-func ParseTime(text string, now time.Time) (time.Time, error) { return parseTime(text, now, false) }
-
-// ParseSince is like ParseTime for the start of a period, so a day without a time means its beginning.
-func ParseSince(text string, now time.Time) (time.Time, error) { return parseTime(text, now, true) }
-
-func parseTime(text string, now time.Time, wholeDays bool) (time.Time, error) {
+func parseTime(text string, now time.Time, rules timeRules) (time.Time, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	if strings.EqualFold(text, "now") {
 		return now, nil
 	}
+	if t, err := time.Parse(time.RFC3339, text); err == nil {
+		return t, nil
+	}
 	if span, ok := parseSpan(strings.TrimSuffix(text, " ago")); ok {
-		if !wholeDays && !strings.HasSuffix(text, " ago") {
+		if rules.exact && !strings.HasSuffix(text, " ago") {
 			return time.Time{}, fmt.Errorf("%q is a duration, not a time: write '%s ago'", text, text)
 		}
 		return now.Add(-span), nil
@@ -45,10 +73,14 @@ func parseTime(text string, now time.Time, wholeDays bool) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("cannot understand the time %q: %s", text, timeExamples)
 	case m[1] == "":
 		return time.Time{}, fmt.Errorf("%q is ambiguous, because it has no day: write 'today %s' or 'yesterday %s'", text, text, text)
-	case m[2] == "" && !wholeDays:
+	case m[2] == "" && rules.exact:
 		return time.Time{}, fmt.Errorf("%q is ambiguous, because it has no time of day: write it like '%s 18:00'", text, m[1])
 	}
-	zone, err := parseZone(m[6], now.Location())
+	implied := now.Location()
+	if rules.datesInUTC && strings.Contains(m[1], "-") {
+		implied = time.UTC
+	}
+	zone, err := parseZone(m[6], implied)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -71,25 +103,11 @@ func numericDate(text string) string {
 	return text
 }
 
-// parseSpan reads durations like "90 minutes" or "1d12h". A day has 24 hours.
-func parseSpan(text string) (span time.Duration, ok bool) {
-	const day, longest = 24 * time.Hour, 100 * 365 * 24 * time.Hour
-	units := map[string]time.Duration{
-		"s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute, "minute": time.Minute,
-		"h": time.Hour, "hour": time.Hour, "d": day, "day": day, "w": 7 * day, "week": 7 * day,
-	}
-	for m := timeSpan.FindStringSubmatch(text); m != nil; m = timeSpan.FindStringSubmatch(text) {
-		name := m[2]
-		if len(name) > 2 { // "M" may be a month, and "ms" is not a plural
-			name = strings.TrimSuffix(strings.ToLower(name), "s")
-		}
-		n, err := strconv.ParseFloat(m[1], 64)
-		if n *= float64(units[name]); err != nil || units[name] == 0 || n > float64(longest-span) {
-			return 0, false
-		}
-		span, ok, text = span+time.Duration(n), true, text[len(m[0]):]
-	}
-	return span, ok && text == ""
+// parseSpan reads durations like "90 minutes" or "1d12h". A sign would leave the direction unclear, and "0" may be
+// meant as a Unix time.
+func parseSpan(text string) (time.Duration, bool) {
+	span, err := config.ParseDuration(text)
+	return span, err == nil && text != "0" && !strings.ContainsAny(text, "+-")
 }
 
 func parseZone(name string, local *time.Location) (*time.Location, error) {
@@ -142,10 +160,5 @@ func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
 		return found[0], nil
 	}
 	return time.Time{}, fmt.Errorf("%s is ambiguous, because the clocks were set back and showed it twice: write '%s' or '%s'",
-		wall.Format(time.DateTime), ExactTime(found[0]), ExactTime(found[1]))
-}
-
-// ExactTime formats a moment so that ParseTime reads it back in any time zone, to the millisecond.
-func ExactTime(t time.Time) string {
-	return strings.Replace(t.Format("2006-01-02 15:04:05.999 -07:00"), "+00:00", "UTC", 1)
+		wall.Format(time.DateTime), status.ExactTime(found[0]), status.ExactTime(found[1]))
 }
