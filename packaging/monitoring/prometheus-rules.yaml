@@ -140,31 +140,6 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} cannot be removed yet"
           action: "'cairn status' shows what the removal is waiting for. Bring back nodes and drives that are down, or add drives if space is short. To cancel the removal, repeat its command with --cancel"
-      - alert: CairnQuota
-        expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "The quota of {{ $labels.subject }} is at least 90% full"
-          action: "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'"
-      - alert: CairnQuotaUnknown
-        expr: max by (job, subject) (cairn_condition{condition="quota-unknown"}) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "Node {{ $labels.subject }} cannot read the usage for quotas"
-          action: "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow"
-      - alert: CairnHistoryShortened
-        expr: max by (job, subject) (cairn_condition{condition="history-shortened"}) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "The history of bucket {{ $labels.subject }} will become shorter"
-          action: "'cairn bucket history {{ $labels.subject }}' shows when the period changes. If that is not intended, set the previous period again with --days before then"
-      - alert: CairnBucketRestore
-        expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
-        for: 2m
-        labels: {severity: warning}
-        annotations:
-          summary: "The restore of bucket {{ $labels.subject }} is incomplete"
-          action: "'cairn bucket restore {{ $labels.subject }} --status' shows the cause. Remove it, and repeat the restore if it has failed"
       - alert: CairnDataDirectoryFull
         expr: max by (job, subject) (cairn_condition{condition="data-directory-full"}) > 0
         for: 1m
@@ -206,6 +181,31 @@ groups:
         annotations:
           summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}"
           action: "'cairn events status' shows the reason"
+      - alert: CairnQuota
+        expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The quota of {{ $labels.subject }} is at least 90% full"
+          action: "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'"
+      - alert: CairnQuotaUnknown
+        expr: max by (job, subject) (cairn_condition{condition="quota-unknown"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} cannot read the usage for quotas"
+          action: "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow"
+      - alert: CairnHistoryShortened
+        expr: max by (job, subject) (cairn_condition{condition="history-shortened"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of bucket {{ $labels.subject }} will become shorter"
+          action: "'cairn bucket history {{ $labels.subject }}' shows when the period changes. If that is not intended, set the previous period again with --days before then"
+      - alert: CairnBucketRestore
+        expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The restore of bucket {{ $labels.subject }} is incomplete"
+          action: "'cairn bucket restore {{ $labels.subject }} --status' shows the cause. Remove it, and repeat the restore if it has failed"
       - alert: CairnDriveAway
         expr: max by (job, subject) (cairn_condition{condition="drive-failing"}) > 0
         for: 2m

@@ -9,7 +9,7 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofDisks(), replicationConditions(), importConditions())
+	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), replicationConditions(), importConditions())
 }
 
 // ofData returns the conditions of objects and metadata.
@@ -168,30 +168,6 @@ func ofNodes() []Row {
 		Do:    "'cairn status' shows what the removal is waiting for. Bring back nodes and drives that are down, or add drives if space is short. To cancel the removal, repeat its command with --cancel",
 		find:  leavesStuck,
 	}, {
-		Name: "quota", Severity: status.Warning,
-		When:  "a bucket or an account has used 90% of its quota",
-		Title: "The quota of %s is at least 90% full",
-		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
-		find:  reported("quota"),
-	}, {
-		Name: "quota-unknown", Severity: status.Warning,
-		When:  "a node cannot read the usage of buckets with quotas in time",
-		Title: "Node %s cannot read the usage for quotas",
-		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
-		find:  reported("quota-unknown"),
-	}, {
-		Name: "history-shortened", Severity: status.Warning,
-		When:  "a shorter period of a bucket's history is waiting to begin",
-		Title: "The history of bucket %s will become shorter",
-		Do:    "'cairn bucket history %s' shows when the period changes. If that is not intended, set the previous period again with --days before then",
-		find:  reported("history-shortened"),
-	}, {
-		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
-		When:  "a bucket's latest restore is stuck, or has failed in the last 24 hours",
-		Title: "The restore of bucket %s is incomplete",
-		Do:    "'cairn bucket restore %s --status' shows the cause. Remove it, and repeat the restore if it has failed",
-		find:  reported("bucket-restore"),
-	}, {
 		Name: "data-directory-full", Severity: status.Warning, After: time.Minute,
 		When:  "the file system of a node's data directory is almost full",
 		Title: "The data directory of node %s has no space left",
@@ -228,6 +204,35 @@ func ofNodes() []Row {
 		Do:    "'cairn events status' shows the reason",
 		Rules: []Rule{{Alert: "CairnEventsWait", Expr: `max by (job, target) (cairn_events_oldest_seconds) > 300`, For: "5m", Summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}", Action: "'cairn events status' shows the reason"}},
 		find:  events,
+	}}
+}
+
+// ofBuckets returns the conditions of quotas and history.
+func ofBuckets() []Row {
+	return []Row{{
+		Name: "quota", Severity: status.Warning,
+		When:  "a bucket or an account has used 90% of its quota",
+		Title: "The quota of %s is at least 90% full",
+		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
+		find:  reported("quota"),
+	}, {
+		Name: "quota-unknown", Severity: status.Warning,
+		When:  "a node cannot read the usage of buckets with quotas in time",
+		Title: "Node %s cannot read the usage for quotas",
+		Do:    "Quotas can be exceeded, and some uploads get 503. Bring back the nodes and drives that 'cairn status' shows as down or slow",
+		find:  reported("quota-unknown"),
+	}, {
+		Name: "history-shortened", Severity: status.Warning,
+		When:  "a shorter period of a bucket's history is waiting to begin",
+		Title: "The history of bucket %s will become shorter",
+		Do:    "'cairn bucket history %s' shows when the period changes. If that is not intended, set the previous period again with --days before then",
+		find:  reported("history-shortened"),
+	}, {
+		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
+		When:  "a bucket's latest restore is stuck, or has failed in the last 24 hours",
+		Title: "The restore of bucket %s is incomplete",
+		Do:    "'cairn bucket restore %s --status' shows the cause. Remove it, and repeat the restore if it has failed",
+		find:  reported("bucket-restore"),
 	}}
 }
 
