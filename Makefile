@@ -93,7 +93,7 @@ scale-more: ## a restart with 10 million objects, lifecycle rules for a million 
 	$(GO) test -tags scale -count=1 -timeout 120m -v -skip '^TestGrowth$$' ./test/release/scale
 
 .PHONY: durability
-durability: ## a store of 3,600 drives, simulated: data movement, repair time and the probability of data loss (docs/durability.md)
+durability: ## a store of 3,600 drives, simulated: data movement, repair time and the probability of data loss (test/bench/README.md)
 	$(GO) run ./test/bench/durability $(ARGS)
 
 .PHONY: e2e

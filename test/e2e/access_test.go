@@ -36,6 +36,7 @@ func TestDocsAccessCommandsWork(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(text, -1) {
 		commands.Write(m[1])
 	}
+	commands.WriteString(told(t, "recipe website"))
 	verdict := regexp.MustCompile(`(?m)^cairn auth explain .*# (ALLOWED|DENIED)$`)
 	var want []string
 	for _, m := range verdict.FindAllStringSubmatch(commands.String(), -1) {

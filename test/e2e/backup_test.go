@@ -28,24 +28,20 @@ const noService = "systemctl() { :; }\n"
 // told are the commands that the manual has under a mark.
 func told(t *testing.T, mark string) string {
 	t.Helper()
-	page := "operations.md"
-	if strings.HasPrefix(mark, "ldap ") {
-		page = "logins.md"
-	} else if strings.HasPrefix(mark, "recipe ") {
-		page = "recipes.md"
+	marked := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```sh\n(.*?)```")
+	pages := []string{"cluster.md", "logins.md", "operations.md", "recipes.md", "recovery.md"}
+	for _, page := range pages {
+		text, err := os.ReadFile(testkit.RepoPath("docs", page))
+		testkit.Must(t, err)
+		if m := marked.FindSubmatch(text); m != nil {
+			return string(m[1])
+		}
 	}
-	text, err := os.ReadFile(testkit.RepoPath("docs", page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := regexp.MustCompile("(?s)<!-- " + mark + " -->\n```sh\n(.*?)```").FindSubmatch(text)
-	if m == nil {
-		t.Fatalf("docs/%s has no commands marked %q", page, mark)
-	}
-	return string(m[1])
+	t.Fatalf("want commands marked %q in one of %q", mark, pages)
+	return ""
 }
 
-// TestDocsBackupCommandsWork does what docs/operations.md says, word for word but for the folders: a backup, the loss
+// TestDocsBackupCommandsWork does what the manual says, word for word but for the folders: a backup, the loss
 // of all metadata, the restoring, and what was written in between.
 func TestDocsBackupCommandsWork(t *testing.T) {
 	t.Parallel() // it waits for minutes until the drives were searched
@@ -239,7 +235,7 @@ func (p *process) settings() (env []string) {
 }
 
 // Any node backs up all metadata, whoever leads it. Then all nodes lose theirs, and get it
-// back as docs/operations.md says, on one of them.
+// back as docs/recovery.md says, on one of them.
 func TestClusterBackupWorksAsDocumented(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, 3, 1)

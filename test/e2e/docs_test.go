@@ -15,7 +15,7 @@ import (
 	"cairn/server/status"
 )
 
-// runDocsBlock runs what docs/operations.md has under a mark at a server, word for word but for what stands in pairs in
+// runDocsBlock runs what the manual has under a mark at a server, word for word but for what stands in pairs in
 // replace; again for as long as the answer is to wait.
 func runDocsBlock(t *testing.T, p *process, mark string, replace ...string) string {
 	t.Helper()
@@ -25,11 +25,16 @@ func runDocsBlock(t *testing.T, p *process, mark string, replace ...string) stri
 // runDocsBlockWith is runDocsBlock with more in the environment.
 func runDocsBlockWith(t *testing.T, p *process, env []string, mark string, replace ...string) string {
 	t.Helper()
+	return runDocsCommands(t, p, env, strings.NewReplacer(replace...).Replace(told(t, mark)))
+}
+
+// runDocsCommands runs a script at a server, and repeats it while cairn asks to wait for rebuilds.
+func runDocsCommands(t *testing.T, p *process, env []string, commands string) string {
+	t.Helper()
 	bin, err := build()
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := strings.NewReplacer(replace...).Replace(told(t, mark))
 	ctx, cancel := context.WithTimeout(t.Context(), changeMax)
 	defer cancel()
 	for {
@@ -47,7 +52,7 @@ func runDocsBlockWith(t *testing.T, p *process, env []string, mark string, repla
 	}
 }
 
-// TestDocsResizingCommandsWork does what docs/operations.md says of growing, replacing and shrinking: a node joins, one
+// TestDocsResizingCommandsWork does what the manual says of growing, replacing and shrinking: a node joins, one
 // of its drives loses its identity and is replaced, the nodes get a new authority, the other drive is taken away, and
 // then the node.
 func TestDocsResizingCommandsWork(t *testing.T) {
@@ -94,7 +99,7 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		}
 		return ""
 	})
-	runDocsBlock(t, a.process, "replace", "/mnt/disk1", drive)
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "failures.md", "sh", "replace b1:/mnt/disk1 --plan"), "b1:/mnt/disk1", "c1:"+drive))
 	f.until("the drive is replaced", changeMax, f.unfinished)
 
 	authority := func(s *status.Status) (until time.Time) {
@@ -115,7 +120,9 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 		return s.NewAuthority
 	})
 
-	runDocsBlock(t, a.process, "shrink", "/mnt/disk2", c.drives[1])
+	runDocsCommands(t, a.process, nil, replaced(t, documented(t, "drives.md", "sh", "drive retire"), "b1:/mnt/disk1", "c1:"+c.drives[1]))
+	leaveNode, _, _ := strings.Cut(told(t, "leave"), "cairn cluster leave --zone")
+	runDocsCommands(t, a.process, nil, replaced(t, leaveNode, "b1", "c1"))
 	f.until("the node has left", changeMax, gone(c))
 	f.leave(c)
 	f.until("all is as meant without it", changeMax, f.unfinished)

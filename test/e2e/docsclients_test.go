@@ -25,32 +25,18 @@ type clientPage struct {
 
 // clientPages returns the pages to run. TestManualCommandBlocksWork fails for a page that is missing here.
 func clientPages() map[string]clientPage {
-	const trust = `echo '{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
-  "Principal": {"Federated": "arn:aws:iam::'$ACCOUNT':oidc-provider/login.example.com"}}}' > trust.json`
 	return map[string]clientPage{
 		"audit":         {before: "aws s3 mb s3://logs; cairn audit on --file"},
 		"configuration": {},
-		"console":       {before: trust},
 		"encryption":    {},
 		"events":        {before: "cairn events target add hooks log"},
 		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
 		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description photos", "KEY=$(aws kms create-key --description photos | jq -r .KeyMetadata.KeyId)"}},
-		"logins": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json
-if aws iam detach-role-policy --role-name staff --policy-arn arn:aws:iam::aws:policy/AmazonS3FullAccess; then # from console.md
-  aws iam delete-role --role-name staff
-  aws iam delete-open-id-connect-provider --open-id-connect-provider-arn arn:aws:iam::$ACCOUNT:oidc-provider/login.example.com
-fi`},
+		"logins":        {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
 		"operations": {before: `echo kept | aws s3 cp - s3://photos/kept
 printf '[cairn]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = %s\n[elsewhere]\ntype = local\n' "$AWS_ENDPOINT_URL" > "$RCLONE_CONFIG"`},
-		"sts": {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > trust.json
-aws iam create-role --role-name writer --assume-role-policy-document '{"Version": "2012-10-17",
-  "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "'$ACCOUNT'"}}}'
-aws iam create-user --user-name ann
-aws iam attach-user-policy --user-name ann --policy-arn arn:aws:iam::aws:policy/AdministratorAccess
-read -r AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY < <(aws iam create-access-key --user-name ann --output text --query 'AccessKey.[AccessKeyId,SecretAccessKey]')`,
-			fills: []string{"https://s3.example.com", "$AWS_ENDPOINT_URL", "123456789012", "${ACCOUNT}"}},
-		"tiering":  {},
-		"websites": {before: "mkdir site; echo hello > site/index.html"},
+		"recipes": {},
+		"tiering": {},
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,16 +27,17 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// documented is a page's only code block of the language.
-func documented(t *testing.T, page, language string) string {
+// documented is a page's only code block of the language that contains a text.
+func documented(t *testing.T, page, language, containing string) string {
 	t.Helper()
 	text, err := os.ReadFile(testkit.RepoPath("docs", page))
 	if err != nil {
 		t.Fatal(err)
 	}
 	blocks := regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(text, -1)
+	blocks = slices.DeleteFunc(blocks, func(m [][]byte) bool { return !strings.Contains(string(m[1]), containing) })
 	if len(blocks) != 1 {
-		t.Fatalf("docs/%s has %d blocks for %s", page, len(blocks), language)
+		t.Fatalf("docs/%s has %d blocks for %s with %q, want one", page, len(blocks), language, containing)
 	}
 	return string(blocks[0][1])
 }
@@ -108,7 +110,7 @@ func proxyCommand(t *testing.T, name, dir, addr, backend, cert, key string) []st
 		}
 		return path
 	}
-	site := replaced(t, documented(t, "configuration.md", name), "127.0.0.1:9000", backend)
+	site := replaced(t, documented(t, "recipes.md", name, "s3."), "127.0.0.1:9000", backend)
 	switch name {
 	case "nginx":
 		return nginxCommand(t, dir, replaced(t, site, "listen 443 ssl", "listen "+addr+" ssl", "/etc/ssl/s3.crt", cert, "/etc/ssl/s3.key", key))

@@ -32,6 +32,7 @@ import (
 //	# west fails              its process is killed
 //	# west returns            it is started again
 //	# west is replaced        an empty store with other credentials takes its address
+//	# register both again     the block that exchanges the root credentials is repeated
 //	COMMAND  # prints: TEXT   a line of the command's output begins with TEXT
 //	COMMAND  # fails: TEXT    the command fails, and its output contains TEXT
 func TestDocsReplicationCommandsWork(t *testing.T) {
@@ -51,6 +52,7 @@ func TestDocsReplicationCommandsWork(t *testing.T) {
 		}
 		script += string(m[1])
 	}
+	script = replaced(t, script, "# register both again\n", documented(t, "replication.md", "sh", "> west.keys"))
 	dir, stores := t.TempDir(), map[string]*process{"west": start(t), "east": start(t)}
 	describe := func(name string) {
 		p := stores[name]

@@ -38,16 +38,16 @@ func TestDocsInlineClientCommandsWork(t *testing.T) {
 	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Host = p.host }})
 	defer proxy.Close()
 	_, port, _ := strings.Cut(p.host, ":")
-	versions := told("operations.md", "aws s3api list-object-versions")
+	versions := told("history.md", "aws s3api list-object-versions")
 	script := []string{
 		"aws s3 mb s3://photos",
 		"aws s3api put-bucket-versioning --bucket photos --versioning-configuration Status=Enabled",
 		"for text in first second; do echo $text | aws s3 cp - s3://photos/KEY; done",
 		"version=$(" + versions + " | jq -r .Versions[1].VersionId)",
-		told("operations.md", "aws s3api copy-object"),
+		told("history.md", "aws s3api copy-object"),
 		"aws s3 rm s3://photos/KEY",
 		"version=$(" + versions + " | jq -r .DeleteMarkers[0].VersionId)",
-		told("operations.md", "aws s3api delete-object"),
+		told("history.md", "aws s3api delete-object"),
 		`test "$(aws s3 cp s3://photos/KEY -)" = first`,
 
 		`aws s3api put-bucket-lifecycle-configuration --bucket photos --lifecycle-configuration '{"Rules": [{"ID": "old", "Status": "Enabled", "Filter": {}, "Expiration": {"Days": 60}}]}'`,

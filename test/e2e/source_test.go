@@ -12,7 +12,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-// TestFromSource does what docs/install.md says for people with Go and git, word for word but for the clone's address:
+// TestFromSource does what docs/install.md says for people with Go and git, word for word in a new clone:
 // the binary knows its commit, and works.
 func TestFromSource(t *testing.T) {
 	tier.Release(t)
@@ -30,7 +30,7 @@ func TestFromSource(t *testing.T) {
 	cairn := filepath.Join(dir, "bin", "cairn")
 	// Compiled packages are found again wherever the clone is.
 	env := append(os.Environ(), "GOBIN="+filepath.Dir(cairn), "GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -buildvcs=true")
-	command(t, env, dir, "bash", "-euc", replaced(t, steps, "git clone URL", "git clone -q 'file://"+testkit.RepoPath()+"'"))
+	command(t, env, dir, "bash", "-euc", "git clone -q 'file://"+testkit.RepoPath()+"' cairn\ncd cairn\n"+steps)
 
 	commit := strings.TrimSpace(command(t, env, testkit.RepoPath(), "git", "rev-parse", "HEAD"))[:12]
 	if tag := command(t, env, testkit.RepoPath(), "git", "tag", "--points-at", "HEAD"); tag != "" {

@@ -22,15 +22,16 @@ import (
 	"cairn/test/testkit"
 )
 
-// tour reads the commands of README.md: the block that starts the server and those that follow.
+// tour reads the commands of README.md: the block that starts the server and those that follow. Blocks marked
+// "tour: local" need that server's directory, and the others work with any store.
 func tour(t *testing.T) (server string, blocks []string) {
 	t.Helper()
 	text, err := os.ReadFile(testkit.RepoPath("README.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range regexp.MustCompile("(?s)<!-- tour(: server)? -->\n```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		if m[1] != "" {
+	for _, m := range regexp.MustCompile("(?s)<!-- tour(: server|: local)? -->\n```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
+		if m[1] == ": server" {
 			server = m[2]
 		} else {
 			blocks = append(blocks, m[2])
@@ -83,6 +84,7 @@ func TestTour(t *testing.T) {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	t.Parallel()
+	server = strings.ReplaceAll(server, "/tmp/cairn-tour", copies)
 	for i, block := range blocks {
 		blocks[i] = strings.ReplaceAll(block, "/tmp/cairn-tour", copies)
 	}
@@ -135,6 +137,7 @@ func TestTour(t *testing.T) {
 	t.Logf("to paste:\n%s", paste)
 	waitPort(t, ports[0])
 
+	var shown strings.Builder
 	for i, block := range blocks {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		cmd := exec.CommandContext(ctx, "bash", "-c", "set -euo pipefail\n"+paste+"\n"+block)
@@ -152,11 +155,11 @@ func TestTour(t *testing.T) {
 		if err != nil {
 			t.Fatalf("block %d: %v\n%.3000s", i+1, err, out.String())
 		}
-		if strings.Contains(block, "sha256sum") {
-			sums := regexp.MustCompile(`(?m)^([0-9a-f]{64})  `).FindAllStringSubmatch(out.String(), -1)
-			if len(sums) != 2 || sums[0][1] != sums[1][1] {
-				t.Errorf("SHA-256 there and back: %v", sums)
-			}
+		shown.Write(out.Bytes())
+	}
+	for _, want := range []string{"zone-b/drive-1", "100000000 big", `"StorageClass": "STANDARD_IA"`, "LifecycleTransition"} {
+		if !strings.Contains(shown.String(), want) {
+			t.Errorf("want the tour to show %q", want)
 		}
 	}
 }

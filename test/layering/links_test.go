@@ -1,11 +1,16 @@
 package layering
 
 import (
+	"bytes"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit"
 )
 
 // anchor is the fragment by which GitHub and others link to a heading.
@@ -14,51 +19,89 @@ func anchor(heading string) string {
 	return regexp.MustCompile(`[^\p{L}\p{N}_-]`).ReplaceAllString(heading, "")
 }
 
-// TestDocLinks follows every link between the pages of the manual, headings included.
-func TestDocLinks(t *testing.T) {
-	root := filepath.Join("..", "..")
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(pages) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
-	top, err := filepath.Glob(filepath.Join(root, "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages = append(pages, top...)
-	text := map[string]string{}
-	anchors := map[string]bool{}
-	for _, page := range pages {
-		data, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
+// sourceTexts returns the text files of the repository by their paths. It omits test data, which can record what an
+// earlier release has cited.
+func sourceTexts(t *testing.T) map[string]string {
+	t.Helper()
+	dirs := []string{".", ".ci", "cluster", "cmd", "docs", "packaging", "proto", "s3api", "server", "storage", "test"}
+	root, texts := os.DirFS(testkit.RepoPath()), map[string]string{}
+	testkit.Must(t, fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
+		top, _, _ := strings.Cut(name, "/")
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && (d.Name() == "testdata" || !slices.Contains(dirs, top)):
+			return fs.SkipDir
+		case !d.Type().IsRegular():
+			return nil
 		}
-		text[page] = string(data)
-		prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(text[page], "")
+		data, err := fs.ReadFile(root, name)
+		if bytes.IndexByte(data, 0) < 0 {
+			texts[name] = string(data)
+		}
+		return err
+	}))
+	return texts
+}
+
+// link is a path in the repository, with an optional fragment.
+type link struct{ file, fragment string }
+
+// pageLinks returns the targets of a page's links and pictures within the repository.
+func pageLinks(page, text string) (links []link) {
+	for _, m := range regexp.MustCompile(`(?:\]\(|\bsrc(?:set)?=")([^)"\s]+)`).FindAllStringSubmatch(text, -1) {
+		switch target, fragment, _ := strings.Cut(m[1], "#"); {
+		case target == "":
+			links = append(links, link{page, fragment})
+		case !strings.Contains(target, ":"):
+			links = append(links, link{path.Join(path.Dir(page), target), fragment})
+		}
+	}
+	return links
+}
+
+// citations returns the pages that code or packaging names. A section is a fragment, or precedes the page as in
+// "see HEADING in PAGE".
+func citations(text string) (links []link) {
+	if !strings.Contains(text, ".md") {
+		return nil
+	}
+	cited := regexp.MustCompile(`(?:[Ss]ee [\\"]*([A-Z][a-z ]+)[\\"]* in )?\bdocs/([\w-]+\.md)(?:#([\w-]+))?`)
+	for _, m := range cited.FindAllStringSubmatch(text, -1) {
+		links = append(links, link{"docs/" + m[2], anchor(m[1] + m[3])})
+	}
+	return links
+}
+
+func TestLinksAndCitedPagesResolve(t *testing.T) {
+	headings, links := map[link]bool{}, map[string][]link{}
+	for name, text := range sourceTexts(t) {
+		if path.Ext(name) != ".md" {
+			links[name] = citations(text)
+			continue
+		}
+		prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(text, "")
 		for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(prose, -1) {
-			anchors[page+"#"+anchor(m[1])] = true
+			headings[link{name, anchor(m[1])}] = true
 		}
+		links[name] = pageLinks(name, prose)
 	}
-	links := 0
-	for page, body := range text {
-		for _, m := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(body, -1) {
-			target, fragment, _ := strings.Cut(m[1], "#")
-			if strings.Contains(target, ":") {
-				continue
-			}
-			links++
-			file := page
-			if target != "" {
-				file = filepath.Join(filepath.Dir(page), target)
-			}
-			if _, err := os.Stat(file); err != nil {
-				t.Errorf("%s links to %s, which is not there", page, m[1])
-			} else if fragment != "" && !anchors[file+"#"+fragment] {
-				t.Errorf("%s links to %s, and there is no such heading", page, m[1])
+	for name, targets := range links {
+		for _, l := range targets {
+			if _, err := os.Stat(testkit.RepoPath(l.file)); err != nil {
+				t.Errorf("%s refers to %s, which does not exist", name, l.file)
+			} else if l.fragment != "" && !headings[l] {
+				t.Errorf("%s refers to %s#%s, and there is no such heading", name, l.file, l.fragment)
 			}
 		}
+		const index = "docs/README.md"
+		if page, _ := path.Match("docs/*.md", name); page && name != index && !slices.Contains(links[index], link{file: name}) {
+			t.Errorf("want a link to %s in %s", name, index)
+		}
 	}
-	if links == 0 {
-		t.Error("no links found")
+	for _, name := range []string{"README.md", "packaging/helm/cairn/values.yaml", "cluster/format.go"} {
+		if len(links[name]) == 0 {
+			t.Errorf("want references to the manual in %s, found none: the patterns do not fit", name)
+		}
 	}
 }

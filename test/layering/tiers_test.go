@@ -124,6 +124,7 @@ func TestDocumentedTestsRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	pages = append(pages, testkit.RepoPath("test", "bench", "README.md"))
 	commands := regexp.MustCompile(`(?:CAIRN_TIER=(\w+) (?:\w+=\S+ )*)?go test [^\n\x60]*-run '?([^' ]+)'? [^\n\x60]*?\./([\w/]+)`)
 	found := 0
 	for _, page := range pages {

@@ -274,7 +274,7 @@ func (r *reference) precedes(a, b *version) bool {
 		return a.acknowledged && a.at.Before(b.at)
 	}
 	if restored := r.rolledBackAt[a.origin]; !a.at.Before(restored) && b.at.Before(restored.Add(time.Minute)) {
-		return false // the version numbers of a restored store may be a minute ahead (docs/replication.md)
+		return false // the version numbers of a restored store may be a minute ahead (docs/guarantees.md)
 	}
 	return a.acknowledged && !r.clocksWrong && a.at.Add(concurrency).Before(b.at)
 }

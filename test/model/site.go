@@ -24,7 +24,7 @@ type layout struct {
 	drives   int       // of each machine
 	witness  bool      // the last machine has only one drive, with the label meta
 	capacity []int64   // bytes of the first drives; the others have space for everything
-	expected tolerance // what docs/drives.md promises for STANDARD
+	expected tolerance // what docs/guarantees.md promises for STANDARD
 	since    int       // the first data format with that tolerance
 }
 

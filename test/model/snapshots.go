@@ -68,7 +68,7 @@ func (c *call) pickSnapshot() (*machine, bool) {
 	}))
 }
 
-// revertDrive puts an old image on a drive, which docs/drives.md counts as the loss of that drive.
+// revertDrive puts an old image on a drive, which counts as the loss of that drive.
 func revertDrive(c *call) error {
 	m, ok := c.pickSnapshot()
 	if !ok {

@@ -24,19 +24,19 @@ func TestDocumentedDeliveryLimitsMatchTheDefaults(t *testing.T) {
 		return regexp.MustCompile(`\n\s*\n|\n- `).Split(string(text), -1)
 	}
 	promises := 0
-	for _, p := range paragraphs("README.md") {
+	for _, p := range paragraphs("docs/guarantees.md") {
 		if strings.Contains(p, "Events are delivered") {
 			promises++
 			if !strings.Contains(p, "drops and counts the oldest events") {
-				t.Errorf("README.md promises events without their bound:\n%s", p)
+				t.Errorf("docs/guarantees.md promises events without their bound:\n%s", p)
 			}
 		}
 		if regexp.MustCompile(`(?i)\bno event\b.*\blost\b`).MatchString(p) {
-			t.Errorf("README.md promises more than a queue with a bound can hold:\n%s", p)
+			t.Errorf("docs/guarantees.md promises more than a queue with a bound can hold:\n%s", p)
 		}
 	}
 	if promises != 1 {
-		t.Errorf("README.md promises events in %d places", promises)
+		t.Errorf("docs/guarantees.md promises events in %d places", promises)
 	}
 	manual := strings.Join(paragraphs(filepath.Join("docs", "events.md")), "\n")
 	for _, bound := range []string{

@@ -10,7 +10,7 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// Drives that are replaced one after the other must not add up to a majority (docs/keys.md), even if another drive is
+// Drives that are replaced one after the other must not add up to a majority, even if another drive is
 // down meanwhile.
 func TestReplacedDrivesDoNotAddUp(t *testing.T) {
 	for name, down := range map[string]bool{"all drives are up": false, "one drive is down": true} {

@@ -1,5 +1,5 @@
 // Durability runs the real placement and the real planner of moves on a store that exists on paper only, and prints how
-// evenly it is filled, what growing moves, how long repair takes, and how likely data is lost. docs/durability.md
+// evenly it is filled, what growing moves, how long repair takes, and how likely data is lost. test/bench/README.md
 // explains the numbers.
 package main
 

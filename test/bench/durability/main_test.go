@@ -2,7 +2,7 @@ package main
 
 import "testing"
 
-// TestBounds is the simulation in small: a twentieth of the drives. It holds what docs/durability.md says of growing,
+// TestBounds is the simulation in small: a twentieth of the drives. It holds what test/bench/README.md says of growing,
 // evenness and repair.
 func TestBounds(t *testing.T) {
 	a := large()

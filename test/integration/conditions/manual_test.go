@@ -26,7 +26,7 @@ var blocks = regexp.MustCompile("(?ms)^(?:<!-- ([a-z: ]+) -->\n)?[ ]*```sh\n(.*?
 func otherPages() map[string]string {
 	const developers = "its commands are for developers: make and go test"
 	return map[string]string{
-		"access": "TestDocsAccessCommandsWork runs the whole page", "replication": "TestDocsReplicationCommandsWork runs the whole page", "benchmarks": developers, "durability": developers, "terraform": developers,
+		"access": "TestDocsAccessCommandsWork runs the whole page", "replication": "TestDocsReplicationCommandsWork runs the whole page", "benchmarks": developers,
 		"kubernetes": "TestDocsKubernetesCommandsWork runs the whole page",
 		"history":    "TestDocsHistoryCommandsWork runs the whole page",
 		"migration":  "TestDocsMigrationCommandsWork runs the whole page",
@@ -53,7 +53,7 @@ func installing() map[string]string {
 	const source = "TestFromSource runs it"
 	return map[string]string{
 		`eval "$(sudo cairn credentials)"`: byClients, "aws s3 ls": byClients, "docker compose up --build": "TestZones in test/release/compose runs it",
-		"git clone URL cairn": source, "cd cairn": source, "go install ./cmd/cairn": source,
+		"go install ./cmd/cairn":    source,
 		"go run ./cmd/cairn server": byServers, "go run ./cmd/cairn dev": byServers, "go test ./...": "CI runs it",
 	}
 }
@@ -132,8 +132,9 @@ func (r *reader) loseDrive() {
 	r.alarm("drive-failing:b1:/mnt/disk1")
 }
 
-// loseNode replaces b1, which has the only copies of some objects, and begins to remove it.
+// loseNode begins with a cluster in which b1 has the only copies of some objects, replaces b1 and begins to remove it.
 func (r *reader) loseNode() {
+	r.begin(r.T)
 	(&advisedStore{machine: r.machine}).fillZones()
 	r.nodes["b1"].halt()
 	r.nodes["b2"] = addNode(r.T, r.network, "b2")
@@ -209,6 +210,8 @@ func before() map[string]func(*reader) {
 	}
 	return map[string]func(*reader){
 		"cairn audit start":    bucket("audit"),
+		"cairn usage logs":     bucket("logs"),
+		"cairn inventory":      bucket("logs"),
 		"cairn media":          (*reader).mixedMedia,
 		"cairn drive set-zone": (*reader).twoDisks,
 		"cairn drive retire":   func(r *reader) { r.begin(r.T) },
@@ -250,18 +253,11 @@ func before() map[string]func(*reader) {
 		"cairn cluster split 2":                            (*reader).atLeader,
 		"cairn verify --offline":                           func(r *reader) { r.halt() },
 		"cairn verify --json":                              func(r *reader) { r.start() },
-		"cairn user rotate backup":                         func(r *reader) { r.copy("OLDKEY", `\b(AKIA\w+)`, r.do("cairn user show backup")) },
-		"cairn auth explain 5C8A0D1B2E3F4A5B": func(r *reader) {
-			r.send("PUT", "/photos?policy", `{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}}`)
-			denied, _ := r.s3("GET", "/photos/1", nil)
-			r.copy("5C8A0D1B2E3F4A5B", `<RequestId>(\w+)<`, string(denied))
-		},
 		"cairn events tail photos --from AdLAr4...": func(r *reader) {
 			r.send("PUT", "/photos?notification", "<NotificationConfiguration><EventBridgeConfiguration/></NotificationConfiguration>")
 			r.store(0)
 			r.copy("AdLAr4...", `"position":"([^"]+)"`, r.do("cairn events tail photos --from begin --no-follow"))
 		},
-		"cairn auth explain --as ann": func(r *reader) { r.do("cairn user create ann --bucket photos --read-only") },
 		"cairn lifecycle simulate logs --at": func(r *reader) {
 			bucket("logs")(r)
 			_, err := r.s3("PUT", "/logs?lifecycle", []byte(`<LifecycleConfiguration><Rule><ID>old</ID><Status>Enabled</Status><Filter/><Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>`))

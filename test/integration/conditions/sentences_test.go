@@ -23,7 +23,7 @@ func sentencesElsewhere() []string {
 		"cairn salvage relink", "cairn salvage release --force",
 		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e
 		"cairn dev --simulate-network rules.json",   // TestDocsServerCommandsWork in test/release/dist, like the next one
-		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2",
+		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2 --listen :9000",
 	}
 }
 
@@ -95,7 +95,7 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	r.start()
 	for _, line := range []string{
 		"cairn health", "cairn try --endpoint http://a1:9000", "cairn status --all", "cairn status --json", "cairn usage --json", "cairn verify --repair",
-		"cairn cluster pause", "cairn cluster resume", "cairn workers", "cairn workers --json",
+		"cairn version", "cairn cluster pause", "cairn cluster resume", "cairn workers", "cairn workers --json",
 		"cairn usage --month 2000-01 --json", "cairn mapping list --json", "cairn ldap show --json",
 		"cairn protect", "cairn protect auto --plan", "cairn protect auto", "cairn protect auto --class GLACIER",
 		"cairn audit start --file", "cairn audit start --file --when-full drop", "cairn audit status", "cairn audit stop",
@@ -111,6 +111,16 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	} {
 		told(r.machine, line)
 		time.Sleep(time.Second)
+	}
+
+	r.do("cairn user create backup --bucket photos --read-write")
+	r.copy("OLDKEY", `\b(AKIA\w+)`, r.do("cairn user show backup"))
+	r.do("cairn user rotate backup")
+	r.send("PUT", "/photos?policy", `{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}}`)
+	denied, _ := r.s3("GET", "/photos/1", nil)
+	r.copy("REQUESTID", `<RequestId>(\w+)<`, string(denied))
+	for _, line := range []string{"cairn user delete backup --key OLDKEY", "cairn auth explain REQUESTID"} {
+		told(r.machine, strings.NewReplacer(r.fills...).Replace(line))
 	}
 }
 

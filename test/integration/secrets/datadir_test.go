@@ -66,7 +66,7 @@ func (d *disks) open() *core.Core {
 	return c
 }
 
-// fill writes encrypted objects and gives the drives time to save the keys. docs/keys.md promises that within seconds.
+// fill writes encrypted objects and gives the drives time to save the keys. The manual promises that within seconds.
 func (d *disks) fill(c *core.Core) {
 	d.Helper()
 	if _, err := harness.MakeBucket(d.Context(), c, "bucket"); err != nil {

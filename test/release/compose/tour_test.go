@@ -41,9 +41,6 @@ func (p *project) tour(t *testing.T) {
 	ran := 0
 	for i, m := range regexp.MustCompile("(?s)<!-- tour -->\n```sh\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
 		block := strings.ReplaceAll(m[1], "/tmp/cairn-tour", filepath.Join(dir, "tour"))
-		if strings.Contains(block, "./cmd/cairn") {
-			continue // asked for in the containers
-		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		cmd := exec.CommandContext(ctx, "bash", "-c", "set -euo pipefail\n"+block)
 		cmd.Dir = root

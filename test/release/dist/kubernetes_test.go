@@ -422,15 +422,15 @@ func (k *kubeOperator) withoutZones() {
 	k.follow(k.block("plain"))
 }
 
-// identityProvider registers the API server as docs/sts.md says, and uses a role with the token of a service account.
+// identityProvider registers the API server as docs/logins.md says, and uses a role with the token of a service account.
 func (k *kubeOperator) identityProvider() {
 	const issuer = kubeNet + ".0.10:6443"
 	// Both documents must be public. Some distributions publish the first one by default.
 	const public = "curl --fail --fail-early -sS --cacert /cluster/cert.pem https://" + issuer + "/{.well-known/openid-configuration,openid/v1/jwks}"
 	if out, err := k.try(public); err == nil || !strings.Contains(out, "403") {
-		k.t.Errorf("the command of docs/sts.md is not needed: %s", out)
+		k.t.Errorf("the command of docs/logins.md is not needed: %s", out)
 	}
-	k.follow(inline(k.t, "sts.md", "kubectl"))
+	k.follow(inline(k.t, "logins.md", "kubectl"))
 	k.until(public)
 
 	thumbprint := k.do("openssl x509 -in /cluster/cert.pem -outform der | sha1sum | cut -c-40")

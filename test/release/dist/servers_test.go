@@ -25,7 +25,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 	unpacked := func(t *testing.T, host string) *machine {
 		m := boot(t, image, "--network", network, "--hostname", host, "--network-alias", host)
 		run(t, "docker", "cp", filepath.Join(release, "cairn-0.1.0-linux-amd64.tar.gz"), m.id+":/srv/")
-		m.sh("mkdir /mnt/disk1")
+		m.sh("mkdir /mnt/disk1 /mnt/disk2")
 		m.runDocsBlock("install.md", "archive", "VERSION", "0.1.0", "./cairn server ", untilReady("./cairn", "./cairn server")+stopServer+" ")
 		m.sh("cairn version; test -e /usr/local/share/man/man1/cairn.1 || test -e /usr/local/share/man/man1/cairn.1.gz")
 		return m
@@ -58,8 +58,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 	t.Run("grow", func(t *testing.T) {
 		first := "cairn server --cluster-init --node a1 --zone a --drive path=/mnt/disk1"
 		c := unpacked(t, "c1")
-		c.sh("mkdir /mnt/disk2")
-		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "operations.md", "grow"), inline(t, "operations.md", "cairn server --node")})
+		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "cluster.md", "grow"), inline(t, "cluster.md", "cairn server --node")})
 	})
 	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })

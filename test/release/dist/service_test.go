@@ -128,7 +128,7 @@ func manual(t *testing.T, image, dir string) {
 	put("written/later")
 
 	m.sh("systemctl stop cairn; rm -r /var/lib/cairn/zone-*/drive-*/{raftlog,state}")
-	m.runDocsBlock("operations.md", "restore")
+	m.runDocsBlock("recovery.md", "restore")
 	m.sh("cairn health --wait 30s")
 	for _, key := range []string{"first", "second"} {
 		if got, err := store.Get(t.Context(), key); err != nil || !bytes.Equal(got, body) {
@@ -136,7 +136,7 @@ func manual(t *testing.T, image, dir string) {
 		}
 	}
 	// The last command works when the drives have been searched.
-	m.runDocsBlock("operations.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
+	m.runDocsBlock("recovery.md", "salvage", "cairn salvage release", "for i in $(seq 120); do if cairn salvage release; then exit; fi; sleep 1; done; exit 1")
 	if sum := fmt.Sprintf("%x", sha256.Sum256(body)); !strings.Contains(m.sh("find /tmp/found -type f -exec sha256sum {} +"), sum) {
 		t.Errorf("the object that was written after the backup was not salvaged:\n%s", m.sh("ls -lR /tmp/found"))
 	}

@@ -564,7 +564,7 @@ func (y *years) events(first, next string) []event {
 				}
 				y.shares(b)
 				service(b, "stop")
-				b.runDocsBlock("keys.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
+				b.runDocsBlock("recovery.md", "shares", "scp b1:/mnt/disk1/keys.share /tmp/shares/b1-disk1-keys.share", "cp /srv/shares/* /tmp/shares") // the owners and modes that scp leaves
 				b.sh("rm -r /srv/shares; systemctl start cairn")
 			},
 		},
@@ -634,7 +634,7 @@ func (y *years) events(first, next string) []event {
 				for _, s := range y.all[1:] {
 					service(s, "start")
 				}
-				if out := a.runDocsBlock("operations.md", "restore", "/backup/monday", "/srv/monday"); !strings.Contains(out, "1 buckets") {
+				if out := a.runDocsBlock("recovery.md", "restore", "/backup/monday", "/srv/monday"); !strings.Contains(out, "1 buckets") {
 					y.t.Errorf("restore: %s", out)
 				}
 				y.until("after the restore", time.Minute, y.serves)
