@@ -18,7 +18,7 @@ import (
 
 // failureCause is a reason why a drive is out of use.
 type failureCause struct {
-	name    string // of the row, for tests and docs/drives.md
+	name    string // of the row, for tests
 	matches func(error) bool
 	// initialTicks is the pause before the drive is tried again, in units of Config.Tick. It doubles with each failure in
 	// a row, up to maxTicks. If that is 0, the drive that is in the directory now is not opened again as it is (see

@@ -182,7 +182,7 @@ func (n *node) loadIdentity() error {
 	b, err := escrow.ReadKeyFile(n.c.env.FS, n.path(escrow.IdentityFile))
 	if err != nil {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile),
-			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/keys.md), or, if the cluster runs without TLS, set --cluster-plaintext", err)
+			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/recovery.md), or, if the cluster runs without TLS, set --cluster-plaintext", err)
 	}
 	id, err := pki.Decode(b)
 	if err != nil {
@@ -364,7 +364,7 @@ func (n *node) resumeAuthority() (resumed bool, err error) {
 		sealed, err = escrow.ReadKeyFile(fs, n.path(sealedName))
 	}
 	if err != nil {
-		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' (docs/keys.md). Otherwise, move the file away", err)
+		return false, errs.Newf(errs.InvalidArgument, "start", path, "a new cluster would overwrite this file, which may contain the key of another one (%v). If the node belongs to a cluster, mount its drives and run 'cairn restore keys' (docs/recovery.md). Otherwise, move the file away", err)
 	}
 	ca, err := pki.Unseal(sealed, id.Seal)
 	if err != nil || n.storeID != "" && id.StoreID != n.storeID {

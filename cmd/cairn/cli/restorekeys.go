@@ -122,7 +122,7 @@ func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger)
 	if err == nil && cfg.RootAccessKey == "" && slices.Contains(done.Lost, config.CredentialsFile) {
 		do := "Mount all drives and restart"
 		if cfg.InCluster() {
-			do = "Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/keys.md)"
+			do = "Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/recovery.md)"
 		}
 		err = fmt.Errorf("the root credentials are missing in %s, and the copy on the drives cannot be opened: %s. %s, or restore %s from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY",
 			cfg.DataDir, done.Why, do, config.CredentialsFile)

@@ -243,7 +243,7 @@ func zonesFull(v *View) (all []found) {
 			all = append(all, found{subject: z})
 		}
 	}
-	store := found{title: "The store is full", text: "Uploads get 507 InsufficientStorage: delete objects, or add drives (see Full drives in docs/drives.md)"}
+	store := found{title: "The store is full", text: "Uploads get 507 InsufficientStorage: delete objects, or add drives (docs/failures.md)"}
 	if space := v.Status.Space; space != nil && space.Advice != "" {
 		store.text = "Uploads get 507 InsufficientStorage. " + strings.TrimSuffix(space.Advice, ".")
 	}

@@ -392,7 +392,7 @@ func (r *run) reportLostRow(c *chunk) {
 			continue
 		}
 		r.named[hash] = true
-		r.problem(r.about(KindRowLost, o.Bucket, o.Key, "", "no replica has its row, but its data is still on the drives: copy it with 'cairn salvage get --output DIRECTORY DRIVE...' (docs/operations.md). A write that was interrupted at its very end looks the same"))
+		r.problem(r.about(KindRowLost, o.Bucket, o.Key, "", "no replica has its row, but its data is still on the drives: copy it with 'cairn salvage get --output DIRECTORY DRIVE...' (docs/recovery.md). A write that was interrupted at its very end looks the same"))
 	}
 }
 
