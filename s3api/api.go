@@ -168,7 +168,8 @@ const (
 type Config struct {
 	Region  string   // default us-east-1
 	Domains []string // host names that can have a bucket as their first label (virtual-host style); no ports
-	// AnyRegion accepts signatures and location constraints for every region. Buckets, events and policies still use Region.
+	// AnyRegion accepts signatures and location constraints for every region. Buckets, events and policies still use
+	// Region.
 	AnyRegion bool
 	// Accounts returns the account that an access key belongs to, and the key's secret. It is called for every request,
 	// concurrently, and must be cheap.

@@ -112,8 +112,8 @@ func leased(c *core.Core, l *lookups) *objects.Store {
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
-// Reads report the rules that the bucket's range applies, whichever gateway has set them. Writes follow the lease. Under
-// a lease, the configuration is read only if it has changed.
+// Reads report the rules that the bucket's range applies, whichever gateway has set them. Writes follow the lease.
+// Under a lease, the configuration is read only if it has changed.
 func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := openWith(t, harness.Options{Tune: shareKeys})

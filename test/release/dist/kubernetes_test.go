@@ -422,7 +422,8 @@ func (k *kubeOperator) withoutZones() {
 	k.follow(k.block("plain"))
 }
 
-// identityProvider registers the API server as docs/logins.md says, and uses a role with the token of a service account.
+// identityProvider registers the API server as docs/logins.md says, and uses a role with the token of a service
+// account.
 func (k *kubeOperator) identityProvider() {
 	const issuer = kubeNet + ".0.10:6443"
 	// Both documents must be public. Some distributions publish the first one by default.
