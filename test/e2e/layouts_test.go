@@ -204,6 +204,12 @@ func (h *hardware) readWithoutDisks(lost, objects int) {
 	for _, d := range disks {
 		d.unmount()
 	}
+	if len(h.all) == 1 && len(h.disks[0]) == 2 { // a start with one of two drives waits (design rule 32)
+		h.all[0].recover("--lost", disks[0].path)
+		startAll(h.all)
+		h.readAll(h.all[0], objects)
+		return // the recovery has given up the drive
+	}
 	startAll(h.all)
 	h.readAll(h.all[0], objects)
 	stopAll(h.t, h.all)

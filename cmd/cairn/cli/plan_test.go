@@ -26,7 +26,7 @@ func TestPlanPredictsSpaceAndProtection(t *testing.T) {
 		usableTB                  float64
 	}{
 		{"4TB", "1+0", "There is one copy", 4},
-		{"4 TB 4000GB", "1+1", oneDrive, 4},
+		{"4 TB 4000GB", "1+1", oneDrive + " If it fails while the server is stopped, run 'cairn recover'.", 4},
 		{"4TB 4TB 4TB", "2+1", oneDrive, 8},
 		{"4TB 4TB 4TB 4TB", "2+2", oneDrive, 8},
 		{"4TB 4TB 4TB 4TB 4TB 4TB", "4+2", twoDrives, 16},
