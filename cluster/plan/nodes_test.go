@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit/tier"
 )
 
 // machines returns a store with so many drives on the nodes n1, n2, ..., which take turns in some zones.
@@ -74,6 +75,7 @@ func nodesWithACopy(t *cluster.Topology, id cluster.GroupID) int {
 
 // From any voters, and with the moves of the groups in any order, all groups end as safe as IdealReplicas says.
 func TestVotersSpreadOverNodes(t *testing.T) {
+	tier.Integration(t)
 	for seed := range uint64(3000) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		perNode := make([]int, 2+rng.IntN(2)*rng.IntN(5))

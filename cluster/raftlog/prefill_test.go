@@ -16,6 +16,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/tier"
 )
 
 // plainAndEncrypted runs a test on both kinds of drive.
@@ -107,6 +108,7 @@ func TestPrefillErrorsFailTheStoreOnlyForDriveFaults(t *testing.T) {
 // closes. The next round recovers from one of these cuts. The store that checks them does not prefill, like earlier
 // releases.
 func TestPowerCutsWithPrefillLoseNoCommit(t *testing.T) {
+	tier.Integration(t)
 	type cut struct {
 		fs           *vfsx.Mem
 		acknowledged uint64

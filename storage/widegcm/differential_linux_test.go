@@ -9,6 +9,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // fenced returns memory between two pages that cannot be accessed.
@@ -29,6 +31,7 @@ func fenced(t *testing.T, n int) []byte {
 // Every length that segments and lanes use, with all buffers at the start or at the end of accessible memory. The
 // latter gives every alignment.
 func TestNoLengthAccessesMemoryOutsideItsBuffers(t *testing.T) {
+	tier.Integration(t)
 	if !supported() {
 		t.Skip("this processor does not run the assembly")
 	}

@@ -51,7 +51,7 @@ var build = sync.OnceValues(func() (string, error) {
 	}
 	binDir.Store(&dir)
 	path := filepath.Join(dir, "cairn")
-	args := []string{"build", "-o", path}
+	args := []string{"build", "-ldflags=-w", "-o", path} // linking without DWARF is faster
 	if os.Getenv("CAIRN_E2E_RACE") != "" {
 		args = append(args, "-race")
 	}

@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"cairn/test/testkit"
@@ -50,13 +51,19 @@ func testPackage(rel string) bool {
 
 func list(t *testing.T) []*goPackage {
 	t.Helper()
+	all, err := listOnce()
+	testkit.Must(t, err)
+	return all
+}
+
+var listOnce = sync.OnceValues(func() ([]*goPackage, error) {
 	cmd := exec.Command("go", "list", "-e", "-json=Dir,ImportPath,Name,GoFiles,CgoFiles,IgnoredGoFiles,Imports", "./...")
 	cmd.Dir = testkit.RepoPath()
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("go list: %v\n%s", err, stderr.Bytes())
+		return nil, fmt.Errorf("go list: %w\n%s", err, stderr.Bytes())
 	}
 	var all []*goPackage
 	for dec := json.NewDecoder(bytes.NewReader(out)); ; {
@@ -64,17 +71,17 @@ func list(t *testing.T) []*goPackage {
 		if err := dec.Decode(p); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			t.Fatal(err)
+			return nil, err
 		}
 		if len(p.GoFiles)+len(p.CgoFiles) > 0 { // not only tests
 			all = append(all, p)
 		}
 	}
 	if len(all) < 10 {
-		t.Fatalf("go list found only %d packages", len(all))
+		return nil, fmt.Errorf("go list found only %d packages", len(all))
 	}
-	return all
-}
+	return all, nil
+})
 
 func TestLayers(t *testing.T) {
 	table := layers()
@@ -142,8 +149,15 @@ func (f *file) pos(n ast.Node) string {
 // resolution of identifiers within a file is what tells a package's variable from a local one of the same name.
 func sources(t *testing.T) []*file {
 	t.Helper()
-	var all []*file
-	for _, p := range list(t) {
+	all, err := parseOnce()
+	testkit.Must(t, err)
+	return slices.Clone(all)
+}
+
+// parseOnce saves a second for each test. The tests share the syntax trees, and must not change them.
+var parseOnce = sync.OnceValues(func() (all []*file, err error) {
+	packages, err := listOnce()
+	for _, p := range packages {
 		if p.isTest() {
 			continue
 		}
@@ -151,16 +165,15 @@ func sources(t *testing.T) []*file {
 			set := token.NewFileSet()
 			f, err := parser.ParseFile(set, filepath.Join(p.Dir, name), nil, parser.ParseComments)
 			if err != nil {
-				t.Errorf("%s/%s: %v", p.rel(), name, err)
-				continue
+				return nil, err
 			}
 			if !ast.IsGenerated(f) {
 				all = append(all, &file{p, name, f, set})
 			}
 		}
 	}
-	return all
-}
+	return all, err
+})
 
 func TestFunctionsStayShort(t *testing.T) {
 	excused := longFunctions()

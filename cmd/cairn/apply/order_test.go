@@ -13,6 +13,7 @@ import (
 	"cairn/server/admin"
 	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 const testObjects = "abcdefgh"
@@ -61,6 +62,7 @@ func permissions(rnd *rand.Rand) func() string {
 }
 
 func TestNoInterruptionAllowsWhatIsDeniedBeforeAndAfter(t *testing.T) {
+	tier.Integration(t)
 	s, rnd := startStore(t), rand.New(rand.NewPCG(uint64(seed.Of(t)), 0))
 	s.apply("buckets: {data: {}}")
 	for _, key := range testObjects {

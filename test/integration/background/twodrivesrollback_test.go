@@ -315,6 +315,7 @@ func TestMetadataScrubKeepsTheLastCopies(t *testing.T) {
 
 // TestTwoDrivesNewerOneIsLate checks that a store keeps what clients have seen, however the rollback shows.
 func TestTwoDrivesNewerOneIsLate(t *testing.T) {
+	tier.Integration(t)
 	for _, name := range []string{"same start", "restarted"} {
 		t.Run(name, func(t *testing.T) {
 			live(t, func(s *few) {
