@@ -2,9 +2,8 @@
 // for Go v2, rclone, s3cmd), the README's tour word for word, invalid requests, kill -9 during
 // writes, lost zones and corrupt data.
 //
-// The tests have the build tag e2e. CI runs make test-e2e, which skips those of the release tier,
-// and make e2e runs them too. Those that take many minutes also need the tag long
-// (make e2e-long). A missing tool is a failure, never a skip: .ci/run installs all of them.
+// The tests have the build tag e2e, and those that take many minutes also the tag long. .ci/steps says
+// when each one runs. A missing tool is a failure, never a skip: .ci/run installs all of them.
 //
 // Tests of clusters mostly wait for nodes to find and elect each other. They run in parallel, after
 // the others.

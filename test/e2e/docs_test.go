@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"cairn/server/status"
+	"cairn/test/testkit/tier"
 )
 
 // runDocsBlock runs what the manual has under a mark at a server, word for word but for what stands in pairs in
@@ -56,7 +57,7 @@ func runDocsCommands(t *testing.T, p *process, env []string, commands string) st
 // of its drives loses its identity and is replaced, the nodes get a new authority, the other drive is taken away, and
 // then the node.
 func TestDocsResizingCommandsWork(t *testing.T) {
-	long(t)
+	tier.Release(t)
 	f := newFleet(t)
 	a := f.add("a", 2)
 	f.init(a)

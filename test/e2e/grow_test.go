@@ -19,12 +19,13 @@ import (
 
 	"cairn/server/status"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // TestGrowAndShrink: a process with one drive and one of everything becomes six nodes in three zones, and then three
-// again. Each time all of it is there without any one zone. It takes some minutes: make torture runs it.
+// again. Each time all of it is there without any one zone.
 func TestGrowAndShrink(t *testing.T) {
-	long(t)
+	tier.Release(t)
 	clock := newClock(t)
 	f := newFleet(t, "--restore-time-max", "1ms")
 	first := f.add("a", 0)
@@ -94,18 +95,10 @@ func (f *fleet) withoutEachZone(e *everything, of string) {
 	}
 }
 
-// long leaves a test to make torture.
-func long(t *testing.T) {
-	t.Helper()
-	if os.Getenv("CAIRN_TORTURE") == "" {
-		t.Skip("make torture runs it")
-	}
-}
-
 // TestEmptiedDrive: a drive that had its part of 50,000 objects is emptied. It is filled again, cairn verify finds
 // nothing, and then all objects are read without any one zone.
 func TestEmptiedDrive(t *testing.T) {
-	long(t)
+	tier.Release(t)
 	const objects = 50_000
 	clock := newClock(t)
 	p := start(t, zones()...)

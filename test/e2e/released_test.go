@@ -106,7 +106,7 @@ func compileRelease(commit, src string) (string, error) {
 	if out, err := tar.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("unpacking the released source: %w\n%s", err, out)
 	}
-	// Without -trimpath, the build reuses the libraries that the build cache already has for the other tests.
+	// The build inherits GOFLAGS, and so reuses the libraries that the build cache already has for the other tests.
 	bin := filepath.Join(src, "released-binary")
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "./cmd/cairn")
 	build.Dir = src

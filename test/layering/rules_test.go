@@ -56,7 +56,7 @@ func checkTests(t *testing.T, index testIndex, rule, named string) {
 		found++
 		if test, ok := index.in(t, dir)[word]; !ok {
 			t.Errorf("design rule %s names %s %s, which does not exist", rule, dir, word)
-		} else if why := test.outsideCI(dir); why != "" {
+		} else if why := test.outsideCI(t, dir); why != "" {
 			t.Errorf("design rule %s names %s %s, which CI must run, but %s", rule, dir, word, why)
 		}
 	}

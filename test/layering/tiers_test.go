@@ -50,7 +50,7 @@ func (x testIndex) in(t *testing.T, dir string) map[string]testSource {
 		for _, d := range f.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil {
 				helpers[fn.Name.Name] = fn
-				if strings.HasPrefix(fn.Name.Name, "Test") {
+				if strings.HasPrefix(fn.Name.Name, "Test") && fn.Name.Name != "TestMain" {
 					tests[fn.Name.Name] = testSource{constraint, fn, helpers}
 				}
 			}
@@ -77,43 +77,6 @@ func (s testSource) calls(names ...string) (found bool) {
 	}
 	ast.Inspect(s.decl, visit)
 	return found
-}
-
-// outsideCI returns the reason why .ci/run may not run the test, or "".
-func (s testSource) outsideCI(dir string) string {
-	switch {
-	case s.constraint != "" && s.constraint != "unix" && (dir != "test/e2e" || s.constraint != "e2e"):
-		return "it has the build constraint " + s.constraint
-	case s.calls("tier.Release"):
-		return "it is in the release tier"
-	case s.calls("t.Skip", "t.Skipf", "t.SkipNow"):
-		return "it can skip itself"
-	}
-	return ""
-}
-
-// Each way to leave CI is recognized. TestDesignRules and TestRemovalsFitTheCode rely on it.
-func TestEveryWayToLeaveCIIsRecognized(t *testing.T) {
-	index := testIndex{}
-	for _, c := range []struct {
-		dir, test string
-		outside   bool
-	}{
-		{"test/integration/crash", "TestPowerCutsUnencrypted", false},
-		{"test/integration/crash", "TestPowerCuts", false},
-		{"test/e2e", "TestClusterKill", false},
-		{"test/e2e", "TestTorture", true},
-		{"test/e2e", "TestEmptiedDrive", true},
-		{"test/e2e", "TestTerraform", true},
-		{"test/store", "TestManyUsers", true},
-	} {
-		test, ok := index.in(t, c.dir)[c.test]
-		if !ok {
-			t.Errorf("%s has no %s", c.dir, c.test)
-		} else if why := test.outsideCI(c.dir); (why != "") != c.outside {
-			t.Errorf("%s %s: outside CI is %t (%s), want %t", c.dir, c.test, !c.outside, why, c.outside)
-		}
-	}
 }
 
 // TestDocumentedTestsRun checks that a go test command in the documentation sets CAIRN_TIER if it names a test that

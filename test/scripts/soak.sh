@@ -1,18 +1,12 @@
 #!/usr/bin/env bash
-# The long repetitions (test/scripts/long.sh), all fuzz targets and all tests with the race detector, then the suites that draw at random again and again,
-# each time with other seeds, until MINUTES (30) are over or one fails; its log then names the seed.
+# Runs the suites with random input again and again, each time with new seeds, until MINUTES (30) are over or one fails.
+# Its log then names the seed.
 #
-# Variables: MINUTES, of the suites with new seeds; LONG=0 leaves out what comes before them; PACKAGES, the suites; CAIRN_SEED, a
-# seed for all of them (random); CAIRN_SEEDS, how many seeds from there on TestSeeds of test/integration/splits runs in each round (200).
+# Variables: PACKAGES, the suites; CAIRN_SEED, a seed for all of them (random); CAIRN_SEEDS, how many seeds from there on
+# TestSeeds of test/integration/splits runs in each round (200).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CAIRN_TIER=release
-
-if [ "${LONG:-1}" != 0 ]; then
-  test/scripts/long.sh
-  test/scripts/fuzz.sh
-  go test -race -timeout 120m ./...
-fi
 
 minutes=${MINUTES:-30}
 read -ra packages <<<"${PACKAGES:-./test/integration/crash ./test/integration/events ./test/testkit/linear ./test/testkit/netcluster ./test/integration/cores ./test/integration/splits ./test/store}"

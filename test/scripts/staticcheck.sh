@@ -18,9 +18,13 @@ git diff --find-renames=30% -l0 --unified=0 "$since" -- '*.go' | awk '
            for (i = 0; i < lines; i++) print file ":" first + i }' >"$work/new"
 
 # Not go run, which exits with 1 after every failure, as staticcheck does for findings.
-GOBIN=$work go install "honnef.co/go/tools/cmd/staticcheck@$version"
+GOBIN=$work go install -ldflags=-w "honnef.co/go/tools/cmd/staticcheck@$version"
 code=0
 "$work/staticcheck" -tags 'e2e long scale compose brokers dist stores' "${@:-./...}" >"$work/found" || code=$?
 [ "$code" -le 1 ] || { cat "$work/found"; exit "$code"; } # 1: there are findings
 if grep -E '\((compile|config)\)$' "$work/found"; then exit 1; fi # such packages were not checked
-awk -F: 'NR == FNR { new[$0]; next } $1 ":" $2 in new { print; found = 1 } END { exit found }' "$work/new" "$work/found"
+# With -trimpath, a cached finding can have the path of another clone.
+awk -F: 'NR == FNR { new[$0]; next }
+  { place = $1 ":" $2; if (place ~ /^(\.\.)?\//) while (!(place in new) && sub(/^[^\/]*\//, "", place)) {} }
+  place in new { print; found = 1 }
+  END { exit found }' "$work/new" "$work/found"

@@ -95,7 +95,7 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	for range nodes {
 		addrs = append(addrs, ports.Reserve(t))
 		if drives = append(drives, t.TempDir()); nodes > 1 {
-			// In a container, MinIO forms no cluster on 127.0.0.1. The Makefile provides another address in a network namespace.
+			// In a container, MinIO forms no cluster on 127.0.0.1. .ci/steps provides another address in a network namespace.
 			addrs[len(addrs)-1] = strings.Replace(addrs[len(addrs)-1], "127.0.0.1", cmp.Or(os.Getenv("MINIO_HOST"), "127.0.0.1"), 1)
 			drives[len(drives)-1] = "http://" + addrs[len(addrs)-1] + drives[len(drives)-1]
 		}

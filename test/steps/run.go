@@ -1,0 +1,111 @@
+//go:build unix
+
+package steps
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"runtime"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// Run runs the steps in the working directory, continues after failures, and records the results. It runs one step at a
+// time, so that tests with real processes do not share the cores with heavy work. With resume, it skips the steps that
+// have passed or failed with their present inputs.
+func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result, err error) {
+	met := map[string]bool{}
+	for i, s := range steps {
+		files, err := readTree() // for each step, because files may be edited during a run of hours
+		if err != nil {
+			return results, err
+		}
+		key := files.key(s)
+		if r, err := load(s, key); resume && err == nil && s.Gate != Fresh && r.Outcome != NotRun {
+			results = append(results, r)
+			continue
+		}
+		fmt.Fprintf(out, "\n== %s (%d of %d, about %v)\n", s.Name, i+1, len(steps), s.Expected)
+		if s.Gate == Fresh {
+			_ = os.Remove(recordPath(s, key)) // there may be none
+		}
+		r, err := t.runStep(out, s, met)
+		if err == nil {
+			err = save(r, key)
+		}
+		if err != nil {
+			return results, fmt.Errorf("cannot record step %s: %w", s.Name, err)
+		}
+		fmt.Fprintf(out, "== %s: %s after %.0fs\n", s.Name, r.Outcome, r.Seconds)
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+func (t *Table) runStep(out io.Writer, s Step, met map[string]bool) (Result, error) {
+	commit, _ := git("describe", "--always", "--dirty") // only for the reader
+	r := Result{Step: s, Outcome: Passed, Commit: strings.Join(commit, ""), Go: runtime.Version()}
+	dir, name := path.Split(recordDir + s.Name)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return r, err
+	}
+	began := time.Now()
+	for _, need := range s.Needs {
+		if _, known := met[need]; !known {
+			cmd := exec.Command("bash", "-c", t.Needs[need]) // in the foreground, where sudo can ask for a password
+			cmd.Stdout, cmd.Stderr = out, out
+			met[need] = cmd.Run() == nil
+		}
+		if !met[need] {
+			fmt.Fprintf(out, "The step needs %s, but this command failed: %s\n", need, t.Needs[need])
+			r.Outcome, r.Missing = NotRun, need
+			return r, nil
+		}
+	}
+	log, err := os.CreateTemp(dir, name+".*.log")
+	if err != nil {
+		return r, err
+	}
+	out = io.MultiWriter(out, log)
+	for _, command := range s.Commands {
+		fmt.Fprintln(out, "$", command)
+		cpu, err := shell(out, command)
+		if r.CPUSeconds += cpu.Seconds(); err != nil {
+			fmt.Fprintln(out, "The command failed:", err)
+			r.Outcome = Failed
+		}
+	}
+	r.Seconds, r.Log = time.Since(began).Seconds(), log.Name()
+	return r, log.Close()
+}
+
+// watchdog ends the process group when the pipe on descriptor 3 is closed. Unlike a signal handler, it also works if
+// the runner gets SIGKILL.
+const watchdog = "( { read -r -u 3 || kill 0; } >/dev/null 2>&1 & ); exec 3<&-\n"
+
+// shell runs a command, and returns its CPU time. Its processes end with it or with the runner.
+func shell(out io.Writer, command string) (time.Duration, error) {
+	read, write, err := os.Pipe()
+	if err != nil {
+		return 0, err
+	}
+	defer read.Close()
+	defer write.Close()
+	cmd := exec.Command("bash", "-eo", "pipefail", "-c", watchdog+command)
+	cmd.Env = append(os.Environ(), "CAIRN_TIER=release") // a step that names tests must not skip them
+	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = out, out, []*os.File{read}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = 5 * time.Second // a leftover process may keep the output open
+	if err = cmd.Run(); cmd.ProcessState == nil {
+		return 0, err
+	}
+	if errors.Is(err, exec.ErrWaitDelay) {
+		err = nil
+	}
+	return cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), err
+}

@@ -1,0 +1,175 @@
+// Package steps reads and runs the table of checks in .ci/steps, which explains its own format. It imports nothing of
+// cairn, so that it can report code that does not compile.
+package steps
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Gate says when a step runs.
+type Gate string
+
+// The release check runs the steps of all gates but Manual.
+const (
+	Always  Gate = "always"  // in every run of CI
+	Changed Gate = "changed" // in CI, if one of its paths has changed and the budget allows it
+	Release Gate = "release" // not in CI
+	Fresh   Gate = "fresh"   // like Release, but its result can change without a change of the code
+	Manual  Gate = "manual"  // only by name
+)
+
+// durationMax limits the work that an interrupted release check loses.
+const durationMax = 15 * time.Minute
+
+// Step is an entry of the table.
+type Step struct {
+	Name     string
+	Gate     Gate
+	Expected time.Duration // for planning; a step may take longer
+	Needs    []string
+	Paths    []string
+	Reason   string // why it is manual
+	Commands []string
+}
+
+// Table is the content of .ci/steps.
+type Table struct {
+	Budget time.Duration
+	Needs  map[string]string // for each name, a command that succeeds if the need is met
+	Steps  []Step
+}
+
+// Parse reads a table and checks it.
+func Parse(text string) (*Table, error) {
+	t := &Table{Needs: map[string]string{}}
+	for i, line := range strings.Split(text, "\n") {
+		if err := t.parseLine(line); err != nil {
+			return nil, fmt.Errorf("line %d of the table of steps: %w", i+1, err)
+		}
+	}
+	for _, s := range t.Steps {
+		switch {
+		case len(s.Commands) == 0:
+			return nil, fmt.Errorf("step %s has no command: add a line with run", s.Name)
+		case (s.Gate == Changed) != (len(s.Paths) > 0):
+			return nil, fmt.Errorf("step %s must have both the gate changed and paths, or neither", s.Name)
+		case s.Gate == Manual && s.Reason == "":
+			return nil, fmt.Errorf("step %s is manual: add a line with the reason", s.Name)
+		case s.Gate != Manual && s.Expected > durationMax:
+			return nil, fmt.Errorf("step %s takes more than %v: split it", s.Name, durationMax)
+		}
+	}
+	return t, nil
+}
+
+func (t *Table) parseLine(line string) (err error) {
+	word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+	last := len(t.Steps) - 1
+	switch rest = strings.TrimSpace(rest); {
+	case word == "" || word[0] == '#':
+	case rest == "":
+		err = fmt.Errorf("%s needs a value", word)
+	case word == "budget":
+		t.Budget, err = time.ParseDuration(rest)
+	case word == "need":
+		name, command, _ := strings.Cut(rest, " ")
+		t.Needs[name] = strings.TrimSpace(command)
+	case word == "step":
+		err = t.parseStep(strings.Fields(rest))
+	case word == "paths" && last >= 0:
+		t.Steps[last].Paths = append(t.Steps[last].Paths, strings.Fields(rest)...)
+	case word == "reason" && last >= 0:
+		t.Steps[last].Reason = rest
+	case word == "run" && last >= 0:
+		t.Steps[last].Commands = append(t.Steps[last].Commands, rest)
+	case word == "split" && last >= 0:
+		t.Steps = append(t.Steps[:last], t.Steps[last].split(strings.Fields(rest))...)
+	default:
+		err = fmt.Errorf("%q is not allowed here: see the top of the table", word)
+	}
+	return err
+}
+
+func (t *Table) parseStep(fields []string) (err error) {
+	if len(fields) < 3 || !slices.Contains([]Gate{Always, Changed, Release, Fresh, Manual}, Gate(fields[1])) {
+		return errors.New("write: step NAME always|changed|release|fresh|manual DURATION [NEED...]")
+	}
+	s := Step{Name: fields[0], Gate: Gate(fields[1]), Needs: fields[3:]}
+	if slices.ContainsFunc(t.Steps, func(other Step) bool { return other.Name == s.Name }) {
+		return fmt.Errorf("step %s exists already: choose another name", s.Name)
+	}
+	for _, need := range s.Needs {
+		if t.Needs[need] == "" {
+			return fmt.Errorf("the need %s is unknown: define it before the step", need)
+		}
+	}
+	s.Expected, err = time.ParseDuration(strings.TrimPrefix(fields[2], "~"))
+	t.Steps = append(t.Steps, s)
+	return err
+}
+
+// split returns a numbered step for each word, with the word in place of {} in its commands.
+func (s Step) split(words []string) (parts []Step) {
+	for i, word := range words {
+		part := s
+		part.Name, part.Commands = fmt.Sprintf("%s/%d", s.Name, i+1), nil
+		for _, command := range s.Commands {
+			part.Commands = append(part.Commands, strings.ReplaceAll(command, "{}", word))
+		}
+		parts = append(parts, part)
+	}
+	return parts
+}
+
+func (t *Table) filter(keep func(Step) bool) []Step {
+	return slices.DeleteFunc(slices.Clone(t.Steps), func(s Step) bool { return !keep(s) })
+}
+
+// Named returns the steps with these names. "race" also stands for "race/storage" and the like.
+func (t *Table) Named(names []string) (steps []Step, err error) {
+	for _, name := range names {
+		found := t.filter(func(s Step) bool { return within(s.Name, name) })
+		if len(found) == 0 {
+			return nil, fmt.Errorf("there is no step %q: .ci/steps lists the steps and the commands", name)
+		}
+		steps = append(steps, found...)
+	}
+	return steps, nil
+}
+
+// ForRelease returns the steps that a release must pass.
+func (t *Table) ForRelease() []Step { return t.filter(func(s Step) bool { return s.Gate != Manual }) }
+
+// ForChange returns the steps that CI runs for these changed files, and those that do not fit into the budget. Without
+// files, everything counts as changed. Only expected durations count, so that every machine runs the same steps.
+func (t *Table) ForChange(files []string) (chosen, deferred []Step) {
+	chosen = t.filter(func(s Step) bool { return s.Gate == Always })
+	for _, s := range t.Steps {
+		switch {
+		case s.Gate != Changed:
+		case len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool { return within(file, s.Paths...) }):
+		case Total(chosen)+s.Expected <= t.Budget:
+			chosen = append(chosen, s)
+		default:
+			deferred = append(deferred, s)
+		}
+	}
+	return chosen, deferred
+}
+
+// Total returns the sum of the expected durations.
+func Total(steps []Step) (sum time.Duration) {
+	for _, s := range steps {
+		sum += s.Expected
+	}
+	return sum
+}
+
+// within reports whether the path is one of the roots, or below one.
+func within(path string, roots ...string) bool {
+	return slices.ContainsFunc(roots, func(root string) bool { return root == "." || strings.HasPrefix(path+"/", root+"/") })
+}
