@@ -158,8 +158,11 @@ func (q *request) checkHeader(name, value string) error {
 			return err
 		}
 		return q.protection(name, q.op.name == "CreateBucket")
-	case "X-Amz-Tagging":
-		q.option(name, q.op.takesAttributes())
+	case "X-Amz-Tagging": // policies and rules depend on tags
+		if q.op.method != http.MethodPut || q.op.sub != "uploadId" {
+			return q.protection(name, q.op.takesAttributes())
+		}
+		q.dropHeader(name) // a part has none
 	case "X-Amz-Object-Lock-Mode", "X-Amz-Object-Lock-Retain-Until-Date":
 		return q.protection(name, q.op.takesAttributes())
 	case "X-Amz-Object-Lock-Legal-Hold":

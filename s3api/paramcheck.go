@@ -1,6 +1,8 @@
 package s3api
 
 import (
+	"strings"
+
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
 )
@@ -19,6 +21,8 @@ func (q *request) checkParams() error {
 		case q.meansOtherOperation(p):
 			return badValue(p.name, p.value, "The query parameter "+p.name+" belongs to another operation, but the rest of the request means "+
 				q.op.name+". Add what that operation requires.")
+		case q.misspelledSelector(p.name) != "":
+			return badValue(p.name, p.value, "The query parameter "+p.name+" is unknown. Write it as "+q.misspelledSelector(p.name)+".")
 		case p.name == q.op.sub, amz && q.hoisted, !amz && plainParam(p.name), protocolParam(p.name):
 		case q.mayChange() && p.value != "" && asksForGuarantee(p.name) && q.r.Header.Get(p.name) != p.value:
 			return notImplementedParam(p.name)
@@ -51,5 +55,34 @@ func (q *request) meansOtherOperation(p param) bool {
 			}
 		}
 	}
-	return p.name == "annotationName"
+	switch p.name {
+	case "annotationName":
+		return true
+	case "partNumber":
+		return q.op.name == "DeleteObject"
+	case "offset":
+		return q.op.name == "PutObject" && p.value != "0"
+	case "id":
+		return q.op.name == "DeleteBucket"
+	}
+	return false
+}
+
+// misspelledSelector returns the right name of a parameter that would select a version or subresource for a change,
+// or "". If it were ignored, the change would hit the current object or the bucket instead.
+func (q *request) misspelledSelector(name string) string {
+	if !q.mayChange() || plainParam(name) || name == q.op.sub {
+		return ""
+	}
+	for _, spelling := range [...]string{"versionid", "version-id", "version_id"} {
+		if strings.EqualFold(name, spelling) {
+			return "versionId"
+		}
+	}
+	for _, op := range q.h.routes.ops {
+		if op.scope == q.op.scope && strings.EqualFold(name, op.sub) {
+			return op.sub
+		}
+	}
+	return ""
 }

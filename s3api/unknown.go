@@ -3,6 +3,7 @@ package s3api
 import (
 	"bytes"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -10,34 +11,50 @@ import (
 // Clients gain headers, parameters and elements faster than installed servers are upgraded. So cairn ignores a name
 // that it does not know, unless a success would then be untrue.
 
-// asksForGuarantee reports whether an unknown name belongs to a family that must not be ignored. The words of the name
-// are separated by hyphens, or begin with capitals.
+// asksForGuarantee reports whether an unknown name belongs to a family that must not be ignored. A stem can occur
+// anywhere, however the name separates its words. Short stems are also part of harmless words such as "block", so their
+// hyphens require the start or end of a word.
 func asksForGuarantee(name string) bool {
-	words := append(make([]byte, 0, 128), '-')
-	for i := range len(name) {
-		c := name[i]
-		if 'A' <= c && c <= 'Z' {
-			if i > 0 && 'a' <= name[i-1] && name[i-1] <= 'z' {
-				words = append(words, '-')
-			}
-			c += 'a' - 'A'
-		}
-		words = append(words, c)
-	}
-	words = append(words, '-')
-	for _, family := range [...]string{
-		"-encrypt", "-sse-", "-kms-", // the data would have another key, or none
-		"-lock-", "-retention-", "-retain-", "-hold-", // an object that seems protected could be deleted
-		"-checksum", "-content-sha", "-content-crc", "-content-md5-", "-content-digest-", // the data would only seem verified
-		"-acl-", "-grant-", "-grants-", "-ownership-", "-amz-access-", "-public-access-", // access would differ
-		"-if-", "-expected-", "-condition", "-precondition", // a change would be unconditional
-		"-write-offset-", "-append-", "-rename-", "-copy-source", // the object would be replaced by the wrong bytes
+	words := appendWords(make([]byte, 0, 128), name)
+	joined := slices.DeleteFunc(append(make([]byte, 0, 128), words...), func(c byte) bool { return c == '-' })
+	for _, stem := range [...]string{
+		// The data would have another key, or none.
+		"encrypt", "cipher", "customerkey", "-sse", "-kms",
+		// An object that seems protected could be deleted.
+		"objectlock", "legalhold", "retention", "immutab", "-lock", "-retain", "-hold-", "-worm-",
+		// The data would only seem verified.
+		"checksum", "contentsha", "contentdigest", "contenthash", "xxhash", "contentmd5", "-amz-md5", "-crc", "-sha1", "-sha2", "-sha3", "-sha5", "-blake",
+		// Access would differ.
+		"ownership", "publicaccess", "publicread", "accesscontrol", "-acl", "-grant", "-amz-access-",
+		// A change would be unconditional.
+		"condition", "ifmatch", "ifnonematch", "modifiedsince", "overwrite", "-if-", "-expected",
+		// The object would be replaced by the wrong bytes.
+		"writeoffset", "copysource", "-append", "-rename",
 	} {
-		if bytes.Contains(words, []byte(family)) {
+		if bytes.Contains(words, []byte(stem)) || bytes.Contains(joined, []byte(stem)) {
 			return true
 		}
 	}
 	return false
+}
+
+// appendWords appends a name in lower case, with a hyphen before and after each word.
+func appendWords(words []byte, name string) []byte {
+	words = append(words, '-')
+	for i := range len(name) {
+		c := name[i]
+		switch {
+		case 'A' <= c && c <= 'Z':
+			if i > 0 && 'a' <= name[i-1] && name[i-1] <= 'z' {
+				words = append(words, '-')
+			}
+			c += 'a' - 'A'
+		case c == '_' || c == '.':
+			c = '-'
+		}
+		words = append(words, c)
+	}
+	return append(words, '-')
 }
 
 // Limits of an ignoredNames. Clients choose the names.

@@ -51,7 +51,8 @@ func (h *harness) rejectedByName(name string, send func() answer) {
 func TestEveryOperationIgnoresHarmlessHeaders(t *testing.T) {
 	var extra []string
 	for name := range strings.FieldsSeq(`foo request-id id-2 version-id delete-marker expiration restore replication-status tagging-count
-		mp-parts-count request-charged bucket-region copy-source-version-id access-point-alias clock-offset block-size notify threshold`) {
+		mp-parts-count request-charged bucket-region copy-source-version-id access-point-alias clock-offset block-size notify threshold
+		shard share classes oracle`) {
 		extra = append(extra, "x-amz-"+name, "1")
 	}
 	for _, in := range modelInputs(t) {
@@ -71,7 +72,9 @@ func TestEveryOperationIgnoresHarmlessHeaders(t *testing.T) {
 func TestUnknownGuaranteesAreRejectedByName(t *testing.T) {
 	h := valuesHarness(t)
 	for name := range strings.FieldsSeq(`server-side-encryption-new new-encryption copy-source-new object-lock-new object-lock-event-hold checksum-new
-		content-sha512 grant-new acl-new access-new if-match-new if-match-size object-if-match expected-new source-expected-new write-offset-bytes append rename-source`) {
+		content-sha512 grant-new acl-new access-new if-match-new if-match-size object-if-match expected-new source-expected-new write-offset-bytes append rename-source
+		serversideencryption server_side_encryption ssekms-key-id ssec-key objectlock-mode object-lock_mode object-locked-until legalhold worm
+		sha256 content-xxhash64 content-blake3 public-read ifmatch forbid-overwrite copysource appendable`) {
 		name = "x-amz-" + name
 		h.rejectedByName(name, func() answer { return h.do("PUT", "/bucket/k", nil, name, "1") })
 		h.rejectedByName(name, func() answer { return h.do("PUT", "/bucket/k", nil, name, "1", "X-Amz-Copy-Source", "bucket/mp") })
@@ -92,6 +95,7 @@ func TestMisplacedGuaranteesAreRejectedByName(t *testing.T) {
 		{"POST /bucket?delete", "<Delete><Object><Key>k</Key></Object></Delete>", "if-match", `"other"`},
 		{"PUT /bucket/k?tagging", tagDocument, "x-amz-object-lock-legal-hold", "ON"},
 		{"PUT /bucket/k", "", "x-amz-copy-source-range", "bytes=0-1", "x-amz-copy-source", "bucket/mp"},
+		{"PUT /other", "", "x-amz-tagging", "a=b"},
 		{"PUT /other", "", "x-amz-server-side-encryption", "aws:kms"},
 	} {
 		h.rejectedByName(c[2], func() answer { a, _ := h.ask(c[0], c[1], c[2:]...); return a })
@@ -104,6 +108,9 @@ func TestUnknownSubresourceNeverChangesTheResource(t *testing.T) {
 	for line, name := range map[string]string{
 		"PUT /bucket/k?notesV2": "notesV2", "DELETE /bucket/k?s3-notes=": "s3-notes", "DELETE /empty?corsV2": "corsV2",
 		"PUT /bucket/k?annotationName=a": "annotationName", "PUT /bucket/k?writeOffset=3": "writeOffset", "DELETE /bucket/k?ifMatch=a": "ifMatch",
+		"DELETE /bucket/k?UploadId=a": "uploadId", "DELETE /bucket/k?VersionId=a": "versionId", "DELETE /bucket/k?version-id=a": "versionId",
+		"PUT /bucket/k?Tagging=true": "tagging", "DELETE /bucket/k?partNumber=1": "partNumber", "PUT /bucket/k?offset=4": "offset",
+		"DELETE /empty?id=1": "id", "PUT /bucket/k?SSEKMSKeyId=a": "SSEKMSKeyId",
 		"DELETE /bucket/k?x-id=AbortMultipartUpload": "x-id", "DELETE /empty/?x-id=DeleteObject": "x-id", "PUT /bucket/k?x-id=CopyObject": "x-id",
 	} {
 		h.rejectedByName(name, func() answer { a, _ := h.ask(line, ""); return a })
