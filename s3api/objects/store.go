@@ -233,12 +233,14 @@ func (s *Store) rulesAt(ctx context.Context, b Bucket, generation uint64) *metap
 }
 
 // current returns a bucket from withBucket with the latest lifecycle rules, default storage class and default
-// encryption. Under a lease, it already has them. A node that cannot reach the system group uses those that it knows.
+// encryption. A node that cannot reach the system group uses those that it knows.
 func (s *Store) current(ctx context.Context, b Bucket) Bucket {
-	if _, leased := s.cfg.Meta.ConfigMark(); !leased {
-		if now, ok := s.refresh(ctx, b); ok {
-			return now
-		}
+	mark, leased := s.cfg.Meta.ConfigMark()
+	if cached, cachedAt, ok := s.buckets.get(b.Name); leased && ok && cachedAt == mark && cached.Generation <= b.Generation {
+		return b
+	}
+	if now, ok := s.refresh(ctx, b); ok {
+		return now
 	}
 	return b
 }

@@ -25,6 +25,7 @@ type lookups struct {
 
 	mark    uint64
 	expired bool // the gateway has no lease
+	returns bool // it gets one after its next look
 }
 
 func (l *lookups) ConfigRead(func(pebble.Reader) error) error {
@@ -35,7 +36,11 @@ func (l *lookups) ConfigRead(func(pebble.Reader) error) error {
 	return errs.New(errs.Unavailable, "test", "", "no lease: ask the system group")
 }
 
-func (l *lookups) ConfigMark() (uint64, bool) { return l.mark, !l.expired }
+func (l *lookups) ConfigMark() (uint64, bool) {
+	leased := !l.expired
+	l.expired, l.returns = l.expired && !l.returns, false
+	return l.mark, leased
+}
 
 func (l *lookups) AwaitConfig(context.Context, uint64) error { return nil }
 
@@ -156,8 +161,10 @@ func TestResponsesReportCurrentLifecycleRules(t *testing.T) {
 		want("a write without a lease", g.put(), "3a", 1)
 		other.putRules("3b")
 		want("an upload without a lease", g.multipart(), "3b", 2) // at its start and its end
-		l.expired = false
-		all("3b")
+		other.putRules("3c")
+		l.mark, l.returns = l.mark+1, true
+		want("a write during which the lease returns", g.put(), "3c", 1)
+		all("3c")
 
 		g.putRules("4")
 		read = l.n
