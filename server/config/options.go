@@ -24,7 +24,7 @@ func Options() []kong.Option {
 		},
 		kong.ExplicitGroups([]kong.Group{
 			{Key: "start", Title: "Files and addresses:"},
-			{Key: "drives", Title: "Drives and zones:", Description: "A zone is a group of drives that can fail together: a room, a rack, a power line. With three or more zones, the store survives the loss of any one."},
+			{Key: "drives", Title: "Drives and zones:", Description: "A zone is a group of drives that can fail together: a room, a rack, a power line. With three or more zones and the default protection, all classes except ONEZONE_IA survive the loss of any one."},
 			{Key: "cluster", Title: "Cluster:", Description: "Several nodes form one store. --node and --zone identify this node; --cluster-init creates a cluster, --join joins one."},
 			{Key: "s3", Title: "S3:"},
 			{Key: "safety", Title: "Safety:"},

@@ -92,7 +92,7 @@ type keysExportCmd struct {
 
 // Help is shown under the usage line.
 func (keysExportCmd) Help() string {
-	return `The file and its passphrase together give access to everything that the keys encrypt. Store them in different places, and not on the drives. A backup of all keys can also restore a store that has lost its seal key.`
+	return `The file and its passphrase together give access to everything that the keys encrypt. Store them in different places, and not on the drives. A backup of all keys can also restore a store that has lost its seal key, unless its metadata is encrypted.`
 }
 
 // Run is called by kong.
@@ -182,7 +182,7 @@ type keysImportCmd struct {
 
 // Help is shown under the usage line.
 func (keysImportCmd) Help() string {
-	return `Restores missing keys. If the seal key is lost, this also restores the store's access to its keys. Existing keys do not change.`
+	return `Restores missing keys. If the seal key is lost, first start the server with a new --seal-key-file. That is not possible with encrypted metadata. Existing keys do not change.`
 }
 
 // Run is called by kong.

@@ -25,6 +25,8 @@ var (
 type timeRules struct {
 	// exact rejects a day without a time and a duration without "ago". Otherwise, a day means its beginning.
 	exact bool
+	// future reads a duration without "ago" as a time after now.
+	future bool
 	// datesInUTC reads a numeric date without a zone as UTC. Use it only for flags that were released that way.
 	datesInUTC bool
 }
@@ -41,7 +43,7 @@ func (d Deps) readTime(flag, text string, rules timeRules) (time.Time, error) {
 	}
 	tense := []string{"in the past", "now", "in the future"}[t.Compare(now)+1]
 	understood := fmt.Sprintf("%s means %s, which is %s.", flag, status.ExactTime(t), tense)
-	if local, err := parseTime(text, now, timeRules{}); err == nil && !local.Equal(t) {
+	if local, err := parseTime(text, now, timeRules{future: rules.future}); err == nil && !local.Equal(t) {
 		terminal.Fprintf(d.Stderr, "warning: %s For local time, write '%s'.\n", understood, status.ExactTime(local))
 	} else if !d.json || d.Ask != nil { // programs that read JSON may merge both outputs
 		terminal.Fprintln(d.Stderr, understood)
@@ -60,6 +62,9 @@ func parseTime(text string, now time.Time, rules timeRules) (time.Time, error) {
 		return t, nil
 	}
 	if span, ok := parseSpan(strings.TrimSuffix(text, " ago")); ok {
+		if rules.future && !strings.HasSuffix(text, " ago") {
+			return now.Add(span), nil
+		}
 		if rules.exact && !strings.HasSuffix(text, " ago") {
 			return time.Time{}, fmt.Errorf("%q is a duration, not a time: write '%s ago'", text, text)
 		}

@@ -58,6 +58,14 @@ func TestTimesAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestSimulationDoesNotTakeADurationForThePast(t *testing.T) {
+	dir, addr := runningAs(t, &all{})
+	code, _, stderr := run(t, Deps{Now: noonInTokyo}, "lifecycle", "simulate", "b", "--at", "30d", "-d", dir, "--admin", addr)
+	if code != 0 || !strings.Contains(stderr, "2027-01-26 12:00:00 +09:00") {
+		t.Errorf("got exit code %d and %q, want 0 and the date in 30 days", code, stderr)
+	}
+}
+
 func noonInTokyo() time.Time { return time.Date(2026, 12, 27, 12, 0, 0, 0, time.FixedZone("", 9*3600)) }
 
 func TestEveryTimeFlagPrintsWhatItUnderstood(t *testing.T) {

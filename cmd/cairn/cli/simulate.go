@@ -42,7 +42,7 @@ func (s *lifecycleSimulateCmd) Run(ctx context.Context, d Deps) error {
 	}
 	var err error
 	if s.At != "" {
-		if q.At, err = d.readTime("--at", s.At, timeRules{datesInUTC: true}); err != nil {
+		if q.At, err = d.readTime("--at", s.At, timeRules{future: true, datesInUTC: true}); err != nil {
 			return err
 		}
 	}
