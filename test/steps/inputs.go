@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // git returns the lines or names that a git command prints.
@@ -49,7 +50,7 @@ func readTree() (files tree, err error) {
 	slices.Sort(names)
 	for _, name := range names {
 		data, err := os.ReadFile(name)
-		if errors.Is(err, fs.ErrNotExist) || strings.HasSuffix(name, "/") { // deleted, or another repository
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EISDIR) { // deleted, a link or another repository
 			continue
 		} else if err != nil {
 			return nil, err

@@ -164,6 +164,7 @@ func TestPassCountsOnlyForItsInputs(t *testing.T) {
 	for _, c := range []struct{ change, marks string }{
 		{"touch b/b.go", "a script"},
 		{commit, ""},
+		{"ln -s b link", ""},
 		{"echo 1 >b/b.go", "a script"},
 		{"rm b/b.go", "a script"},
 		{"touch b/b_test.go README.md", "script"},
