@@ -1,22 +1,23 @@
 package s3api
 
 import (
-	"slices"
-
 	"cairn/proto/metapb"
 	"cairn/s3api/miniolifecycle"
 	"cairn/s3api/notification"
 	"cairn/s3api/s3err"
 )
 
-// lifecycleRules reads the LifecycleConfiguration of a request. The mode for MinIO's programs translates a document
+// lifecycleRules reads the LifecycleConfiguration of a request. The mode for MinIO's programs translates the rules
 // that S3 rejects. Documents of cairn itself need S3's form, because it compares them with the stored rules.
 func (q *request) lifecycleRules(doc []byte) ([]*metapb.LifecycleRule, error) {
 	rules, err := lifecycleRules(doc)
 	if err == nil || q.h.cfg.MinIO == nil || IsSignedHere(q.r.Context()) {
 		return rules, err
 	}
-	translated, differences := miniolifecycle.Request(doc)
+	translated, differences := miniolifecycle.Request(doc, func(single []byte) bool {
+		_, err := lifecycleRules(single)
+		return err == nil
+	})
 	if translated == nil {
 		return nil, err
 	}
@@ -28,30 +29,12 @@ func (q *request) lifecycleRules(doc []byte) ([]*metapb.LifecycleRule, error) {
 	return lifecycleRules(translated)
 }
 
-// markMinIORules gives new notification rules MinIO's meaning if they have its ARNs. That does not depend on the mode,
-// because clients must be able to read imported rules and to send them back.
-func (q *request) markMinIORules(rules []notification.RequestedRule) error {
-	for i := range rules {
-		rules[i].ARN, rules[i].MinIO = notification.StoredARN(rules[i].ARN)
-	}
-	if !slices.ContainsFunc(rules, func(r notification.RequestedRule) bool { return r.MinIO }) {
-		return nil
-	}
-	b, err := q.h.backend.HeadBucket(q.r.Context(), q.acct, q.bucket)
-	if err != nil {
-		return err
-	}
-	for i := range rules {
-		rules[i].KeepMeaning(b.Notification)
-	}
-	return nil
-}
-
-// shownARNs returns a copy of a configuration with the ARNs that the client has sent.
+// shownARNs returns a copy of a configuration with the ARNs that the client has sent. Clients send all rules back when
+// they add one, so a rule from before format 5 shows S3's ARN if MinIO's would make it select other keys.
 func (q *request) shownARNs(cfg *metapb.NotificationConfig) *metapb.NotificationConfig {
 	cfg = cfg.CloneVT()
 	for _, rule := range cfg.GetRules() {
-		if rule.Minio || q.h.cfg.MinIO != nil {
+		if rule.Minio || q.h.cfg.MinIO != nil && notification.SameKeysAtMinIO(rule.Prefix, rule.Suffix) {
 			rule.Arn = notification.ShownARN(rule.Arn)
 		}
 	}

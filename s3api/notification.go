@@ -98,10 +98,9 @@ func (q *request) notificationConfig(doc []byte) (*metapb.NotificationConfig, er
 	}
 	asked := make([]notification.RequestedRule, len(sent.Rules))
 	for i, r := range sent.Rules {
-		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: r.ARN, Events: r.Events, Filters: r.Filters}
-	}
-	if err := q.markMinIORules(asked); err != nil {
-		return nil, err
+		// MinIO's ARNs work in every mode, because clients must be able to send imported rules back.
+		arn, minio := notification.StoredARN(r.ARN)
+		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: arn, Events: r.Events, Filters: r.Filters, MinIO: minio}
 	}
 	cfg, err := notification.Config(asked, sent.EventBridge, newRuleID)
 	var invalid *notification.Invalid

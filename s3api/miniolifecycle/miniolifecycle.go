@@ -17,46 +17,7 @@ type Difference struct {
 	Harmless bool // the same versions expire in the end
 }
 
-// Request translates the configuration that a client has sent. It returns nil if MinIO rejects its form, too.
-func Request(doc []byte) (translated []byte, differences []Difference) {
-	root, err := s3xml.ParseElement(doc, "LifecycleConfiguration")
-	if err != nil {
-		return nil, nil
-	}
-	root.Omit("ExpiryUpdatedAt")
-	for _, rule := range root.All("Rule") {
-		removeUnset(rule)
-		if isAmbiguous(rule) {
-			return nil, nil
-		}
-		differences = append(differences, Rule(rule)...)
-	}
-	return root.Encode(), differences
-}
-
-// removeUnset removes the elements that MinIO reads as absent. It never returns them, and other stores may give them a
-// meaning, so this is no part of Rule.
-func removeUnset(rule *s3xml.Element) {
-	filter := rule.Find("Filter")
-	filter.OmitIf("Tag", func(tag *s3xml.Element) bool {
-		return isBlank(tag.Value) && !slices.ContainsFunc(tag.Children, func(c *s3xml.Element) bool { return !isEmpty(c) })
-	})
-	for _, e := range []*s3xml.Element{filter, filter.Find("And")} {
-		e.OmitIf("ObjectSizeGreaterThan", isZero)
-		e.OmitIf("ObjectSizeLessThan", isZero)
-	}
-	filter.OmitIf("And", isEmpty)
-	rule.OmitIf("AbortIncompleteMultipartUpload", isEmpty)
-}
-
-// isAmbiguous reports whether a rule has a form that Rule accepts from other stores, but MinIO not from a client.
-func isAmbiguous(rule *s3xml.Element) bool {
-	filter, and := rule.Find("Filter"), rule.Find("Filter", "And")
-	return len(rule.All("Filter")) > 1 || filter != nil && len(filter.Children) > 1 || and != nil && len(and.Children) < 2 ||
-		rule.Find("Prefix") != nil && filter.Find("Prefix") != nil ||
-		expiresObjects(rule) && rule.Find("Expiration", "ExpiredObjectDeleteMarker") != nil ||
-		slices.ContainsFunc(rule.Find("NoncurrentVersionExpiration").All("NoncurrentDays"), isZero)
-}
+const sizeGreater, sizeLess = "ObjectSizeGreaterThan", "ObjectSizeLessThan"
 
 // Rule translates a rule in place.
 func Rule(rule *s3xml.Element) []Difference {
@@ -71,15 +32,19 @@ func Rule(rule *s3xml.Element) []Difference {
 func translateFilter(rule *s3xml.Element) *s3xml.Element {
 	and := s3xml.NewElement("And", "", rule.All("Prefix")...)
 	for _, filter := range rule.All("Filter") {
+		filter.OmitIf("Tag", isUnsetTag) // in And, MinIO rejects such a tag
+		removeSizes(filter, isUnset)
 		for _, part := range unwrap(filter, "Filter") {
 			and.Children = append(and.Children, unwrap(part, "And")...)
 		}
 	}
-	and.OmitIf("Prefix", func(p *s3xml.Element) bool { return p.Value == "" && isEmpty(p) }) // a space is a prefix
+	and.OmitIf("Prefix", isUnset)
 	prefix := and.Find("Prefix")
 	and.OmitIf("Prefix", func(p *s3xml.Element) bool { return p != prefix && len(p.Children) == 0 && p.Value == prefix.Value })
-	for _, name := range []string{"Tag", "ObjectSizeGreaterThan", "ObjectSizeLessThan"} {
-		and.OmitIf(name, isEmpty)
+	for _, tag := range and.All("Tag") {
+		if tag.Find("Key") != nil && tag.Find("Value") == nil { // MinIO omits an empty value
+			tag.Children = append(tag.Children, s3xml.NewElement("Value", ""))
+		}
 	}
 	filter := s3xml.NewElement("Filter", "", and)
 	if len(and.Children) < 2 {
@@ -89,6 +54,14 @@ func translateFilter(rule *s3xml.Element) *s3xml.Element {
 	rule.Omit("Filter")
 	rule.Children = append(rule.Children, filter)
 	return and
+}
+
+// removeSizes removes the size limits that meet a condition from a filter, which may be nil.
+func removeSizes(filter *s3xml.Element, condition func(*s3xml.Element) bool) {
+	for _, e := range []*s3xml.Element{filter, filter.Find("And")} {
+		e.OmitIf(sizeGreater, condition)
+		e.OmitIf(sizeLess, condition)
+	}
 }
 
 // unwrap returns the children of an element with this name, and otherwise the element. One with text stays, because
@@ -103,7 +76,7 @@ func unwrap(e *s3xml.Element, name string) []*s3xml.Element {
 func translateExpiration(rule *s3xml.Element) (differences []Difference) {
 	expiration := rule.Find("Expiration")
 	for _, flag := range slices.Concat(expiration.All("ExpiredObjectAllVersions"), expiration.All("ExpiredObjectDeleteMarker")) {
-		if on, err := strconv.ParseBool(strings.TrimSpace(flag.Value)); err == nil || isEmpty(flag) {
+		if on, err := strconv.ParseBool(strings.TrimSpace(flag.Value)); err == nil || isUnset(flag) {
 			flag.Value = strconv.FormatBool(on)
 		}
 	}
@@ -163,6 +136,17 @@ func expiresObjects(rule *s3xml.Element) bool {
 
 func isBlank(text string) bool { return strings.TrimSpace(text) == "" }
 
+// isEmpty is for elements that contain others, where spaces are only layout.
 func isEmpty(e *s3xml.Element) bool { return len(e.Children) == 0 && isBlank(e.Value) }
 
-func isZero(e *s3xml.Element) bool { return isEmpty(e) || strings.TrimSpace(e.Value) == "0" }
+// isUnset is for elements that contain text, where a space is a value.
+func isUnset(e *s3xml.Element) bool { return len(e.Children) == 0 && e.Value == "" }
+
+func isZero(e *s3xml.Element) bool { return isUnset(e) || strings.TrimSpace(e.Value) == "0" }
+
+// isUnsetTag reports whether a tag contains at most an unset Key and an unset Value.
+func isUnsetTag(tag *s3xml.Element) bool {
+	return isBlank(tag.Value) && !slices.ContainsFunc(tag.Children, func(c *s3xml.Element) bool {
+		return c.Name != "Key" && c.Name != "Value" || !isUnset(c)
+	})
+}

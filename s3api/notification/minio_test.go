@@ -1,9 +1,12 @@
 package notification
 
 import (
+	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/proto/metapb"
 )
@@ -57,6 +60,37 @@ func TestMinIOEventsIncludeLifecycleActions(t *testing.T) {
 	} {
 		if got, err := minioEvents(event); got != want {
 			t.Errorf("%s selects %b (%v), want %b", event, got, err, want)
+		}
+	}
+}
+
+func TestMinIOSequencersRiseFromThoseOfMinIO(t *testing.T) {
+	last := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC).UnixNano()
+	field := regexp.MustCompile(`"sequencer":"(.*?)"`)
+	for i, seq := range []uint64{0, 9, 10, 16, 1 << 40, 1<<62 - 1} {
+		e := Event{Type: ObjectCreatedPut, Seq: seq, TimeMS: int64(100 - i)} // clocks can go back
+		text := field.FindStringSubmatch(string(e.MinIO()))[1]
+		number, err := strconv.ParseInt(text, 16, 64)
+		if err != nil || number <= last || text <= fmt.Sprintf("%X", last) {
+			t.Errorf("got %s (%v), want a 64-bit number after %X, also as text", text, err, last)
+		}
+		last = number
+	}
+}
+
+func TestSameKeysAtMinIOHoldsForAllKeys(t *testing.T) {
+	keys := allTexts("ab +", 4)
+	for _, prefix := range allTexts("ab+*?", 2) {
+		for _, suffix := range allTexts("ab+*?", 2) {
+			const event = "s3:ObjectCreated:Put"
+			s3 := Compile(&metapb.NotificationConfig{Rules: []*metapb.NotificationRule{{Events: []string{event}, Prefix: prefix, Suffix: suffix}}})
+			minio, same := compileMinIO(event, prefix, suffix), true
+			for _, key := range keys {
+				same = same && selectsEvent(s3, ObjectCreatedPut, key) == selectsEvent(minio, ObjectCreatedPut, key)
+			}
+			if got := SameKeysAtMinIO(prefix, suffix); got != same {
+				t.Errorf("prefix %q and suffix %q: got %t, want %t", prefix, suffix, got, same)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package notification
 
 import (
 	"cmp"
+	"fmt"
 	"net/textproto"
 	"net/url"
 	"strconv"
@@ -18,6 +19,11 @@ func ReportedAttributes(a *metapb.Attributes) *metapb.Attributes {
 	}
 	return &metapb.Attributes{ContentType: a.ContentType, Headers: a.Headers, User: a.User}
 }
+
+// minioSequencerBase puts cairn's sequencers after MinIO's, which are Unix nanoseconds and stay below it until 2116.
+// Like those, they have 16 hex digits, because receivers read them as 64-bit numbers. That leaves no room for Event.N,
+// which is not needed: each event in an outbox has its own Seq.
+const minioSequencerBase = 1 << 62
 
 // MinIO returns the event as MinIO sends it to webhooks and brokers, as JSON.
 func (e *Event) MinIO() []byte {
@@ -45,7 +51,7 @@ func (e *Event) MinIO() []byte {
 	if id := e.shownVersionID(); id != "" {
 		b = appendField(b, `,"versionId":`, id)
 	}
-	b = appendSequencer(append(b, `,"sequencer":"`...), e.Seq, e.N)
+	b = fmt.Appendf(b, `,"sequencer":"%X`, minioSequencerBase+e.Seq)
 	b = appendField(b, `"}},"source":{"host":`, e.SourceIP)
 	return append(b, `,"port":"","userAgent":""}}]}`...)
 }

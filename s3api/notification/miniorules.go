@@ -90,6 +90,16 @@ func MinIOEventDifference(event string) (accepted bool, difference string) {
 // SameFilterInS3 reports whether S3 and MinIO give the characters of a prefix or suffix the same meaning.
 func SameFilterInS3(value string) bool { return !strings.ContainsAny(value, wildcards+"%+") }
 
+// SameKeysAtMinIO reports whether a filter is certain to select the same keys in a rule of S3 and in one of MinIO.
+func SameKeysAtMinIO(prefix, suffix string) bool {
+	for i := range len(suffix) {
+		if strings.HasSuffix(prefix, suffix[:i+1]) { // only in S3 can the two share a part of the key
+			return false
+		}
+	}
+	return SameFilterInS3(prefix + suffix)
+}
+
 // WithoutMinIO returns a configuration for a store before format 5, where all rules have S3's meaning. ok is false if
 // S3 rejects the rules, or reads a filter differently.
 func WithoutMinIO(cfg *metapb.NotificationConfig) (plain *metapb.NotificationConfig, ok bool) {
@@ -106,14 +116,4 @@ func WithoutMinIO(cfg *metapb.NotificationConfig) (plain *metapb.NotificationCon
 	}
 	plain, err := Config(asked, cfg.EventBridge, nil) // all rules have IDs
 	return plain, err == nil
-}
-
-// KeepMeaning gives a requested rule S3's meaning if the bucket already has it with that meaning, as it was stored
-// before format 5. Clients send all rules back when they add one, and that must not change the others.
-func (a *RequestedRule) KeepMeaning(present *metapb.NotificationConfig) {
-	plain := *a
-	plain.MinIO = false
-	if rule, _, err := check(&plain); err == nil && slices.ContainsFunc(present.GetRules(), rule.EqualVT) {
-		*a = plain
-	}
 }

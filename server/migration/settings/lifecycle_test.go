@@ -1,6 +1,7 @@
 package settings_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -57,6 +58,9 @@ func TestCompatModeTranslatesOrRefusesMinIOsLifecycleRules(t *testing.T) {
 		{lifecycleOf(afterAWeek + "<DelMarkerExpiration><Days>1</Days></DelMarkerExpiration>"), 501, "DelMarkerExpiration"},
 		{lifecycleOf(element("Filter", element("ObjectSizeLessThan", "5")) + markers), 501, "without sizes"},
 		{lifecycleOf("<Prefix>a</Prefix>" + element("Filter", element("And", "<Prefix>b</Prefix>"+tagged)) + afterAWeek), 501, "two prefixes"},
+		{lifecycleOf("<Filter><ObjectSizeGreaterThan>0</ObjectSizeGreaterThan></Filter>"+afterAWeek, markers), 200, "<ObjectSizeGreaterThan>0<"},
+		{lifecycleOf(aborts), 400, "MalformedXML"},
+		{lifecycleOf("<Filter><Tag><Key/><Key/></Tag></Filter>" + afterAWeek), 400, "MalformedXML"},
 		// A mistake in a filter must not expire everything.
 		{lifecycleOf("<Filter>logs/</Filter>" + afterAWeek), 400, "MalformedXML"},
 		{lifecycleOf("<Filter>logs/<Prefix/></Filter>" + afterAWeek), 400, "MalformedXML"},
@@ -77,6 +81,36 @@ func TestCompatModeTranslatesOrRefusesMinIOsLifecycleRules(t *testing.T) {
 		}
 		if status != c.status || !strings.Contains(text, c.want) {
 			t.Errorf("%.300s: got %d %s, want %d with %s", c.doc, status, text, c.status, c.want)
+		}
+	}
+}
+
+func TestImportAndAPIDropNoLifecycleCondition(t *testing.T) {
+	b := newBench(t)
+	own := b.compatible()
+	b.succeeds(own, "PUT sent", "")
+	b.succeeds(own, "PUT imported", "")
+	for filter, want := range map[string]string{ // "": no rule is stored
+		"<And><Prefix/><Tag/></And>":                           "",
+		"<And><Prefix>logs/</Prefix><Tag/></And>":              "",
+		"<And><Tag/><Tag/></And>":                              "",
+		"<Tag><Foo/></Tag>":                                    "",
+		"<Tag>a</Tag>":                                         "",
+		element("ObjectSizeGreaterThan", " "):                  "",
+		element("ObjectSizeLessThan", " "):                     "",
+		"<Tag><Key> </Key></Tag>":                              "<Key> </Key><Value",
+		"<Tag><Key>a</Key></Tag>":                              "<Key>a</Key><Value",
+		"<And><Prefix>p</Prefix><Tag><Key>a</Key></Tag></And>": "<Key>a</Key><Value",
+	} {
+		doc := lifecycleOf(element("Filter", filter) + afterAWeek)
+		sendWithMD5(own, "PUT sent?lifecycle=", doc)
+		_, err := b.Lifecycle(t.Context(), b.old("MinIO", map[string]string{"/imported?lifecycle": doc}).Link, "imported")
+		b.must(err)
+		for _, bucket := range []string{"sent", "imported"} {
+			if got, status := send(own, "GET "+bucket+"?lifecycle=", ""); (status == 404) != (want == "") || !strings.Contains(got, want) {
+				t.Errorf("%s %s: got %s, want %s", bucket, filter, got, cmp.Or(want, "no rule"))
+			}
+			b.succeeds(own, "DELETE "+bucket+"?lifecycle=", "")
 		}
 	}
 }

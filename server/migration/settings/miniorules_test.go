@@ -117,6 +117,10 @@ func TestEventTypesAndMessagesAreAsAtMinIO(t *testing.T) {
 		}
 		for n, m := range want {
 			compared++
+			const sequencer = ".Records.s3.object.sequencer"
+			if own, old := got[n][sequencer], m[sequencer]; len(own) != len(old) || own <= old {
+				t.Errorf("the sequencer is %s, want one of the same length after MinIO's %s", own, old)
+			}
 			for path, value := range m {
 				if own, has := got[n][path]; !onlyAtMinIO.MatchString(path) && (!has || own != value && !ownValue.MatchString(path)) {
 					t.Errorf("%s: %s is %q, at MinIO %q", m[".EventName"], path, own, value)
@@ -145,7 +149,7 @@ func (c *comparison) uploadAndRemove(l *site.Link, bucket string) {
 func (c *comparison) lifecycleRule() string {
 	prefix := element("Prefix", c.oneOf("", "a", "a+", "b", "*"))
 	size := element(c.oneOf("ObjectSizeLessThan", "ObjectSizeGreaterThan"), c.oneOf("0", "3"))
-	filter := element("Filter", c.oneOf("", prefix, tagged, size, prefix+tagged, "<And/><Tag/>"+prefix, element("And", c.text(1, prefix)+tagged+c.text(1, size))))
+	filter := element("Filter", c.oneOf("", prefix, tagged, "<Tag><Key>a</Key></Tag>", size, prefix+tagged, "<And/><Tag/>"+prefix, element("And", c.text(1, prefix)+tagged+c.text(1, size))))
 	days := element("Days", c.oneOf("2", "7", "30"))
 	expiration := element("Expiration", c.oneOf(days, days, element("Date", "2099-01-01T00:00:00Z"),
 		days+element("ExpiredObjectAllVersions", c.oneOf("true", "false")), c.text(1, days)+element("ExpiredObjectDeleteMarker", c.oneOf("true", "false"))))
@@ -154,13 +158,32 @@ func (c *comparison) lifecycleRule() string {
 	return c.oneOf("", prefix, filter, filter, prefix+filter) + expiration + c.oneOf("", "", noncurrent, aborts)
 }
 
+// doubtfulRule returns a rule with empty, blank, repeated or unknown parts in its filter or its actions.
+func (c *comparison) doubtfulRule() string {
+	odd := func(names ...string) string {
+		return element(c.oneOf(names...), c.oneOf("", "", " ", "0", "0", "3", "a", "<Foo/>"))
+	}
+	condition := func() string {
+		tag := element("Tag", c.text(2, "<Key/>", "<Value/>", "<Key>a</Key>", odd("Key"), odd("Value"), "<Foo/>", " "))
+		return c.oneOf(tag, tag, tagged, odd("Prefix"), odd("ObjectSizeLessThan", "ObjectSizeGreaterThan"))
+	}
+	if c.rnd.IntN(3) > 0 {
+		parts := condition() + c.text(2, "", condition(), condition())
+		return c.oneOf("", "", "", odd("Prefix")) + element("Filter", c.oneOf(parts, element("And", parts), odd("And")+parts)) + afterAWeek
+	}
+	when := c.oneOf("", "<Days>2</Days>", odd("Days"), element("Date", "2099-01-01"+c.oneOf("", "T00:00:00Z", "T00:00:00+00:00")))
+	expiration := element("Expiration", when+c.text(2, odd("ExpiredObjectAllVersions"), odd("ExpiredObjectDeleteMarker")))
+	noncurrent := element("NoncurrentVersionExpiration", c.text(3, odd("NoncurrentDays"), odd("NewerNoncurrentVersions"), odd("MaxNoncurrentVersions")))
+	return c.text(1, element("Filter", tagged)) + c.oneOf(expiration, expiration, noncurrent, expiration+noncurrent, "") + c.text(1, aborts)
+}
+
 func TestLifecycleRulesExpireObjectsAsAtMinIO(t *testing.T) {
 	c, counts := newComparison(t), map[string]int{}
 	keys := []string{"a", "a+long", "a long", "b", "*", "other"}
 	for _, l := range []*site.Link{c.minio, c.cairn} {
 		c.succeeds(l, "PUT files", "")
 		for i, key := range keys {
-			c.succeeds(l, "PUT files/"+key, key, "X-Amz-Tagging", []string{"a=b", "a=c"}[i%2])
+			c.succeeds(l, "PUT files/"+key, key, "X-Amz-Tagging", []string{"a=b", "a=c", "a="}[i%3])
 		}
 	}
 	compare := func(how, doc string) {
@@ -171,9 +194,18 @@ func TestLifecycleRulesExpireObjectsAsAtMinIO(t *testing.T) {
 			}
 		}
 	}
-	for range 500 {
+	plain := c.link(c.endpoint, ownRoot)
+	for i := range 2000 {
 		doc := c.oneOf(lifecycleOf(c.lifecycleRule()), lifecycleOf(c.lifecycleRule(), c.lifecycleRule()))
-		if _, status := sendWithMD5(c.minio, "PUT files?lifecycle=", doc); status != 200 {
+		doubtful := i%4 != 0 // cairn may reject these, even if MinIO does not
+		if doubtful {
+			doc = c.oneOf(lifecycleOf(c.doubtfulRule()), lifecycleOf(c.doubtfulRule(), markers))
+		}
+		if why, status := sendWithMD5(c.minio, "PUT files?lifecycle=", doc); status != 200 {
+			_, inS3 := sendWithMD5(plain, "PUT files?lifecycle=", doc)
+			if _, status := sendWithMD5(c.cairn, "PUT files?lifecycle=", doc); status == 200 && inS3 != 200 {
+				t.Errorf("%s: cairn translates it, want an error as at MinIO: %s", doc, why)
+			}
 			counts["rejected by MinIO"]++
 			continue
 		}
@@ -184,6 +216,9 @@ func TestLifecycleRulesExpireObjectsAsAtMinIO(t *testing.T) {
 			counts["refused with the difference"]++
 		case strings.Contains(text, "At least one action"):
 			counts["refused for a rule without effect"]++
+		case doubtful && (status == 400 || status == 501):
+			counts["rejected only by cairn"]++
+			continue
 		default:
 			t.Errorf("%s: got %s, want success or the difference", doc, text)
 		}

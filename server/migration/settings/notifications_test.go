@@ -245,7 +245,7 @@ func TestImportReportsRulesThatWorkDifferently(t *testing.T) {
 	}
 }
 
-func TestRulesOfFormat4KeepTheirMeaning(t *testing.T) {
+func TestRulesOfFormat4KeepTheirMeaningUntilTheyArePutAgain(t *testing.T) {
 	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
 	own := b.compatible()
 	if err := b.core.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true}, nil, false); !errs.Is(err, errs.NotImplemented) {
@@ -266,14 +266,39 @@ func TestRulesOfFormat4KeepTheirMeaning(t *testing.T) {
 	if after, err := b.importRules("imported", plain); err != nil || after[0].State != before[0].State {
 		t.Errorf("got %v (%v) after the upgrade, want the state of %v", after, err, before)
 	}
-	const end = "</NotificationConfiguration>"
-	b.succeeds(own, "PUT photos?notification=", strings.Replace(b.succeeds(own, "GET photos?notification=", ""), end, wildcard+end, 1))
-	for key, want := range map[string]int{"a.jpg": 1, "b.jpg": 2} { // only MinIO's meaning includes tags
+	for _, want := range []int{1, 2} { // only MinIO's meaning includes tags
 		n := b.countEvents("photos")
-		b.succeeds(own, "PUT photos/"+key, "x")
-		b.succeeds(own, "DELETE photos/"+key+"?tagging=", "")
+		b.succeeds(own, "PUT photos/a.jpg", "x")
+		b.succeeds(own, "DELETE photos/a.jpg?tagging=", "")
 		if got := b.countEvents("photos") - n; got != want {
-			t.Errorf("%s has caused %d events, want %d", key, got, want)
+			t.Errorf("got %d events, want %d", got, want)
 		}
+		b.succeeds(own, "PUT photos?notification=", b.succeeds(own, "GET photos?notification=", ""))
+	}
+}
+
+func TestEarlierFiltersSurviveARoundTripAndChangeWithMinIOsARN(t *testing.T) {
+	b := newBench(t)
+	own := b.compatible()
+	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
+	b.succeeds(own, "PUT photos", "")
+	for _, c := range []struct {
+		prefix, suffix, key string
+		inS3, atMinIO       int // events
+	}{{"", "*.jpg", "a.jpg", 0, 1}, {"year%3D1/", "", "year=1/a", 1, 0}, {"a+", "", "a b", 1, 0}, {"ab", "bc", "abc", 1, 0}} {
+		put := func(doc string, want int) {
+			b.succeeds(own, "PUT photos?notification=", doc)
+			n := b.countEvents("photos")
+			b.succeeds(own, "PUT photos/"+c.key, "x")
+			if got := b.countEvents("photos") - n; got != want {
+				t.Errorf("%s: %s has caused %d events, want %d", doc, c.key, got, want)
+			}
+		}
+		const stored, minio = "arn:aws:sqs::minio-webhook:hook", "arn:minio:sqs::hook:webhook" // as 0.4.0 has stored it
+		put(strings.Replace(notifications(minioRule("hook", c.prefix, c.suffix, created)), minio, stored, 1), c.inS3)
+		shown := b.succeeds(own, "GET photos?notification=", "")
+		put(shown, c.inS3)
+		put(strings.Replace(shown, stored, minio, 1), c.atMinIO)
+		put(b.succeeds(own, "GET photos?notification=", ""), c.atMinIO)
 	}
 }
