@@ -230,7 +230,7 @@ func (l *lease) extend(sent time.Time, resp *nodepb.SessionResponse) {
 	}
 	l.minConfig = max(l.minConfig, resp.Config)
 	l.invalidateConfigBefore(resp.Config)
-	l.refusal, l.formatWaits = "", resp.FormatWaits
+	l.refusal, l.formatWaits = "", formatBlocker(resp)
 	l.firstVersion = cmp.Or(l.firstVersion, resp.Topology)
 	l.mu.Unlock()
 }

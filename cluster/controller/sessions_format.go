@@ -128,10 +128,17 @@ func (ss *sessions) requestFinalize(ctx context.Context) (waits string, err erro
 		return "", err
 	case !resp.Granted:
 		return "", errs.New(errs.Unavailable, "finalize", string(to), "another node leads the system group now")
-	case resp.Newest == 0:
-		return fmt.Sprintf("node %s leads the system group and runs a version that supports only format 1: upgrade that node", to), nil
 	}
-	return resp.FormatWaits, nil
+	return formatBlocker(resp), nil
+}
+
+// formatBlocker returns why the newest format is not final, from a response of the system group's leader. A leader with
+// an older release knows nothing of that format, so it reports no obstacle.
+func formatBlocker(resp *nodepb.SessionResponse) string {
+	if newest := max(cluster.Format1, cluster.Format(resp.Newest)); newest < cluster.FormatNewest {
+		return fmt.Sprintf("the node that leads the system group supports only format %d. Upgrade all nodes; 'cairn status --all' shows their versions", newest)
+	}
+	return resp.FormatWaits
 }
 
 // formatLoop raises the store's format while the system group is led here.

@@ -298,6 +298,7 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 	}
 	stop := sync.OnceFunc(func() { cancel(); wg.Wait() })
 	defer stop()
+	const firstUpgrade = "after the upgrade"
 	// roll restarts so many nodes at once, all of one zone.
 	roll := func(step int, bin func() (string, error), when string) {
 		t.Helper()
@@ -314,6 +315,11 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 				up[i+n].Store(true)
 			}
 			c.all[(i+step)%len(c.all)].waitWhole(10 * time.Minute) // as docs/operations.md has it; the released binary repairs when clients leave it time
+			if i == 0 && when == firstUpgrade && from.format < uint32(cluster.FormatNewest) {
+				if code, _, why := some[0].cairn("finalize"); code != 1 || !strings.Contains(why, "only format") {
+					t.Errorf("finalize with one upgraded node: got exit code %d and %q, want a refusal because of the older nodes", code, why)
+				}
+			}
 			if i == 2 {
 				e.same(some[0], "halfway "+when)
 			}
@@ -321,7 +327,7 @@ func rollUpgrade(t *testing.T, from release, perZone int) {
 		e.same(c.all[1], when)
 		t.Logf("%s: %s", when, time.Since(began).Round(time.Second))
 	}
-	roll(1, build, "after the upgrade")
+	roll(1, build, firstUpgrade)
 	c.all[0].wantFormatOf(from)
 	roll(perZone, from.binary, "after the way back")
 	roll(perZone, build, "after the second upgrade")
