@@ -26,6 +26,9 @@ func (q *request) checkHeaders() error {
 			values = []string{strings.Join(values, ",")}
 			q.r.Header[name] = values
 		}
+		if unknownCondition(name) && q.mayChange() {
+			return notImplementedHeader(name)
+		}
 		if len(name) < 6 || name[:6] != "X-Amz-" || len(values) == 0 {
 			continue
 		}
@@ -47,6 +50,15 @@ func (q *request) checkHeaders() error {
 		return q.dropACL()
 	}
 	return nil
+}
+
+// unknownCondition reports whether a header looks like a condition that HTTP does not define.
+func unknownCondition(name string) bool {
+	switch name {
+	case "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range":
+		return false
+	}
+	return strings.HasPrefix(name, "If-") || strings.HasPrefix(name, "X-Goog-If-")
 }
 
 // takesConditions reports whether an operation other than a read evaluates HTTP's If-* headers.

@@ -24,13 +24,19 @@ func (q *request) checkParams() error {
 		case q.misspelledSelector(p.name) != "":
 			return badValue(p.name, p.value, "The query parameter "+p.name+" is unknown. Write it as "+q.misspelledSelector(p.name)+".")
 		case p.name == q.op.sub, amz && q.hoisted, !amz && plainParam(p.name), protocolParam(p.name):
-		case q.mayChange() && p.value != "" && asksForGuarantee(p.name) && q.r.Header.Get(p.name) != p.value:
+		case q.mayChange() && p.value != "" && asksForGuarantee(p.name) && !harmlessParam(p) && q.r.Header.Get(p.name) != p.value:
 			return notImplementedParam(p.name)
 		case p.value != "": // a name alone is often a random text against caches, or a token
 			q.h.ignored.params.log(q.h.cfg.Logger, "parameter", p.name, q.op.name)
 		}
 	}
 	return nil
+}
+
+// harmlessParam reports whether a parameter only looks like a guarantee: it asks for what happens anyway, or is the
+// token of a proxy's signed link.
+func harmlessParam(p param) bool {
+	return p == param{"overwrite", "true"} || p == param{"x-amz-acl", "private"} || p.name == "md5" || p.name == "hash"
 }
 
 // protocolParam reports whether a parameter belongs to Signature Version 2, S3 Control or an extension of MinIO.
@@ -74,15 +80,23 @@ func (q *request) misspelledSelector(name string) string {
 	if !q.mayChange() || plainParam(name) || name == q.op.sub {
 		return ""
 	}
-	for _, spelling := range [...]string{"versionid", "version-id", "version_id"} {
-		if strings.EqualFold(name, spelling) {
-			return "versionId"
-		}
+	if sameLetters(name, "versionId") {
+		return "versionId"
 	}
 	for _, op := range q.h.routes.ops {
-		if op.scope == q.op.scope && strings.EqualFold(name, op.sub) {
+		if op.scope == q.op.scope && op.sub != "" && sameLetters(name, op.sub) {
 			return op.sub
 		}
 	}
 	return ""
+}
+
+// sameLetters reports whether two names differ at most in case, hyphens and underscores.
+func sameLetters(a, b string) bool {
+	for ; ; a, b = a[1:], b[1:] {
+		a, b = strings.TrimLeft(a, "-_"), strings.TrimLeft(b, "-_")
+		if a == "" || b == "" || !strings.EqualFold(a[:1], b[:1]) {
+			return a == b
+		}
+	}
 }

@@ -23,11 +23,12 @@ func asksForGuarantee(name string) bool {
 		// An object that seems protected could be deleted.
 		"objectlock", "legalhold", "retention", "immutab", "-lock", "-retain", "-hold-", "-worm-",
 		// The data would only seem verified.
-		"checksum", "contentsha", "contentdigest", "contenthash", "xxhash", "contentmd5", "-amz-md5", "-crc", "-sha1", "-sha2", "-sha3", "-sha5", "-blake",
+		"checksum", "contentsha", "digest", "contenthash", "xxhash", "contentmd5", "-hash-", "-md5", "-crc", "-sha1", "-sha2", "-sha3", "-sha5", "-blake",
 		// Access would differ.
-		"ownership", "publicaccess", "publicread", "accesscontrol", "-acl", "-grant", "-amz-access-",
+		"ownership", "publicaccess", "publicread", "accesscontrol", "-acl", "-grant", "-amz-access-", "objectaccess",
+		"permission", "readonly", "-public-", "-private-",
 		// A change would be unconditional.
-		"condition", "ifmatch", "ifnonematch", "modifiedsince", "overwrite", "-if-", "-expected",
+		"condition", "ifmatch", "ifnonematch", "modifiedsince", "overwrite", "createonly", "-if-", "-unless-", "-expected",
 		// The object would be replaced by the wrong bytes.
 		"writeoffset", "copysource", "-append", "-rename",
 	} {

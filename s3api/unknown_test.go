@@ -64,6 +64,7 @@ func TestEveryOperationIgnoresHarmlessHeaders(t *testing.T) {
 	}
 	h := valuesHarness(t)
 	h.want(h.putPresigned("/bucket/k?x-amz-foo=bar"), 200, "")
+	h.want(h.do("PUT", "/bucket/k?overwrite=true&x-amz-acl=private&md5=token", nil), 200, "")
 	unsigned := h.request("GET", "/bucket/k", nil)
 	unsigned.Header.Set("X-Amz-Foo", "bar")
 	h.want(h.send(unsigned), 403, "AccessDenied")
@@ -74,7 +75,8 @@ func TestUnknownGuaranteesAreRejectedByName(t *testing.T) {
 	for name := range strings.FieldsSeq(`server-side-encryption-new new-encryption copy-source-new object-lock-new object-lock-event-hold checksum-new
 		content-sha512 grant-new acl-new access-new if-match-new if-match-size object-if-match expected-new source-expected-new write-offset-bytes append rename-source
 		serversideencryption server_side_encryption ssekms-key-id ssec-key objectlock-mode object-lock_mode object-locked-until legalhold worm
-		sha256 content-xxhash64 content-blake3 public-read ifmatch forbid-overwrite copysource appendable`) {
+		sha256 content-xxhash64 content-blake3 public-read ifmatch forbid-overwrite copysource appendable
+		object-md5 object-digest object-hash object-access permissions private public read-only create-only unless-exists`) {
 		name = "x-amz-" + name
 		h.rejectedByName(name, func() answer { return h.do("PUT", "/bucket/k", nil, name, "1") })
 		h.rejectedByName(name, func() answer { return h.do("PUT", "/bucket/k", nil, name, "1", "X-Amz-Copy-Source", "bucket/mp") })
@@ -95,6 +97,8 @@ func TestMisplacedGuaranteesAreRejectedByName(t *testing.T) {
 		{"POST /bucket?delete", "<Delete><Object><Key>k</Key></Object></Delete>", "if-match", `"other"`},
 		{"PUT /bucket/k?tagging", tagDocument, "x-amz-object-lock-legal-hold", "ON"},
 		{"PUT /bucket/k", "", "x-amz-copy-source-range", "bytes=0-1", "x-amz-copy-source", "bucket/mp"},
+		{"PUT /bucket/k", "", "if-not-exists", "true"},
+		{"PUT /bucket/k", "", "x-goog-if-generation-match", "0"},
 		{"PUT /other", "", "x-amz-tagging", "a=b"},
 		{"PUT /other", "", "x-amz-server-side-encryption", "aws:kms"},
 	} {
@@ -110,6 +114,7 @@ func TestUnknownSubresourceNeverChangesTheResource(t *testing.T) {
 		"PUT /bucket/k?annotationName=a": "annotationName", "PUT /bucket/k?writeOffset=3": "writeOffset", "DELETE /bucket/k?ifMatch=a": "ifMatch",
 		"DELETE /bucket/k?UploadId=a": "uploadId", "DELETE /bucket/k?VersionId=a": "versionId", "DELETE /bucket/k?version-id=a": "versionId",
 		"PUT /bucket/k?Tagging=true": "tagging", "DELETE /bucket/k?partNumber=1": "partNumber", "PUT /bucket/k?offset=4": "offset",
+		"DELETE /bucket/k?upload-id=a": "uploadId", "PUT /bucket/k?legal_hold": "legal-hold",
 		"DELETE /empty?id=1": "id", "PUT /bucket/k?SSEKMSKeyId=a": "SSEKMSKeyId",
 		"DELETE /bucket/k?x-id=AbortMultipartUpload": "x-id", "DELETE /empty/?x-id=DeleteObject": "x-id", "PUT /bucket/k?x-id=CopyObject": "x-id",
 	} {
