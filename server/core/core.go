@@ -132,6 +132,8 @@ type Tuning struct {
 	LeadersRest time.Duration
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
 	RelinkHeld int
+	// PageRows is how many rows or shards background work reads at a time; 0: each kind of work has its own default.
+	PageRows int
 	// ScrubMetadataAfter is the time from the start to the first scrub of the metadata; 0 is 15 minutes.
 	ScrubMetadataAfter time.Duration
 	// HistoryDay is the length of a day of a bucket's history. No setting changes it, because that would free versions
@@ -307,11 +309,11 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	oc.Quotas = c.quotas.Enforcer
 	c.Objects = objects.New(oc)
 	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
-	c.makeReplication()
+	c.makeReplication(tune.PageRows)
 	c.makeUsage()
 	c.Restores = history.NewRestorer(history.RestorerConfig{
 		Meta: c.Meta, Objects: c.Objects, Leads: c.leadsSystem, Day: tune.HistoryDay, LifecycleDay: c.LifecycleDay(), Logger: c.env.Logger,
-		LostWrites: c.lostWrites, VersionOf: c.versionOf,
+		LostWrites: c.lostWrites, VersionOf: c.versionOf, PageRows: uint32(tune.PageRows),
 	})
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
@@ -536,7 +538,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	}
 	log := c.env.Logger
 	rangeTime := func() time.Time { return time.UnixMilli(c.Meta.NowMS()) } // chunks record their birth in this time, which may be ahead of the clock
-	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log})
+	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log, PageRows: tune.PageRows, ExpandRows: tune.PageRows})
 	c.makeKnown(m)
 	c.makeRecovery(m)
 	known := c.Repair.Damage
@@ -544,13 +546,13 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	c.Repair = RepairWorkers{
 		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
-		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime}),
+		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
 			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete, Damage: known,
-			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime,
+			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime, PageMax: tune.PageRows,
 		}),
 		Sweep: repair.NewSweep(repair.SweepConfig{
-			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce,
+			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, PageMax: tune.PageRows,
 		}),
 	}
 	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
@@ -558,8 +560,8 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 			h.Wake()
 		}
 	}})
-	lc, lcOptions := c.makeLifecycle(m)
-	enc, encOptions := c.makeEncrypt(m)
+	lc, lcOptions := c.makeLifecycle(m, tune.PageRows)
+	enc, encOptions := c.makeEncrypt(m, tune.PageRows)
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
 	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
 	c.dataDir.c = c

@@ -59,9 +59,10 @@ func (m lifecycleMeta) eachBucket(ctx context.Context, fn func(*metapb.SysBucket
 }
 
 // makeEncrypt creates the worker that encrypts existing objects.
-func (c *Core) makeEncrypt(m ranges) (*encrypt.Worker, worker.Options) {
+func (c *Core) makeEncrypt(m ranges, pageRows int) (*encrypt.Worker, worker.Options) {
 	cfg := encrypt.Config{
 		Meta: encryptMeta{lifecycleMeta{ranges: m, c: c, hidden: true}}, Keys: c.Objects, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS, Logger: c.env.Logger,
+		PageRows: pageRows,
 	}
 	if c.node != nil {
 		cfg.MayRead = c.Controller.InSession

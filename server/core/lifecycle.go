@@ -242,14 +242,14 @@ const lifecycleIntervalMax = 5 * time.Second
 const lifecycleRulesMax = 1000
 
 // makeLifecycle creates the lifecycle worker.
-func (c *Core) makeLifecycle(m ranges) (*lifecycle.Worker, worker.Options) {
+func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
 		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger,
 		Opened:     func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm:    c.Failover.Confirmer().Confirm,
-		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax,
+		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
 	}
 	if c.node != nil {
 		lc.MayRead = c.Controller.InSession

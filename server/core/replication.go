@@ -16,7 +16,7 @@ import (
 )
 
 // makeReplication creates the parts that exchange objects with other stores.
-func (c *Core) makeReplication() {
+func (c *Core) makeReplication(pageRows int) {
 	c.Sites = site.New(site.Config{Meta: c.Meta, Key: c.Identities.IdentityKey, Now: c.env.Now, Dial: c.env.DialSite, StoreID: c.Meta.StoreID})
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
@@ -31,7 +31,7 @@ func (c *Core) makeReplication() {
 		Replication: func() *replicate.Service { return c.Replication },
 	})
 	c.Replication = replicate.New(replicate.Config{
-		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Access: c.ruleAccess(),
+		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{

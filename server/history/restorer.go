@@ -26,6 +26,7 @@ type RestorerConfig struct {
 	Leads        func() bool   // this node leads the system group
 	Day          time.Duration // of history
 	LifecycleDay time.Duration
+	PageRows     uint32 // the most versions that are read at a time; 0: scanRows
 	Logger       *slog.Logger
 
 	LostWrites func(context.Context) []storage.Owner                           // asks all nodes

@@ -30,6 +30,7 @@ func transient(err error) bool {
 
 // readPage returns visible and hidden versions by key, the newest first.
 func (s *selection) readPage(ctx context.Context, after *metapb.VersionPos, limit uint32) (page *metapb.HistoryPage, err error) {
+	limit = min(limit, cmp.Or(s.cfg.PageRows, scanRows))
 	q := &metapb.HistoryQuery{Bucket: s.BucketID, Prefix: []byte(cmp.Or(s.Key, s.Prefix)), Exact: s.Key != "", After: after, Limit: limit}
 	err = retry.Do(ctx, retry.Backoff{Min: 250 * time.Millisecond, Max: 4 * time.Second}, func(attempt int) (again bool, err error) {
 		page, err = s.cfg.Meta.History(ctx, q)

@@ -52,6 +52,8 @@ type Config struct {
 	Fence  func(link *site.Link, b *metapb.SysBucket, destination string) *site.Link
 	Now    func() time.Time
 	Logger *slog.Logger
+	// WalkRows is how many versions a walk compares at a time; 0: pageRows.
+	WalkRows uint32
 }
 
 // How often the queues of the ranges are read. A write through this node does not wait for that.

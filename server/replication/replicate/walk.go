@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 
@@ -79,7 +80,7 @@ func (d *sender) readPage(v rangestate.Reader) (q *metapb.QueueRow, page *Page, 
 	if start := info.Bounds.Start; page.After == nil && start.Bucket == d.id.bucket && start.Key != "" {
 		page.After = rangestate.Before([]byte(start.Key))
 	}
-	rows, err := v.Versions(&metapb.VersionsQuery{Bucket: uint64(d.id.bucket), After: page.After, Limit: pageRows})
+	rows, err := v.Versions(&metapb.VersionsQuery{Bucket: uint64(d.id.bucket), After: page.After, Limit: cmp.Or(d.svc.cfg.WalkRows, pageRows)})
 	if errs.Is(err, errs.WrongRange) { // the rest was split off, with a walk of its own
 		return q, page, true, nil
 	}
