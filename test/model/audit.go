@@ -61,6 +61,8 @@ func (s *site) auditKey(bucket string, entries []entry, found listing) {
 		case v == nil:
 			expired = true
 			continue
+		case found.has(v) && v.id != nullID:
+			w.violate(WrongData, "%s lists %v twice", s.name, v)
 		case !v.on(s.name).deleted.IsZero():
 			w.violate(Returned, "%s lists %v, which was deleted there or must not arrive", s.name, v)
 		case expired && newer == nil && !v.marker && !r.dueAsCurrent(v) && !r.expirable(v, s.name):

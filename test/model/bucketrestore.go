@@ -30,7 +30,7 @@ type bucketRestore struct {
 func restoreBucket(c *call) error {
 	s, r := c.site, c.ref
 	m, ok := pick(c, c.moments())
-	if !ok || r.clocksWrong || r.unanswered || slices.ContainsFunc(m.versions.sorted(r), func(v *version) bool { return v.on(s.name).damaged }) {
+	if !ok || r.clocksWrong || r.unanswered[c.Bucket] || slices.ContainsFunc(m.versions.sorted(r), func(v *version) bool { return v.on(s.name).damaged }) {
 		return errSkip
 	}
 	b := &bucketRestore{call: c, target: m, prefix: oneOf(c, "", "", c.Key)}
@@ -139,6 +139,7 @@ func (b *bucketRestore) disturb() error {
 		b.written = &version{size: b.ref.uniqueSize(100)}
 		return b.putObject(b.written, nil)
 	case duringCancel:
+		b.site.disturb() // it interrupts the copies
 		return b.do("bucket restore", b.Bucket, "--cancel")
 	}
 	defer b.site.startAndWait()

@@ -33,6 +33,17 @@ func (s *site) createBucket(name string) error {
 	return s.setVersioning(name, "Enabled")
 }
 
+// createScratchBucket creates a bucket that the reference does not know, and that therefore must reach no other site.
+func (s *site) createScratchBucket() (string, error) {
+	if len(s.world.sites) > 1 {
+		return "", errSkip
+	}
+	s.world.scratchBuckets++
+	name := fmt.Sprint("scratch", s.world.scratchBuckets)
+	_, err := s.send(request{method: http.MethodPut, bucket: name})
+	return name, err
+}
+
 func (s *site) setVersioning(bucket, state string) error {
 	return s.configureBucket(bucket, "versioning", "<VersioningConfiguration><Status>"+state+"</Status></VersioningConfiguration>")
 }
@@ -80,7 +91,8 @@ func setLifecycleRule(c *call) error {
 	case 2:
 		rule.markers, actions = true, "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
 	default:
-		actions = fmt.Sprintf("<Transition><Days>%d</Days><StorageClass>%s</StorageClass></Transition>", days, oneOf(c, "GLACIER_IR", "GLACIER"))
+		class := oneOf(c, draw(c, "GLACIER_IR", "STANDARD_IA"), "GLACIER")
+		actions = fmt.Sprintf("<Transition><Days>%d</Days><StorageClass>%s</StorageClass></Transition>", days, class)
 	}
 	if days := oneOf(c, 0, 0, 1, 3); days > 0 {
 		rule.noncurrent = time.Duration(days) * lifecycleDay

@@ -5,45 +5,56 @@ type Check string
 
 // Invariants. A run ends when one of them is broken.
 const (
-	Lost           Check = "lost"            // an acknowledged version is not listed
-	Unreadable     Check = "unreadable"      // it is listed, but cannot be read although all faults are over
-	WrongData      Check = "wrong-data"      // a read returns other bytes, tags or versions than were written
-	Returned       Check = "returned"        // something that was deleted, or that must not arrive, is there
-	Hidden         Check = "hidden"          // a delete marker that no client made hides a version that is not due
-	WrongOrder     Check = "wrong-order"     // an older version is listed as newer
-	WrongCondition Check = "wrong-condition" // a conditional write has the wrong result
-	LockBroken     Check = "lock-broken"     // a lock has ended early, or has not prevented a delete
-	AccessReturned Check = "access-returned" // revoked access works
-	AccessLost     Check = "access-lost"     // granted access does not work
-	NoService      Check = "no-service"      // a store does not serve although its operator has followed the manual
-	CopyDestroyed  Check = "copy-destroyed"  // a restore has deleted metadata instead of setting it aside
-	NotFreed       Check = "not-freed"       // what was set aside remains after the command that frees it
-	Crash          Check = "crash"           // the process has ended
-	Stalled        Check = "stalled"         // a goroutine waits for a mutex whose holder sleeps, which stops simulated time, or is deadlocked
+	Lost            Check = "lost"             // an acknowledged version is not listed
+	Unreadable      Check = "unreadable"       // it is listed, but cannot be read although all faults are over
+	WrongData       Check = "wrong-data"       // a read returns other bytes, tags or versions than were written
+	Returned        Check = "returned"         // something that was deleted, or that must not arrive, is there
+	Hidden          Check = "hidden"           // a delete marker that no client made hides a version that is not due
+	WrongOrder      Check = "wrong-order"      // an older version is listed as newer
+	WrongCondition  Check = "wrong-condition"  // a conditional write has the wrong result
+	LockBroken      Check = "lock-broken"      // a lock has ended early, or has not prevented a delete
+	AccessReturned  Check = "access-returned"  // revoked access works
+	AccessLost      Check = "access-lost"      // granted access does not work
+	NoService       Check = "no-service"       // a store does not serve although its operator has followed the manual
+	CopyDestroyed   Check = "copy-destroyed"   // a restore has deleted metadata instead of setting it aside
+	NotFreed        Check = "not-freed"        // what was set aside remains after the command that frees it
+	NotLinearizable Check = "not-linearizable" // no order of concurrent requests explains their responses
+	Forked          Check = "forked"           // a node does not see what another one has acknowledged
+	Crash           Check = "crash"            // the process has ended
+	Stalled         Check = "stalled"          // a goroutine waits for a mutex whose holder sleeps, which stops simulated time, or is deadlocked
 )
 
 // Claims of commands and of the manual.
 const (
-	FalseHealthy      Check = "false-healthy"    // "healthy" or "clean", but data is missing after a tolerated failure
-	FalseTolerance    Check = "false-tolerance"  // "survives X" after everything has settled, but it does not
-	FalseUpToDate     Check = "false-up-to-date" // "up to date", but the destination lacks a version
-	NeverCaughtUp     Check = "never-caught-up"  // the same after everything has settled
-	WrongHeader       Check = "wrong-header"     // a harmless header is rejected, or one that asks for a guarantee is ignored
-	WrongRate         Check = "wrong-rate"       // a rate limit admits too many requests, or none
-	WrongBucketAccess Check = "bucket-access"    // a bucket is not as public or private as a command has made it
-	FalseEqual        Check = "false-equal"      // "equal", but clients see a difference
-	FalseFailover     Check = "false-failover"   // a planned failover has succeeded, but clients see a difference
-	FalseImport       Check = "false-import"     // an import has finished without problems, but a version is missing
-	FalseRelease      Check = "false-release"    // 'salvage release' has succeeded without --force, but a version cannot be read
-	FalseRestore      Check = "false-restore"    // the restore of a bucket claims to be exact, but the state is not that of its time
-	HistoryLost       Check = "history-lost"     // a bucket's history does not cover a time within its period
-	HistoryNotFreed   Check = "history-remains"  // versions or shards remain after the end of their history
-	FalsePurge        Check = "false-purge"      // a purge has succeeded, but the history still has its versions
-	FalseSpace        Check = "false-space"      // writes get 507, but status does not say that the store is full
-	FalseUsage        Check = "false-usage"      // a usage report lacks requests, or has more than clients have sent
-	SlowMetadata      Check = "slow-metadata"    // everything has settled, but metadata is on a hard disk that an SSD could replace
-	WrongEvent        Check = "wrong-event"      // a notification rule selects other keys than its filter says
-	WrongQuota        Check = "wrong-quota"      // a quota rejects a write that fits, or admits one that does not
-	UpgradeOutage     Check = "upgrade-outage"   // clients notice a rolling restart
-	TooCautious       Check = "too-cautious"     // everything has settled, but a claim says less than is true
+	FalseHealthy      Check = "false-healthy"     // "healthy" or "clean", but data is missing after a tolerated failure
+	FalseTolerance    Check = "false-tolerance"   // "survives X" after everything has settled, but it does not
+	FalseUpToDate     Check = "false-up-to-date"  // "up to date", but the destination lacks a version
+	NeverCaughtUp     Check = "never-caught-up"   // the same after everything has settled
+	WrongHeader       Check = "wrong-header"      // a harmless header is rejected, or one that asks for a guarantee is ignored
+	WrongRate         Check = "wrong-rate"        // a rate limit admits too many requests, or none
+	WrongBucketAccess Check = "bucket-access"     // a bucket is not as public or private as a command has made it
+	FalseEqual        Check = "false-equal"       // "equal", but clients see a difference
+	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference
+	FalseImport       Check = "false-import"      // an import has finished without problems, but a version is missing
+	FalseRelease      Check = "false-release"     // 'salvage release' has succeeded without --force, but a version cannot be read
+	FalseRestore      Check = "false-restore"     // the restore of a bucket claims to be exact, but the state is not that of its time
+	HistoryLost       Check = "history-lost"      // a bucket's history does not cover a time within its period
+	HistoryNotFreed   Check = "history-remains"   // versions or shards remain after the end of their history
+	FalsePurge        Check = "false-purge"       // a purge has succeeded, but the history still has its versions
+	FalseSpace        Check = "false-space"       // writes get 507, but status does not say that the store is full
+	FalseUsage        Check = "false-usage"       // a usage report lacks requests, or has more than clients have sent
+	SlowMetadata      Check = "slow-metadata"     // everything has settled, but metadata is on a hard disk that an SSD could replace
+	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
+	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart
+	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
+	NeedlessRecovery  Check = "needless-recovery" // a store that has lost nothing does not serve without 'cairn recover'
+	NoProgress        Check = "no-progress"       // a request fails although there is no fault
+	StuckQueue        Check = "stuck-queue"       // events or replication wait without a reason
+	NotExpired        Check = "not-expired"       // a version stays although a lifecycle rule is due
+	SpaceKept         Check = "space-kept"        // shards stay that belong to no version and no upload
+	NotDurable        Check = "not-durable"       // data cannot be read after a power failure at the moment of a response
+	WrongRace         Check = "wrong-race"        // the results of conflicting requests contradict each other
+	WrongResponse     Check = "wrong-response"    // a status, an ETag, a range or a listing is not the predicted one
+	WrongEvent        Check = "wrong-event"       // an event is missing or out of order, or no change or filter explains it
+	TooCautious       Check = "too-cautious"      // everything has settled, but a claim says less than is true
 )

@@ -64,40 +64,22 @@ func (s *site) drill(st *status.Status, seed uint64) {
 	if healthy(st) && seed%2 == 0 {
 		check, said, claim = FalseHealthy, "STANDARD survives "+st.Plans[0].Survives, s.claimedTolerance(st, "STANDARD")
 	}
-	if claim.drives == 0 || !s.faultless() || len(s.damage.rotten) > 0 || s.damage.dataLost || w.imports.running || w.ref.clocksWrong {
+	if claim.drives == 0 || !s.mayDrill(check) {
 		return
 	}
 	var versions []*version
 	for _, bucket := range w.buckets() {
 		found, _ := s.auditBucket(bucket) // without a listing, there is nothing to look for
 		versions = append(versions, filter(found.sorted(w.ref), func(v *version) bool {
-			return !v.marker && found[v].StorageClass == "STANDARD" && !v.on(s.name).damaged && !w.ref.hasRule(bucket, anyRule)
+			return !v.marker && found[v].StorageClass == "STANDARD" && !v.on(s.name).damaged
 		})...)
 	}
 	if len(versions) == 0 || !s.faultless() {
 		return
 	}
-	copied := s.shadow(netsim.NewNetwork(netsim.New(seed)))
-	s.whileFrozen(func() {
-		for _, m := range s.machines {
-			copied.machines = append(copied.machines, m.clone(copied, m.host))
-		}
-	})
-	lost := copied.loseTolerated(claim, rand.New(rand.NewPCG(seed, 1)))
-	defer func() {
-		for _, m := range copied.machines {
-			m.kill((*vfsx.Mem).KillClone)
-		}
-	}()
-	for _, m := range filter(copied.machines, func(m *machine) bool { return !m.lost }) {
-		// A single-node store that stops with two voters, and starts with one, asks for 'cairn recover'.
-		var plan status.RecoverPlan
-		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && (len(plan.Groups) > 0 || plan.Outdated) &&
-			!slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters > 2 }) {
-			_, _ = m.run("recover", "--lost", strings.Join(plan.Lost, ",")) // an error shows below
-		}
-		m.start()
-	}
+	copied, lost := s.startCopy((*vfsx.Mem).KillClone, claim, seed)
+	defer copied.killAll()
+	w.count(check)
 	var err error
 	if !eventually(startTimeout, func() bool {
 		versions = slices.DeleteFunc(versions, func(v *version) bool { return !w.ref.required(v, s.name) })
@@ -109,6 +91,42 @@ func (s *site) drill(st *status.Status, seed uint64) {
 		return true
 	}) {
 		w.refute(check, "status of %s says %q, but without %v, reading %v fails with %v", s.name, said, lost, versions[0], err)
+	}
+}
+
+// mayDrill reports whether a copy of the site must be able to read everything.
+func (s *site) mayDrill(check Check) bool {
+	w := s.world
+	return !w.excused(check, "the site has a fault", !s.faultless() || len(s.damage.rotten) > 0) &&
+		!w.excused(check, "the operator has accepted a loss", s.damage.dataLost) &&
+		!w.excused(check, "an import runs", w.imports.running) &&
+		!w.excused(check, "a clock was wrong", w.ref.clocksWrong)
+}
+
+// startCopy starts what survivor leaves of the site's disks in a network of its own, without some drives that may fail.
+func (s *site) startCopy(survivor func(*vfsx.Mem) *vfsx.Mem, claim tolerance, seed uint64) (copied *site, lost []*disk) {
+	copied = s.shadow(netsim.NewNetwork(netsim.New(seed)))
+	s.whileFrozen(func() {
+		for _, m := range s.machines {
+			copied.machines = append(copied.machines, m.clone(copied, m.host, survivor))
+		}
+	})
+	lost = copied.loseTolerated(claim, rand.New(rand.NewPCG(seed, 1)))
+	for _, m := range filter(copied.machines, func(m *machine) bool { return !m.lost }) {
+		// A single-node store that stops with two voters, and starts with one, asks for 'cairn recover'.
+		var plan status.RecoverPlan
+		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && (len(plan.Groups) > 0 || plan.Outdated) &&
+			!slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters > 2 }) {
+			_, _ = m.run("recover", "--lost", strings.Join(plan.Lost, ",")) // an error shows below
+		}
+		m.start()
+	}
+	return copied, lost
+}
+
+func (s *site) killAll() {
+	for _, m := range s.machines {
+		m.kill((*vfsx.Mem).KillClone)
 	}
 }
 
@@ -189,7 +207,7 @@ func verifyReplication(c *call) error {
 		if !report.Equal || other == nil || c.ref.ofAuthor(report.Bucket) || len(c.sites) > 2 || c.ref.hasRule(report.Bucket, anyRule) {
 			continue
 		}
-		if difference := c.site.differenceTo(other, report.Bucket); difference != "" && !c.ref.unanswered {
+		if difference := c.site.differenceTo(other, report.Bucket); difference != "" && !c.ref.unanswered[report.Bucket] {
 			c.refute(FalseEqual, "%s says that %s is equal at %s, but %s", c.site.name, report.Bucket, other.name, difference)
 		}
 	}
@@ -223,7 +241,7 @@ func (s *site) differenceTo(other *site, bucket string) string {
 // checkSpace checks that a store that rejects a write says that it is full, or has no room for that write.
 func (s *site) checkSpace() {
 	w := s.world
-	c := &call{world: w, site: s, Step: Step{Bucket: unversionedBucket, Key: "probe"}}
+	c := s.newCall(Step{Bucket: unversionedBucket, Key: "probe"})
 	const size = 140_000
 	rejects := func() bool {
 		return codeOf(c.putObject(&version{size: w.ref.uniqueSize(size)}, nil)) == "InsufficientStorage"

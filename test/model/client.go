@@ -3,9 +3,6 @@ package model
 import (
 	"bytes"
 	"cmp"
-	"crypto/md5"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -23,14 +20,25 @@ type request struct {
 	query               url.Values
 	header              map[string]string
 	body                []byte
-	keys                *sigv4.Keys // nil: root; empty: anonymous
-	service             string      // empty: s3
+	keys                *sigv4.Keys   // nil: root; empty: anonymous
+	service             string        // empty: s3
+	via                 *machine      // nil: the load balancer
+	bodyDelay           time.Duration // after the header
+	form                form
+}
+
+func (r request) through(m *machine) request {
+	r.via = m
+	return r
 }
 
 type response struct {
 	header http.Header
 	body   []byte
+	status int
 }
+
+func (r response) versionID() string { return cmp.Or(r.header.Get("X-Amz-Version-Id"), nullID) }
 
 // s3Error is a response with an error status.
 type s3Error struct {
@@ -68,32 +76,20 @@ func query(pairs ...string) url.Values {
 	return q
 }
 
-// send sends a request to the site's load balancer, without retries. The client's clock is always correct.
+// send sends a request without retries. The client's clock is always correct. It is safe for concurrent use.
 func (s *site) send(r request) (response, error) {
 	target := url.URL{Scheme: "http", Host: s.name + ":9000", Path: "/" + r.bucket + "/" + r.key, RawQuery: r.query.Encode()}
 	if r.service != "" {
 		target.Path = "/"
 	}
-	req, err := http.NewRequest(r.method, target.String(), bytes.NewReader(r.body))
+	req, err := http.NewRequest(r.method, target.String(), nil)
 	must(err)
 	for name, value := range r.header {
 		req.Header.Set(name, value)
 	}
-	if r.method == http.MethodPut || r.method == http.MethodPost {
-		sum := md5.Sum(r.body)
-		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
-	}
-	if r.keys == nil {
-		r.keys = &s.root
-	}
-	if r.keys.AccessKey != "" {
-		signed := &sigv4.Request{Method: r.method, Host: target.Host, Path: target.EscapedPath(), Query: target.RawQuery, Header: req.Header}
-		if r.service != "" {
-			signed.BodySHA256 = fmt.Sprintf("%x", sha256.Sum256(r.body))
-		}
-		sigv4.NewVerifier().Sign(signed, *r.keys, "us-east-1", cmp.Or(r.service, "s3"), time.Now())
-	}
-	resp, err := s.http.Do(req)
+	r.keys = cmp.Or(r.keys, &s.root)
+	r.encode(req)
+	resp, err := s.httpClient(r.via).Do(req)
 	if err != nil {
 		return response{}, err
 	}
@@ -103,12 +99,12 @@ func (s *site) send(r request) (response, error) {
 		return response{}, err
 	}
 	// A copy or a completion can report an error after the status 200.
-	if late := r.method != http.MethodGet && bytes.Contains(body, []byte("<Error><Code>")); late || resp.StatusCode/100 != 2 {
+	if late := r.method != http.MethodGet && !r.query.Has("delete") && bytes.Contains(body, []byte("<Error><Code>")); late || resp.StatusCode/100 != 2 {
 		e := &s3Error{status: resp.StatusCode}
 		_ = xml.Unmarshal(body, e) // not every error has a body
 		return response{}, e
 	}
-	return response{resp.Header, body}, nil
+	return response{resp.Header, body, resp.StatusCode}, nil
 }
 
 // sendXML is send for a request whose response is a document.
@@ -140,24 +136,36 @@ type entry struct {
 
 func (e entry) marker() bool { return e.XMLName.Local == "DeleteMarker" }
 
+// pagesMax ends a listing that repeats itself.
+const pagesMax = 1000
+
 // listVersions returns the versions of a bucket by key, the newest first. A bucket that does not exist has none.
 func (s *site) listVersions(bucket string) (map[string][]entry, error) {
-	var page struct {
-		IsTruncated bool
-		Elements    []entry `xml:",any"`
+	q, byKey := query("versions", ""), map[string][]entry{}
+	if n := s.world.limits[listKeys]; n > 0 && s.world.ref.quiet(s.name, bucket) { // pages show different moments
+		q.Set("max-keys", fmt.Sprint(n))
 	}
-	err := s.sendXML(request{method: http.MethodGet, bucket: bucket, query: query("versions", "")}, &page)
-	if err != nil && codeOf(err) != "NoSuchBucket" {
-		return nil, err
-	}
-	if page.IsTruncated {
-		return nil, errors.New("the listing has more than one page")
-	}
-	byKey := map[string][]entry{}
-	for _, e := range page.Elements {
-		if e.marker() || e.XMLName.Local == "Version" {
-			byKey[e.Key] = append(byKey[e.Key], e)
+	for range pagesMax {
+		var page struct {
+			IsTruncated   bool
+			NextKeyMarker string
+			NextVersionID string  `xml:"NextVersionIdMarker"`
+			Elements      []entry `xml:",any"`
 		}
+		err := s.sendXML(request{method: http.MethodGet, bucket: bucket, query: q}, &page)
+		if err != nil && codeOf(err) != "NoSuchBucket" {
+			return nil, err
+		}
+		for _, e := range page.Elements {
+			if e.marker() || e.XMLName.Local == "Version" {
+				byKey[e.Key] = append(byKey[e.Key], e)
+			}
+		}
+		if !page.IsTruncated {
+			return byKey, nil
+		}
+		q.Set("key-marker", page.NextKeyMarker)
+		q.Set("version-id-marker", page.NextVersionID)
 	}
-	return byKey, nil
+	return nil, errors.New("the listing does not end")
 }

@@ -89,6 +89,7 @@ type damage struct {
 
 // affect records that some drives miss writes.
 func (s *site) affect(drives ...*disk) {
+	s.disturb()
 	d := &s.damage
 	for _, drive := range drives {
 		d.affected[drive] = true
@@ -103,6 +104,7 @@ func (s *site) affected() []*disk {
 }
 
 func (s *site) reshape() {
+	s.disturb()
 	s.damage.reshaped = true
 	s.damage.changes++
 }
@@ -118,8 +120,26 @@ func (s *site) observeDamage() {
 
 // faultless reports whether all hardware of the site works now.
 func (s *site) faultless() bool {
-	return !s.cutOff && len(s.clones) == 0 && len(s.running()) == len(s.machines) &&
+	return !s.cutOff && !s.interrupted() && len(s.clones) == 0 && len(s.running()) == len(s.machines) &&
 		!slices.ContainsFunc(s.drives(), func(d *disk) bool { return !d.present() || len(d.faults) > 0 })
+}
+
+// disturb records that something may interrupt the site's requests. A copy in its own network disturbs no other site.
+func (s *site) disturb() {
+	s.disturbed = true
+	s.world.everDisturbed = s.world.everDisturbed || s.network == s.world.network
+}
+
+// calm reports whether the site has no reason to fail a request: nothing has happened to it since it has settled.
+func (s *site) calm() bool {
+	return s.faultless() && !s.disturbed && !s.mayStayDegraded() && !s.damage.permanent && !s.damage.reshaped && !s.world.imports.started
+}
+
+// keepsWritesSince reports whether the site must still have all that it has acknowledged since t, which may be zero for
+// "never".
+func (s *site) keepsWritesSince(t time.Time) bool {
+	s.observeDamage()
+	return s.world.ref.rolledBackAt[s.name].Before(t)
 }
 
 // healthy reports whether a status claims that no data lacks anything.

@@ -9,16 +9,28 @@
 //	operations.go            the table of everything that can happen; most other files implement its rows
 //	reference.go, grants.go  what each site must and must not have; they import nothing of cairn
 //	audit.go, claims.go      the checks of invariants and of claims; checks.go names them
+//	responses.go, events.go  predicted responses and events; forms.go varies the requests
+//	bursts.go, races.go      concurrent clients
+//	interruptions.go         faults inside a step; outages.go checks what clusters promise during faults
+//	durability.go            a power failure at the moment of a response
+//	limits.go                small internal limits
 //	damage.go                keeps permanent faults within what status has promised
 //	settle.go                the operator who ends all faults, after which everything must work
+//	progress.go, orphans.go  at the end, writes must succeed, queues must be empty, and space must have returned
 //	world.go, site.go, ...   sites, machines and disks
 //
 // # Limits
 //
 // A seed defines the script, but not the order in which goroutines run, so a failure may need more than one run.
 //
-// Steps run one after the other, while background work runs concurrently. test/testkit/linear checks concurrent
-// clients.
+// Steps run one after the other, while background work runs concurrently. Only bursts and races have concurrent
+// clients, in buckets of their own. They and the check of events need a history with one site.
+//
+// Reads and listings are predicted exactly only while no rule, other site or unanswered write can change the bucket.
+//
+// Shards without a row are a failure only if no fault can have interrupted a write.
+//
+// A wrong clock turns off drills and the checks of health and expiry at all sites, for the rest of the history.
 //
 // The old store of an import is another cairn, and an older format is written by the present code.
 // test/integration/imports uses MinIO, and test/e2e the released binaries.

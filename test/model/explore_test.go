@@ -55,8 +55,8 @@ func loadScript(t *testing.T, file string) Script {
 // TestRandomHistoriesHaveOnlyKnownFailures runs the same seeds each time.
 func TestRandomHistoriesHaveOnlyKnownFailures(t *testing.T) {
 	tier.Integration(t)
-	const seeds = 24
-	explore(t, 1, func(seed uint64) bool { return seed <= seeds })
+	const seeds = 32
+	explore(t, 1, func(seed uint64) bool { return seed <= seeds }).requireChecks(t)
 }
 
 // TestExplore tries seed after seed, and reports what it has found and which operations have never met.
@@ -68,6 +68,9 @@ func TestExplore(t *testing.T) {
 	}
 	e := explore(t, first, func(n uint64) bool { return n == first || time.Now().Before(end) })
 	t.Log("\n" + e.String())
+	if e.runs >= runsForAllCommands {
+		e.requireChecks(t)
+	}
 	for _, command := range Commands() {
 		if e.runs >= runsForAllCommands && !e.commands[command] {
 			t.Errorf("want 'cairn %s' to succeed in some history, as operations.go declares", command)
@@ -78,7 +81,7 @@ func TestExplore(t *testing.T) {
 // explore runs the histories of consecutive seeds on all processors. It shrinks the first new failure of each check.
 func explore(t *testing.T, first uint64, wanted func(seed uint64) bool) *exploration {
 	known := loadKnownFailures(t)
-	e := &exploration{commands: map[string]bool{}, met: map[[2]string]bool{}, seeds: map[string][]uint64{}}
+	e := &exploration{counts: map[string]int{}, commands: map[string]bool{}, met: map[[2]string]bool{}, seeds: map[string][]uint64{}}
 	selected, began := regexp.MustCompile(*scriptsWith), time.Now()
 	var started atomic.Uint64
 	var workers sync.WaitGroup
@@ -120,6 +123,20 @@ type exploration struct {
 	met      map[[2]string]bool  // pairs of operations that have run in one history
 	commands map[string]bool     // that have succeeded
 	seeds    map[string][]uint64 // by failure
+	counts   map[string]int      // of checks that were made or left out
+}
+
+// requireChecks fails if exemptions have turned a check off altogether. Several of CI's seeds reach each of these, so
+// the order of goroutines does not matter.
+func (e *exploration) requireChecks(t *testing.T) {
+	for _, check := range []Check{
+		FalseTolerance, NoProgress, StuckQueue, NotExpired, SpaceKept, NotDurable, NotLinearizable, WrongRace, WrongResponse, WrongEvent,
+		ZoneOutage, Forked, interruptedStep,
+	} {
+		if e.counts[string(check)] == 0 {
+			t.Errorf("want some history to reach %q, got only %v", check, e.counts)
+		}
+	}
 }
 
 // addRun records the steps that have run, and returns the number of runs.
@@ -128,6 +145,9 @@ func (e *exploration) addRun(r *result) int {
 	defer e.mu.Unlock()
 	for _, command := range r.commands {
 		e.commands[command] = true
+	}
+	for _, name := range slices.Concat(r.checked, r.excused) {
+		e.counts[name]++
 	}
 	names := operationsIn(r.ran)
 	for _, a := range names {
@@ -153,6 +173,10 @@ func (e *exploration) String() string {
 	for _, name := range sortedKeys(e.seeds) {
 		seeds := slices.Sorted(slices.Values(e.seeds[name]))
 		fmt.Fprintf(&b, "  %-28s %4d  %v\n", name, len(seeds), seeds[:min(len(seeds), 6)])
+	}
+	fmt.Fprintln(&b, "Checks that were made or left out:")
+	for _, name := range sortedKeys(e.counts) {
+		fmt.Fprintf(&b, "  %6d %s\n", e.counts[name], name)
 	}
 	fmt.Fprintln(&b, "Operations that have never run in the same history:")
 	all, apart := operations(), 0

@@ -111,6 +111,7 @@ func (c *call) disturbLink(rule netsim.Rule) error {
 	if !ok || len(c.rules) > 0 || len(c.ref.flows) == 0 {
 		return errSkip
 	}
+	c.site.disturb()
 	rule.From, rule.To = "zone:"+c.site.name, "zone:"+other.name
 	c.setRules(append(c.rules, rule))
 	return nil

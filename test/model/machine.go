@@ -60,11 +60,12 @@ type process struct {
 	// changesLeft counts down the changes of disks until the power fails. It is negative if no failure is planned.
 	changesLeft atomic.Int64
 	// gate is held while the disks are copied, so that all copies show the same moment.
-	gate   sync.RWMutex
-	killed atomic.Bool
-	mu     sync.Mutex
-	disks  map[*disk]*vfsx.Mem // as they were mounted
-	images map[*vfsx.Mem]*vfsx.Mem
+	gate     sync.RWMutex
+	killed   atomic.Bool
+	firewall atomic.Bool // other nodes cannot connect to it
+	mu       sync.Mutex
+	disks    map[*disk]*vfsx.Mem // as they were mounted
+	images   map[*vfsx.Mem]*vfsx.Mem
 }
 
 func (s *site) newMachine(zone string, drives int) *machine {
@@ -139,10 +140,17 @@ func (p *process) watch(d *disk) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.disks[d] = d.mem
+	s, device := d.machine.site, d.device
 	d.mem.SetHook(func(op vfsx.Op, _ string) error {
+		if op&(vfsx.OpSync|vfsx.OpSyncDir) != 0 {
+			s.delaySync(device)
+		}
+		if op&vfsx.OpMutate != 0 && !p.killed.Load() {
+			s.notice(diskChange)
+		}
 		if op&vfsx.OpMutate != 0 && p.changesLeft.Load() >= 0 {
 			if left := p.changesLeft.Add(-1); left == 0 {
-				p.kill(func(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(uint64(mem.Used())) })
+				p.kill(afterPowerCut)
 			}
 		}
 		p.gate.RLock()
@@ -225,6 +233,7 @@ func (m *machine) kill(survivor func(*vfsx.Mem) *vfsx.Mem) {
 	}
 	p.kill(survivor)
 	m.process = nil
+	m.site.disturb()
 	m.site.balancer.remove(m.host)
 	for _, d := range m.disks() {
 		if image := p.images[d.mem]; image != nil {
@@ -246,11 +255,11 @@ func (m *machine) stop() {
 	}
 }
 
-// clone returns a machine of a site that is off, and has copies of m's disks. The disks must be frozen.
-func (m *machine) clone(s *site, host string) *machine {
+// clone returns a machine of a site that is off, and has what survivor leaves of m's disks. They must be frozen.
+func (m *machine) clone(s *site, host string, survivor func(*vfsx.Mem) *vfsx.Mem) *machine {
 	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir}
 	for _, d := range m.disks() {
-		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: d.mem.KillClone(), unplugged: !d.present()}
+		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: survivor(d.mem), unplugged: !d.present()}
 		if d == m.system {
 			c.system = copied
 		} else {
@@ -262,10 +271,17 @@ func (m *machine) clone(s *site, host string) *machine {
 
 func (m *machine) environment(p *process) core.Env {
 	listen := func(_ context.Context, addr string) (net.Listener, error) { return p.host.Listen(addr) }
+	listenToNodes := func(ctx context.Context, addr string) (net.Listener, error) {
+		l, err := listen(ctx, addr)
+		if err != nil {
+			return nil, err
+		}
+		return firewalledListener{l, &p.firewall}, nil
+	}
 	w := m.site.world
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
-		Listen: listen, ListenClients: listen, Dial: p.host.Dial, DialSite: w.dialSites(p.host), Tune: m.tune,
+		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), DialSite: m.site.watchedDial(w.dialSites(p.host)), Tune: m.tune,
 	}
 }
 
@@ -278,7 +294,10 @@ func (m *machine) tune(t *core.Tuning) {
 	t.Controller.Format = cluster.Format(m.site.format)
 	t.Controller.PGsMax = placementGroupsMax
 	t.Load.MergeAfter, t.Load.HoldFor = mergeAfter, mergeAfter
-	t.OpenTarget, t.OpenKeyService = openEventTarget, openKeyService
+	t.OpenTarget, t.OpenKeyService = m.site.openEventTarget, openKeyService
+	for name, n := range m.site.world.limits {
+		limitSetters()[name](t, n)
+	}
 }
 
 // deps returns the environment of the command line, as cmd/cairn provides it on a real machine.

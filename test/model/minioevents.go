@@ -13,7 +13,7 @@ func putWithMinIORule(c *call) error {
 	if !c.site.mayReshape() {
 		return errSkip
 	}
-	if err := c.addEventTarget(); err != nil {
+	if err := c.addEventTarget(eventTarget); err != nil {
 		return err
 	}
 	matches, size := c.choose(2) == 0, c.objectSize()

@@ -58,6 +58,14 @@ func TestKnownFailuresNameOnlyWhatExists(t *testing.T) {
 	}
 }
 
+func TestListsOfOperationsNameOnlyWhatExists(t *testing.T) {
+	for _, name := range append(strings.Fields(singleChanges+" "+longerWork), sortedKeys(expectedRejections())...) {
+		if _, ok := operationNamed(name); !ok {
+			t.Errorf("want %q to be an operation", name)
+		}
+	}
+}
+
 func TestKnownFailureExcusesOnlyItsOwnKind(t *testing.T) {
 	known, err := parseKnownFailures("== x: title\nchecks: lost\nneeds: split merge|restore\n")
 	if err != nil {
@@ -138,10 +146,15 @@ func TestInvalidScriptsAreRejectedWithTheirCause(t *testing.T) {
 		strings.Replace(site, "one", "no", 1): "no layout",
 		site + site:                           "defined twice",
 		site + "put west docs a":              "want the form",
-		site + "jump west docs a variant=1 pause=0s":  "no operation",
-		site + "put east docs a variant=1 pause=0s":   `defines site "east"`,
-		site + "put west docs a variant=-1 pause=0s":  "negative",
-		site + "put west docs a variant=1 pause=soon": "duration",
+		site + "jump west docs a variant=1 pause=0s":                    "no operation",
+		site + "put east docs a variant=1 pause=0s":                     `defines site "east"`,
+		site + "put west docs a variant=-1 pause=0s":                    "negative",
+		site + "put west docs a variant=1 pause=soon":                   "duration",
+		site + "put west docs a variant=1 pause=0s during=flood@disk:1": "one of the faults",
+		site + "put west docs a variant=1 pause=0s during=kill@disk:0":  "one of the faults",
+		site + "put west docs a variant=1 pause=0s twice":               "either durable or",
+		site + "limits page-rows=0":                                     "positive number",
+		site + "limits rows=1":                                          "one of the limits",
 	} {
 		if _, err := ParseScript(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("parsing %q returns %v, want an error with %q", text, err, want)

@@ -62,7 +62,7 @@ const shortMoment = 20 * time.Millisecond
 // it. Rules and other sites change a bucket at times that the model does not know, so it lists the bucket at both ends.
 func (s *site) recordMoment(bucket string, span time.Duration) (*moment, error) {
 	r := s.world.ref
-	if r.clocksWrong || r.unanswered {
+	if r.clocksWrong || r.unanswered[bucket] {
 		return nil, errSkip
 	}
 	var h status.History

@@ -2,7 +2,8 @@ package model
 
 import (
 	"bytes"
-	"cmp"
+	"crypto/md5"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -29,9 +30,14 @@ func (c *call) write(v *version, r request) error {
 	}
 	id := ""
 	if err == nil {
-		id = cmp.Or(resp.header.Get("X-Amz-Version-Id"), nullID)
+		id = resp.versionID()
 	}
-	c.ref.recordWrite(v, id)
+	if c.ref.recordWrite(v, id); err == nil {
+		c.site.expectEvent(r.eventName(), v)
+	}
+	if got := resp.header.Get("ETag"); err == nil && r.method == http.MethodPut && r.body != nil && !v.kms && got != fmt.Sprintf(`"%x"`, md5.Sum(r.body)) {
+		c.refute(WrongResponse, "the ETag of %v is %s, want its MD5", v, got)
+	}
 	if c.site.name == oldStore && c.imports.switched && !c.imports.merging {
 		c.imports.late = append(c.imports.late, v)
 		v.on(c.sites[0].name).deleted = time.Now() // later changes in the old store appear only in the report
@@ -40,7 +46,7 @@ func (c *call) write(v *version, r request) error {
 }
 
 func (c *call) putObject(v *version, header map[string]string) error {
-	return c.write(v, request{method: http.MethodPut, header: header, body: content(v.size)})
+	return c.write(v, request{method: http.MethodPut, header: header, body: content(v.size), form: c.chooseForm(header)})
 }
 
 func put(c *call) error {
@@ -103,16 +109,43 @@ func (c *call) pickVersion(markers bool) (*version, bool) {
 	return pick(c, all)
 }
 
-func copyVersion(c *call) error {
+// pickCopySource chooses a version whose size identifies its copy at the step's key.
+func (c *call) pickCopySource() (size int, header map[string]string, ok bool) {
 	from, ok := c.pickVersion(false)
 	if !ok || from.on(c.site.name).damaged || slices.ContainsFunc(c.ref.versionsOf(c.Bucket, c.Key), func(v *version) bool { return v.size == from.size }) {
+		return 0, nil, false
+	}
+	return from.size, map[string]string{"X-Amz-Copy-Source": fmt.Sprintf("/%s/%s?versionId=%s", from.bucket, from.key, from.id)}, true
+}
+
+func copyVersion(c *call) error {
+	size, header, ok := c.pickCopySource()
+	if !ok {
 		return errSkip
 	}
 	const directive = "x-amz-object-annotation-directive" // aws-cli sends it by default
-	return c.checkAccepted(directive, c.write(&version{size: from.size}, request{method: http.MethodPut, header: map[string]string{
-		"X-Amz-Copy-Source": fmt.Sprintf("/%s/%s?versionId=%s", from.bucket, from.key, from.id), "X-Amz-Tagging-Directive": "REPLACE",
-		directive: oneOf(c, "EXCLUDE", "COPY"),
-	}}))
+	header["X-Amz-Tagging-Directive"], header[directive] = "REPLACE", oneOf(c, "EXCLUDE", "COPY")
+	return c.checkAccepted(directive, c.write(&version{size: size}, request{method: http.MethodPut, header: header}))
+}
+
+// copyPart copies a version as the only part of an upload.
+func copyPart(c *call) error {
+	size, header, ok := c.pickCopySource()
+	if !ok {
+		return errSkip
+	}
+	u := &upload{bucket: c.Bucket, key: c.Key, begun: time.Now()}
+	if err := c.site.sendParts(u, nil); err != nil {
+		return err
+	}
+	r := u.part(1, nil)
+	r.header = header
+	var copied struct{ ETag string }
+	if err := c.site.sendXML(r, &copied); err != nil {
+		return err
+	}
+	u.etags = []string{copied.ETag}
+	return c.write(&version{size: size, begun: u.begun}, u.completion())
 }
 
 const partBytesMin = 5 << 20
@@ -120,24 +153,49 @@ const partBytesMin = 5 << 20
 // beginUpload creates a multipart upload and sends its parts.
 func beginUpload(c *call) error {
 	u := &upload{site: c.site.name, bucket: c.Bucket, key: c.Key, begun: time.Now(), size: c.objectSize() + partBytesMin*(c.choose(8)/7)}
+	if err := c.site.sendParts(u, nil); err != nil {
+		return err
+	}
+	c.ref.uploads = append(c.ref.uploads, u)
+	return nil
+}
+
+// sendParts creates an upload, and sends the content of its size.
+func (s *site) sendParts(u *upload, via *machine) error {
 	var created struct {
 		ID string `xml:"UploadId"`
 	}
-	if err := c.site.sendXML(request{method: http.MethodPost, bucket: u.bucket, key: u.key, query: query("uploads", "")}, &created); err != nil {
+	if err := s.sendXML(request{method: http.MethodPost, via: via, bucket: u.bucket, key: u.key, query: query("uploads", "")}, &created); err != nil {
 		return err
 	}
 	u.id = created.ID
 	for part := range slices.Chunk(content(u.size), partBytesMin) {
-		resp, err := c.site.send(request{
-			method: http.MethodPut, bucket: u.bucket, key: u.key, body: part, query: query("uploadId", u.id, "partNumber", strconv.Itoa(len(u.etags)+1)),
-		})
+		resp, err := s.send(u.part(len(u.etags)+1, part).through(via))
 		if err != nil {
 			return err
 		}
 		u.etags = append(u.etags, resp.header.Get("ETag"))
 	}
-	c.ref.uploads = append(c.ref.uploads, u)
 	return nil
+}
+
+func (u *upload) part(number int, body []byte) request {
+	return request{method: http.MethodPut, bucket: u.bucket, key: u.key, body: body, query: query("uploadId", u.id, "partNumber", strconv.Itoa(number))}
+}
+
+func (u *upload) abort() request {
+	return request{method: http.MethodDelete, bucket: u.bucket, key: u.key, query: query("uploadId", u.id)}
+}
+
+func (u *upload) completion() request {
+	var parts bytes.Buffer
+	for i, etag := range u.etags {
+		fmt.Fprintf(&parts, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, etag)
+	}
+	return request{
+		method: http.MethodPost, bucket: u.bucket, key: u.key, query: query("uploadId", u.id),
+		body: fmt.Appendf(nil, "<CompleteMultipartUpload>%s</CompleteMultipartUpload>", &parts),
+	}
 }
 
 // endUpload completes or aborts an upload.
@@ -149,16 +207,10 @@ func endUpload(c *call) error {
 	c.ref.uploads = filter(c.ref.uploads, func(other *upload) bool { return other != u })
 	c.Bucket, c.Key = u.bucket, u.key
 	if c.choose(4) == 0 {
-		_, err := c.site.send(request{method: http.MethodDelete, bucket: u.bucket, key: u.key, query: query("uploadId", u.id)})
+		_, err := c.site.send(u.abort())
 		return err
 	}
-	var parts bytes.Buffer
-	for i, etag := range u.etags {
-		fmt.Fprintf(&parts, "<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", i+1, etag)
-	}
-	return c.write(&version{size: u.size, begun: u.begun}, request{
-		method: http.MethodPost, query: query("uploadId", u.id), body: fmt.Appendf(nil, "<CompleteMultipartUpload>%s</CompleteMultipartUpload>", &parts),
-	})
+	return c.write(&version{size: u.size, begun: u.begun}, u.completion())
 }
 
 // deleteKey deletes without a version ID.
@@ -179,16 +231,55 @@ func (c *call) removeVersion(v *version, bypass bool) error {
 	if bypass = bypass && v.bucket == lockedBucket; bypass {
 		r.header = map[string]string{"X-Amz-Bypass-Governance-Retention": "true"}
 	}
-	protected := c.ref.required(v, c.site.name)
 	_, err := c.site.send(r)
+	c.recordRemoval(v, bypass, err)
+	return err
+}
+
+// recordRemoval checks and records the result of a version's delete.
+func (c *call) recordRemoval(v *version, bypass bool, err error) {
 	if rejected(err) {
-		return err
+		return
+	}
+	protected := c.ref.required(v, c.site.name)
+	if err == nil && protected && !c.ref.hasRule(v.bucket, anyRule) {
+		c.site.expectEvent("ObjectRemoved:Delete", v)
 	}
 	if err == nil && protected && v.locked(c.site.name, bypass) {
 		c.violate(LockBroken, "%s has deleted %v, which is locked", c.site.name, v)
 	}
 	v.bypassed = v.bypassed || bypass
 	c.ref.recordDelete(v, c.site.name, err == nil)
+}
+
+// deleteBatch deletes versions of different keys with one request.
+func deleteBatch(c *call) error {
+	byKey, objects := map[string]*version{}, ""
+	for range 3 {
+		if v, ok := c.pickVersion(true); ok && byKey[v.key] == nil {
+			byKey[v.key] = v
+			objects += fmt.Sprintf("<Object><Key>%s</Key><VersionId>%s</VersionId></Object>", v.key, v.id)
+		}
+	}
+	if len(byKey) == 0 {
+		return errSkip
+	}
+	var result struct{ Deleted, Error []struct{ Key, Code string } }
+	err := c.site.sendXML(request{method: http.MethodPost, bucket: c.Bucket, query: query("delete", ""), body: []byte("<Delete>" + objects + "</Delete>")}, &result)
+	if err == nil && len(result.Deleted)+len(result.Error) != len(byKey) {
+		c.violate(WrongResponse, "the delete of %s returns %+v", objects, result)
+	}
+	failed := map[string]error{}
+	for _, e := range result.Error {
+		status := http.StatusServiceUnavailable
+		if e.Code == "AccessDenied" || c.ref.mayRejectAllWrites(c.Bucket, e.Code) {
+			status = http.StatusForbidden
+		}
+		failed[e.Key] = &s3Error{status: status, Code: e.Code}
+	}
+	for _, key := range sortedKeys(byKey) {
+		c.recordRemoval(byKey[key], false, errors.Join(err, failed[key]))
+	}
 	return err
 }
 

@@ -1,8 +1,10 @@
 package model
 
 import (
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 )
 
 // operation is one thing that a client, an operator or a fault can do.
@@ -51,6 +53,14 @@ const (
 	longOutages   = "long outages" // only in GenerateRestores
 )
 
+// Features of which any history can get a few steps, in addition to its own.
+const (
+	exactResponses    = "exact responses"
+	concurrentClients = "concurrent clients"
+	eventDelivery     = "event delivery"
+	clusterFaults     = "cluster faults"
+)
+
 // Features that need another site.
 const (
 	replication = "replication"
@@ -80,6 +90,16 @@ func clientOperations() []operation {
 		{name: "begin-upload", feature: objectDetails, weight: 3, run: beginUpload},
 		{name: "end-upload", feature: objectDetails, weight: 4, run: endUpload},
 		{name: "tag", feature: objectDetails, weight: 5, run: tag},
+		{name: "read", feature: exactResponses, weight: 3, run: readCurrent},
+		{name: "list", feature: exactResponses, weight: 2, run: listCurrent},
+		{name: "delete-batch", feature: exactResponses, weight: 1, run: deleteBatch},
+		{name: "post-form", feature: exactResponses, weight: 1, run: postForm},
+		{name: "copy-part", feature: exactResponses, weight: 1, run: copyPart},
+		{name: "burst", feature: concurrentClients, weight: 3, run: burst},
+		{name: "race-upload-ends", feature: concurrentClients, weight: 1, run: leavingNoOrphans(raceUploadEnds)},
+		{name: "race-bucket-delete", feature: concurrentClients, weight: 1, run: leavingNoOrphans(raceBucketDelete)},
+		{name: "race-for-quota", feature: concurrentClients, weight: 1, run: leavingNoOrphans(raceForQuota)},
+		{name: "subscribe", feature: eventDelivery, weight: 1, run: subscribe},
 		{name: "put-locked", feature: locks, weight: 4, run: putLocked},
 		{name: "retain", feature: locks, weight: 6, run: retain},
 		{name: "hold", feature: locks, weight: 2, run: hold},
@@ -192,6 +212,9 @@ func faultOperations() []operation {
 		{name: "cut-power-in-upload", feature: machineFaults, weight: 1, run: cutPowerInUpload, disruptive: true},
 		{name: "plan-power-cut", feature: machineFaults, weight: 3, run: planPowerCut, disruptive: true},
 		{name: "isolate-node", feature: machineFaults, weight: 2, run: isolateNode, disruptive: true},
+		{name: "disturb-node", feature: clusterFaults, weight: 1, run: disturbNode, disruptive: true},
+		{name: "fail-zone", feature: clusterFaults, weight: 2, run: failZone, disruptive: true},
+		{name: "give-up-primary", feature: clusterFaults, weight: 2, run: giveUpPrimary, disruptive: true},
 		{name: "lose-node", feature: disasters, weight: 2, run: loseNode, disruptive: true},
 		{name: "cut-link", feature: linkFaults, weight: 4, run: cutLink, disruptive: true},
 		{name: "slow-link", feature: linkFaults, weight: 1, run: slowLink, disruptive: true},
@@ -239,8 +262,28 @@ func Commands() (all []string) {
 type call struct {
 	*world
 	Step
-	site    *site
-	choices int // what is left of the step's variant
+	site      *site
+	choices   int        // what is left of the step's variant
+	random    *rand.Rand // for more choices than the variant has digits
+	stepBegan time.Time
+}
+
+func (s *site) newCall(step Step) *call {
+	return &call{world: s.world, Step: step, site: s, choices: step.Variant, random: rand.New(rand.NewPCG(uint64(step.Variant), 0)), stepBegan: time.Now()}
+}
+
+// perform runs the step's operation with its options.
+func (c *call) perform(op operation) (err error) {
+	switch {
+	case c.During.Fault != "":
+		err = c.runInterrupted(op.run)
+	case c.Durable:
+		err = c.runAndCutPower(op.run)
+	default:
+		err = op.run(c)
+	}
+	c.checkRefusal(err)
+	return err
 }
 
 // choose returns the next of the step's choices, from 0 to n-1.
@@ -259,6 +302,9 @@ func pick[T any](c *call, all []T) (chosen T, ok bool) {
 }
 
 func oneOf[T any](c *call, all ...T) T { return all[c.choose(len(all))] }
+
+// draw is oneOf for details that a written script need not select.
+func draw[T any](c *call, all ...T) T { return all[c.random.IntN(len(all))] }
 
 // do runs a command at the step's site.
 func (c *call) do(command string, args ...string) error {

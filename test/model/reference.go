@@ -19,8 +19,8 @@ type reference struct {
 	grants       []*grant
 	moments      []*moment
 	writes       int
-	clocksWrong  bool // at some time, so the order of changes at different sites is open
-	unanswered   bool // a write has had no response since everything last settled
+	clocksWrong  bool            // at some time, so the order of changes at different sites is open
+	unanswered   map[string]bool // by bucket: a write has had no response since everything last settled
 	primary      string
 	secondary    string
 	rolesSince   time.Time
@@ -32,7 +32,7 @@ type reference struct {
 }
 
 func newReference() *reference {
-	return &reference{rolledBackAt: map[string]time.Time{}, abandoned: map[[2]string]bool{}, bucketsEnded: map[[2]string]bool{}}
+	return &reference{unanswered: map[string]bool{}, rolledBackAt: map[string]time.Time{}, abandoned: map[[2]string]bool{}, bucketsEnded: map[[2]string]bool{}}
 }
 
 const nullID = "null"
@@ -138,7 +138,7 @@ func (r *reference) recordWrite(v *version, id string) {
 	if v.acknowledged {
 		v.on(v.origin).seen = time.Now()
 	} else {
-		r.unanswered = true
+		r.unanswered[v.bucket] = true
 	}
 	if id == nullID || id == "" {
 		for _, old := range r.versionsOf(v.bucket, v.key) {
@@ -160,7 +160,7 @@ func (r *reference) recordDelete(v *version, site string, acknowledged bool) {
 	if acknowledged && p.deleted.IsZero() && !p.noTombstone {
 		p.deleted = time.Now()
 	}
-	r.unanswered = r.unanswered || !acknowledged
+	r.unanswered[v.bucket] = r.unanswered[v.bucket] || !acknowledged
 	r.spreadDeletes()
 }
 
@@ -423,7 +423,7 @@ func (r *reference) spreadDeletes() {
 		for _, f := range r.flows {
 			for _, v := range r.versions {
 				from := v.on(f.from)
-				withheld := !f.oldDeletes && !r.unanswered && !from.deleted.IsZero() && from.lastDelete.Before(f.period.from)
+				withheld := !f.oldDeletes && !r.unanswered[v.bucket] && !from.deleted.IsZero() && from.lastDelete.Before(f.period.from)
 				if f.active() && f.deletes && f.carries(v.bucket) && (from.deleteSent || !from.mayBeDeleted.IsZero() && !withheld) {
 					v.on(f.to).deleteSent = true
 				}
@@ -434,8 +434,19 @@ func (r *reference) spreadDeletes() {
 
 // quiet reports whether only acknowledged requests to a site can change its bucket.
 func (r *reference) quiet(site, bucket string) bool {
-	return !r.unanswered && !r.hasRule(bucket, anyRule) &&
+	return !r.unanswered[bucket] && !r.hasRule(bucket, anyRule) &&
 		!slices.ContainsFunc(r.flows, func(f *flow) bool { return f.to == site && f.carries(bucket) })
+}
+
+// mayRejectAllWrites reports whether the history explains an error code for any write to a bucket.
+func (r *reference) mayRejectAllWrites(bucket, code string) bool {
+	switch code {
+	case "InvalidBucketState": // another site is its home
+		return len(r.flows) > 0
+	case "NoSuchBucket":
+		return bucket == importedBucket || slices.ContainsFunc(siteNames(), func(site string) bool { return r.bucketsEnded[[2]string{site, bucket}] })
+	}
+	return false
 }
 
 // upload is a multipart upload that has all of its parts.

@@ -187,7 +187,7 @@ func failOver(c *call) error {
 		if !home.Here || len(c.sites) > 2 || r.hasRule(home.Bucket, anyRule) {
 			continue
 		}
-		if difference := from.differenceTo(to, home.Bucket); difference != "" && !r.unanswered {
+		if difference := from.differenceTo(to, home.Bucket); difference != "" && !r.unanswered[home.Bucket] {
 			c.refute(FalseFailover, "the planned failover to %s has succeeded, but %s", to.name, difference)
 		}
 	}

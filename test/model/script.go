@@ -9,8 +9,22 @@ import (
 // Script is one history: a setup and a list of steps. Its text form is what a failure prints, and what the files in
 // testdata contain.
 type Script struct {
-	Sites []SiteSetup
-	Steps []Step
+	Sites  []SiteSetup
+	Limits Limits
+	Steps  []Step
+}
+
+func (s Script) withSteps(steps []Step) Script {
+	s.Steps = steps
+	return s
+}
+
+// networkSeed determines jitter and packet loss.
+func (s Script) networkSeed() uint64 {
+	if len(s.Steps) == 0 {
+		return 0
+	}
+	return uint64(s.Steps[0].Variant)
 }
 
 // SiteSetup describes a store before the first step.
@@ -30,6 +44,10 @@ type Step struct {
 	Key       string
 	Variant   int           // selects among the operation's forms and targets
 	Pause     time.Duration // of simulated time, after the step
+
+	// A step has at most one of these.
+	During  Interruption
+	Durable bool // a copy of the site loses its power at the response, and must have the change
 }
 
 const (
@@ -42,13 +60,23 @@ func (s SiteSetup) String() string {
 }
 
 func (s Step) String() string {
-	return fmt.Sprintf(stepFormat, s.Operation, s.Site, s.Bucket, s.Key, s.Variant, s.Pause)
+	text := fmt.Sprintf(stepFormat, s.Operation, s.Site, s.Bucket, s.Key, s.Variant, s.Pause)
+	switch {
+	case s.During.Fault != "":
+		return text + " during=" + s.During.String()
+	case s.Durable:
+		return text + " durable"
+	}
+	return text
 }
 
 func (s Script) String() string {
 	var b strings.Builder
 	for _, site := range s.Sites {
 		fmt.Fprintln(&b, site)
+	}
+	if len(s.Limits) > 0 {
+		fmt.Fprintln(&b, s.Limits)
 	}
 	for _, step := range s.Steps {
 		fmt.Fprintln(&b, step)
@@ -66,6 +94,8 @@ func ParseScript(text string) (Script, error) {
 		case line == "":
 		case strings.HasPrefix(line, "site "):
 			err = s.parseSite(line)
+		case strings.HasPrefix(line, "limits "):
+			s.Limits, err = parseLimits(line)
 		default:
 			err = s.parseStep(line)
 		}
@@ -113,8 +143,17 @@ func (s *Script) parseStep(line string) error {
 	if step.Variant < 0 {
 		return fmt.Errorf("the variant must not be negative")
 	}
+	switch options := strings.Fields(line)[len(strings.Fields(stepFormat)):]; {
+	case len(options) == 0:
+	case len(options) == 1 && options[0] == "durable":
+		step.Durable = true
+	case len(options) == 1 && strings.HasPrefix(options[0], "during="):
+		step.During, err = parseInterruption(strings.TrimPrefix(options[0], "during="))
+	default:
+		err = fmt.Errorf("want either durable or during=FAULT@TRIGGER:N after the pause, got %q", options)
+	}
 	s.Steps = append(s.Steps, step)
-	return nil
+	return err
 }
 
 func (s *Script) hasSite(name string) bool {

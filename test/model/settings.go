@@ -11,22 +11,11 @@ import (
 	"strconv"
 	"strings"
 
-	"cairn/proto/metapb"
 	"cairn/s3api/kms"
-	"cairn/server/events/target"
 	"cairn/server/status"
 )
 
 // The operations of this file change settings that the reference does not track. None of them may break an invariant.
-
-// eventSink is an event target that accepts everything, so that nothing leaves the process.
-type eventSink struct{}
-
-func openEventTarget(*metapb.SysTarget) (target.Target, error) { return eventSink{}, nil }
-
-func (eventSink) Send(_ context.Context, batch []target.Message) (int, error) { return len(batch), nil }
-func (eventSink) Check(context.Context) error                                 { return nil }
-func (eventSink) Close() error                                                { return nil }
 
 // reversingService is a key service that "encrypts" by reversing the bytes.
 type reversingService struct{}
@@ -103,8 +92,8 @@ func switchAuditTrail(c *call) error {
 
 const eventTarget = "hook"
 
-func (c *call) addEventTarget() error {
-	return c.do("events target add", eventTarget, "webhook", "--set", "url=https://hook.invalid/", "--replace")
+func (c *call) addEventTarget(name string) error {
+	return c.do("events target add", name, "webhook", "--set", "url=https://hook.invalid/", "--replace")
 }
 
 func changeEvents(c *call) error {
@@ -115,17 +104,21 @@ func changeEvents(c *call) error {
 		_, err := c.site.send(request{method: http.MethodPut, bucket: c.Bucket, query: query("notification", ""), body: []byte("<NotificationConfiguration/>")})
 		return errors.Join(err, c.do("alarms tell"), c.do("events target remove", eventTarget, "--force"))
 	}
-	if err := c.addEventTarget(); err != nil {
+	return c.sendEventsTo(eventTarget)
+}
+
+func (c *call) sendEventsTo(target string) error {
+	if err := c.addEventTarget(target); err != nil {
 		return err
 	}
 	return c.site.configureBucket(c.Bucket, "notification", fmt.Sprintf("<NotificationConfiguration><QueueConfiguration>"+
 		"<Queue>arn:aws:sqs:us-east-1:000000000000:%s</Queue><Event>s3:ObjectCreated:*</Event><Event>s3:ObjectRemoved:*</Event>"+
-		"</QueueConfiguration></NotificationConfiguration>", eventTarget))
+		"</QueueConfiguration></NotificationConfiguration>", target))
 }
 
 func handleAlarms(c *call) error {
 	var all status.Alarms
-	if err := errors.Join(c.addEventTarget(), c.do("alarms tell", eventTarget), c.site.runJSON(&all, "alarms list")); err != nil {
+	if err := errors.Join(c.addEventTarget(eventTarget), c.do("alarms tell", eventTarget), c.site.runJSON(&all, "alarms list")); err != nil {
 		return err
 	}
 	for _, a := range filter(all.Alarms, func(a status.Alarm) bool { return a.Ended == nil }) {

@@ -53,8 +53,9 @@ func (w *world) settle() {
 			_ = s.checkUpToDate(NeverCaughtUp) // a store in an older format has no replication
 		}
 		s.checkSettledStatus(statuses[s])
+		s.disturbed = s.mayStayDegraded()
 	}
-	w.ref.unanswered = false
+	clear(w.ref.unanswered)
 }
 
 func (s *site) endFaults() {
@@ -101,6 +102,10 @@ func (s *site) awaitService() {
 	}
 	if eventually(startTimeout, serves) {
 		return
+	}
+	_, oldDataDir := s.succeeded["revert-data-dir"]
+	if !s.restorePending && !s.damage.permanent && !s.damage.dataLost && !s.hasFullDrive() && !oldDataDir {
+		s.world.refute(NeedlessRecovery, "%s has lost nothing, but does not serve. %s", s.name, s.lastExit)
 	}
 	for _, d := range s.drives() { // a recovery needs space
 		d.full = false

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster/netsim"
@@ -58,7 +59,6 @@ type site struct {
 	root              sigv4.Keys
 	network           *netsim.Network
 	clientHost        *netsim.Host // of clients and operators, who reach every machine
-	http              *http.Client
 	balancer          *loadBalancer
 	machines          []*machine
 	machinesMade      int
@@ -72,24 +72,40 @@ type site struct {
 	restorePending bool // its metadata is lost, and the restore was refused
 	kmsKeys        []string
 
+	disturbed        bool                      // since it has last settled
+	countdown        atomic.Pointer[countdown] // of the current step
+	lateSyncs        atomic.Bool               // see delaySync
+	bursts           burstHistory
+	sink             eventSink
+	subscriptions    map[string]*subscription // by bucket
+	reportedOrphans  int64                    // shards that leavingNoOrphans has found
+	primariesGivenUp int
+
 	succeeded map[string]time.Time // by operation: when its latest successful step began
 }
 
 func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
-	s := &site{
+	return &site{
 		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format, encryptedMetadata: setup.EncryptedMetadata,
 		root:    sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
 		network: network, clientHost: network.Host(netsim.Place{Node: "client", Zone: "clients"}), balancer: &loadBalancer{},
 		damage: damage{affected: map[*disk]bool{}, rotten: map[*disk]bool{}}, succeeded: map[string]time.Time{},
+		subscriptions: map[string]*subscription{},
 	}
-	// Without keep-alive, each request goes to the next machine.
-	s.http = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
+}
+
+// httpClient returns a client for one machine. If via is nil, each request goes to the next machine.
+func (s *site) httpClient(via *machine) *http.Client {
+	dial := s.watchedDial(func(ctx context.Context, _ string) (net.Conn, error) {
+		if via != nil {
+			return s.clientHost.Dial(ctx, via.host+":9000")
+		}
+		return s.balancer.dial(ctx, s.clientHost)
+	})
+	return &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return s.balancer.dial(ctx, s.clientHost)
-		},
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) },
 	}}
-	return s
 }
 
 // install creates the store, as docs/cluster.md describes it.

@@ -158,9 +158,10 @@ func cloneDrive(c *call) error {
 func (s *site) startClones(machines ...*machine) {
 	s.whileFrozen(func() {
 		for _, m := range machines {
-			s.clones = append(s.clones, m.clone(s.shadow(s.network), m.host+"-clone"))
+			s.clones = append(s.clones, m.clone(s.shadow(s.network), m.host+"-clone", (*vfsx.Mem).KillClone))
 		}
 	})
+	s.disturb()
 	for _, clone := range s.clones {
 		clone.start()
 	}

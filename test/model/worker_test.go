@@ -71,8 +71,18 @@ func work(t *testing.T, dir string) {
 			}
 		}
 	}()
+	jobs, done := make(chan func()), make(chan struct{})
+	go func() {
+		for job := range jobs {
+			job()
+			done <- struct{}{}
+		}
+	}()
 	bubble.Test(t, func(*testing.T) {
-		Run(script, dir, serverLog, report)
+		Run(script, dir, serverLog, report, func(job func()) {
+			jobs <- job
+			<-done
+		})
 		os.Exit(0)
 	})
 }
@@ -107,6 +117,7 @@ type result struct {
 	failures []finding
 	commands []string
 	checked  []string
+	excused  []string
 	trace    []string
 }
 
@@ -141,7 +152,7 @@ func runScript(script Script) *result {
 	must(cmd.Start())
 	stall := time.AfterFunc(stallTimeout, func() { _ = cmd.Process.Signal(syscall.SIGQUIT) })
 	defer stall.Stop()
-	r := &result{ran: Script{Sites: script.Sites}}
+	r := &result{ran: script.withSteps(nil)}
 	lines := bufio.NewScanner(stdout)
 	for lines.Buffer(nil, 1<<20); lines.Scan(); stall.Reset(stallTimeout) {
 		var e Event
@@ -166,11 +177,14 @@ func (r *result) add(script Script, e Event) {
 	case e.Step != nil && e.Step.Refusal != "":
 		r.trace = append(r.trace, "    refused with "+e.Step.Refusal)
 	case e.Failure != nil:
-		r.failures = append(r.failures, finding{*e.Failure, Script{script.Sites, slices.Clone(r.ran.Steps)}})
+		r.failures = append(r.failures, finding{*e.Failure, script.withSteps(slices.Clone(r.ran.Steps))})
 		r.trace = append(r.trace, fmt.Sprintf("    FAILED %s %s", e.Failure.Check, e.Failure.Detail))
 	case e.Checked != nil:
 		r.checked = append(r.checked, e.Checked...)
 		r.trace = append(r.trace, "    counted among "+strings.Join(e.Checked, "; "))
+	case e.Excused != "":
+		r.excused = append(r.excused, e.Excused)
+		r.trace = append(r.trace, "    "+e.Excused)
 	case e.Log != "":
 		r.trace = append(r.trace, "    "+e.Log)
 	case e.Command != "" && !slices.Contains(r.commands, e.Command):
@@ -202,12 +216,12 @@ func shrink(f finding, run func(Script) *result, runsMax int) finding {
 	// Removing all steps of one operation is the cheapest way to find those that do not matter.
 	for _, name := range operationsIn(f.script) {
 		if steps := filter(f.script.Steps, func(s Step) bool { return s.Operation != name }); len(steps) < len(f.script.Steps) {
-			try(Script{f.script.Sites, steps})
+			try(f.script.withSteps(steps))
 		}
 	}
 	for size := max(1, len(f.script.Steps)/3); size > 0; size /= 2 {
 		for end := len(f.script.Steps); end > 0; end = min(end-size, len(f.script.Steps)) {
-			try(Script{f.script.Sites, slices.Delete(slices.Clone(f.script.Steps), max(0, end-size), end)})
+			try(f.script.withSteps(slices.Delete(slices.Clone(f.script.Steps), max(0, end-size), end)))
 		}
 	}
 	return f

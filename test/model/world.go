@@ -37,11 +37,12 @@ const (
 	startTimeout   = 90 * time.Second
 )
 
-// Event is what a run reports as it proceeds. Exactly one of Step, Command, Checked, Failure and Log is set.
+// Event is what a run reports as it proceeds. Exactly one field is set.
 type Event struct {
 	Step    *Outcome `json:",omitempty"`
 	Command string   `json:",omitempty"` // a command of cairn has succeeded
-	Checked []string `json:",omitempty"` // a check has passed, and counts as each of these
+	Checked []string `json:",omitempty"` // a check was made, and counts as each of these
+	Excused string   `json:",omitempty"` // a check was left out, with the reason
 	Failure *Failure `json:",omitempty"`
 	Log     string   `json:",omitempty"`
 }
@@ -51,7 +52,7 @@ type Outcome struct {
 	Index   int
 	Done    bool
 	Skipped bool
-	Refusal string // why cairn did not carry it out; that is no failure
+	Refusal string // why cairn did not carry it out; see checkRefusal
 }
 
 // Failure is a broken invariant or a false claim.
@@ -78,7 +79,12 @@ type world struct {
 	directory directoryState
 	consoles  bool // the servers run their consoles
 
-	meteredReads int64 // that checkUsage has sent to all sites
+	limits         Limits
+	outsideBubble  func(func())
+	everDisturbed  bool   // see site.disturb
+	circumstance   string // begins the text of failures
+	scratchBuckets int    // created so far
+	meteredReads   int64  // that checkUsage has sent to all sites
 }
 
 // errSkip is the result of an operation that is not possible in the present state. It has changed nothing.
@@ -89,9 +95,10 @@ type stopRun struct{}
 
 // Run runs a script, lets every site settle, and checks everything once more. It must be called in a bubble. It leaves
 // the servers running, so the process must end afterwards. dir is an empty directory. The servers log to serverLog
-// unless it is nil.
-func Run(script Script, dir string, serverLog io.Writer, report func(Event)) {
-	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(1), ref: newReference(), failed: map[Check]bool{}}
+// unless it is nil. outsideBubble must call its argument with the real clock, and wait for it.
+func Run(script Script, dir string, serverLog io.Writer, report func(Event), outsideBubble func(func())) {
+	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(script.networkSeed()), ref: newReference(), failed: map[Check]bool{}}
+	w.limits, w.outsideBubble = script.Limits, outsideBubble
 	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool { return s.Operation == shareOperation })
 	w.network, w.logger = netsim.NewNetwork(w.sim), slog.New(slog.DiscardHandler)
 	if serverLog != nil {
@@ -115,6 +122,7 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event)) {
 	}
 	w.logf("all steps are done")
 	w.settle()
+	w.requireProgress()
 }
 
 func (w *world) runStep(index int, step Step) {
@@ -130,7 +138,7 @@ func (w *world) runStep(index int, step Step) {
 		s = w.site(w.ref.primary)
 	}
 	if op.atOldStore || s.name != oldStore {
-		err = op.run(&call{world: w, Step: step, site: s, choices: step.Variant})
+		err = s.newCall(step).perform(op)
 	}
 	outcome.Done, outcome.Skipped = true, errors.Is(err, errSkip)
 	if err == nil {
@@ -172,11 +180,22 @@ func (w *world) dialSites(from *netsim.Host) func(context.Context, string) (net.
 	}
 }
 
+// count reports that a check is made.
+func (w *world) count(check Check) { w.report(Event{Checked: []string{string(check)}}) }
+
+// excused returns applies, and reports that a check is left out if it is true.
+func (w *world) excused(check Check, reason string, applies bool) bool {
+	if applies {
+		w.report(Event{Excused: fmt.Sprintf("%s left out: %s", check, reason)})
+	}
+	return applies
+}
+
 // refute reports a false claim, once for each check. The run continues, because the reference is still right.
 func (w *world) refute(check Check, format string, args ...any) {
 	if !w.failed[check] {
 		w.failed[check] = true
-		w.report(Event{Failure: &Failure{check, w.describe(format, args...)}})
+		w.report(Event{Failure: &Failure{check, w.describe("%s%s", w.circumstance, fmt.Sprintf(format, args...))}})
 	}
 }
 

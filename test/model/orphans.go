@@ -1,0 +1,75 @@
+package model
+
+import (
+	"fmt"
+	"time"
+
+	"cairn/server/status"
+)
+
+// unusedShards counts the shards that belong to no version and no upload.
+type unusedShards struct {
+	garbage int64 // they wait for their removal
+	orphans int64 // no row names them, so they stay until a scrub finds them
+}
+
+func (s *site) countUnusedShards() (n unusedShards, err error) {
+	var report status.Report
+	err = s.runJSON(&report, "verify")
+	for _, c := range report.Counts {
+		switch c.What {
+		case "shards awaiting removal":
+			n.garbage = c.N
+		case "young shards":
+			n.orphans = c.N
+		}
+	}
+	return n, err
+}
+
+// checkOrphans requires that garbage is removed, and that a site without any fault has left no shard behind.
+func (s *site) checkOrphans() {
+	w := s.world
+	if w.excused(SpaceKept, "the site may stay degraded", s.mayStayDegraded()) {
+		return
+	}
+	interrupted := w.excused(SpaceKept, "a fault may have interrupted a write", w.everDisturbed || s.layout.capacity != nil) ||
+		w.excused(SpaceKept, "another site may have canceled a transfer", len(w.ref.flows) > 0)
+	s.require(SpaceKept, func() error {
+		n, err := s.countUnusedShards()
+		if n.garbage > 0 || n.orphans > s.reportedOrphans && !interrupted {
+			return fmt.Errorf("it keeps the shards %+v", n)
+		}
+		return err
+	})
+}
+
+// leavingNoOrphans adds the check that an operation keeps no space for failed requests. Unlike checkOrphans, it also
+// works after earlier faults, and names the operation.
+func leavingNoOrphans(run func(*call) error) func(*call) error {
+	return func(c *call) error {
+		s := c.site
+		if c.excused(SpaceKept, "the site is not calm", !s.calm()) {
+			return run(c)
+		}
+		before, err := s.countUnusedShards()
+		if err != nil {
+			return err
+		}
+		result := run(c)
+		var after unusedShards
+		for _, wait := range []time.Duration{0, 5 * time.Second, 30 * time.Second} {
+			time.Sleep(wait)
+			if after, err = s.countUnusedShards(); err != nil || !s.calm() {
+				return result
+			}
+			if after.orphans <= before.orphans {
+				c.count(SpaceKept)
+				return result
+			}
+		}
+		s.reportedOrphans += after.orphans - before.orphans
+		c.refute(SpaceKept, "%s has left %d shards without a row at %s", c.Operation, after.orphans-before.orphans, s.name)
+		return result
+	}
+}

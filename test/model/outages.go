@@ -1,0 +1,125 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"cairn/server/status"
+	"cairn/storage/vfsx"
+)
+
+// takeoverTime is three times the 5 s in which the other nodes must continue (docs/cluster.md).
+const takeoverTime = 15 * time.Second
+
+// disturbNode begins a fault in the network of a cluster that lasts until a later step ends it.
+func disturbNode(c *call) error {
+	s := c.site
+	if len(s.running()) < 2 || s.cutOff || s.damage.permanent {
+		return errSkip
+	}
+	begin, _ := s.prepareFault(nodeFaults()[oneOf(c, "slow-links", "slow-links", "no-output", "no-input", "one-link")], c.choose(len(s.machines)))
+	begin()
+	s.cutOff, c.rules = true, c.sim.Rules().Rules
+	s.affect(s.drives()...)
+	return nil
+}
+
+// prepareOutage lets the only site settle, and returns its status and a new bucket.
+func (c *call) prepareOutage() (st *status.Status, bucket string, err error) {
+	s := c.site
+	if len(c.sites) > 1 || s.format < format4 || s.damage.changes > 0 || s.damage.permanent || s.hasFullDrive() || c.ref.clocksWrong {
+		return nil, "", errSkip
+	}
+	c.setRules(nil)
+	s.endFaults()
+	s.awaitService()
+	if st = s.awaitRepair(); !healthy(st) || lacksVoter(st) {
+		return nil, "", errors.New("the store is not healthy")
+	}
+	bucket, err = s.createScratchBucket()
+	return st, bucket, err
+}
+
+// failZone checks the claim that a store survives any zone: whatever fault one node has, the others serve.
+func failZone(c *call) error {
+	s := c.site
+	if !s.layout.expected.zone || s.damage.dataLost {
+		return errSkip
+	}
+	_, bucket, err := c.prepareOutage()
+	if err != nil {
+		return err
+	}
+	name := oneOf(c, "power-cut", "isolation", "no-output", "no-input", "one-link", "slow-links", "firewall")
+	begin, end := s.prepareFault(nodeFaults()[name], c.choose(len(s.machines)))
+	begin()
+	time.Sleep(takeoverTime)
+	var failures []error
+	for _, m := range s.machines {
+		if err := m.probe(bucket, m.name, shardedBytes); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if c.count(ZoneOutage); len(failures) > 1 {
+		c.refute(ZoneOutage, "the fault %s of one node stops %d nodes: %v", name, len(failures), failures)
+	}
+	end()
+	return nil
+}
+
+// giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/operations.md promises
+// that cairn replaces its metadata.
+func giveUpPrimary(c *call) error {
+	s := c.site
+	if len(s.machines) != 2 {
+		return errSkip
+	}
+	st, bucket, err := c.prepareOutage()
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.leadsAll(st) })
+	if i < 0 {
+		return errors.New("no machine is the primary")
+	}
+	primary, other := s.machines[i], s.machines[1-i]
+	time.Sleep(takeoverTime) // writes do not wait for the other machine's replicas
+	primary.kill((*vfsx.Mem).KillClone)
+	time.Sleep(takeoverTime)
+	primary.lost, s.snapshot = true, savepoint{}
+	err = s.recoverMetadata()
+	eventually(startTimeout, other.ready)
+	primary.lost = false
+	s.startAndWait()
+	if err != nil {
+		return err
+	}
+	s.primariesGivenUp++
+	if c.count(Forked); !eventually(startTimeout, func() bool { err = primary.seesWriteOf(other, bucket); return err == nil }) {
+		c.violate(Forked, "%s has returned after recovery %d, but %v", primary.name, s.primariesGivenUp, err)
+	}
+	// Only then could the store survive the next failure.
+	if !eventually(repairTimeout, func() bool { st, err = s.status(); return err == nil && other.leadsAll(st) }) {
+		return fmt.Errorf("%s has not become the primary", other.name)
+	}
+	return nil
+}
+
+// leadsAll reports whether a machine leads every metadata group, and another one follows it.
+func (m *machine) leadsAll(st *status.Status) bool {
+	return !slices.ContainsFunc(st.Groups, func(g status.Group) bool {
+		return !slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.Node == m.name && r.State == "leader" }) ||
+			!slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.Node != m.name && r.State == "follower" })
+	})
+}
+
+func (m *machine) seesWriteOf(other *machine, bucket string) error {
+	key := fmt.Sprint(time.Now().UnixMilli())
+	if _, err := m.site.send(request{method: http.MethodPut, via: other, bucket: bucket, key: key, body: content(100)}); err != nil {
+		return fmt.Errorf("a PUT through %s fails with %w", other.name, err)
+	}
+	return m.readAndDelete(bucket, key, 100)
+}
