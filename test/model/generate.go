@@ -32,7 +32,9 @@ func Generate(seed uint64) Script {
 	if len(g.script.Sites) == 1 {
 		g.insert(concurrentClients, 1, len(g.script.Steps)/4) // before the first fault
 		g.insert(concurrentClients, 2, len(g.script.Steps))
-		g.insert(eventDelivery, 1, 5)
+		if !slices.Contains(g.features, ranges) || seed%4 == 0 { // events keep ranges from merging
+			g.insert(eventDelivery, 1, 5)
+		}
 	}
 	g.addOptions()
 	g.addLimits()
