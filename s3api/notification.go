@@ -102,6 +102,9 @@ func (q *request) notificationConfig(doc []byte) (*metapb.NotificationConfig, er
 		arn, minio := notification.StoredARN(r.ARN)
 		asked[i] = notification.RequestedRule{Kind: r.Kind, ID: r.ID, ARN: arn, Events: r.Events, Filters: r.Filters, MinIO: minio}
 	}
+	if err := q.protectEarlierRules(asked); err != nil {
+		return nil, err
+	}
 	cfg, err := notification.Config(asked, sent.EventBridge, newRuleID)
 	var invalid *notification.Invalid
 	var unsupported *notification.Unsupported

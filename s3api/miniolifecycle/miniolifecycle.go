@@ -25,6 +25,9 @@ func Rule(rule *s3xml.Element) []Difference {
 	if len(conditions.All("Prefix")) > 1 { // MinIO ignores the second, and so removes objects that the rule seems to spare
 		return []Difference{{Text: "a rule cannot have two prefixes: remove one"}}
 	}
+	if slices.ContainsFunc(conditions.All(sizeLess), isZero) { // MinIO ignores it, too
+		return []Difference{{Text: "a rule cannot have ObjectSizeLessThan 0, which MinIO reads as any size: remove it, or use 1 for empty objects"}}
+	}
 	return slices.Concat(translateExpiration(rule), translateNoncurrent(rule), removeUnfilterable(rule, conditions))
 }
 
@@ -33,7 +36,8 @@ func translateFilter(rule *s3xml.Element) *s3xml.Element {
 	and := s3xml.NewElement("And", "", rule.All("Prefix")...)
 	for _, filter := range rule.All("Filter") {
 		filter.OmitIf("Tag", isUnsetTag) // in And, MinIO rejects such a tag
-		removeSizes(filter, isUnset)
+		removeCondition(filter, sizeGreater, isUnset)
+		removeCondition(filter, sizeLess, isUnset)
 		for _, part := range unwrap(filter, "Filter") {
 			and.Children = append(and.Children, unwrap(part, "And")...)
 		}
@@ -56,12 +60,10 @@ func translateFilter(rule *s3xml.Element) *s3xml.Element {
 	return and
 }
 
-// removeSizes removes the size limits that meet a condition from a filter, which may be nil.
-func removeSizes(filter *s3xml.Element, condition func(*s3xml.Element) bool) {
-	for _, e := range []*s3xml.Element{filter, filter.Find("And")} {
-		e.OmitIf(sizeGreater, condition)
-		e.OmitIf(sizeLess, condition)
-	}
+// removeCondition removes the ignored conditions with a name from a filter, which may be nil.
+func removeCondition(filter *s3xml.Element, name string, ignored func(*s3xml.Element) bool) {
+	filter.OmitIf(name, ignored)
+	filter.Find("And").OmitIf(name, ignored)
 }
 
 // unwrap returns the children of an element with this name, and otherwise the element. One with text stays, because

@@ -10,7 +10,7 @@ import (
 )
 
 // Request translates the configuration that a client has sent. A rule keeps S3's meaning if validInS3 accepts a
-// configuration with only that rule. Request returns nil if MinIO rejects the document's form, too.
+// configuration with only that rule. Request returns nil if MinIO rejects the form of another rule, too.
 func Request(doc []byte, validInS3 func(doc []byte) bool) (translated []byte, differences []Difference) {
 	root, err := s3xml.ParseElement(doc, "LifecycleConfiguration")
 	if err != nil || !isWellFormed(root) {
@@ -19,14 +19,14 @@ func Request(doc []byte, validInS3 func(doc []byte) bool) (translated []byte, di
 	root.Omit("ExpiryUpdatedAt")
 	for _, rule := range root.All("Rule") {
 		switch {
-		case !hasValidFilter(rule) || !hasValidActions(rule):
-			return nil, nil
 		case validInS3(s3xml.NewElement(root.Name, "", rule).Encode()):
 			if prefix := rule.Find("Prefix"); rule.Omit("Prefix") { // S3 does not mix the two forms
 				rule.Children = append(rule.Children, s3xml.NewElement("Filter", "", prefix))
 			}
+		case !hasValidFilter(rule) || !hasValidActions(rule):
+			return nil, nil
 		default:
-			removeSizes(rule.Find("Filter"), isZero) // no part of Rule, because 0 is a condition in other stores
+			removeCondition(rule.Find("Filter"), sizeGreater, isZero) // no part of Rule, because 0 is a condition in other stores
 			rule.OmitIf("AbortIncompleteMultipartUpload", isEmpty)
 			differences = append(differences, Rule(rule)...)
 		}

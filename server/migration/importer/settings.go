@@ -84,7 +84,7 @@ func (s *Service) compareSettings(ctx context.Context, src *source, j *job, buck
 		return s.noteSettings(&report.Notes, func(c *settings.Importer) (items []settings.Item, err error) {
 			changes, err := find(c, recorded)
 			for _, change := range changes {
-				if items = append(items, change.Item); !change.Replaced {
+				if items = append(items, change.Item); !change.Advisory {
 					report.Problems.add(Problem{Kind: ProblemSetting, Bucket: bucket, Why: fmt.Sprintf("%s %s: %s", change.Kind, change.Name, change.Why)})
 				}
 			}

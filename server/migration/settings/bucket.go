@@ -47,6 +47,7 @@ type change struct {
 	doc         []byte // nil: there is nothing to set
 	differences []string
 	state       []byte // the document for Item.State; nil: doc
+	former      *formerImport
 	// requests sets it; nil: a PUT of doc. The last one makes it count as present.
 	requests []*site.Request
 	// present reports whether cairn's document is a setting of the bucket, and the same one; nil: they are compared.
@@ -233,6 +234,7 @@ func (b *bucketImport) importSetting(ctx context.Context, s setting) error {
 	if s.query == "policy" && (item.Outcome == Skipped || item.Outcome == Kept) {
 		b.unguarded = true
 	}
+	item.former = c.former
 	if c.state != nil {
 		c.doc = c.state
 	}

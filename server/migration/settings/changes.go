@@ -56,8 +56,9 @@ func Record(earlier, items []Item) []Item {
 // Change is a change in the old store that cairn does not have, or an Item.Excess that has lasted since the start.
 type Change struct {
 	Item
-	// Replaced is set if the item was changed in cairn, too. Which of them is right is then the operator's decision.
-	Replaced bool
+	// Advisory is set if it does not keep the import from finishing: the item was changed in cairn, too, or an earlier
+	// release has imported it with a difference. What is right is then the operator's decision.
+	Advisory bool
 }
 
 // UserChanges returns how the users, groups and policies of the old store have changed since they were recorded. It
@@ -162,6 +163,11 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		switch {
 		case it.lacksDeny && was.agrees():
 			change.Why = it.Why
+		case known && it.former != nil && it.former.state == was.State:
+			change.Advisory, change.Outcome, change.Why = true, Changed, it.formerDifference()
+			if change.Why == "" || change.Why == was.Why {
+				continue
+			}
 		case it.agrees(), it.State == was.State:
 			continue
 		case it.State == unreadable:
@@ -169,7 +175,7 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		case it.missing && !(known && was.agrees()):
 			change.Outcome, change.Why = Skipped, "it is new in the old store: repeat the command that started the import"
 		case it.own != "" && it.own != was.State:
-			change.Replaced, change.Why = true, "it was changed in both stores, and cairn keeps its own"
+			change.Advisory, change.Why = true, "it was changed in both stores, and cairn keeps its own"
 		default:
 			change.Why = "it was changed in the old store during the import: make the same change in cairn"
 		}

@@ -47,6 +47,8 @@ type Item struct {
 	lacksDeny bool   // the group has an LDAP mapping, although cairn lacks the Deny of a directory group
 	own       string // like State, for a bucket policy that cairn has instead
 	quota     int64  // in bytes
+
+	former *formerImport // only for notifications
 }
 
 // KindBucket is the kind of the item for a bucket itself.

@@ -59,6 +59,9 @@ func TestCompatModeTranslatesOrRefusesMinIOsLifecycleRules(t *testing.T) {
 		{lifecycleOf(element("Filter", element("ObjectSizeLessThan", "5")) + markers), 501, "without sizes"},
 		{lifecycleOf("<Prefix>a</Prefix>" + element("Filter", element("And", "<Prefix>b</Prefix>"+tagged)) + afterAWeek), 501, "two prefixes"},
 		{lifecycleOf("<Filter><ObjectSizeGreaterThan>0</ObjectSizeGreaterThan></Filter>"+afterAWeek, markers), 200, "<ObjectSizeGreaterThan>0<"},
+		{lifecycleOf(element("Filter", element("ObjectSizeLessThan", "0")) + afterAWeek), 501, "ObjectSizeLessThan 0"},
+		{lifecycleOf(element("Filter", element("And", "<Prefix>b</Prefix>"+tagged+element("ObjectSizeLessThan", "0"))) + afterAWeek), 501, "ObjectSizeLessThan 0"},
+		{lifecycleOf("<Filter/>"+aborts, afterAWeek), 200, aborts},
 		{lifecycleOf(aborts), 400, "MalformedXML"},
 		{lifecycleOf("<Filter><Tag><Key/><Key/></Tag></Filter>" + afterAWeek), 400, "MalformedXML"},
 		// A mistake in a filter must not expire everything.
@@ -113,4 +116,12 @@ func TestImportAndAPIDropNoLifecycleCondition(t *testing.T) {
 			b.succeeds(own, "DELETE "+bucket+"?lifecycle=", "")
 		}
 	}
+}
+
+func TestImportReportsASizeLimitOfZero(t *testing.T) {
+	b := newBench(t)
+	b.succeeds(b.compatible(), "PUT files", "")
+	doc := lifecycleOf(element("Filter", element("ObjectSizeLessThan", "0")) + afterAWeek)
+	old := b.old("MinIO", map[string]string{"/files?lifecycle": doc})
+	b.lists("lifecycle files: skipped: ObjectSizeLessThan 0")(b.Lifecycle(t.Context(), old.Link, "files"))
 }

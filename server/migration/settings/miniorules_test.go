@@ -195,15 +195,21 @@ func TestLifecycleRulesExpireObjectsAsAtMinIO(t *testing.T) {
 		}
 	}
 	plain := c.link(c.endpoint, ownRoot)
+	invalidInBoth := func(rule string) bool {
+		_, inS3 := sendWithMD5(plain, "PUT files?lifecycle=", lifecycleOf(rule))
+		_, atMinIO := sendWithMD5(c.minio, "PUT files?lifecycle=", lifecycleOf(rule))
+		return inS3 != 200 && atMinIO != 200
+	}
 	for i := range 2000 {
-		doc := c.oneOf(lifecycleOf(c.lifecycleRule()), lifecycleOf(c.lifecycleRule(), c.lifecycleRule()))
+		rules := []string{c.lifecycleRule(), c.lifecycleRule()}
 		doubtful := i%4 != 0 // cairn may reject these, even if MinIO does not
 		if doubtful {
-			doc = c.oneOf(lifecycleOf(c.doubtfulRule()), lifecycleOf(c.doubtfulRule(), markers))
+			rules = []string{c.doubtfulRule(), markers}
 		}
+		rules = rules[:1+c.rnd.IntN(2)]
+		doc := lifecycleOf(rules...)
 		if why, status := sendWithMD5(c.minio, "PUT files?lifecycle=", doc); status != 200 {
-			_, inS3 := sendWithMD5(plain, "PUT files?lifecycle=", doc)
-			if _, status := sendWithMD5(c.cairn, "PUT files?lifecycle=", doc); status == 200 && inS3 != 200 {
+			if _, status := sendWithMD5(c.cairn, "PUT files?lifecycle=", doc); status == 200 && slices.ContainsFunc(rules, invalidInBoth) {
 				t.Errorf("%s: cairn translates it, want an error as at MinIO: %s", doc, why)
 			}
 			counts["rejected by MinIO"]++

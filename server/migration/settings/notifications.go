@@ -33,10 +33,29 @@ func destinationOf(rule *s3xml.Element) destination {
 	return destination{arn: arn, name: parts[len(parts)-1]}
 }
 
+// formerImport describes how 0.4.0 imports the same notification rules. It keeps and records those that S3 accepts.
+type formerImport struct {
+	state   string // its Item.State
+	misread bool   // there are rules of MinIO
+}
+
+// formerDifference returns what 0.4.0 has not reported about the item, or "".
+func (it *Item) formerDifference() string {
+	switch {
+	case it.agrees():
+		return it.Why
+	case it.former.misread:
+		return "an earlier release has left out MinIO's rules or given them S3's meaning, in which filters such as *.jpg do not match: " +
+			"once the upgrade is finalized, set them again with MinIO's ARNs"
+	}
+	return ""
+}
+
 // convertNotifications keeps the rules that cairn accepts, and for which it has an event target with the same name.
 func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c change, err error) {
 	const root = "NotificationConfiguration"
-	kept, state := s3xml.NewElement(root, ""), s3xml.NewElement(root, "")
+	kept, state, former := s3xml.NewElement(root, ""), s3xml.NewElement("Rules", ""), s3xml.NewElement(root, "")
+	c.former = &formerImport{}
 	for _, rule := range parseElement(doc).Children {
 		to := destinationOf(rule)
 		target, err := b.cfg.Target(ctx, to.name)
@@ -46,8 +65,15 @@ func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c 
 		} else if err != nil {
 			return c, err
 		}
-		// The state has S3's ARN in every format, so that an upgrade during the import is no change in the old store.
+		// The state does not depend on what cairn accepts, so that an upgrade is no change in the old store.
 		recorded := parseElement(queueRule(rule, b.queueARN(to)).Encode())
+		state.Children = append(state.Children, recorded)
+		if refused, err := b.put(ctx, false, &site.Request{Query: "notification=", Body: s3xml.NewElement(root, "", recorded).Encode()}); err != nil {
+			return c, err
+		} else if refused == "" {
+			former.Children = append(former.Children, recorded)
+		}
+		c.former.misread = c.former.misread || to.minioARN != ""
 		next, differences, refused := b.convertNotification(rule, to)
 		if refused == "" { // together with the earlier rules, which it may overlap
 			all := s3xml.NewElement(root, "", append(slices.Clone(kept.Children), next)...)
@@ -59,7 +85,7 @@ func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c 
 			c.differences = append(c.differences, fmt.Sprintf("the rule for %s is left out: %s", to.arn, refused))
 			continue
 		}
-		kept.Children, state.Children = append(kept.Children, next), append(state.Children, recorded)
+		kept.Children = append(kept.Children, next)
 		for _, difference := range append(differences, to.formatDifference(target)) {
 			if text := fmt.Sprintf("the rule for %s: %s", to.arn, difference); difference != "" && !slices.Contains(c.differences, text) {
 				c.differences = append(c.differences, text)
@@ -67,7 +93,13 @@ func (b *bucketImport) convertNotifications(ctx context.Context, doc []byte) (c 
 		}
 	}
 	if len(kept.Children) > 0 {
-		c.doc, c.state, c.present = kept.Encode(), state.Encode(), sameRules(kept, "Id")
+		c.doc, c.present = kept.Encode(), sameRules(kept, "Id")
+	}
+	if len(state.Children) > 0 {
+		c.state = s3xml.NewElement(root, "", state).Encode() // nested, so that it never equals a former state
+	}
+	if len(former.Children) > 0 {
+		c.former.state = hashOf([]byte(canonical(former)))
 	}
 	return c, nil
 }

@@ -2,6 +2,7 @@ package settings_test
 
 import (
 	"crypto/md5"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api"
 	"cairn/s3api/credentials"
+	"cairn/s3api/policy"
 	"cairn/server/core"
 	"cairn/server/events"
 	"cairn/server/migration/settings"
@@ -245,7 +247,7 @@ func TestImportReportsRulesThatWorkDifferently(t *testing.T) {
 	}
 }
 
-func TestRulesOfFormat4KeepTheirMeaningUntilTheyArePutAgain(t *testing.T) {
+func TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced(t *testing.T) {
 	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
 	own := b.compatible()
 	if err := b.core.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true}, nil, false); !errs.Is(err, errs.NotImplemented) {
@@ -266,14 +268,16 @@ func TestRulesOfFormat4KeepTheirMeaningUntilTheyArePutAgain(t *testing.T) {
 	if after, err := b.importRules("imported", plain); err != nil || after[0].State != before[0].State {
 		t.Errorf("got %v (%v) after the upgrade, want the state of %v", after, err, before)
 	}
+	shown := b.succeeds(own, "GET photos?notification=", "")
 	for _, want := range []int{1, 2} { // only MinIO's meaning includes tags
+		b.succeeds(own, "PUT photos?notification=", shown)
 		n := b.countEvents("photos")
 		b.succeeds(own, "PUT photos/a.jpg", "x")
 		b.succeeds(own, "DELETE photos/a.jpg?tagging=", "")
 		if got := b.countEvents("photos") - n; got != want {
 			t.Errorf("got %d events, want %d", got, want)
 		}
-		b.succeeds(own, "PUT photos?notification=", b.succeeds(own, "GET photos?notification=", ""))
+		b.succeeds(own, "PUT photos?notification=", notifications())
 	}
 }
 
@@ -298,7 +302,80 @@ func TestEarlierFiltersSurviveARoundTripAndChangeWithMinIOsARN(t *testing.T) {
 		put(strings.Replace(notifications(minioRule("hook", c.prefix, c.suffix, created)), minio, stored, 1), c.inS3)
 		shown := b.succeeds(own, "GET photos?notification=", "")
 		put(shown, c.inS3)
+		if c.atMinIO < c.inS3 { // it must be deleted first
+			put(notifications(), 0)
+		}
 		put(strings.Replace(shown, stored, minio, 1), c.atMinIO)
 		put(b.succeeds(own, "GET photos?notification=", ""), c.atMinIO)
 	}
+}
+
+func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
+	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
+	own := b.compatible()
+	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
+	b.addTarget(&metapb.SysTarget{Name: "two", Kind: "log"})
+	b.succeeds(own, "PUT photos", "")
+	const put, get, stored = "PUT photos?notification=", "GET photos?notification=", "arn:aws:sqs::minio-webhook:hook"
+	asStored := strings.NewReplacer("arn:minio:sqs::hook:webhook", stored, "arn:minio:sqs::two:webhook", "arn:aws:sqs::1:two").Replace
+	check := func() {
+		for _, filter := range [][2]string{{"y+b", ""}, {"", "%3D"}, {"ab", "bc"}, {"y%3D1/", ""}} {
+			doc := notifications(minioRule("hook", filter[0], filter[1], created))
+			b.succeeds(own, put, asStored(doc))
+			before := b.succeeds(own, get, "")
+			if text, status := send(own, put, doc); status != 400 || !strings.Contains(text, stored) || b.succeeds(own, get, "") != before {
+				t.Errorf("%q: got %d %s, want 400 with S3's ARN, and no change", filter, status, text)
+			}
+		}
+		b.succeeds(own, put, notifications(minioRule("hook", "y=1/", "", created)))
+
+		b.succeeds(own, put, asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))))
+		shown := b.succeeds(own, get, "")
+		b.succeeds(own, put, shown)
+		if got := b.succeeds(own, get, ""); got != shown || !strings.Contains(got, "arn:minio:") {
+			t.Errorf("got %s after a round trip, want %s with MinIO's ARN", got, shown)
+		}
+	}
+	check()
+	_, err := b.core.Controller.Finalize(t.Context())
+	b.must(err)
+	check()
+}
+
+func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing.T) {
+	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
+	own := b.compatible()
+	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
+	star, reads := minioRule("hook", "", "*.jpg", created), minioRule("hook", "", "", created, "s3:ObjectAccessed:*")
+	arn := "arn:aws:sqs:us-east-1:" + policy.AccountNumber(b.cfg.Account) + ":hook"
+	b.succeeds(own, "PUT reads", "")
+	b.succeeds(own, "PUT star", "")
+	b.succeeds(own, "PUT star?notification=", notifications(strings.Replace(star, "arn:minio:sqs::hook:webhook", arn, 1)))
+	sum := sha256.Sum256([]byte("<QueueConfiguration><Event>" + created + "</><Filter><S3Key><FilterRule><Name>prefix</></>" +
+		"<FilterRule><Name>suffix</><Value>*.jpg</></></></><Queue>" + arn + "</></>"))
+	// As 0.4.0 records them.
+	imported := settings.Item{Kind: "notifications", Name: "star", Outcome: settings.Imported, State: fmt.Sprintf("%x", sum[:12])}
+	skipped := settings.Item{Kind: "notifications", Name: "reads", Outcome: settings.Skipped}
+	check := func() {
+		for _, c := range []struct {
+			was         settings.Item
+			rules, want string
+			advisory    bool
+		}{
+			{imported, star, "S3's meaning", true},
+			{imported, star + reads, "S3's meaning", true},
+			{skipped, reads, "left out", true},
+			{imported, minioRule("hook", "", "*.png", created), "changed in the old store", false},
+		} {
+			old := b.old("MinIO", map[string]string{"/" + c.was.Name + "?notification": notifications(c.rules)})
+			got, err := b.BucketChanges(t.Context(), old.Link, c.was.Name, []settings.Item{c.was})
+			if err != nil || len(got) != 1 || got[0].Advisory != c.advisory || !strings.Contains(got[0].Why, c.want) {
+				t.Errorf("%s: got %+v (%v), want one note with %q, advisory: %t", c.rules, got, err, c.want, c.advisory)
+			}
+		}
+	}
+	check()
+	_, err := b.core.Controller.Finalize(t.Context())
+	b.must(err)
+	check()
 }
