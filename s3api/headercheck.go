@@ -26,7 +26,7 @@ func (q *request) checkHeaders() error {
 			values = []string{strings.Join(values, ",")}
 			q.r.Header[name] = values
 		}
-		if unknownCondition(name) && q.mayChange() {
+		if unknownCondition(name) && q.mayChange() && q.hdr(name) != "" {
 			return notImplementedHeader(name)
 		}
 		if len(name) < 6 || name[:6] != "X-Amz-" || len(values) == 0 {

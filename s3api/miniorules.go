@@ -67,7 +67,7 @@ func (q *request) protectEarlierRules(asked []notification.RequestedRule) error 
 		for i, a := range asked {
 			isCurrent := func(r *metapb.NotificationRule) bool { return r.Minio && r.Id == a.ID && sameRule(a, r) }
 			switch {
-			case !a.MinIO || !sameARNAndFilter(a, old) || slices.ContainsFunc(stored, isCurrent):
+			case !a.MinIO, !sameARNAndFilter(a, old) && !repeatsEscapes(a, old), slices.ContainsFunc(stored, isCurrent):
 			case losesKeysAtMinIO(old):
 				return badValue("FilterRule.Value", old.Prefix+"*"+old.Suffix, "The bucket has this rule with S3's meaning, and MinIO's ARN would make it select other keys. "+
 					"To keep its events, use the ARN "+old.Arn+", or decode any %XX and + in its filter (y=1/ for y%3D1/). "+
@@ -78,6 +78,15 @@ func (q *request) protectEarlierRules(asked []notification.RequestedRule) error 
 		}
 	}
 	return nil
+}
+
+// repeatsEscapes reports whether a requested rule has the target of a rule of S3, and its prefix or suffix with %XX or +.
+func repeatsEscapes(a notification.RequestedRule, rule *metapb.NotificationRule) bool {
+	asked, _ := notification.ParseARN(a.ARN) // an invalid one is rejected later
+	stored, _ := notification.ParseARN(rule.Arn)
+	return asked.Target() == stored.Target() && slices.ContainsFunc(a.Filters, func(f *metapb.KV) bool {
+		return strings.ContainsAny(f.Value, "%+") && (f.Value == rule.Prefix || f.Value == rule.Suffix)
+	})
 }
 
 // losesKeysAtMinIO reports whether MinIO's meaning would take keys from a rule of S3. Wildcards only add keys.

@@ -80,8 +80,10 @@ func (q *request) misspelledSelector(name string) string {
 	if !q.mayChange() || plainParam(name) || name == q.op.sub {
 		return ""
 	}
-	if sameLetters(name, "versionId") {
-		return "versionId"
+	for _, selector := range [...]string{"versionId", "partNumber", "annotationName"} {
+		if sameLetters(name, selector) {
+			return selector
+		}
 	}
 	for _, op := range q.h.routes.ops {
 		if op.scope == q.op.scope && op.sub != "" && sameLetters(name, op.sub) {

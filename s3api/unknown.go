@@ -26,7 +26,7 @@ func asksForGuarantee(name string) bool {
 		"checksum", "contentsha", "digest", "contenthash", "xxhash", "contentmd5", "-hash-", "-md5", "-crc", "-sha1", "-sha2", "-sha3", "-sha5", "-blake",
 		// Access would differ.
 		"ownership", "publicaccess", "publicread", "accesscontrol", "-acl", "-grant", "-amz-access-", "objectaccess",
-		"permission", "readonly", "-public-", "-private-",
+		"permission", "readonly", "-amz-public-", "-amz-private-",
 		// A change would be unconditional.
 		"condition", "ifmatch", "ifnonematch", "modifiedsince", "overwrite", "createonly", "-if-", "-unless-", "-expected",
 		// The object would be replaced by the wrong bytes.

@@ -64,7 +64,7 @@ func TestEveryOperationIgnoresHarmlessHeaders(t *testing.T) {
 	}
 	h := valuesHarness(t)
 	h.want(h.putPresigned("/bucket/k?x-amz-foo=bar"), 200, "")
-	h.want(h.do("PUT", "/bucket/k?overwrite=true&x-amz-acl=private&md5=token", nil), 200, "")
+	h.want(h.do("PUT", "/bucket/k?overwrite=true&x-amz-acl=private&md5=token&public_id=1", nil, "If-New", ""), 200, "")
 	unsigned := h.request("GET", "/bucket/k", nil)
 	unsigned.Header.Set("X-Amz-Foo", "bar")
 	h.want(h.send(unsigned), 403, "AccessDenied")
@@ -115,6 +115,7 @@ func TestUnknownSubresourceNeverChangesTheResource(t *testing.T) {
 		"DELETE /bucket/k?UploadId=a": "uploadId", "DELETE /bucket/k?VersionId=a": "versionId", "DELETE /bucket/k?version-id=a": "versionId",
 		"PUT /bucket/k?Tagging=true": "tagging", "DELETE /bucket/k?partNumber=1": "partNumber", "PUT /bucket/k?offset=4": "offset",
 		"DELETE /bucket/k?upload-id=a": "uploadId", "PUT /bucket/k?legal_hold": "legal-hold",
+		"PUT /bucket/k?PartNumber=2": "partNumber", "DELETE /bucket/k?AnnotationName=a": "annotationName",
 		"DELETE /empty?id=1": "id", "PUT /bucket/k?SSEKMSKeyId=a": "SSEKMSKeyId",
 		"DELETE /bucket/k?x-id=AbortMultipartUpload": "x-id", "DELETE /empty/?x-id=DeleteObject": "x-id", "PUT /bucket/k?x-id=CopyObject": "x-id",
 	} {

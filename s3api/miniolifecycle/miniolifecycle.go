@@ -36,8 +36,6 @@ func translateFilter(rule *s3xml.Element) *s3xml.Element {
 	and := s3xml.NewElement("And", "", rule.All("Prefix")...)
 	for _, filter := range rule.All("Filter") {
 		filter.OmitIf("Tag", isUnsetTag) // in And, MinIO rejects such a tag
-		removeCondition(filter, sizeGreater, isUnset)
-		removeCondition(filter, sizeLess, isUnset)
 		for _, part := range unwrap(filter, "Filter") {
 			and.Children = append(and.Children, unwrap(part, "And")...)
 		}

@@ -26,7 +26,8 @@ func Request(doc []byte, validInS3 func(doc []byte) bool) (translated []byte, di
 		case !hasValidFilter(rule) || !hasValidActions(rule):
 			return nil, nil
 		default:
-			removeCondition(rule.Find("Filter"), sizeGreater, isZero) // no part of Rule, because 0 is a condition in other stores
+			// No part of Rule, because 0 is a condition in other stores. An empty value may be an unset variable.
+			removeCondition(rule.Find("Filter"), sizeGreater, func(e *s3xml.Element) bool { return isZero(e) && !isUnset(e) })
 			rule.OmitIf("AbortIncompleteMultipartUpload", isEmpty)
 			differences = append(differences, Rule(rule)...)
 		}

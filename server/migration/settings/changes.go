@@ -163,6 +163,8 @@ func changes(recorded, items []Item, has func(Item) (bool, error)) (found []Chan
 		switch {
 		case it.lacksDeny && was.agrees():
 			change.Why = it.Why
+		case known && it.former != nil && was.State == "" && it.missing:
+			change.Outcome, change.Why = Skipped, "it was left out, but cairn can import it now: repeat the command that started the import"
 		case known && it.former != nil && it.former.state == was.State:
 			change.Advisory, change.Outcome, change.Why = true, Changed, it.formerDifference()
 			if change.Why == "" || change.Why == was.Why {

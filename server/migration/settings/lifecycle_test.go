@@ -62,6 +62,8 @@ func TestCompatModeTranslatesOrRefusesMinIOsLifecycleRules(t *testing.T) {
 		{lifecycleOf(element("Filter", element("ObjectSizeLessThan", "0")) + afterAWeek), 501, "ObjectSizeLessThan 0"},
 		{lifecycleOf(element("Filter", element("And", "<Prefix>b</Prefix>"+tagged+element("ObjectSizeLessThan", "0"))) + afterAWeek), 501, "ObjectSizeLessThan 0"},
 		{lifecycleOf("<Filter/>"+aborts, afterAWeek), 200, aborts},
+		{lifecycleOf("<Filter><ObjectSizeLessThan/></Filter>" + afterAWeek), 501, "ObjectSizeLessThan 0"},
+		{lifecycleOf("<Filter><ObjectSizeGreaterThan/></Filter>" + afterAWeek), 400, "MalformedXML"},
 		{lifecycleOf(aborts), 400, "MalformedXML"},
 		{lifecycleOf("<Filter><Tag><Key/><Key/></Tag></Filter>" + afterAWeek), 400, "MalformedXML"},
 		// A mistake in a filter must not expire everything.

@@ -327,6 +327,10 @@ func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 				t.Errorf("%q: got %d %s, want 400 with S3's ARN, and no change", filter, status, text)
 			}
 		}
+		edited := strings.Replace(minioRule("hook", "y%3D1/", ".jpg", created), "sqs::", "sqs:us-east-1:", 1)
+		if text, status := send(own, put, notifications(edited)); status != 400 {
+			t.Errorf("got %d %s for the encoded prefix with a suffix and a region, want 400", status, text)
+		}
 		b.succeeds(own, put, notifications(minioRule("hook", "y=1/", "", created)))
 
 		b.succeeds(own, put, asStored(notifications(minioRule("hook", "a", "", "s3:ObjectRemoved:*"), minioRule("two", "", "", "s3:LifecycleExpiration:*"))))
@@ -364,7 +368,7 @@ func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing
 		}{
 			{imported, star, "S3's meaning", true},
 			{imported, star + reads, "S3's meaning", true},
-			{skipped, reads, "left out", true},
+			{skipped, reads, "left out", false},
 			{imported, minioRule("hook", "", "*.png", created), "changed in the old store", false},
 		} {
 			old := b.old("MinIO", map[string]string{"/" + c.was.Name + "?notification": notifications(c.rules)})

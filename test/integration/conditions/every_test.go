@@ -113,6 +113,10 @@ func untold() map[string]string {
 		"has neither versioning nor history":      "TestDocsHistoryCommandsWork runs the command on such a bucket",
 		"is being imported: restore it after":     "it needs two stores: TestDocsMigrationCommandsWork finishes an import",
 		"run 'cairn bucket history %s --days %d'": "TestAdviceCancelsAShorterHistory follows it",
+
+		"message format needs the new data format": upgrade,
+		"and set the rule again":                   "TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced in server/migration/settings follows it",
+		"If it fails while the server is stopped":  "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
 	}
 }
 

@@ -46,7 +46,7 @@ func (m *machine) says(succeeds bool, line, want string) string {
 // startEast starts a second store with a versioned bucket, and returns it with the command that registers it.
 func (s *advisedStore) startEast() (east *machine, add string) {
 	s.Helper()
-	east = addMachine(s.T, s.network, "east", "", "listen: east:9000", "admin-listen: east:9001")
+	east = addMachine(s.T, s.network, "east", "", "listen: east:9000", "admin-listen: east:9001", "region: us-east-1")
 	s.nodes = map[string]*machine{"east": east}
 	east.start()
 	east.send("PUT", "/photos", "")
