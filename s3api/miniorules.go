@@ -80,7 +80,8 @@ func (q *request) protectEarlierRules(asked []notification.RequestedRule) error 
 	return nil
 }
 
-// repeatsEscapes reports whether a requested rule has the target of a rule of S3, and its prefix or suffix with %XX or +.
+// repeatsEscapes reports whether a requested rule has the target of a rule of S3, and its prefix or suffix with %XX or
+// +.
 func repeatsEscapes(a notification.RequestedRule, rule *metapb.NotificationRule) bool {
 	asked, _ := notification.ParseARN(a.ARN) // an invalid one is rejected later
 	stored, _ := notification.ParseARN(rule.Arn)
