@@ -16,6 +16,10 @@ const (
 // Timeouts need no entry. "package.*" stands for all functions of a package.
 func clockDecisions() map[string]string {
 	return map[string]string{
+		// Times that operators type.
+		"cmd/cairn/cli.readTime":  shown,
+		"cmd/cairn/cli.wallClock": "today and yesterday mean the days of the operator's own clock",
+
 		// What the clocks themselves are judged by.
 		"cluster.Ago":                      "it finds times that were stored while a clock was ahead",
 		"cluster.Reached":                  "it is the store's proven time",
