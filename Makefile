@@ -48,6 +48,9 @@ bench: ## the default configuration and one without encryption, compared with Mi
 bench-disks: ## cairn and MinIO (MINIO=binary) on simulated hard disks; needs root. ARGS=--help lists the variables
 	$(GO) run ./test/bench/disks $(ARGS)
 
+bench-links: build ## cairn and MinIO (MINIO=binary) with slow links between zones; needs root. ARGS=--help lists the variables
+	$(GO) run ./test/bench/links $(ARGS)
+
 bench-micro: ## small benchmarks of the hot path compared with the last release
 	test/bench/micro.sh
 
