@@ -89,8 +89,8 @@ func (f *fleet) add(zone string, drives int) *member {
 	}
 	addr := freePorts(f.t, 1)[0]
 	if f.wires != nil {
-		w := f.wires.add(m.name)
-		m.enter, m.host, m.admin, addr = w.enter(), w.ip+":9000", w.ip+":9001", w.ip+":9002"
+		host, ip := f.wires.add(m.name)
+		m.enter, m.host, m.admin, addr = host.CommandPrefix(), ip+":9000", ip+":9001", fmt.Sprintf("%s:%d", host.Addr, clusterPort)
 	}
 	m.first = append([]string{"--node", m.name, "--zone", zone, "--cluster-listen", addr, "--cluster-advertise", addr, "--simulate-network", f.rules}, f.extra...)
 	for range drives {
@@ -170,9 +170,6 @@ func (f *fleet) leave(m *member) {
 	f.gates = slices.DeleteFunc(slices.Clone(f.gates), func(g gate) bool { return g.name == m.name })
 	f.mu.Unlock()
 	m.kill()
-	if f.wires != nil {
-		f.wires.gone(m.name)
-	}
 	if err := os.RemoveAll(m.data); err != nil {
 		f.t.Fatal(err)
 	}

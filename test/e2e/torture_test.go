@@ -44,29 +44,8 @@ func TestTorture(t *testing.T) {
 	if wired(t) {
 		return
 	}
-	length := time.Duration(0)
-	if text := os.Getenv("CAIRN_TORTURE"); text != "" {
-		var err error
-		if length, err = time.ParseDuration(text); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s := seed.Of(t)
-	x := &torment{fleet: newFleet(t), t: t, rnd: rand.New(rand.NewPCG(s, 0)), began: time.Now(), ledger: torture.NewLedger(s)}
-	x.wires = newWires(t)
-	for _, zone := range []string{"a", "b", "c"} {
-		for range 2 {
-			if m := x.add(zone, 1); len(x.all) == 0 {
-				x.init(m)
-			} else {
-				x.join(m)
-			}
-		}
-	}
-	x.until("the cluster is made", clusterMax, x.unfinished)
-	x.whole() // before anybody writes: what is left of a write that is cut off keeps its placement group for a day
-	x.note("six nodes in three zones")
-	x.bucket = newBucket(t, x.all[0].endpoint)
+	length, s := tortureDuration(t), seed.Of(t)
+	x := startTortureCluster(t, s)
 	if length == 0 {
 		x.most = 2
 	}
@@ -83,7 +62,47 @@ func TestTorture(t *testing.T) {
 	}
 	x.network()
 	stop()
-	x.note("the fire is over")
+	x.checkAfterFaults()
+}
+
+// tortureDuration returns CAIRN_TORTURE, or 0 if it is not set.
+func tortureDuration(t *testing.T) time.Duration {
+	t.Helper()
+	length := time.Duration(0)
+	if text := os.Getenv("CAIRN_TORTURE"); text != "" {
+		var err error
+		if length, err = time.ParseDuration(text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return length
+}
+
+// startTortureCluster starts six nodes in three zones, and creates a bucket.
+func startTortureCluster(t *testing.T, s uint64) *torment {
+	t.Helper()
+	x := &torment{fleet: newFleet(t), t: t, rnd: rand.New(rand.NewPCG(s, 0)), began: time.Now(), ledger: torture.NewLedger(s)}
+	x.wires = newWires(t)
+	for _, zone := range []string{"a", "b", "c"} {
+		for range 2 {
+			if m := x.add(zone, 1); len(x.all) == 0 {
+				x.init(m)
+			} else {
+				x.join(m)
+			}
+		}
+	}
+	x.until("the cluster is made", clusterMax, x.unfinished)
+	x.whole() // before anybody writes: what is left of a write that is cut off keeps its placement group for a day
+	x.note("six nodes in three zones")
+	x.bucket = newBucket(t, x.all[0].endpoint)
+	return x
+}
+
+// checkAfterFaults waits for all repairs, reads every key through every node, and runs cairn verify.
+func (x *torment) checkAfterFaults() {
+	x.t.Helper()
+	x.note("the faults are over")
 	x.until("all is as meant", 10*time.Minute, x.unfinished)
 	x.note("all is as meant")
 	x.judge()
@@ -91,7 +110,7 @@ func TestTorture(t *testing.T) {
 	if r := x.all[0].verify(); r.Found > 0 {
 		var b strings.Builder
 		r.Print(&b)
-		t.Errorf("cairn verify is not clean:\n%.4000s", b.String())
+		x.t.Errorf("cairn verify is not clean:\n%.4000s", b.String())
 	}
 	x.note("verified")
 }

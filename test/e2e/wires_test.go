@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -14,24 +13,21 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"cairn/test/testkit/wan"
 )
 
-// wires are the network of a fleet whose nodes stand in network namespaces of their own, on one bridge. The test runs
-// in another one, where the bridge is: none of it is to be seen from outside, and all of it is gone with the last
-// process, however that ends.
+// wires are the networks of a fleet whose nodes have their own namespaces. Clients reach the nodes through a bridge,
+// which is in the test's own namespace. Nodes reach each other through links that can have faults. Nothing is visible
+// from outside, and everything disappears with the last process.
 type wires struct {
 	t     *testing.T
-	nodes map[string]*wire
-	made  int
+	links *wan.Network
+	hosts map[string]*wan.Host // by node name
 }
 
-// wire is a node's way to the others.
-type wire struct {
-	ip    string
-	pid   int // of a process that does nothing but keep the namespace
-	holds *exec.Cmd
-	ended chan struct{}
-}
+// clusterPort is where nodes in namespaces listen for each other.
+const clusterPort = 9002
 
 const (
 	wiredEnv  = "CAIRN_E2E_WIRED"   // set for the run of a test in a namespace
@@ -86,6 +82,9 @@ func mayWire() error {
 	if os.Getuid() != 0 {
 		return errors.New("only root may make them")
 	}
+	if _, err := os.Stat("/dev/net/tun"); err != nil {
+		return err
+	}
 	for _, tool := range []string{"ip", "nsenter"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return err
@@ -105,67 +104,36 @@ func newWires(t *testing.T) *wires {
 	if os.Getenv(wiredEnv) == "" {
 		return nil
 	}
-	w := &wires{t: t, nodes: map[string]*wire{}}
-	w.ip(0, "link set lo up", "link add cairn0 type bridge", "addr add "+subnet+"254/24 dev cairn0", "link set cairn0 up")
+	w := &wires{t: t, links: wan.New(1500), hosts: map[string]*wan.Host{}}
+	t.Cleanup(w.links.Close)
+	w.ip("link set lo up", "link add cairn0 type bridge", "addr add "+subnet+"254/24 dev cairn0", "link set cairn0 up")
 	return w
 }
 
-// ip runs commands of ip(8) in the namespace of a process; 0 is this one.
-func (w *wires) ip(pid int, commands ...string) {
+// ip runs commands of ip(8) in the test's namespace.
+func (w *wires) ip(commands ...string) {
 	w.t.Helper()
-	args := []string{"ip", "-batch", "-"}
-	if pid != 0 {
-		args = append([]string{"nsenter", "-t", fmt.Sprint(pid), "-n"}, args...)
-	}
-	cmd := exec.Command(args[0], args[1:]...)
+	cmd := exec.Command("ip", "-batch", "-")
 	cmd.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		w.t.Fatalf("ip %q: %v: %s", commands, err, out)
 	}
 }
 
-// add makes the namespace of a node.
-func (w *wires) add(node string) *wire {
+// add creates the namespace of a node, and returns it with its address on the bridge.
+func (w *wires) add(node string) (host *wan.Host, bridgeIP string) {
 	w.t.Helper()
-	w.made++
-	if w.made > 250 {
-		w.t.Fatal("no address is left")
-	}
-	n := &wire{ip: fmt.Sprint(subnet, w.made), ended: make(chan struct{}), holds: exec.Command("sleep", "infinity")}
-	n.holds.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	started := make(chan error)
-	go lockThread(func() {
-		defer close(n.ended)
-		err := n.holds.Start()
-		started <- err
-		if err == nil {
-			_ = n.holds.Wait()
-		}
-	})
-	if err := <-started; err != nil {
+	host, err := w.links.AddHost()
+	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.t.Cleanup(n.remove)
-	n.pid = n.holds.Process.Pid
-	port := fmt.Sprint("cairn", w.made)
-	w.ip(0, fmt.Sprintf("link add %s type veth peer name eth0 netns %d", port, n.pid), "link set "+port+" master cairn0 up")
-	w.ip(n.pid, "link set lo up", "addr add "+n.ip+"/24 dev eth0", "link set eth0 up")
-	w.nodes[node] = n
-	return n
-}
-
-// enter is what a command line begins with that is to run in the namespace.
-func (n *wire) enter() []string { return []string{"nsenter", "-t", fmt.Sprint(n.pid), "-n", "--"} }
-
-func (n *wire) remove() {
-	_ = n.holds.Process.Kill()
-	<-n.ended
-}
-
-// gone removes a node that never comes back.
-func (w *wires) gone(node string) {
-	w.nodes[node].remove()
-	delete(w.nodes, node)
+	w.hosts[node] = host
+	port, bridgeIP := fmt.Sprint("cairn", len(w.hosts)), fmt.Sprint(subnet, len(w.hosts))
+	w.ip("link add "+port+" type veth peer name eth0 netns "+host.NamespacePath(), "link set "+port+" master cairn0 up")
+	if err := host.IP("addr add "+bridgeIP+"/24 dev eth0", "link set eth0 up"); err != nil {
+		w.t.Fatal(err)
+	}
+	return host, bridgeIP
 }
 
 // Ways that a cut has.
@@ -175,36 +143,21 @@ const (
 	inOnly   = "nothing arrives there"
 )
 
-// cut has packets between these nodes and all others vanish without a word: they are sent to a network card that nobody
-// has. Clients still reach all. It answers what undoes it.
+// cut drops the packets between these nodes and all others, until heal is called. Clients still reach all nodes.
 func (w *wires) cut(which string, names ...string) (heal func()) {
-	w.t.Helper()
-	type way struct{ from, to *wire }
-	var ways []way
-	for name, a := range w.nodes {
-		for other, b := range w.nodes {
-			if !slices.Contains(names, name) || slices.Contains(names, other) {
-				continue
-			}
-			if which != inOnly {
-				ways = append(ways, way{a, b})
-			}
-			if which != outOnly {
-				ways = append(ways, way{b, a})
-			}
+	var inside, outside []*wan.Host
+	for name, host := range w.hosts {
+		if slices.Contains(names, name) {
+			inside = append(inside, host)
+		} else {
+			outside = append(outside, host)
 		}
 	}
-	slices.SortFunc(ways, func(a, b way) int { return cmp.Compare(a.from.pid, b.from.pid) })
-	each := func(command string) {
-		w.t.Helper()
-		for i := 0; i < len(ways); {
-			from, commands := ways[i].from, []string(nil)
-			for ; i < len(ways) && ways[i].from == from; i++ {
-				commands = append(commands, fmt.Sprintf(command, ways[i].to.ip))
-			}
-			w.ip(from.pid, commands...)
-		}
+	if which != inOnly {
+		w.links.Set(inside, outside, wan.Conditions{Loss: 1})
 	}
-	each("neigh replace %s lladdr 02:00:00:00:00:01 nud permanent dev eth0")
-	return func() { each("neigh del %s dev eth0") }
+	if which != outOnly {
+		w.links.Set(outside, inside, wan.Conditions{Loss: 1})
+	}
+	return func() { w.links.SetBetween(inside, outside, wan.Conditions{}) }
 }
