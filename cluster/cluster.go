@@ -103,6 +103,8 @@ type Drive struct {
 	Leaving     bool // being removed: gets no new data. Stays set on the removed drive, to distinguish it from a replaced one
 
 	RolledBackMS int64 // when an old image of it was last readmitted, unix ms; 0: never
+
+	Hardware Hardware // recorded from format 5 on
 }
 
 // HoldsShards reports whether placement groups may use the drive.

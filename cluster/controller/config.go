@@ -89,8 +89,10 @@ type Config struct {
 	Drive func(*drive.Config)
 	// Medium returns the label that suits the disks of a device number, or "". May be nil.
 	Medium func(dev uint64) cluster.Label
-	// Disk returns the same name for device numbers that are on the same disks. May be nil.
-	Disk func(dev uint64) string
+	// DisksOf returns the disks below a directory. May be nil.
+	DisksOf func(dir string) cluster.Disks
+	// Machine and Boot are those of cluster.Hardware.
+	Machine, Boot string
 	// HoldsOnlyUncommitted reports whether all data in a closed placement group belongs to interrupted writes; see package
 	// repair. nil always reports false.
 	HoldsOnlyUncommitted func(context.Context, *cluster.Topology, *cluster.PG) bool

@@ -40,6 +40,7 @@ type localDrives struct {
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
 
 	// Guarded by mu.
+	hardware      cluster.Hardware // of the node, without Disks
 	reg           registry
 	regDirty      bool
 	bootstrapping bool           // a new store, not complete yet
@@ -81,7 +82,7 @@ type slot struct {
 	id            storage.DriveID // of drv, or of the drive that was open here last
 	ident         drive.Identity
 	medium        cluster.Label // detected below drv
-	disk          string        // see placement.Space.Disk
+	disks         cluster.Disks // detected below drv
 	lock          io.Closer
 	raft          bool                           // drv was handed to the metadata plane
 	start         *metapb.SysCommand             // DriveStarted that is not recorded yet

@@ -99,13 +99,13 @@ func (ld *localDrives) detectMedium(s *slot) {
 	if err != nil || ld.cfg.Medium == nil {
 		return // opening the drive reports the error
 	}
-	medium, disk := ld.cfg.Medium(id.Dev), ""
-	if ld.cfg.Disk != nil {
-		disk = ld.cfg.Disk(id.Dev)
+	medium, disks := ld.cfg.Medium(id.Dev), cluster.Disks("")
+	if ld.cfg.DisksOf != nil {
+		disks = ld.cfg.DisksOf(s.Path)
 	}
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
-	s.disk = disk
+	s.disks = disks
 	if s.medium = medium; s.configured == "" && s.Label != medium {
 		s.Label = medium
 	}

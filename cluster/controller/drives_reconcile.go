@@ -26,6 +26,8 @@ type reconciler struct {
 
 	refreshed chan struct{} // wakes recordLoop after a round of topologyLoop
 	retry     atomic.Bool   // recordLoop tries again what failed
+
+	hardwareRecorded bool // by this process; only recordLoop uses it
 }
 
 // refreshIntervalMin is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of
@@ -144,7 +146,8 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 		rc.logOnce(subject, slog.LevelWarn, fmt.Sprintf("the drive at %s is recorded as %s", rc.cfg.slotPath(d.Path), to))
 		rc.drives.refresh(ctx)
 	}
-	return rc.advanceEpochs(ctx) && all
+	all = rc.advanceEpochs(ctx) && all
+	return rc.recordHardware(ctx) && all
 }
 
 func (rc *reconciler) logRecordError(ctx context.Context, s *slot, err error) {

@@ -321,7 +321,7 @@ func (w *slotWatcher) updateUsage(s *slot, d *drive.Drive) {
 		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID())}, w.view.Topology()
 		if t.Format >= cluster.Format4 {
 			w.mu.Lock()
-			space.Disk = s.disk
+			space.Disk = string(s.disks)
 			w.mu.Unlock()
 		}
 		w.view.spaces.update(placement.Spaces{d.ID(): space.WithHeadroom(t, t.Drives[d.ID()].Label)})

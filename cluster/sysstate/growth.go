@@ -44,7 +44,7 @@ func growth(cmd *metapb.SysCommand) (g cluster.Growth, known bool) {
 		return cluster.GrowthNone, true
 	case *metapb.SysCommand_AddNode, *metapb.SysCommand_NodeStarted, *metapb.SysCommand_NodesDown, *metapb.SysCommand_LeaveNode, *metapb.SysCommand_RemoveNode, *metapb.SysCommand_PutCa, *metapb.SysCommand_RaiseFormat,
 		*metapb.SysCommand_RotateCa, *metapb.SysCommand_StepCa, *metapb.SysCommand_PauseMoves, *metapb.SysCommand_OutdoEpochs, *metapb.SysCommand_AdoptPgs, *metapb.SysCommand_Relinked,
-		*metapb.SysCommand_SetProtection, *metapb.SysCommand_SetZone, *metapb.SysCommand_ReadmitImage:
+		*metapb.SysCommand_SetProtection, *metapb.SysCommand_SetZone, *metapb.SysCommand_SetHardware, *metapb.SysCommand_ReadmitImage:
 		return cluster.GrowthNone, true
 	}
 	return cluster.GrowthNone, false

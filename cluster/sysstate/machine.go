@@ -242,6 +242,8 @@ func (t *tx) run() error {
 		return nil
 	case *metapb.SysCommand_SetProtection:
 		return t.setProtection(op.SetProtection)
+	case *metapb.SysCommand_SetHardware:
+		return t.setHardware(op.SetHardware)
 	case *metapb.SysCommand_SetZone:
 		return t.setZone(op.SetZone)
 	case *metapb.SysCommand_ReadmitImage:

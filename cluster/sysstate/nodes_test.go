@@ -49,6 +49,8 @@ func nodeCommand(c *metapb.SysCommand, op any) {
 		c.Op = &metapb.SysCommand_RotateCa{RotateCa: op}
 	case *metapb.SetZoneOp:
 		c.Op = &metapb.SysCommand_SetZone{SetZone: op}
+	case *metapb.SetHardwareOp:
+		c.Op = &metapb.SysCommand_SetHardware{SetHardware: op}
 	case *metapb.StepCAOp:
 		c.Op = &metapb.SysCommand_StepCa{StepCa: op}
 	default:

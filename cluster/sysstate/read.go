@@ -117,7 +117,7 @@ func driveFromRow(d *metapb.SysDrive) (cluster.Drive, error) {
 	return cluster.Drive{
 		ID: id, Node: cluster.NodeID(d.Node), Zone: cluster.Zone(d.Zone), Path: d.Path,
 		State: cluster.DriveState(d.State), DownSinceMS: d.DownSinceMs, Label: cluster.Label(d.Label), Leaving: d.Leaving,
-		RolledBackMS: d.RolledBackMs,
+		RolledBackMS: d.RolledBackMs, Hardware: hardwareFromRow(d.Hardware),
 	}, nil
 }
 

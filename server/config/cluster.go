@@ -24,7 +24,7 @@ const PeersMax = 256
 
 // InCluster reports whether this process is a node of a cluster, which it is if any setting of that section is set.
 func (c *Config) InCluster() bool {
-	return c.Node != "" || c.Zone != "" || c.ClusterInit || len(c.Join) > 0 || c.JoinToken != "" || len(c.Peers) > 0 ||
+	return c.Node != "" || c.Zone != "" || c.Machine != "" || c.ClusterInit || len(c.Join) > 0 || c.JoinToken != "" || len(c.Peers) > 0 ||
 		c.ClusterListen != "" || c.ClusterAdvertise != "" || c.ClusterPlaintext || c.SimulateNetwork != ""
 }
 
@@ -97,6 +97,9 @@ func (c *Config) checkCluster(bad func(string, ...any)) {
 		if n.value != "" && !name.MatchString(n.value) {
 			bad("%s is %q: use lower-case letters, digits, dot, dash and underscore, 63 at most", n.flag, n.value)
 		}
+	}
+	if !regexp.MustCompile(`^[\w.-]{0,253}$`).MatchString(c.Machine) {
+		bad("machine is %q: use letters, digits, dot, dash and underscore, 253 at most", c.Machine)
 	}
 	listen := c.ClusterListen
 	if listen == "" {

@@ -59,6 +59,7 @@ type Config struct {
 	// The cluster: see cluster.go. All of it empty is a store of one process.
 	Node             string   `name:"node" env:"CAIRN_NODE" placeholder:"NAME" group:"cluster" help:"This node's name, unique in the cluster and permanent. Without any flag of this section, cairn runs a single-node store."`
 	Zone             string   `name:"zone" env:"CAIRN_ZONE" placeholder:"NAME" group:"cluster" help:"The zone of a new node and its drives. Not needed if all nodes are in one place. To change it later, use 'cairn cluster set-zone'."`
+	Machine          string   `name:"machine" env:"CAIRN_MACHINE" placeholder:"NAME" group:"cluster" help:"The physical machine of this node. Nodes with the same name fail together. Without it, cairn recognizes containers of one host, but not virtual machines."`
 	ClusterInit      bool     `name:"cluster-init" env:"CAIRN_CLUSTER_INIT" group:"cluster" help:"Create a new cluster with this as its first node. Has no effect after the node belongs to that cluster. Rejected if the node has other data or, with --join, if a node of a cluster responds."`
 	Join             []string `name:"join" env:"CAIRN_JOIN" placeholder:"HOST:PORT,..." group:"cluster" help:"Cluster addresses of existing nodes, as many as you know. Required for the first start, useful afterwards."`
 	JoinToken        string   `name:"join-token" env:"CAIRN_JOIN_TOKEN" placeholder:"TOKEN|@FILE" group:"cluster" help:"Join token from 'cairn cluster token' on an existing node, or @ and a file that contains it. Required only for the first start."`
@@ -269,7 +270,7 @@ func Entries(list []string) []string {
 // comma. It is idempotent.
 func (c *Config) trim() {
 	for _, text := range []*string{
-		&c.Listen, &c.AdminListen, &c.ConsoleListen, &c.Node, &c.Zone, &c.JoinToken, &c.ClusterListen, &c.ClusterAdvertise, &c.Region, &c.LogLevel, &c.LogFormat,
+		&c.Listen, &c.AdminListen, &c.ConsoleListen, &c.Node, &c.Zone, &c.Machine, &c.JoinToken, &c.ClusterListen, &c.ClusterAdvertise, &c.Region, &c.LogLevel, &c.LogFormat,
 		&c.WebsiteListen, &c.WebsiteDomain,
 		&c.RootAccessKey, &c.RootSecretKey,
 	} {

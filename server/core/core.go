@@ -42,6 +42,7 @@ import (
 	"cairn/server/limits/ratelimit"
 	"cairn/server/limits/usage"
 	"cairn/server/migration/importer"
+	"cairn/server/monitoring/doctor"
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/monitoring/overview"
 	"cairn/server/monitoring/smart"
@@ -103,6 +104,8 @@ type Env struct {
 	FindCluster func(ctx context.Context) (token string, create bool, err error)
 	// Disks returns the health of the disks below the file system of a device number; nil: sysfs and smartctl do.
 	Disks func(ctx context.Context, dev uint64) []status.Disk
+	// DisksOf returns the disks below a drive or the data directory; nil: doctor.DisksOf.
+	DisksOf func(dir string) cluster.Disks
 	// Tune may change the settings of the parts: tests need small extents and short intervals.
 	Tune func(*Tuning)
 	// MustExist makes Open reject, before it writes anything, a start that would create a store or a drive, and the start
@@ -446,6 +449,9 @@ func (c *Core) tuning() (Tuning, error) {
 		dirs = append(dirs, d.Path)
 	}
 	c.env.FS = vfsx.WithTimeouts(c.env.FS, dirs)
+	if fs := c.env.FS; c.env.DisksOf == nil {
+		c.env.DisksOf = func(dir string) cluster.Disks { return doctor.DisksOf(fs, dir) }
+	}
 	c.zone = cluster.Zone(c.cfg.NodeZone()) // before unlisted drives are added to the configuration
 	slots := c.slots(drives)
 	more, err := c.unlisted(dir, slots)
@@ -472,7 +478,8 @@ func (c *Core) tuning() (Tuning, error) {
 	}
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
 	sysfs := &smart.Reader{Sys: os.DirFS("/sys")}
-	t.Controller.Medium, t.Controller.Disk = sysfs.Medium, sysfs.DiskName
+	t.Controller.Medium, t.Controller.DisksOf = sysfs.Medium, c.env.DisksOf
+	t.Controller.Machine, t.Controller.Boot = c.cfg.Machine, doctor.Machine(c.env.FS)
 	t.Raft = multiraft.Config{
 		Node: "node-1", Now: c.env.Now, Logger: c.env.Logger, NewStateMachine: controller.NewStateMachine, TableBounds: rangestate.TableBounds(),
 		OpenTablesMax: c.env.TableFiles,

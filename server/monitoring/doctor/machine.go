@@ -3,13 +3,16 @@ package doctor
 import (
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"reflect"
 	"runtime"
 	"slices"
 	"strings"
 
+	"cairn/cluster"
 	"cairn/server/config"
+	"cairn/server/monitoring/smart"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 )
@@ -42,15 +45,32 @@ func ReadMounts(fs vfsx.FS) Mounts { return Mounts(readText(fs, "/proc/self/moun
 
 // Of returns the file system that contains dir.
 func (m Mounts) Of(dir string) status.Mount {
-	found := status.Mount{Path: dir}
+	found := m.find(dir)
+	if found.Type == "" {
+		return status.Mount{Path: dir}
+	}
+	// Other options may contain user names and passwords.
+	known := strings.Fields("ro sync noatime relatime strictatime discard nobarrier barrier=0 volatile fsync=volatile fsync_mode=nobarrier hard soft softerr")
+	known = slices.DeleteFunc(known, func(o string) bool { return !slices.Contains(found.Options, o) })
+	return status.Mount{Path: dir, Type: found.Type, Device: found.Device, Options: known}
+}
+
+// DisksOf returns the disks below a directory, or none if it cannot be read. It waits for the directory's disk.
+func DisksOf(fs vfsx.FS, dir string) cluster.Disks {
+	id, err := fs.StatID(dir)
+	if err != nil {
+		return ""
+	}
+	return (&smart.Reader{Sys: os.DirFS("/sys")}).DisksOf(id.Dev, ReadMounts(fs).find(dir))
+}
+
+func (m Mounts) find(dir string) (found smart.Mount) {
 	if absolute, err := filepath.Abs(dir); err == nil {
 		dir = absolute
 	}
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = resolved
 	}
-	// Other options may contain user names and passwords.
-	known := strings.Fields("ro sync noatime relatime strictatime discard nobarrier barrier=0 volatile fsync=volatile fsync_mode=nobarrier hard soft softerr")
 	unescape, longest := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`), 0
 	for line := range strings.Lines(string(m)) {
 		before, after, _ := strings.Cut(line, " - ")
@@ -62,9 +82,7 @@ func (m Mounts) Of(dir string) status.Mount {
 		if len(at) < longest || !strings.HasPrefix(dir+"/", at) { // a later mount hides an earlier one at the same place
 			continue
 		}
-		options := strings.Split(mount[5]+","+system[len(system)-1], ",")
-		longest, found.Type, found.Device = len(at), system[0], mount[2]
-		found.Options = slices.DeleteFunc(slices.Clone(known), func(o string) bool { return !slices.Contains(options, o) })
+		longest, found = len(at), smart.Mount{Type: system[0], Device: mount[2], Source: system[1], Options: strings.Split(mount[5]+","+system[len(system)-1], ",")}
 	}
 	return found
 }

@@ -38,7 +38,18 @@ func (r *Reader) medium(name string) cluster.Label {
 // misreportsRotation reports whether the vendor and model belong to a disk that claims to rotate whatever it is: that
 // of a hypervisor, a cloud or an iSCSI target, or an SSD behind a USB bridge.
 func misreportsRotation(product string) bool {
+	return containsAny(product, virtualProducts+" ssd nvme")
+}
+
+// virtualProducts are words in the vendors and models of disks that a hypervisor, a cloud or an iSCSI target provides.
+const virtualProducts = "qemu vmware vbox bhyve virtual vdisk volume persistentdisk iscsi lio-org elastic"
+
+// isVirtual reports whether a disk hides the physical ones below it.
+func isVirtual(vendor, model string) bool {
+	return model == "" || containsAny(vendor+" "+model, virtualProducts)
+}
+
+func containsAny(product, words string) bool {
 	product = strings.ToLower(product)
-	words := []string{"qemu", "vmware", "vbox", "bhyve", "virtual", "vdisk", "volume", "persistentdisk", "iscsi", "lio-org", "ssd", "nvme"}
-	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(product, word) })
+	return slices.ContainsFunc(strings.Fields(words), func(word string) bool { return strings.Contains(product, word) })
 }

@@ -58,17 +58,6 @@ func (r *Reader) Disks(ctx context.Context, dev uint64) (out []status.Disk) {
 	return out
 }
 
-// DiskName returns the same name for all partitions and volumes on the same disks. A file system whose disks are
-// unknown gets a name of its own. It reads only sysfs.
-func (r *Reader) DiskName(dev uint64) string {
-	names := r.underlyingDisks(deviceDir(dev), 0)
-	if len(names) == 0 {
-		return deviceDir(dev)
-	}
-	slices.Sort(names)
-	return strings.Join(slices.Compact(names), "+")
-}
-
 // deviceDir returns the directory of a device number in sysfs.
 func deviceDir(dev uint64) string {
 	major, minor := dev>>8&0xfff|dev>>32&^0xfff, dev&0xff|dev>>12&^0xff // as Linux encodes them

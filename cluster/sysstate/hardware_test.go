@@ -1,0 +1,44 @@
+package sysstate
+
+import (
+	"testing"
+
+	"cairn/cluster"
+	"cairn/storage"
+)
+
+func (s *sim) report(drive int, boot string, disks cluster.Disks, started bool) {
+	id := storage.DriveID(did(drive))
+	node := s.topology().Drives[id].Node
+	s.ok(HardwareOp(node, cluster.Hardware{Boot: boot}, map[storage.DriveID]cluster.Disks{id: disks}, started).GetSetHardware())
+}
+
+func TestNodesOfAMachineStayTogetherAcrossAReboot(t *testing.T) {
+	s := newCluster(t)
+	together := func() bool {
+		dom := cluster.NewDomains(s.topology().SortedDrives())
+		return dom.Simulated
+	}
+	s.report(1, "first", "sda", true)
+	s.report(2, "first", "sdb", true)
+	if s.report(1, "second", "sda", true); !together() {
+		t.Error("n2 has not started since the reboot, and should still count as on the machine of n1")
+	}
+	if s.report(2, "first", "sdb", false); together() {
+		t.Error("n2 still runs on the old kernel, so n1 should count as moved")
+	}
+}
+
+func TestMissingDriveDoesNotShareTheDiskThatGotItsName(t *testing.T) {
+	s := newSim(t)
+	s.report(1, "", "sda", true)
+	s.report(2, "", "sdb", false)
+	missing := storage.DriveID(did(1))
+	if got := s.topology().Drives[missing].Hardware.Disks; got != "sda" {
+		t.Errorf("a drive that is not open is on %q, want sda as before", got)
+	}
+	s.report(2, "", "sda", true)
+	if got := s.topology().Drives[missing].Hardware.Disks; got != "" {
+		t.Errorf("the missing drive is on %q, want unknown disks", got)
+	}
+}

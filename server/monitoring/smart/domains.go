@@ -1,0 +1,80 @@
+package smart
+
+import (
+	"cmp"
+	"io/fs"
+	"path"
+	"strings"
+
+	"cairn/cluster"
+)
+
+// Mount is a line of Linux's mountinfo. It is empty on other systems.
+type Mount struct {
+	Type    string
+	Device  string // major:minor. Unlike st_dev, it is the same for all subvolumes of a Btrfs file system
+	Source  string
+	Options []string
+}
+
+// DisksOf returns the disks below a directory with a device number (st_dev) on a mount. It reads only sysfs.
+func (r *Reader) DisksOf(dev uint64, m Mount) cluster.Disks {
+	switch m.Type {
+	case "zfs":
+		pool, _, _ := strings.Cut(m.Source, "/")
+		return cluster.DisksOf("zfs:" + pool)
+	case "nfs", "nfs4", "cifs", "smb3":
+		return cluster.DisksOf(cluster.ServerPrefix + m.server())
+	}
+	names := r.underlyingDisks(deviceDir(dev), 0)
+	if len(names) == 0 {
+		for _, device := range r.sourceDevices(m.Source) {
+			names = append(names, r.memberDisks(device, 0)...)
+		}
+	}
+	if len(names) == 0 && m.Device != "" {
+		return cluster.DisksOf(m.Type + ":" + m.Device)
+	}
+	if len(names) == 0 {
+		return cluster.DisksOf(deviceDir(dev))
+	}
+	for i, name := range names {
+		if device := "block/" + name + "/device/"; isVirtual(r.readSysfs(device+"vendor"), r.readSysfs(device+"model")) {
+			names[i] = "virtual:" + name
+		}
+	}
+	return cluster.DisksOf(names...)
+}
+
+// server returns the address of a file server, so that its different names do not matter, or else its name.
+func (m Mount) server() string {
+	name, _, _ := strings.Cut(strings.TrimPrefix(m.Source, "//"), "/")
+	address := field(strings.Join(m.Options, "\n"), "addr=")
+	return cmp.Or(address, strings.TrimSuffix(name, ":"))
+}
+
+// sourceDevices returns the block device that the source of a mount names, with the other members of its Btrfs file
+// system.
+func (r *Reader) sourceDevices(source string) (devices []string) {
+	name, ok := strings.CutPrefix(source, "/dev/")
+	if !ok {
+		return nil
+	}
+	if volume, ok := strings.CutPrefix(name, "mapper/"); ok {
+		all, _ := fs.ReadDir(r.Sys, "block") // without sysfs, the disks stay unknown
+		for _, d := range all {
+			if r.readSysfs("block/"+d.Name()+"/dm/name") == volume {
+				name = d.Name()
+			}
+		}
+	}
+	members, _ := fs.Glob(r.Sys, "fs/btrfs/*/devices/*") // the pattern is valid
+	for _, own := range members {
+		for _, other := range members {
+			if path.Base(own) == name && path.Dir(other) == path.Dir(own) {
+				devices = append(devices, path.Base(other))
+			}
+		}
+	}
+	return append(devices, name)
+}
