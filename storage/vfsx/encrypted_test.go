@@ -122,8 +122,7 @@ func TestEncrypted(t *testing.T) {
 	}
 }
 
-// TestEncryptedReads checks that any part of a file is read as it was written, with any size of reads and writes, and
-// that ranges that were never written are read as zeros.
+// TestEncryptedReads checks that any part of a file is read as it was written, with any size of reads and writes.
 func TestEncryptedReads(t *testing.T) {
 	m := NewMem()
 	do(t, m.MkdirAll("/d/state", 0o755))
@@ -154,18 +153,6 @@ func TestEncryptedReads(t *testing.T) {
 	}
 	if n, err := g.ReadAt(make([]byte, 10), int64(len(want)-3)); n != 3 || err != io.EOF {
 		t.Error(n, err)
-	}
-	h := newFileHeader(generateFileKey())
-	for range 200 {
-		p := make([]byte, 200)
-		off, from := rng.IntN(100), 16*rng.IntN(5)+64
-		text := bytes.Repeat([]byte("x"), from)
-		h.stream(0).XORKeyStream(p, text)
-		got := bytes.Clone(p[off:])
-		h.decrypt(got, int64(off))
-		if !bytes.Equal(got, append(text, make([]byte, 200-from)...)[off:]) {
-			t.Fatalf("from %d on, written up to %d: %q", off, from, got)
-		}
 	}
 }
 
@@ -204,7 +191,7 @@ func TestEncryptedReuse(t *testing.T) {
 }
 
 // TestEncryptedCrash checks that after a power failure, synced data is intact, and unsynced data is missing or
-// incomplete, but never different.
+// incomplete, but differ only where nothing has reached the drive.
 func TestEncryptedCrash(t *testing.T) {
 	for seed := range uint64(200) {
 		m := NewMem()
@@ -224,8 +211,9 @@ func TestEncryptedCrash(t *testing.T) {
 		if _, err := e.Stat("/d/state/new"); errors.Is(err, os.ErrNotExist) {
 			continue
 		}
+		raw := readFile(t, e.FS, "/d/state/new")
 		for i, c := range readFile(t, e, "/d/state/new") {
-			if c != 0 && c != text[i] {
+			if raw[fileHeaderBytes+i] != 0 && c != text[i] {
 				t.Fatalf("seed %d: byte %d is %q", seed, i, c)
 			}
 		}

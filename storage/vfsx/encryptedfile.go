@@ -22,7 +22,8 @@ import (
 //	32  4  CRC32C of the above, little endian
 //	36     zeros up to 64
 //
-// The written data follows. A block of 16 zeros on the disk was never written, and is read as zeros.
+// The written data follows. Ranges that a power cut has left unwritten are read as arbitrary bytes: zeros on the disk
+// can also be encrypted data, so only the checksums of the records can tell where a log ends.
 
 const (
 	encryptedMagic  = "\x89cairnE\n"
@@ -112,42 +113,6 @@ func (h *fileHeader) stream(off int64) cipher.Stream {
 	return s
 }
 
-// decrypt decrypts p in place. p was read from offset off. Blocks of zeros stay unchanged.
-func (h *fileHeader) decrypt(p []byte, off int64) {
-	holes := unwritten(p, off)
-	h.stream(off).XORKeyStream(p, p)
-	for _, z := range holes {
-		clear(p[z[0]:z[1]])
-	}
-}
-
-// unwritten returns the ranges of p that consist of whole blocks of zeros, including adjacent zeros in partial blocks
-// at the ends. A partial block also counts on its own if it has at least half the size of a block. Fewer zeros could be
-// there by chance.
-func unwritten(p []byte, off int64) (ranges [][2]int) {
-	var zeros [cipherBlock]byte
-	from, sure := -1, false
-	end := func(at int) {
-		if from >= 0 && sure {
-			ranges = append(ranges, [2]int{from, at})
-		}
-		from, sure = -1, false
-	}
-	for at := int(-(off % cipherBlock)); at < len(p); at += cipherBlock {
-		begin, next := max(at, 0), min(at+cipherBlock, len(p))
-		if !bytes.Equal(p[begin:next], zeros[:next-begin]) {
-			end(begin)
-			continue
-		}
-		if from < 0 {
-			from = begin
-		}
-		sure = sure || next-begin >= cipherBlock/2
-	}
-	end(len(p))
-	return ranges
-}
-
 // encryptedFile is an open encrypted file.
 type encryptedFile struct {
 	vfs.File
@@ -208,7 +173,7 @@ func (f *encryptedFile) Read(p []byte) (int, error) {
 func (f *encryptedFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off+fileHeaderBytes)
 	if n > 0 {
-		f.header.decrypt(p[:n], off)
+		f.header.stream(off).XORKeyStream(p[:n], p[:n])
 	}
 	return n, err
 }

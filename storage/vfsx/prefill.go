@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// filler is not zero, because an encrypted file reads a block of zeros as unwritten. If the data ended with the first
-	// byte of a block, and this byte happened to be encrypted as zero, then zeros after it would destroy it.
+	// filler is not zero, because releases before 0.5.0 read a cipher block of zeros as unwritten, even if it begins with
+	// data. A store can be rolled back to them.
 	filler = 0xff
 	// prefillPiece is one page. Linux caches larger writes in large folios, and later writes each of them back as a whole.
 	prefillPiece = 4 << 10

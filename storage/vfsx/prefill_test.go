@@ -9,7 +9,7 @@ import (
 )
 
 // The data ends with the first byte of a cipher block, and this byte is zero on the drive. Zeros after it would make
-// the block look unwritten.
+// the block look unwritten to releases before 0.5.0.
 func TestPrefillKeepsTheLastEncryptedByte(t *testing.T) {
 	check := func(_ any, err error) {
 		t.Helper()
