@@ -33,7 +33,7 @@ func main() {
 	code := cli.Run(ctx, os.Args[1:], cli.Deps{
 		Version: fullVersion(), Stdout: os.Stdout, Stderr: os.Stderr, Terminal: isatty.IsTerminal(os.Stdout.Fd()), Ask: ask, Now: time.Now,
 		Installed: "/etc/cairn/cairn.yaml", Contexts: contextsDir(),
-		Serve: serve, VerifyOffline: verifyOffline, RecoverOffline: recoverOffline, RestoreMetadata: restoreMetadata, BecomeOwner: becomeOwner,
+		Serve: serve, VerifyOffline: verifyOffline, RecoverOffline: recoverOffline, RestoreMetadata: restoreMetadata, BecomeOwner: becomeOwner, GiveToOwner: giveToOwner,
 	})
 	os.Exit(exitStatus(code, os.LookupEnv))
 }

@@ -6,3 +6,6 @@ import "cairn/server/config"
 
 // becomeOwner is for systems with root.
 func becomeOwner(*config.Config) error { return nil }
+
+// giveToOwner is for systems with root.
+func giveToOwner(*config.Config, string) error { return nil }

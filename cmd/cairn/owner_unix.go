@@ -13,7 +13,15 @@ import (
 // becomeOwner gives root's rights up for those of the data's owner, if that is another user: what root writes into the
 // data of a service, the service may not be able to read or replace. If the data directory is lost, the drives say who
 // the owner is.
-func becomeOwner(cfg *config.Config) error {
+func becomeOwner(cfg *config.Config) error { return withOwner(cfg, become) }
+
+// giveToOwner gives a file to the user that becomeOwner would become.
+func giveToOwner(cfg *config.Config, path string) error {
+	return withOwner(cfg, func(_ string, owner *syscall.Stat_t) error { return os.Lchown(path, int(owner.Uid), int(owner.Gid)) })
+}
+
+// withOwner calls fn if this process is root's, and the data is another user's.
+func withOwner(cfg *config.Config, fn func(dir string, owner *syscall.Stat_t) error) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
@@ -29,7 +37,7 @@ func becomeOwner(cfg *config.Config) error {
 			continue
 		}
 		if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 {
-			return become(dir, owner)
+			return fn(dir, owner)
 		}
 	}
 	return nil

@@ -122,6 +122,15 @@ func (s *Service) Import(ctx context.Context, text []byte) (out Imported, err er
 	return out, nil
 }
 
+// CheckOwnExport returns an error unless text is an export of all keys of this store. It needs no seal key.
+func (s *Service) CheckOwnExport(ctx context.Context, text []byte) error {
+	var b backup
+	if err := json.Unmarshal(text, &b); err != nil || b.Format != backupFormat || len(b.Ring) != len(seal.Key{}) {
+		return refuse(Validation, "The seal key is lost: import an export of all keys")
+	}
+	return s.view(ctx, func(t *tx) error { return s.isRingOf(t, (*seal.Key)(b.Ring)) })
+}
+
 // importRing restores the ring key if no seal key opens it any longer or its row is damaged.
 func (s *Service) importRing(ctx context.Context, ring []byte) (done bool, err error) {
 	if len(ring) != len(seal.Key{}) {

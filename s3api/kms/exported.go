@@ -9,32 +9,39 @@ const exportedKey = "kms/exported"
 
 // exportedRow stores the time of the last export of all keys.
 type exportedRow struct {
-	At time.Time `json:"at"`
+	At      time.Time `json:"at"`
+	Secrets []string  `json:"secrets,omitempty" since:"5"` // see LastExport
 }
 
-// NoteExport records that all keys were exported. at is a time before the call of Export.
-func (s *Service) NoteExport(ctx context.Context, at time.Time) error {
-	return s.change(ctx, func(t *tx) error { return t.put(exportedKey, &exportedRow{at.UTC().Truncate(time.Second)}) })
+// NoteExport records that all keys were exported. at is a time before the call of Export. secrets: see LastExport.
+func (s *Service) NoteExport(ctx context.Context, at time.Time, secrets []string) error {
+	return s.change(ctx, func(t *tx) error { return t.put(exportedKey, &exportedRow{at.UTC().Truncate(time.Second), secrets}) })
 }
 
-// Exported returns the time of the last export of all keys, or zero if there was none, and the IDs of master keys that
-// changed since then. Keys in an external key service are not part of an export and do not count.
-func (s *Service) Exported(ctx context.Context) (at time.Time, unsaved []string, err error) {
+// LastExport describes the last export of all keys.
+type LastExport struct {
+	At      time.Time // zero: there was none
+	Secrets []string  // fingerprints of the seal keys and other secrets that were exported with the master keys
+	Unsaved []string  // IDs of master keys that changed since then, except those in an external key service
+}
+
+// LastExport returns the record of NoteExport.
+func (s *Service) LastExport(ctx context.Context) (out LastExport, err error) {
 	err = s.view(ctx, func(t *tx) error {
 		row, err := get[exportedRow](t, exportedKey)
 		if row != nil {
-			at = row.At
+			out.At, out.Secrets = row.At, row.Secrets
 		}
 		return err
 	})
 	if err != nil {
-		return at, nil, err
+		return out, err
 	}
 	err = s.eachMaster(ctx, func(id string, row *masterRow) error {
-		if n := len(row.Versions); n > 0 && !row.Versions[n-1].Made.Before(at) {
-			unsaved = append(unsaved, id)
+		if n := len(row.Versions); n > 0 && !row.Versions[n-1].Made.Before(out.At) {
+			out.Unsaved = append(out.Unsaved, id)
 		}
 		return nil
 	})
-	return at, unsaved, err
+	return out, err
 }

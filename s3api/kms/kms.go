@@ -80,6 +80,8 @@ type Config struct {
 	// Kept returns the files named RecoveryFileName of this node's drives, which contain keys that restored metadata
 	// lacks. nil: there are none.
 	Kept func() [][]byte
+	// Copied reports whether these files contain a version of a master key, and has them written if not. It may be nil.
+	Copied func(id string, version uint32) bool
 }
 
 // Service manages the keys of a store. It is safe for concurrent use.

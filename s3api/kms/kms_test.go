@@ -333,9 +333,9 @@ func TestSealKeys(t *testing.T) {
 	b.root = []seal.Key{{7}}
 	s = b.gateway()
 	_, err := s.OpenBucketKey(t.Context(), o.bucket, o.id)
-	b.refused("without the seal key", err, s3err.KMSDependencyTimeout)
+	b.refused("without the seal key", err, s3err.KMSKeyUnavailable)
 	_, _, _, err = s.BucketKey(t.Context(), 2, "")
-	b.refused("without the seal key", err, s3err.KMSDependencyTimeout)
+	b.refused("without the seal key", err, s3err.KMSKeyUnavailable)
 	if r, err := s.Root(t.Context()); err != nil || r.Opens {
 		t.Errorf("%+v, %v", r, err)
 	}

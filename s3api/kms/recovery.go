@@ -8,10 +8,12 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"cairn/cluster/seal"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // RecoveryFileName is the name of a file on every drive. With its keys, the objects on the drive can be read after all
@@ -95,7 +97,24 @@ func (s *Service) RecoveryKey(ctx context.Context, name string) (*crypt.Recovery
 	if m.spare == nil {
 		return nil, m.damaged
 	}
+	s.awaitCopy(ctx, m)
 	return m.spare, nil
+}
+
+// copyWait is how long a new master key is held back while the drives lack their copy. A drive that hangs must not stop
+// writes for longer: the metadata has the key anyway.
+const copyWait = 5 * time.Second
+
+// awaitCopy waits until the drives have the current version of a master key, if that version is new.
+func (s *Service) awaitCopy(ctx context.Context, m *master) {
+	if s.cfg.Copied == nil || len(m.row.Versions) == 0 {
+		return
+	}
+	v := &m.row.Versions[len(m.row.Versions)-1]
+	left := copyWait - s.cfg.Now().Sub(v.Made).Abs()
+	for pause := time.Millisecond; left > 0 && !s.cfg.Copied(m.id, v.Number) && retry.Sleep(ctx, pause); {
+		left, pause = left-pause, min(2*pause, 50*time.Millisecond)
+	}
 }
 
 // SalvageKeys are the keys with which crypt.Salvage opens objects. Several keys can have the same name, see

@@ -85,6 +85,13 @@ func (s *Service) RecoveryKeys(ctx context.Context) (*RecoveryKeys, error) {
 	return out, err
 }
 
+// Has reports whether the keys include a version of a master key, or a later one.
+func (n *RecoveryKeys) Has(id string, number uint32) bool {
+	return slices.ContainsFunc(n.file.Keys, func(k recoveryOwner) bool {
+		return k.ID == id && slices.ContainsFunc(k.Versions, func(v version) bool { return v.Number >= number })
+	})
+}
+
 // File returns the new content of the file RecoveryFileName for a drive whose file has the content old; nil: it has no
 // file. NotImplemented means that a later cairn version wrote old, which must stay.
 func (n *RecoveryKeys) File(old []byte) ([]byte, error) {

@@ -55,7 +55,7 @@ func refusal(code string, cause error, format string, args ...any) error {
 	case InvalidCiphertext, IncorrectKey:
 		kind, s3 = errs.Corrupt, s3err.KMSInvalidCiphertext
 	case KeyUnavailable: // not Unavailable: the metadata plane would retry that for seconds
-		kind, s3 = errs.Corrupt, s3err.KMSDependencyTimeout
+		kind, s3 = errs.Corrupt, s3err.KMSKeyUnavailable
 	case DependencyTimeout:
 		kind, s3 = errs.Unavailable, s3err.KMSDependencyTimeout
 	case AlreadyExists, LimitExceeded, StoreHasKeys:

@@ -61,6 +61,7 @@ const (
 	KMSDisabled
 	KMSInvalidCiphertext
 	KMSInvalidState
+	KMSKeyUnavailable
 	KMSNotFound
 	KeyTooLongError
 	MalformedACLError
@@ -167,6 +168,7 @@ var table = [codes]info{
 	KMSDisabled:                             {"KMS.DisabledException", 400, "The key is disabled."},
 	KMSInvalidCiphertext:                    {"KMS.InvalidCiphertextException", 400, "The key of the object can't be opened."},
 	KMSInvalidState:                         {"KMS.KMSInvalidStateException", 400, "The state of the key does not allow this."},
+	KMSKeyUnavailable:                       {"KMS.KeyUnavailableException", 503, "The store cannot open its encryption keys."},
 	KMSNotFound:                             {"KMS.NotFoundException", 400, "The key does not exist."},
 	KeyTooLongError:                         {"KeyTooLongError", 400, "Your key is too long"},
 	MalformedACLError:                       {"MalformedACLError", 400, "The XML you provided was not well-formed or did not validate against our published schema"},

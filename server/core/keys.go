@@ -15,12 +15,23 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	}
 	c.openKeyService = open
 	kept := func() [][]byte { return c.Escrow.RecoveryKeyFiles() }
-	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept})
+	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept, Copied: c.keyCopied})
 	c.Escrow = escrow.NewKeeper(escrow.Config{
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
+		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
 		LocalKey: c.localSealKey, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
 		DrivesOnDataDisk: c.dataDir.beside.Load, NodeReports: c.looks,
 	})
+}
+
+// keyCopied is kms.Config.Copied.
+func (c *Core) keyCopied(id string, version uint32) bool {
+	h := c.Runner.Handle(escrow.RecoveryKeyWorkerName)
+	if h == nil || c.Escrow.HasSaved(id, version) {
+		return true
+	}
+	h.Wake()
+	return false
 }
 
 // localSealKey is escrow.LoadKey for this node's data directory.

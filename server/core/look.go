@@ -52,7 +52,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Audit = c.Audit.Here()
 		l.Workers = c.localWorkers()
 		l.SetAside = c.Aside.List()
-		l.Shares = c.Escrow.CurrentSplit()
+		l.Shares, l.Secrets = c.Escrow.CurrentSplit(), c.Escrow.LocalSecrets()
 	}
 	return l
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/keys/escrow"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
@@ -41,6 +42,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	var evidence overview.Evidence
 	within(func(ctx context.Context) {
 		looks = c.looks(ctx, t)
+		s.Secrets = escrow.Secrets(looks)
 		s.Unsure = c.unsure() // it may have been noticed meanwhile
 		if c.node != nil {
 			s.Nodes = overview.Nodes(t, looks, s.Unsure != "")

@@ -17,7 +17,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/retry"
 )
 
 type service struct {
@@ -250,24 +249,14 @@ func (s *service) exportKeys(ctx context.Context, names []string) ([]byte, error
 		ids = append(ids, k.ID)
 	}
 	s.env.Logger.Warn("exporting encryption keys", "keys", len(names), "all", len(names) == 0)
-	began := s.env.Now()
-	if len(ids) == 0 { // The store keeps times in whole seconds. A key from the current second would count as newer than the export.
-		if !retry.Sleep(ctx, began.Truncate(time.Second).Add(time.Second).Sub(began)) {
-			return nil, ctx.Err()
-		}
-		began = s.env.Now()
+	if len(ids) == 0 {
+		return s.core.Escrow.Export(ctx)
 	}
-	text, err := s.core.Keys.Export(ctx, ids...)
-	if err == nil && len(ids) == 0 {
-		if err := s.core.Keys.NoteExport(ctx, began); err != nil { // the keys are exported anyway
-			s.env.Logger.Warn("failed to record key export, 'cairn keys list' will ask for another one", "err", err)
-		}
-	}
-	return text, err
+	return s.core.Keys.Export(ctx, ids...)
 }
 
 func (s *service) importKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {
-	out, err := s.core.Keys.Import(ctx, backup)
+	out, err := s.core.Escrow.Import(ctx, backup)
 	if err != nil {
 		return nil, err
 	}

@@ -58,6 +58,7 @@ type Status struct {
 
 	Conditions []Condition `json:"conditions,omitempty"`      // all current problems, the most severe first; the warnings contain those that the summary does not show
 	Troubles   []Trouble   `json:"troubles,omitempty"`        // that nodes report about themselves
+	Secrets    []Secret    `json:"-"`                         // input for the protection
 	Keys       *Keys       `json:"keys,omitempty"`            // absent if the store has no encryption keys, or if that is unknown
 	SetAside   []SetAside  `json:"set_aside,omitempty"`       // of all nodes that respond, by node
 	Assembly   []string    `json:"crypto_assembly,omitempty"` // algorithms for which this node uses cairn's own assembly instead of the standard library

@@ -66,6 +66,7 @@ func destroyers() map[string]proof {
 		"cmd/cairn/cli.save":                 {"a context", "the user asked for it with --replace, and the new one works", "cmd/cairn/cli TestContextsNeverMixStores"},
 		"cmd/cairn/cli.removeContext":        {"a context", "the user named it, and a name cannot be a path", "cmd/cairn/cli TestContextsNeverMixStores"},
 		"server/config.Save":                 {"the addresses of an earlier start", derived, ""},
+		"cmd/cairn/cli.checkWritable":        {"the file by which a path is tried", scratch, ""},
 		"cmd/cairn/cli.writeNew":             {"a file that could not be written", scratch, ""},
 		"cmd/cairn/cli.writeWhole":           {"the file that the user named", "the user asked for it", ""},
 		"cmd/cairn/cli.tokenFile":            {"the file that the user named for a join token", "it is empty", ""},

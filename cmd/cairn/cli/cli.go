@@ -47,6 +47,8 @@ type Deps struct {
 	RestoreMetadata func(ctx context.Context, cfg config.Config, from *backup.Backup, wish backup.RestoreOptions, progress func(backup.Progress)) (backup.Restored, error)
 	// BecomeOwner gives root's rights up for those of the user that the server runs as. Nil: nothing does.
 	BecomeOwner func(cfg *config.Config) error
+	// GiveToOwner gives a file that root has written to that user. It may be nil.
+	GiveToOwner func(cfg *config.Config, path string) error
 	// RecoverOffline examines the remaining metadata in the drive directories of a store that no server has open and,
 	// unless it only plans, continues with that metadata.
 	RecoverOffline func(ctx context.Context, cfg config.Config, lost []string, planned bool) (status.RecoverPlan, error)

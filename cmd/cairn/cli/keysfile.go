@@ -92,7 +92,7 @@ type keysExportCmd struct {
 
 // Help is shown under the usage line.
 func (keysExportCmd) Help() string {
-	return `The file and its passphrase together give access to everything that the keys encrypt. Store them in different places, and not on the drives. A backup of all keys can also restore a store that has lost its seal key, unless its metadata is encrypted.`
+	return `The file and its passphrase together give access to everything that the keys encrypt. Store them in different places, and not on the drives. An export of all keys contains everything that opens the drives, including your own seal key.`
 }
 
 // Run is called by kong.
@@ -103,6 +103,10 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	}
 	client, err := e.Flags.client(d)
 	if err != nil {
+		return err
+	}
+	// The server records the export and stops warning, so first make sure that the file can be written.
+	if err := checkWritable(e.File); err != nil {
 		return err
 	}
 	text, err := client.ExportKeys(ctx, e.Key)
@@ -172,56 +176,32 @@ func writeNew(path string, data []byte) error {
 	return err
 }
 
-type keysImportCmd struct {
-	Flags      adminFlags `embed:""`
-	File       string     `arg:"" name:"file" help:"A file created by 'cairn keys export'."`
-	Passphrase string     `name:"passphrase" required:"" placeholder:"@FILE|-|env:VAR" help:"Where to read the file's passphrase."`
-
-	messageFlag `embed:""`
-}
-
-// Help is shown under the usage line.
-func (keysImportCmd) Help() string {
-	return `Restores missing keys. If the seal key is lost, first start the server with a new --seal-key-file. That is not possible with encrypted metadata. Existing keys do not change.`
-}
-
-// Run is called by kong.
-func (i *keysImportCmd) Run(ctx context.Context, d Deps) error {
-	f, err := os.Open(i.File)
-	if err != nil {
+// checkWritable returns the error that writeNew would return now.
+func checkWritable(path string) error {
+	if err := writeNew(path, []byte("\n")); err != nil {
 		return err
+	}
+	return os.Remove(path)
+}
+
+// readExport reads and decrypts a file of 'cairn keys export'.
+func readExport(path, passphraseFrom string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
 	}
 	defer f.Close()
 	file, err := io.ReadAll(io.LimitReader(f, savedBytesMax))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	passphrase, err := givenPassphrase(i.Passphrase)
+	passphrase, err := givenPassphrase(passphraseFrom)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	text, err := loadKeys(file, passphrase)
 	if err != nil {
-		return fmt.Errorf("%s: %w", i.File, err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	client, err := i.Flags.client(d)
-	if err != nil {
-		return err
-	}
-	done, err := client.ImportKeys(ctx, text)
-	if err != nil {
-		return explain(client, err)
-	}
-	if done.Ring {
-		fmt.Fprintln(d.Stdout, "the store can decrypt its keys again; they are now encrypted with the current seal key")
-	}
-	for _, part := range []struct {
-		what string
-		keys []string
-	}{{"restored", done.Added}, {"already exists", done.There}, {"not changed: a different key has this ID", done.Refused}} {
-		for _, k := range part.keys {
-			terminal.Fprintf(d.Stdout, "%-36s %s\n", k, part.what)
-		}
-	}
-	return nil
+	return text, nil
 }

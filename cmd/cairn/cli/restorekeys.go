@@ -52,12 +52,7 @@ func (r *restoreKeysCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return usage(err)
 	}
-	if d.BecomeOwner != nil {
-		if err := d.BecomeOwner(&cfg); err != nil {
-			return err
-		}
-	}
-	if err := core.MakeWayForDrives(ctx, &cfg, core.Env{Logger: newLogger(d.Stderr, &cfg)}); err != nil {
+	if err := prepareDataDir(ctx, d, &cfg); err != nil {
 		return err
 	}
 	done, err := escrow.RestoreKeyFiles(vfsx.OS(), &cfg, shares)
@@ -83,6 +78,16 @@ func (r *restoreKeysCmd) Run(ctx context.Context, d Deps) error {
 		return fmt.Errorf("cannot restore %s: %s", strings.Join(done.Lost, ", "), done.Why)
 	}
 	return nil
+}
+
+// prepareDataDir must be called before a command restores key files.
+func prepareDataDir(ctx context.Context, d Deps, cfg *config.Config) error {
+	if d.BecomeOwner != nil {
+		if err := d.BecomeOwner(cfg); err != nil {
+			return err
+		}
+	}
+	return core.MakeWayForDrives(ctx, cfg, core.Env{Logger: newLogger(d.Stderr, cfg)})
 }
 
 // readShareFiles reads files keys.share, and those in directories: under any name, since those of several drives must
@@ -124,8 +129,8 @@ func bringBackKeys(ctx context.Context, cfg *config.Config, logger *slog.Logger)
 		if cfg.InCluster() {
 			do = "Run 'cairn restore keys' with the files keys.share of other nodes' drives (docs/recovery.md)"
 		}
-		err = fmt.Errorf("the root credentials are missing in %s, and the copy on the drives cannot be opened: %s. %s, or restore %s from a backup, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY",
-			cfg.DataDir, done.Why, do, config.CredentialsFile)
+		err = fmt.Errorf("the root credentials are missing in %s, and the copy on the drives cannot be opened: %s. %s, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt', or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY",
+			cfg.DataDir, done.Why, do)
 	}
 	return done.Restored, err
 }

@@ -49,6 +49,8 @@ type salvageFlags struct {
 	File        config.FileFlag `name:"config" short:"c" env:"CAIRN_CONFIG" placeholder:"FILE" help:"The server's configuration file, to find its keys."`
 	SealKeyFile string          `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" help:"For encrypted objects: the file with your own seal key, if you configured one."`
 	MetadataKey string          `name:"metadata-key" placeholder:"FILE" help:"For encrypted object names: metadata.key from the node's data directory."`
+
+	exported escrow.StartKeys // set by objectKeys
 }
 
 // salvageKeyFlags say where the keys of objects are.
@@ -61,22 +63,19 @@ type salvageKeyFlags struct {
 // objectKeys are the keys that drives keep for their objects, or those of a backup. What can't be had is missed by the
 // objects that need it, and said once.
 func (g *salvageGetCmd) objectKeys(d Deps) (kms.SalvageKeys, error) {
-	if g.From.Keys != "" {
-		file, err := os.ReadFile(g.From.Keys)
-		if err != nil {
-			return nil, err
-		}
-		passphrase, err := givenPassphrase(g.From.Passphrase)
-		if err != nil {
-			return nil, err
-		}
-		text, err := loadKeys(file, passphrase)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", g.From.Keys, err)
-		}
-		return kms.SalvageKeysOfBackup(text)
-	}
 	all := kms.SalvageKeys{}
+	if g.From.Keys != "" {
+		text, err := readExport(g.From.Keys, g.From.Passphrase)
+		if err != nil {
+			return nil, err
+		}
+		if g.What.exported, err = escrow.StartKeysOf(text); err != nil {
+			return nil, err
+		}
+		if all, err = kms.SalvageKeysOfBackup(text); err != nil || g.What.exported.Store == "" {
+			return all, err
+		}
+	}
 	seals := func(storeID string) ([]seal.Key, error) {
 		keys, err := g.What.seals()
 		if err != nil {
@@ -123,7 +122,9 @@ func (f *salvageFlags) seals() ([]seal.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys = append(keys[:len(keys):len(keys)], escrow.SealKeysOfDrives(vfsx.OS(), f.Drives, keys)...)
+	saved := f.exported
+	saved.SealKeys = append(keys, saved.SealKeys...)
+	keys = escrow.SealKeysOfDrives(vfsx.OS(), f.Drives, saved)
 	if f.MetadataKey == "" {
 		return keys, nil
 	}

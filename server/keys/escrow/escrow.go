@@ -4,6 +4,8 @@ package escrow
 
 import (
 	"context"
+	"log/slog"
+	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
@@ -24,6 +26,10 @@ type Config struct {
 	Controller *controller.Controller
 	Meta       *metaclient.Client
 	Keys       *kms.Service
+	Now        func() time.Time
+	Logger     *slog.Logger
+
+	MetadataEncrypted func() bool // whether this node has or had encrypted metadata files
 
 	LocalKey         func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time
 	IdentityKeys     func() ([]seal.Key, error)                      // the keys that seal the store's keys

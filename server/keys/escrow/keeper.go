@@ -17,6 +17,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
+	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -47,9 +48,8 @@ const authorityName = "authority"
 func (k *Keeper) sharePlan() (*sharePlan, error) {
 	t := k.cfg.Controller.Topology()
 	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
-	isolated := !k.cfg.Settings.InCluster() || k.cfg.Settings.ClusterPlaintext // such a node has no secret in common with the others, and shares with its own drives only
 	for _, d := range t.SortedDrives() {
-		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !isolated {
+		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !k.isolated() {
 			p.drives = append(p.drives, d.ID)
 			if here {
 				p.localDrives++
@@ -65,30 +65,44 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 	if p.operatorKeys, err = k.cfg.Settings.SealKeys(); err != nil {
 		return nil, err
 	}
-	switch {
-	case !k.cfg.Settings.InCluster():
-		key, err := k.cfg.LocalKey(UsersKey(), true)
-		if err != nil {
-			return nil, err
-		}
-		p.secrets, p.names = [][]byte{key[:]}, singleNodeSecrets()
-	case isolated:
-		key, err := k.cfg.LocalKey(MetadataKey(), false)
-		if errs.Is(err, errs.NotFound) {
-			return nil, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		p.node, p.secrets, p.names = string(k.cfg.Self), [][]byte{key[:]}, nodeSecrets()
-	default:
-		p.node, p.secrets, p.names = string(k.cfg.Self), k.cfg.ClusterKeys(), nodeSecrets()
+	if p.secrets, err = k.copySecrets(); err != nil || len(p.secrets) == 0 {
+		return nil, err
+	}
+	if p.names = singleNodeSecrets(); k.cfg.Settings.InCluster() {
+		p.node, p.names = string(k.cfg.Self), nodeSecrets()
+	}
+	if !k.isolated() {
 		p.saved.Keys[sealsName] = slices.Clone(p.secrets)
 		if r := k.cfg.Authority(); len(r.Sealed) > 0 {
 			p.saved.Keys[authorityName] = [][]byte{r.Sealed}
 		}
 	}
 	return p, p.readFiles(k.cfg.FS, k.cfg.Settings.DataDir)
+}
+
+// isolated reports whether this node has no secret in common with others, and shares with its own drives only.
+func (k *Keeper) isolated() bool {
+	return !k.cfg.Settings.InCluster() || k.cfg.Settings.ClusterPlaintext
+}
+
+// copySecrets returns the secrets from which copy keys are derived, the current one first. A node without TLS may have
+// none.
+func (k *Keeper) copySecrets() ([][]byte, error) {
+	if !k.isolated() {
+		return k.cfg.ClusterKeys(), nil
+	}
+	file, single := UsersKey(), !k.cfg.Settings.InCluster()
+	if !single {
+		file = MetadataKey()
+	}
+	key, err := k.cfg.LocalKey(file, single)
+	if !single && errs.Is(err, errs.NotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return [][]byte{key[:]}, nil
 }
 
 // nodeFileName is the file of package controller that says which node a data directory belongs to.
@@ -233,6 +247,7 @@ type Drive interface {
 type writeResult struct {
 	drives []storage.DriveID // that have the current share and copy
 	hasOld bool              // some have older ones as well
+	splits []status.KeySplit // of the current copy key on these drives
 	saved  savedFiles
 	count  int64 // files that were changed
 }
@@ -259,6 +274,7 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 		if !slices.Contains(p.drives, d.ID()) {
 			continue
 		}
+		var next *shareFile
 		werr := UpdateDriveFile(d, sharesName, sharesBytesMax, func(old []byte) ([]byte, error) {
 			f, err := decodeShares(old)
 			if errs.Is(err, errs.NotImplemented) {
@@ -267,7 +283,7 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 			if err != nil || f.Store != p.store {
 				f = nil
 			}
-			next := p.nextFile(f, d.ID(), c, have, known)
+			next = p.nextFile(f, d.ID(), c, have, known)
 			out.hasOld = out.hasOld || next.hasOld()
 			b, err := next.encode()
 			if !bytes.Equal(b, old) {
@@ -277,6 +293,9 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 		})
 		if err = errors.Join(err, werr); werr == nil {
 			out.drives = append(out.drives, d.ID())
+			for _, s := range next.Copies[0].Shares {
+				out.splits = addShares(out.splits, status.KeySplit{Name: s.Split, Drives: []string{d.ID().String()}, Need: s.Need})
+			}
 		}
 	}
 	return out, err
@@ -286,15 +305,18 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 // secret files.
 type Keeper struct {
 	cfg      Config
-	export   atomic.Pointer[exportState]
-	sum      [sha256.Size]byte // of the plan that was carried out last
-	drives   []Drive           // on which
-	polledAt time.Time         // when the other nodes were asked last
+	use      atomic.Pointer[keyUse]
+	recovery atomic.Pointer[kms.RecoveryKeys] // written last, to all drives that accepted them
+	sum      [sha256.Size]byte                // of the plan that was carried out last
+	drives   []Drive                          // on which
+	polledAt time.Time                        // when the other nodes were asked last
 	state    atomic.Pointer[shareState]
 }
 
 // shareState is the progress of the shares.
 type shareState struct {
+	key         string              // see secretID; "": there was no step yet
+	splits      []status.KeySplit   // of that key, with the drives of this node
 	split       string              // the current one; "": not all drives of this node have their shares
 	need        int                 // number of shares that restore the copy key
 	drives      int                 // that get a share
@@ -308,6 +330,7 @@ type shareState struct {
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
 	k.state.Store(&shareState{})
+	k.use.Store(&keyUse{root: kms.Root{Made: true, Opens: true}})
 	return k
 }
 
@@ -352,9 +375,9 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}
-	now := &shareState{need: majority(len(p.drives)), drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
+	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, need: majority(len(p.drives)), drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
 	if now.localDrives == p.localDrives {
-		now.split = splitName(kms.Fingerprint(copyKey(p.secrets[0])), p.drives)
+		now.split = splitName(now.key, p.drives)
 	}
 	k.state.Store(now)
 	return out.count, !same && now.hasOld, err

@@ -42,7 +42,7 @@ func MetadataKey() KeyFile {
 	return KeyFile{
 		Name:    "metadata.key",
 		damaged: "the key of the encrypted metadata is damaged: restore the file in the data directory",
-		missing: "the key of the encrypted metadata is not in the data directory: restore the file, or give the seal key",
+		missing: "the key of the encrypted metadata is not in the data directory: mount all drives, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt'. If you have your own seal key, configure it",
 	}
 }
 

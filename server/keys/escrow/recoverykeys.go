@@ -6,6 +6,7 @@ import (
 	"errors"
 	iofs "io/fs"
 	"path/filepath"
+	"sync/atomic"
 
 	"cairn/cluster/pki"
 	"cairn/cluster/seal"
@@ -18,16 +19,19 @@ import (
 // recoveryKeyWorker is the worker that stores, on every drive of this node, the sealed keys with which its objects can
 // be read if all metadata is lost.
 type recoveryKeyWorker struct {
-	cfg    *Config
-	mark   uint64 // of the configuration that keys follow from
-	keepMS int64  // of the topology then
-	loaded bool   // the configuration was read
-	keys   *kms.RecoveryKeys
-	kept   map[*drive.Drive]*kms.RecoveryKeys // what each drive has, as far as this process wrote it
+	cfg     *Config
+	written *atomic.Pointer[kms.RecoveryKeys] // Keeper.recovery
+	mark    uint64                            // of the configuration that keys follow from
+	keepMS  int64                             // of the topology then
+	loaded  bool                              // the configuration was read
+	keys    *kms.RecoveryKeys
+	kept    map[*drive.Drive]*kms.RecoveryKeys // what each drive has, as far as this process wrote it
 }
 
 // RecoveryKeyWorker returns a new worker that stores the recovery keys on the drives.
-func (k *Keeper) RecoveryKeyWorker() worker.Worker { return &recoveryKeyWorker{cfg: &k.cfg} }
+func (k *Keeper) RecoveryKeyWorker() worker.Worker {
+	return &recoveryKeyWorker{cfg: &k.cfg, written: &k.recovery}
+}
 
 // RecoveryKeyWorkerName is the name of that worker.
 const RecoveryKeyWorkerName = "spare keys"
@@ -65,7 +69,15 @@ func (k *recoveryKeyWorker) Step(ctx context.Context) (done int64, more bool, er
 		kept[d] = k.keys
 	}
 	k.kept = kept
+	k.written.Store(k.keys)
 	return done, false, err
+}
+
+// HasSaved reports whether this node has written a version of a master key, and the shares of the key that seals it, to
+// those of its drives that work.
+func (k *Keeper) HasSaved(id string, version uint32) bool {
+	keys := k.recovery.Load()
+	return keys != nil && keys.Has(id, version) && (k.cfg.Settings.InCluster() || k.state.Load().key != "")
 }
 
 // UpdateDriveFile replaces a file on a drive that may contain the only copy of a key. next returns the new content. It

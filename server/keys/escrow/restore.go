@@ -43,6 +43,10 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out Resto
 		}
 		more = append(more, f)
 	}
+	return restoreKeyFiles(fs, cfg, more, &StartKeys{})
+}
+
+func restoreKeyFiles(fs vfsx.FS, cfg *config.Config, more []*shareFile, saved *StartKeys) (out RestoreResult, err error) {
 	dirs, err := driveDirs(fs, cfg)
 	if err != nil {
 		return out, err
@@ -69,7 +73,8 @@ func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out Resto
 	if err != nil {
 		return out, err
 	}
-	found := openCopies(files, more, secretsIn(fs, cfg.DataDir), own)
+	own = slices.Concat(own, saved.SealKeys)
+	found := openCopies(files, more, slices.Concat(secretsIn(fs, cfg.DataDir), saved.Secrets), own)
 	for _, name := range missing {
 		i := slices.IndexFunc(found, func(o openedCopy) bool {
 			return o.saved.Files[name] != nil && (name != IdentityFile || !isRetired(o.saved.Files[name], retired))
@@ -134,10 +139,11 @@ func restorePlainNode(fs vfsx.FS, cfg *config.Config, dirs []string) (bool, erro
 }
 
 // SealKeysOfDrives returns the keys that sealed others in the data directories of these drives' nodes, as far as the
-// drives have enough shares. own are the operator's seal keys. The data to be read with them may be encrypted with any
-// of them.
-func SealKeysOfDrives(fs vfsx.FS, dirs []string, own []seal.Key) (keys []seal.Key) {
-	for _, o := range openCopies(readShares(fs, dirs), nil, nil, own) {
+// drives have enough shares or saved opens their copies, and the keys in saved itself. The data to be read with them
+// may be encrypted with any of them.
+func SealKeysOfDrives(fs vfsx.FS, dirs []string, saved StartKeys) []seal.Key {
+	keys := slices.AppendSeq(slices.Clone(saved.SealKeys), maps.Values(saved.Files))
+	for _, o := range openCopies(readShares(fs, dirs), nil, saved.Secrets, saved.SealKeys) {
 		for _, name := range slices.Sorted(maps.Keys(o.saved.Keys)) {
 			for _, k := range o.saved.Keys[name] {
 				if name == sealsName {
@@ -223,7 +229,7 @@ func checkNeverCreated(fs vfsx.FS, cfg *config.Config, name string) error {
 	for _, f := range files {
 		for _, o := range f.Copies {
 			if slices.Contains(o.Files, name) {
-				return errs.Newf(errs.Corrupt, "keys", name, "the file is missing in the data directory, and the copy on the drives cannot be opened: %s. Mount all drives and restart, or restore the file from a backup", missingToOpen(files, nil, nil))
+				return errs.Newf(errs.Corrupt, "keys", name, "the file is missing in the data directory, and the copy on the drives cannot be opened: %s. Mount all drives and restart, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt'", missingToOpen(files, nil, nil))
 			}
 		}
 	}

@@ -2,8 +2,11 @@ package escrow
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"cairn/cluster"
+	"cairn/s3api/kms"
 	"cairn/storage/errs"
 )
 
@@ -36,27 +39,31 @@ type Risk struct {
 // Safety returns how safe the store's encryption keys are. It reads only what this node has in memory and in its
 // copy of the metadata, so that every status can call it.
 func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
-	root, err := k.cfg.Keys.Root(ctx)
-	if err != nil || !root.Made {
+	use, err := k.readUse(ctx)
+	if err != nil {
 		return out, errs.Wrap(errs.KindOf(err), "keys", "", err)
 	}
-	out.Created = true
-	if !root.Opens {
+	root, metadata := use.root, k.cfg.MetadataEncrypted()
+	if !root.Made && !metadata {
+		return out, nil
+	}
+	out.Created, out.Exported, out.Unsaved = true, use.export.At, use.export.Unsaved
+	if root.Made && !root.Opens {
 		out.Missing = "no seal key of this node opens the store's keys: give it the seal key that they are encrypted with (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy"
 		if _, err := k.cfg.IdentityKeys(); err != nil {
 			out.Missing = err.Error()
 		}
+		return out, nil // it is too late for an export
 	}
-	if out.Exported, out.Unsaved, err = k.lastExport(ctx); err != nil {
-		return out, err
-	}
-	exported := !out.Exported.IsZero() && len(out.Unsaved) == 0
 	shares := k.state.Load()
+	exported := k.isExported(use, shares.key)
 	switch {
-	case root.Operators && k.cfg.Settings.EncryptMetadata: // an export has no keys of metadata
-		out.Risks = []Risk{{"seal-key", "your seal key " + root.Fingerprint, "all objects and their metadata", "keep a second copy of the seal key apart from this machine"}}
-	case root.Operators && !exported:
-		out.Risks = []Risk{{"seal-key", "your seal key " + root.Fingerprint, "all encrypted objects", "run 'cairn keys export keys.json', and keep the file apart from the drives"}}
+	case use.sealKey != "" && (root.Operators || metadata) && !k.isSealKeyExported(use):
+		risk := Risk{"seal-key", "your seal key " + root.Fingerprint, "all encrypted objects", "run 'cairn keys export keys.json', and keep the file apart from the drives"}
+		if metadata {
+			risk.Failure, risk.Loses = "your seal key "+use.sealKey, "all objects and their metadata"
+		}
+		out.Risks = []Risk{risk}
 	case !root.Operators && !k.cfg.Settings.InCluster() && shares.localDrives < max(shares.need, 1) && !exported:
 		out.Risks = []Risk{{"data-directory", "the data directory " + k.cfg.Settings.DataDir, "all encrypted objects", "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
 	case !root.Operators && !exported && k.DependsOnDataDisk():
@@ -65,29 +72,55 @@ func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
 	if !root.Operators && !exported && !k.cfg.Settings.InCluster() && k.cfg.DrivesOnDataDisk() > 0 {
 		out.SharesNeeded = shares.need
 	}
-	if own, err := k.cfg.Settings.SealKeys(); err == nil && len(own) == 0 && shares.drives == 1 {
+	if use.sealKey == "" && shares.drives == 1 {
 		out.Exposed = "the store has only one drive, which therefore has the whole key: whoever takes that drive can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three drives or more"
 	}
 	return out, nil
 }
 
-// exportState caches the result of kms.Service.Exported as long as the configuration stays the same.
-type exportState struct {
-	mark    uint64
-	at      time.Time
-	unsaved []string
+// keyUse says which seal keys are in use, and what the latest export contains.
+type keyUse struct {
+	root    kms.Root
+	sealKey string // fingerprint of the operator's current seal key; "": there is none
+	export  kms.LastExport
+	mark    uint64 // of the configuration that export is from
+	leased  bool   // mark is valid
 }
 
-func (k *Keeper) lastExport(ctx context.Context) (time.Time, []string, error) {
-	mark, leased := k.cfg.Meta.ConfigMark()
-	if l := k.export.Load(); l != nil && leased && l.mark == mark {
-		return l.at, l.unsaved, nil
+func (k *Keeper) readUse(ctx context.Context) (_ *keyUse, err error) {
+	last, use := k.use.Load(), &keyUse{}
+	use.mark, use.leased = k.cfg.Meta.ConfigMark()
+	if use.root, err = k.cfg.Keys.Root(ctx); err != nil {
+		return nil, err
 	}
-	at, unsaved, err := k.cfg.Keys.Exported(ctx)
-	if err == nil && leased {
-		k.export.Store(&exportState{mark, at, unsaved})
+	own, err := k.cfg.Settings.SealKeys()
+	if err != nil {
+		return nil, err
 	}
-	return at, unsaved, err
+	if len(own) > 0 {
+		use.sealKey = kms.Fingerprint(own[0])
+	}
+	if use.leased && last.leased && last.mark == use.mark {
+		use.export = last.export
+	} else if use.export, err = k.cfg.Keys.LastExport(ctx); err != nil {
+		return nil, err
+	}
+	k.use.Store(use)
+	return use, nil
+}
+
+// isExported reports whether the latest export replaces the secret with this fingerprint. Before format 5, the store
+// cannot record what an export contains, so it counts as one that has only the master keys.
+func (k *Keeper) isExported(use *keyUse, fingerprint string) bool {
+	if k.cfg.Controller.Topology().Format < cluster.Format5 {
+		return !use.export.At.IsZero() && len(use.export.Unsaved) == 0 && !k.cfg.MetadataEncrypted()
+	}
+	return slices.Contains(use.export.Secrets, fingerprint)
+}
+
+// isSealKeyExported also considers an older seal key that still seals the master keys.
+func (k *Keeper) isSealKeyExported(use *keyUse) bool {
+	return k.isExported(use, use.sealKey) && (!use.root.Operators || k.isExported(use, use.root.Fingerprint))
 }
 
 // DependsOnDataDisk reports whether a failure of the disk with the data directory leaves too few drives to restore the

@@ -39,7 +39,8 @@ type NodeReport struct {
 	Assembly     []string             `json:"assembly,omitempty"` // see status.Status
 	Audit        *status.AuditNode    `json:"audit,omitempty"`
 	Workers      []status.Worker      `json:"workers,omitempty"`
-	Shares       string               `json:"shares,omitempty"`  // identifies the split of the default key that the drives of the node have
+	Shares       string               `json:"shares,omitempty"` // identifies the split of the default key that the drives of the node have
+	Secrets      []status.Secret      `json:"secrets,omitempty"`
 	Traffic      *status.Traffic      `json:"traffic,omitempty"` // only if requested, and then alone
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives

@@ -290,7 +290,10 @@ func states() []state {
 			_, err := w.core.Keys.Create(w.Context(), kms.Spec{})
 			w.must(err)
 		},
-		mend: func(w *world) { w.must(w.core.Keys.NoteExport(w.Context(), time.Now())) },
+		mend: func(w *world) {
+			_, err := w.core.Escrow.Export(w.Context())
+			w.must(err)
+		},
 	}, {
 		id:    "data-directory-full:node-1",
 		setup: tight,

@@ -114,6 +114,8 @@ func untold() map[string]string {
 		"is being imported: restore it after":     "it needs two stores: TestDocsMigrationCommandsWork finishes an import",
 		"run 'cairn bucket history %s --days %d'": "TestAdviceCancelsAShorterHistory follows it",
 
+		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
+
 		"message format needs the new data format": upgrade,
 		"and set the rule again":                   "TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced in server/migration/settings follows it",
 		"If it fails while the server is stopped":  "TestLayoutsHoldWhatPlanPredicts follows it for two drives",

@@ -16,6 +16,7 @@ import (
 	"cairn/server/keys/escrow"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -75,8 +76,8 @@ func share(t *testing.T, n *netcluster.Node) []byte {
 	return b
 }
 
-// restoreKeys is 'cairn restore keys' at a node that is stopped.
-func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]byte) escrow.RestoreResult {
+// prepareDataDir does what commands do before they restore key files, and returns the node's configuration.
+func prepareDataDir(t *testing.T, n *netcluster.Node, plaintext bool) config.Config {
 	t.Helper()
 	cfg := config.Default()
 	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = n.Dir, 1, 1
@@ -85,6 +86,13 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 	if err := core.MakeWayForDrives(t.Context(), &cfg, core.Env{FS: n.FS()}); err != nil {
 		t.Fatal(err)
 	}
+	return cfg
+}
+
+// restoreKeys is 'cairn restore keys' at a node that is stopped.
+func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]byte) escrow.RestoreResult {
+	t.Helper()
+	cfg := prepareDataDir(t, n, plaintext)
 	out, err := escrow.RestoreKeyFiles(n.FS(), &cfg, shares)
 	if err != nil {
 		t.Fatal(err)
@@ -93,7 +101,7 @@ func restoreKeys(t *testing.T, n *netcluster.Node, plaintext bool, shares ...[]b
 }
 
 // TestDataDirectoriesAreLost loses the data directories of one node, then of all, while the drives survive. Shares of a
-// majority of the drives give them back, and one drive alone gives nothing.
+// majority of the drives give them back, and one drive alone gives nothing. At last, one export restores all nodes.
 func TestDataDirectoriesAreLost(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -116,7 +124,14 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 		}
 		put("before")
 		time.Sleep(5 * time.Minute) // until the drives have copies of the keys
-		for round, lost := range [][]*netcluster.Node{c.Nodes[1:2], c.Nodes} {
+		export, err := c.Nodes[0].Process().(cores.Node).Core.Escrow.Export(t.Context())
+		testkit.Must(t, err)
+		saved, err := escrow.StartKeysOf(export)
+		testkit.Must(t, err)
+		if s := c.Nodes[1].Process().(cores.Node).Core.Status(t.Context()).Secrets; len(s) != 1 || !s[0].Exported || len(s[0].Nodes) != 3 || len(s[0].Splits[0].Drives) != 3 {
+			t.Errorf("got %+v, want one exported secret on three nodes and drives", s)
+		}
+		for round, lost := range [][]*netcluster.Node{c.Nodes[1:2], c.Nodes, c.Nodes} {
 			for _, n := range lost {
 				if err := n.Stop(); err != nil {
 					t.Fatal(err)
@@ -128,7 +143,12 @@ func TestDataDirectoriesAreLost(t *testing.T) {
 				if got := restoreKeys(t, n, false); len(got.Restored) > 0 || !strings.Contains(got.Why, "2 of the store's 3 drives are needed") {
 					t.Errorf("%s alone: %+v", n.Name, got)
 				}
-				if got := restoreKeys(t, n, false, share(t, c.Nodes[0]), share(t, c.Nodes[2])); len(got.Restored) != 3 || len(got.Lost) > 0 {
+				if round == 2 {
+					cfg := prepareDataDir(t, n, false)
+					if got, err := saved.Restore(n.FS(), &cfg); err != nil || len(got.Restored) != 3 || len(got.Lost) > 0 {
+						t.Errorf("%s with the export: %+v, %v", n.Name, got, err)
+					}
+				} else if got := restoreKeys(t, n, false, share(t, c.Nodes[0]), share(t, c.Nodes[2])); len(got.Restored) != 3 || len(got.Lost) > 0 {
 					t.Errorf("%s with the others: %+v", n.Name, got)
 				}
 			}

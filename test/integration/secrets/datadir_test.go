@@ -406,7 +406,7 @@ func TestSalvageWithoutDataDirectory(t *testing.T) {
 			for i := range n {
 				dirs = append(dirs, d.drive(i))
 			}
-			keys, err := escrow.RecoveryKeysOf(d.fs, d.drive(0), func(string) ([]seal.Key, error) { return escrow.SealKeysOfDrives(d.fs, dirs, nil), nil })
+			keys, err := escrow.RecoveryKeysOf(d.fs, d.drive(0), func(string) ([]seal.Key, error) { return escrow.SealKeysOfDrives(d.fs, dirs, escrow.StartKeys{}), nil })
 			if (err == nil && len(keys) > 0) != (n > 1) {
 				t.Errorf("with %d of 3 drives: %d keys, %v", n, len(keys), err)
 			}

@@ -43,14 +43,16 @@ func TestKeysSafety(t *testing.T) {
 			}
 		}
 		safe("nobody saved the keys", false)
-		if err := c.Keys.NoteExport(t.Context(), time.Now()); err != nil {
+		if _, err := c.Escrow.Export(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		safe("after an export", true)
 		if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
 			t.Fatal(err)
 		}
-		safe("with a newer key", false)
+		safe("with a newer master key, which the exported seal key opens", true)
+		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(other[:])+","+hex.EncodeToString(own[:]))
+		safe("with a newer seal key", false)
 		closed(t, c)
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(other[:]))
 		c = open(t, fs, false)
@@ -118,7 +120,7 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 				t.Fatal(err)
 			}
 			check("with keys", survives)
-			if err := c.Keys.NoteExport(t.Context(), time.Now()); err != nil {
+			if _, err := c.Escrow.Export(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			check("after an export", "any one drive")

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/test/testkit"
+	"cairn/test/testkit/wait"
+)
+
+// The system disk takes the data directory, the operator's seal key and one of two shares with it.
+func TestImportOfKeysNeedsNoServer(t *testing.T) {
+	dir := t.TempDir()
+	cfg := config.Default()
+	cfg.DataDir, cfg.SealKeyFile, cfg.Reserve, cfg.EncryptMetadata = filepath.Join(dir, "data"), filepath.Join(dir, "seal.key"), 1, true
+	file := filepath.Join(dir, "keys.json")
+	args := []string{"keys", "import", file, "--passphrase", "@" + filepath.Join(dir, "passphrase"), "--data-dir", cfg.DataDir}
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "passphrase"), []byte("secret"), 0o600))
+	testkit.Must(t, os.WriteFile(cfg.SealKeyFile, []byte(strings.Repeat("5a", 32)), 0o600))
+	for i := range 2 {
+		path := filepath.Join(dir, fmt.Sprint("disk", i))
+		testkit.Must(t, os.Mkdir(path, 0o755))
+		cfg.Drives, args = append(cfg.Drives, config.DriveSpec{Path: path, Zone: "a"}), append(args, "--drive", "path="+path+",zone=a")
+	}
+	want, _, err := config.EnsureCredentials(cfg.DataDir)
+	testkit.Must(t, err)
+	c, err := core.Open(t.Context(), cfg, core.Env{})
+	testkit.Must(t, err)
+	wait.Met(time.Minute, func() bool { return c.Escrow.CurrentSplit() != "" })
+	export, err := c.Escrow.Export(t.Context())
+	testkit.Must(t, err)
+	testkit.Must(t, c.Close())
+	sealed, err := saveKeys(export, "secret")
+	testkit.Must(t, err)
+	testkit.Must(t, writeNew(file, sealed))
+	for _, lost := range []string{cfg.DataDir, cfg.SealKeyFile, filepath.Join(cfg.Drives[0].Path, shareFileName)} {
+		testkit.Must(t, os.RemoveAll(lost))
+	}
+
+	d := Deps{Now: time.Now, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }}
+	expect := func(exit int, text string, more ...string) {
+		t.Helper()
+		if code, out, errOut := run(t, d, append(args, more...)...); code != exit || !strings.Contains(out+errOut, text) {
+			t.Fatalf("exit %d, %s%s; want exit %d and %q", code, out, errOut, exit, text)
+		}
+	}
+	expect(ExitUsage, "specify its file with --seal-key-file")
+	expect(ExitOK, "identities.key", "--seal-key-file", cfg.SealKeyFile)
+	expect(ExitFailed, "only a running server can import master keys", "--seal-key-file", cfg.SealKeyFile)
+	if got, err := config.ReadCredentials(cfg.DataDir); err != nil || got != want {
+		t.Errorf("the root credentials were not restored: %v", err)
+	}
+	c, err = core.Open(t.Context(), cfg, core.Env{})
+	testkit.Must(t, err)
+	if root, err := c.Keys.Root(t.Context()); err != nil || !root.Opens {
+		t.Errorf("the keys must open after the import: %+v, %v", root, err)
+	}
+	testkit.Must(t, c.Close())
+}
+
+func TestServerRecordsNoExportThatCannotBeWritten(t *testing.T) {
+	dir := t.TempDir()
+	_, _, err := config.EnsureCredentials(dir)
+	testkit.Must(t, err)
+	d := Deps{Now: time.Now, Dial: func(context.Context, string, string) (net.Conn, error) {
+		t.Error("the server was asked, and would stop warning")
+		return nil, syscall.ECONNREFUSED
+	}}
+	if code, _, _ := run(t, d, "keys", "export", filepath.Join(dir, "missing", "keys.json"), "--data-dir", dir); code != ExitFailed {
+		t.Errorf("exit %d, want a failure", code)
+	}
+}

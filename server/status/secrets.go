@@ -1,0 +1,19 @@
+package status
+
+// Secret says where a secret that a start needs is kept. It contains no key, and no judgment of what may fail.
+type Secret struct {
+	ID   string `json:"id"`   // the same on all nodes that have this secret
+	Name string `json:"name"` // a noun phrase: "your seal key abcd"
+	// Nodes need the secret, and have it in their data directories. An operator's seal key is assumed to be on that disk.
+	Nodes    []string   `json:"nodes"`
+	Splits   []KeySplit `json:"splits,omitempty"`   // any one of them restores it
+	Exported bool       `json:"exported,omitempty"` // the latest 'cairn keys export' restores it
+	Encrypts bool       `json:"encrypts,omitempty"` // objects or metadata; otherwise, only credentials depend on it
+}
+
+// KeySplit is a set of shares that fit together.
+type KeySplit struct {
+	Name   string   `json:"name"`
+	Drives []string `json:"drives"` // IDs of the drives to which a share was written
+	Need   int      `json:"need"`   // number of shares that restore the secret
+}
