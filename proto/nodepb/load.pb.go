@@ -25,6 +25,7 @@ const (
 
 type LoadRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	RoundTrips    bool                   `protobuf:"varint,1,opt,name=round_trips,json=roundTrips,proto3" json:"round_trips,omitempty"` // report them instead of the load
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -59,10 +60,18 @@ func (*LoadRequest) Descriptor() ([]byte, []int) {
 	return file_proto_nodepb_load_proto_rawDescGZIP(), []int{0}
 }
 
+func (x *LoadRequest) GetRoundTrips() bool {
+	if x != nil {
+		return x.RoundTrips
+	}
+	return false
+}
+
 type LoadReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ranges        []*RangeLoad           `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
-	SplitOff      []uint64               `protobuf:"varint,2,rep,packed,name=split_off,json=splitOff,proto3" json:"split_off,omitempty"` // existing ranges that the node knows to result from a split by load
+	SplitOff      []uint64               `protobuf:"varint,2,rep,packed,name=split_off,json=splitOff,proto3" json:"split_off,omitempty"`                                                                                  // existing ranges that the node knows to result from a split by load
+	RoundTripsNs  map[string]int64       `protobuf:"bytes,3,rep,name=round_trips_ns,json=roundTripsNs,proto3" json:"round_trips_ns,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // to other nodes; absent before 0.5.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -111,6 +120,13 @@ func (x *LoadReport) GetSplitOff() []uint64 {
 	return nil
 }
 
+func (x *LoadReport) GetRoundTripsNs() map[string]int64 {
+	if x != nil {
+		return x.RoundTripsNs
+	}
+	return nil
+}
+
 // RangeLoad is sent once a range was measured for two periods with the same leader and the same bounds.
 type RangeLoad struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -122,6 +138,7 @@ type RangeLoad struct {
 	Peak          float64                `protobuf:"fixed64,6,opt,name=peak,proto3" json:"peak,omitempty"`            // load in the other period
 	Divisible     bool                   `protobuf:"varint,7,opt,name=divisible,proto3" json:"divisible,omitempty"`   // a key divides the load
 	Fill          float64                `protobuf:"fixed64,8,opt,name=fill,proto3" json:"fill,omitempty"`            // size as a share of the limit at which the range splits; 1 if it is unknown
+	Distant       []string               `protobuf:"bytes,9,rep,name=distant,proto3" json:"distant,omitempty"`        // nodes that are too far from its clients or its majority to lead it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -210,6 +227,13 @@ func (x *RangeLoad) GetFill() float64 {
 		return x.Fill
 	}
 	return 0
+}
+
+func (x *RangeLoad) GetDistant() []string {
+	if x != nil {
+		return x.Distant
+	}
+	return nil
 }
 
 type LoadStep struct {
@@ -427,12 +451,18 @@ var File_proto_nodepb_load_proto protoreflect.FileDescriptor
 const file_proto_nodepb_load_proto_rawDesc = "" +
 	"\n" +
 	"\x17proto/nodepb/load.proto\x12\n" +
-	"cairn.node\"\r\n" +
-	"\vLoadRequest\"X\n" +
+	"cairn.node\".\n" +
+	"\vLoadRequest\x12\x1f\n" +
+	"\vround_trips\x18\x01 \x01(\bR\n" +
+	"roundTrips\"\xe9\x01\n" +
 	"\n" +
 	"LoadReport\x12-\n" +
 	"\x06ranges\x18\x01 \x03(\v2\x15.cairn.node.RangeLoadR\x06ranges\x12\x1b\n" +
-	"\tsplit_off\x18\x02 \x03(\x04R\bsplitOff\"\xc9\x01\n" +
+	"\tsplit_off\x18\x02 \x03(\x04R\bsplitOff\x12N\n" +
+	"\x0eround_trips_ns\x18\x03 \x03(\v2(.cairn.node.LoadReport.RoundTripsNsEntryR\froundTripsNs\x1a?\n" +
+	"\x11RoundTripsNsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xe3\x01\n" +
 	"\tRangeLoad\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -443,7 +473,8 @@ const file_proto_nodepb_load_proto_rawDesc = "" +
 	"\x05reads\x18\x05 \x01(\x01R\x05reads\x12\x12\n" +
 	"\x04peak\x18\x06 \x01(\x01R\x04peak\x12\x1c\n" +
 	"\tdivisible\x18\a \x01(\bR\tdivisible\x12\x12\n" +
-	"\x04fill\x18\b \x01(\x01R\x04fill\"\x9b\x01\n" +
+	"\x04fill\x18\b \x01(\x01R\x04fill\x12\x18\n" +
+	"\adistant\x18\t \x03(\tR\adistant\"\x9b\x01\n" +
 	"\bLoadStep\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x16\n" +
 	"\x05split\x18\x02 \x01(\x01H\x00R\x05split\x12\x14\n" +
@@ -471,7 +502,7 @@ func file_proto_nodepb_load_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_load_proto_rawDescData
 }
 
-var file_proto_nodepb_load_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_proto_nodepb_load_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_proto_nodepb_load_proto_goTypes = []any{
 	(*LoadRequest)(nil),    // 0: cairn.node.LoadRequest
 	(*LoadReport)(nil),     // 1: cairn.node.LoadReport
@@ -479,19 +510,21 @@ var file_proto_nodepb_load_proto_goTypes = []any{
 	(*LoadStep)(nil),       // 3: cairn.node.LoadStep
 	(*VoterMove)(nil),      // 4: cairn.node.VoterMove
 	(*LoadStepAnswer)(nil), // 5: cairn.node.LoadStepAnswer
+	nil,                    // 6: cairn.node.LoadReport.RoundTripsNsEntry
 }
 var file_proto_nodepb_load_proto_depIdxs = []int32{
 	2, // 0: cairn.node.LoadReport.ranges:type_name -> cairn.node.RangeLoad
-	4, // 1: cairn.node.LoadStep.move:type_name -> cairn.node.VoterMove
-	0, // 2: cairn.node.Load.Report:input_type -> cairn.node.LoadRequest
-	3, // 3: cairn.node.Load.Step:input_type -> cairn.node.LoadStep
-	1, // 4: cairn.node.Load.Report:output_type -> cairn.node.LoadReport
-	5, // 5: cairn.node.Load.Step:output_type -> cairn.node.LoadStepAnswer
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 1: cairn.node.LoadReport.round_trips_ns:type_name -> cairn.node.LoadReport.RoundTripsNsEntry
+	4, // 2: cairn.node.LoadStep.move:type_name -> cairn.node.VoterMove
+	0, // 3: cairn.node.Load.Report:input_type -> cairn.node.LoadRequest
+	3, // 4: cairn.node.Load.Step:input_type -> cairn.node.LoadStep
+	1, // 5: cairn.node.Load.Report:output_type -> cairn.node.LoadReport
+	5, // 6: cairn.node.Load.Step:output_type -> cairn.node.LoadStepAnswer
+	5, // [5:7] is the sub-list for method output_type
+	3, // [3:5] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_load_proto_init() }
@@ -511,7 +544,7 @@ func file_proto_nodepb_load_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_load_proto_rawDesc), len(file_proto_nodepb_load_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

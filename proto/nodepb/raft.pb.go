@@ -42,6 +42,7 @@ type RaftEnvelope struct {
 	BeforeMark    uint64 `protobuf:"fixed64,13,opt,name=before_mark,json=beforeMark,proto3" json:"before_mark,omitempty"`
 	ForCheckpoint uint64 `protobuf:"varint,14,opt,name=for_checkpoint,json=forCheckpoint,proto3" json:"for_checkpoint,omitempty"` // the highest that the sender has witnessed in that start of the receiver's drive
 	PreviousSum   uint64 `protobuf:"varint,15,opt,name=previous_sum,json=previousSum,proto3" json:"previous_sum,omitempty"`       // checksum of the entry before those of an append; 0: not told
+	CatchingUp    bool   `protobuf:"varint,16,opt,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`          // in a heartbeat: the leader does not regard the receiver as current
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,6 +180,13 @@ func (x *RaftEnvelope) GetPreviousSum() uint64 {
 		return x.PreviousSum
 	}
 	return 0
+}
+
+func (x *RaftEnvelope) GetCatchingUp() bool {
+	if x != nil {
+		return x.CatchingUp
+	}
+	return false
 }
 
 type RaftEntry struct {
@@ -507,6 +515,7 @@ type RaftBeat struct {
 	Call          uint64                 `protobuf:"varint,1,opt,name=call,proto3" json:"call,omitempty"`
 	Envelope      *RaftEnvelope          `protobuf:"bytes,2,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Slot          uint32                 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"` // in which the receiver keeps it for later messages of the stream; 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -562,10 +571,18 @@ func (x *RaftBeat) GetTerm() uint64 {
 	return 0
 }
 
+func (x *RaftBeat) GetSlot() uint32 {
+	if x != nil {
+		return x.Slot
+	}
+	return 0
+}
+
 type RaftBeats struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Beats         []*RaftBeat            `protobuf:"bytes,1,rep,name=beats,proto3" json:"beats,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"` // told back in the answer, for the sender's clock
+	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`      // told back in the answer, for the sender's clock
+	Repeats       []uint32               `protobuf:"varint,3,rep,packed,name=repeats,proto3" json:"repeats,omitempty"` // slots of further heartbeats; their calls count from sequence
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -614,11 +631,20 @@ func (x *RaftBeats) GetSequence() uint64 {
 	return 0
 }
 
+func (x *RaftBeats) GetRepeats() []uint32 {
+	if x != nil {
+		return x.Repeats
+	}
+	return nil
+}
+
 type RaftBeatsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answers       []*RaftAppendReply     `protobuf:"bytes,1,rep,name=answers,proto3" json:"answers,omitempty"`
 	Sequence      uint64                 `protobuf:"varint,2,opt,name=sequence,proto3" json:"sequence,omitempty"`                      // of the message that is answered, in its first answer; else 0
 	NowUnixNs     int64                  `protobuf:"varint,3,opt,name=now_unix_ns,json=nowUnixNs,proto3" json:"now_unix_ns,omitempty"` // the receiver's wall clock
+	Remembers     bool                   `protobuf:"varint,4,opt,name=remembers,proto3" json:"remembers,omitempty"`                    // the receiver fills slots
+	Accepted      uint32                 `protobuf:"varint,5,opt,name=accepted,proto3" json:"accepted,omitempty"`                      // so many calls from sequence on succeeded in their terms, with enough space
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -670,6 +696,20 @@ func (x *RaftBeatsReply) GetSequence() uint64 {
 func (x *RaftBeatsReply) GetNowUnixNs() int64 {
 	if x != nil {
 		return x.NowUnixNs
+	}
+	return 0
+}
+
+func (x *RaftBeatsReply) GetRemembers() bool {
+	if x != nil {
+		return x.Remembers
+	}
+	return false
+}
+
+func (x *RaftBeatsReply) GetAccepted() uint32 {
+	if x != nil {
+		return x.Accepted
 	}
 	return 0
 }
@@ -1392,7 +1432,7 @@ var File_proto_nodepb_raft_proto protoreflect.FileDescriptor
 const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\n" +
 	"\x17proto/nodepb/raft.proto\x12\n" +
-	"cairn.node\x1a\x17proto/nodepb/node.proto\"\xad\x03\n" +
+	"cairn.node\x1a\x17proto/nodepb/node.proto\"\xce\x03\n" +
 	"\fRaftEnvelope\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -1411,7 +1451,9 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\vbefore_mark\x18\r \x01(\x06R\n" +
 	"beforeMark\x12%\n" +
 	"\x0efor_checkpoint\x18\x0e \x01(\x04R\rforCheckpoint\x12!\n" +
-	"\fprevious_sum\x18\x0f \x01(\x04R\vpreviousSum\"\xa7\x01\n" +
+	"\fprevious_sum\x18\x0f \x01(\x04R\vpreviousSum\x12\x1f\n" +
+	"\vcatching_up\x18\x10 \x01(\bR\n" +
+	"catchingUp\"\xa7\x01\n" +
 	"\tRaftEntry\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x12\n" +
@@ -1442,18 +1484,22 @@ const file_proto_nodepb_raft_proto_rawDesc = "" +
 	"\x0fRaftAppendReply\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\x04R\x04call\x120\n" +
 	"\x06answer\x18\x02 \x01(\v2\x18.cairn.node.RaftAppendedR\x06answer\x12'\n" +
-	"\x05error\x18\x03 \x01(\v2\x11.cairn.node.ErrorR\x05error\"h\n" +
+	"\x05error\x18\x03 \x01(\v2\x11.cairn.node.ErrorR\x05error\"|\n" +
 	"\bRaftBeat\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\x04R\x04call\x124\n" +
 	"\benvelope\x18\x02 \x01(\v2\x18.cairn.node.RaftEnvelopeR\benvelope\x12\x12\n" +
-	"\x04term\x18\x03 \x01(\x04R\x04term\"S\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x12\n" +
+	"\x04slot\x18\x04 \x01(\rR\x04slot\"m\n" +
 	"\tRaftBeats\x12*\n" +
 	"\x05beats\x18\x01 \x03(\v2\x14.cairn.node.RaftBeatR\x05beats\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x04R\bsequence\"\x83\x01\n" +
+	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x18\n" +
+	"\arepeats\x18\x03 \x03(\rR\arepeats\"\xbd\x01\n" +
 	"\x0eRaftBeatsReply\x125\n" +
 	"\aanswers\x18\x01 \x03(\v2\x1b.cairn.node.RaftAppendReplyR\aanswers\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x1e\n" +
-	"\vnow_unix_ns\x18\x03 \x01(\x03R\tnowUnixNs\"\xc1\x01\n" +
+	"\vnow_unix_ns\x18\x03 \x01(\x03R\tnowUnixNs\x12\x1c\n" +
+	"\tremembers\x18\x04 \x01(\bR\tremembers\x12\x1a\n" +
+	"\baccepted\x18\x05 \x01(\rR\baccepted\"\xc1\x01\n" +
 	"\bRaftVote\x124\n" +
 	"\benvelope\x18\x01 \x01(\v2\x18.cairn.node.RaftEnvelopeR\benvelope\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
