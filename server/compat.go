@@ -13,7 +13,7 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	if s.cfg.Compat != config.CompatMinIO {
 		return nil
 	}
-	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.Ready}
+	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.probeReady}
 	owner := config.AccountID(config.RootName)
 	keys := map[string]string{owner: s.root.AccessKey}
 	for _, a := range s.cfg.Accounts {

@@ -242,7 +242,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
-		Ready: s.Ready, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
+		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
@@ -394,6 +394,17 @@ func (s *Server) Ready() error {
 		return fmt.Errorf("the request limit is reached (--max-requests %d), and further requests get 503 SlowDown: add nodes or raise it", s.cfg.MaxRequests)
 	}
 	return s.core.Ready()
+}
+
+// probeReady is Ready for health checks. Rolling restarts wait for them, so they also wait for the node's replicas.
+func (s *Server) probeReady() error {
+	if err := s.Ready(); err != nil {
+		return err
+	}
+	if g, behind := s.core.Groups.Rejoining(); behind {
+		return fmt.Errorf("this node's replica of metadata group %d is catching up: wait before you stop another node", g)
+	}
+	return nil
 }
 
 // Env contains the environment of a process, see core.Env.

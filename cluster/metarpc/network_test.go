@@ -44,7 +44,7 @@ func (c *nodes) newReal(i int, net *netsim.Network) *node {
 	host := net.Host(netsim.Place{Node: id, Zone: zone})
 	client := rpc.NewClient(rpc.ClientConfig{Self: id, StoreID: storeID, Dial: host.Dial, Addresses: func(n cluster.NodeID) []string { return []string{string(n) + ":9002"} }})
 	server := rpc.NewServer(rpc.ServerConfig{Self: id, StoreID: storeID})
-	trans, err := raftrpc.New(raftrpc.Config{Self: id, Conn: client.ConnOf(rpc.Raft), Resolve: resolve, Caller: rpc.Caller})
+	trans, err := raftrpc.New(raftrpc.Config{Self: id, Conn: client.Conn, Resolve: resolve, Caller: rpc.Caller})
 	testkit.Must(t, err)
 	fs := vfsx.NewMem()
 	testkit.Must(t, fs.MkdirAll("d", 0o755))

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -55,4 +56,33 @@ func (t *trans) tellCommit(l *leadership, id raft.ServerID, beat *raft.AppendEnt
 		l.mu.telling[peer] = false
 		l.mu.Unlock()
 	})
+}
+
+// idleAppendEvery is how often an idle follower in another process gets the same append without entries.
+const idleAppendEvery = time.Minute
+
+// idleAppend is an append without entries that a follower has accepted.
+type idleAppend struct {
+	previous, commit uint64
+	start            Start // of the follower's drive: a restart forgets the commit index
+	at               time.Time
+}
+
+func (f *follower) noteIdleAppend(e Envelope, req *raft.AppendEntriesRequest) {
+	if len(req.Entries) == 0 {
+		f.idle.Store(&idleAppend{req.PrevLogEntry, req.LeaderCommitIndex, e.For, time.Now()})
+	}
+}
+
+// repeatsIdleAppend reports whether an append can be omitted, because its receiver has accepted the same one, and no
+// heartbeat has failed since. Without entries, raft derives no commit from a response.
+func (r *replica) repeatsIdleAppend(e Envelope, req *raft.AppendEntriesRequest) bool {
+	f, l := r.follower(e.To), r.lead.Load()
+	last := f.idle.Load()
+	if l == nil || last == nil || len(req.Entries) > 0 || IsHeartbeat(req) || *last != (idleAppend{req.PrevLogEntry, req.LeaderCommitIndex, e.For, last.at}) {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.stuck[e.To] == 0 && time.Since(last.at) < idleAppendEvery && f.answeredWithin(r.h.cfg.HeartbeatTimeout/2)
 }

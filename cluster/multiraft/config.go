@@ -84,6 +84,8 @@ type Config struct {
 	TableBounds     [][]byte                           // raw keys at which state stores end their tables, in ascending order; default: none
 	Cache           *pebble.Cache                      // shared block cache; default: one of 32 MiB
 	Remote          Transport                          // to replicas on other nodes; nil: all replicas are in this process
+	// Heard reports whether any data has recently arrived from the node of a replica; see congestion.go. nil: never.
+	Heard func(g cluster.GroupID, from cluster.ReplicaID, within time.Duration) bool
 
 	// HeartbeatTimeout is how long a follower hears nothing before it starts an election, plus a random time of up to
 	// twice as long. A leader sends about 7 heartbeats in this time. It must be the same in all processes. Default: 4 s

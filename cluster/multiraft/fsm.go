@@ -83,6 +83,7 @@ func (r *replica) applyBatch(logs []*raft.Log, out []any) error {
 	r.applied.Store(last.Index)
 	r.sawTime(timeMS)
 	r.sinceMarker += size
+	r.appliedBytes.Add(size)
 	if m := r.markerPoint(); last.Index-min(m.Index, last.Index) >= r.h.cfg.SnapshotEntries || r.sinceMarker >= r.h.cfg.SnapshotBytes {
 		r.sinceMarker = 0
 		r.pokeSnapshot()

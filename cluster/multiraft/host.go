@@ -37,6 +37,7 @@ type Host struct {
 	lowUntil     atomic.Int64 // unix ns: until then, the drive of a voter may be below its reserve
 	spaces       sync.Map     // cluster.ReplicaID -> heardSpace: replicas in other processes whose drives are below their reserve
 	pairs        pairs
+	rejoined     atomic.Bool // see Rejoining
 	closed       atomic.Bool
 
 	closing chan struct{} // closed as soon as Close has begun
@@ -504,6 +505,9 @@ type ReplicaStatus struct {
 	Applied uint64 // index; 0 if away
 	State   ReplicaState
 	Err     error
+	// CatchingUp is set for a member that lacks entries from more than a few seconds ago, whether it runs or not. Only the
+	// process of the leader knows that.
+	CatchingUp bool
 }
 
 // GroupStatus describes one group as seen from this process.
@@ -590,6 +594,10 @@ func (g *group) status(drives []*driveStore) GroupStatus {
 		s.Leader, s.Local = r.id, r.readTerm.Load() != 0
 		if l := r.lead.Load(); l != nil {
 			s.Term = l.term // another local replica may know of a later one
+		}
+		for i := range s.Replicas {
+			rs := &s.Replicas[i]
+			rs.CatchingUp = rs.Member && r.catchingUp(rs.ID)
 		}
 	}
 	slices.SortFunc(s.Replicas, func(a, b ReplicaStatus) int {

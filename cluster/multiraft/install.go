@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -293,27 +292,4 @@ func syncDir(fs vfs.FS, dir string) error {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
-}
-
-// notePeer records that a peer has everything up to index. The record is only meaningful while this replica leads.
-func (r *replica) notePeer(id cluster.ReplicaID, index uint64) {
-	v, ok := r.peers.Load(id)
-	if !ok {
-		v, _ = r.peers.LoadOrStore(id, new(atomic.Uint64))
-	}
-	a := v.(*atomic.Uint64)
-	for {
-		old := a.Load()
-		if index <= old || a.CompareAndSwap(old, index) {
-			return
-		}
-	}
-}
-
-// peerHas returns the index up to which a peer is known to have the log, or 0 if that is not known.
-func (r *replica) peerHas(id cluster.ReplicaID) uint64 {
-	if v, ok := r.peers.Load(id); ok {
-		return v.(*atomic.Uint64).Load()
-	}
-	return 0
 }

@@ -67,6 +67,9 @@ type leadership struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
+	inherited uint64 // last index at the election; any entry up to it may be committed
+	commits   commitSamples
+
 	noLease atomic.Bool // permanently
 	lease   atomic.Pointer[lease]
 
@@ -76,7 +79,6 @@ type leadership struct {
 		acks    map[cluster.ReplicaID]time.Time
 		peers   map[cluster.ReplicaID]peerCtx
 		told    map[cluster.ReplicaID]uint64 // commit index that a peer knows
-		sent    map[cluster.ReplicaID]uint64 // index of the last snapshot that was sent to a peer
 		stuck   map[cluster.ReplicaID]int    // rounds until the note that a transfer left for raft is assumed to be gone; see transfer
 		telling map[cluster.ReplicaID]bool
 	}
@@ -100,7 +102,6 @@ func newLeadership(ctx context.Context, self cluster.ReplicaID, term uint64) *le
 	l.mu.peers = map[cluster.ReplicaID]peerCtx{}
 	l.mu.told = map[cluster.ReplicaID]uint64{}
 	l.mu.stuck = map[cluster.ReplicaID]int{}
-	l.mu.sent = map[cluster.ReplicaID]uint64{}
 	l.mu.telling = map[cluster.ReplicaID]bool{}
 	return l
 }
@@ -184,15 +185,6 @@ func (r *replica) replicating(term uint64, id cluster.ReplicaID) context.Context
 		}
 	}
 	return p.ctx
-}
-
-// again records that a snapshot is being sent to a peer, and reports whether the last one had the same index.
-func (l *leadership) again(id cluster.ReplicaID, index uint64) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	was := l.mu.sent[id]
-	l.mu.sent[id] = index
-	return was == index
 }
 
 // dropPeer cancels the messages to a member that has left the group.

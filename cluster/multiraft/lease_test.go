@@ -266,9 +266,9 @@ func TestLeaseSurvivesRestartedVoters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := newTrio(t, Config{})
 		for round := range 6 {
+			o.propose(fmt.Sprint("set k old", round)) // it can reveal the later term of the last round to the leader
 			l := o.leader()
 			a, b := (l+1)%3, (l+2)%3
-			o.cells[l].propose(1, fmt.Sprint("set k old", round))
 			o.part([2]int{l, b}) // the lease depends on the acknowledgements of a
 			time.Sleep(time.Second)
 			l = o.leader()

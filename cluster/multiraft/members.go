@@ -105,13 +105,18 @@ func (h *Host) CreateReplica(id cluster.GroupID, r cluster.Replica) error {
 	return err
 }
 
-// awaitCaughtUp waits until a peer has everything that was committed at the last check.
+// awaitCaughtUp waits until a peer has everything that was committed less than a HeartbeatTimeout ago. Under
+// load, a distant peer never has the very latest commit.
 func (r *replica) awaitCaughtUp(ctx context.Context, id cluster.ReplicaID) error {
 	term := r.raft.CurrentTerm()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
+	var commit uint64
+	var sampled time.Time
 	for r.leads(term) {
-		commit := r.raft.CommitIndex()
+		if commit == 0 || time.Since(sampled) >= r.h.cfg.HeartbeatTimeout {
+			commit, sampled = r.raft.CommitIndex(), time.Now()
+		}
 		if commit > 0 && r.peerHas(id) >= commit {
 			return nil
 		}

@@ -54,32 +54,18 @@ func (r *replica) nudge(settled <-chan struct{}) {
 // copyStall is how long the creation of a replica may continue without any new data reaching it.
 const copyStall = 30 * time.Second
 
-// copying is the progress of sending snapshots to a peer.
-type copying struct {
-	bytes atomic.Uint64 // bytes sent in total
-	whole atomic.Int32  // streams that were sent completely and have no response yet: the peer is installing one
-}
-
-func (r *replica) copyingTo(id cluster.ReplicaID) *copying {
-	v, ok := r.copies.Load(id)
-	if !ok {
-		v, _ = r.copies.LoadOrStore(id, &copying{})
-	}
-	return v.(*copying)
-}
-
 // counted counts the bytes that a Transport reads of a snapshot.
 type counted struct {
 	io.Reader
-	c     *copying
+	to    *follower
 	state atomic.Int32 // 1: read to its end, or to an error; 2: the response has arrived
 }
 
 func (s *counted) Read(p []byte) (int, error) {
 	n, err := s.Reader.Read(p)
-	s.c.bytes.Add(uint64(n))
+	s.to.sentBytes.Add(uint64(n))
 	if err != nil && s.state.CompareAndSwap(0, 1) {
-		s.c.whole.Add(1)
+		s.to.installing.Add(1)
 	}
 	return n, err
 }
@@ -87,12 +73,11 @@ func (s *counted) Read(p []byte) (int, error) {
 // sendCounted calls send and counts what it reads of data. send must send a snapshot to a peer and wait for the
 // response.
 func (r *replica) sendCounted(id cluster.ReplicaID, data io.Reader, send func(io.Reader) error) error {
-	s := &counted{Reader: data, c: r.copyingTo(id)}
+	s := &counted{Reader: data, to: r.follower(id)}
 	err := send(s)
 	if s.state.Swap(2) == 1 {
-		s.c.whole.Add(-1)
+		s.to.installing.Add(-1)
 	}
-	r.copies.CompareAndDelete(id, s.c)
 	return err
 }
 
@@ -102,15 +87,9 @@ func (r *replica) sendCounted(id cluster.ReplicaID, data io.Reader, send func(io
 func (r *replica) watchCopy(ctx context.Context, id cluster.ReplicaID) (_ context.Context, stop func() bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var stalled atomic.Bool
-	far := func() uint64 {
-		n := r.copyingTo(id).bytes.Load()
-		if v, ok := r.peers.Load(id); ok {
-			n += v.(interface{ Load() uint64 }).Load()
-		}
-		return n
-	}
+	f := r.follower(id)
+	far := func() uint64 { return f.sentBytes.Load() + f.match.Load() }
 	go func() { // ends with ctx
-		defer r.copies.Delete(id)
 		tick := time.NewTicker(copyStall / 10)
 		defer tick.Stop()
 		last, moved := far(), time.Now()
@@ -120,7 +99,7 @@ func (r *replica) watchCopy(ctx context.Context, id cluster.ReplicaID) (_ contex
 			case <-ctx.Done():
 				return
 			}
-			if now := far(); now != last || r.copyingTo(id).whole.Load() > 0 {
+			if now := far(); now != last || f.installing.Load() > 0 {
 				last, moved = now, time.Now()
 			} else if time.Since(moved) >= copyStall {
 				stalled.Store(true)

@@ -124,8 +124,13 @@ type replica struct {
 	inBytes   atomic.Int64
 	asked     atomic.Int64 // other requests that raft has not answered yet; see ask
 	splitting atomic.Int64 // Splits proposed here and not yet applied
-	peers     sync.Map     // cluster.ReplicaID -> *atomic.Uint64: index up to which a peer is known to have the log, while leading
-	copies    sync.Map     // cluster.ReplicaID -> *copying: snapshots that are being sent to a peer
+	followers sync.Map     // cluster.ReplicaID -> *follower
+	rejoining atomic.Bool  // no leader has found it current since its restart
+	lastBeat  atomic.Pointer[receivedBeat]
+
+	appliedBytes atomic.Int64 // of the commands that were applied since the start
+	compacting   atomic.Bool  // snapshotLoop waits for raft to take a snapshot
+	postponed    []truncation // oldest first; only snapshotLoop uses it, or raft while compacting is set
 
 	here, away way // to replicas in this process and in others
 	instead    way // to the stand-in of a missing replica
@@ -187,6 +192,7 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if !newborn {
 		r.holdUntil = r.started.Add(ds.h.cfg.VoteHold)
+		r.rejoining.Store(true)
 		ds.h.noteRestart(r.g)
 	}
 	var err error
@@ -461,8 +467,10 @@ func (r *replica) observe(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.RaftState:
 		if d == raft.Leader && !r.isCut.Load() {
-			r.peers.Clear()
+			r.followers.Clear()
+			r.rejoining.Store(false)
 			l := newLeadership(r.ctx, r.id, r.raft.CurrentTerm())
+			l.inherited = r.raft.LastIndex()
 			r.setLead(l)
 			r.g.elected(r, l)
 			r.spawn(r.becomeReadable)
@@ -528,16 +536,27 @@ func (r *replica) memberOf(id cluster.ReplicaID) (member, voter bool) {
 	return false, false
 }
 
-// snapshotLoop takes local snapshots when enough entries were applied.
+// snapshotLoop takes local snapshots when enough entries were applied, and carries out postponed truncations.
 func (r *replica) snapshotLoop() {
 	for {
+		var check <-chan time.Time
+		if len(r.postponed) > 0 {
+			check = time.After(retainCheckEvery)
+		}
 		select {
 		case <-r.snapPoke:
+		case <-check:
+			r.snapMu.Lock()
+			_ = r.truncate() // an error of the log stops the drive
+			r.snapMu.Unlock()
+			continue
 		case <-r.cutCh:
 			return
 		}
 		r.snapMu.Lock()
+		r.compacting.Store(true)
 		err := r.raft.Snapshot().Error()
+		r.compacting.Store(false)
 		r.snapMu.Unlock()
 		if err == nil || r.isCut.Load() {
 			continue

@@ -67,7 +67,11 @@ func (rs *rounds) run(r *replica) {
 
 // askVoters asks all voters for their term and returns when a quorum has confirmed it or cannot.
 func (r *replica) askVoters(term uint64) error {
-	ctx, cancel := context.WithTimeout(r.ctx, r.h.cfg.ElectionTimeout)
+	l := r.lead.Load()
+	if l == nil {
+		return errs.New(errs.Unavailable, "multiraft.read", string(r.id), "the leader has changed")
+	}
+	ctx, cancel := context.WithTimeout(l.ctx, r.h.congestionGrace())
 	defer cancel()
 	servers := r.configuration().Servers
 	answers := make(chan bool, len(servers))

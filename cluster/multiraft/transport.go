@@ -22,6 +22,7 @@ type Envelope struct {
 
 	ForCheckpoint uint64 // the highest that the sender has witnessed in For; only set after a meeting
 	PreviousSum   uint64 // of the entry before those of an append, until the receiver has accepted one; see forks.go
+	CatchingUp    bool   // in a heartbeat: the leader does not regard the receiver as current
 }
 
 // Transport carries Raft messages between replicas in different processes. Host.Transport is the receiving end: a
@@ -135,6 +136,10 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 	}
 	var a any
 	if IsHeartbeat(req) {
+		if req.Term >= r.raft.CurrentTerm() {
+			r.lastBeat.Store(&receivedBeat{e.From, time.Now()})
+			r.rejoining.CompareAndSwap(true, e.CatchingUp)
+		}
 		a, err = r.beat(ctx, req)
 	} else {
 		c := *req // a copy, because the sender may reuse its own while raft still reads this one
@@ -349,37 +354,63 @@ func (t *trans) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.
 		r.h.kick(r.g.id, true)
 		return errs.Newf(errs.Unavailable, "multiraft.send", string(r.id), "its log has not responded for %v", stall)
 	}
+	send := t.send
+	if IsHeartbeat(req) && r.h.cfg.Remote != nil && r.h.replica(cluster.ReplicaID(id)) == nil {
+		send = t.heartbeat
+	}
+	a, err := send(ctx, id, req)
+	if err != nil {
+		return err
+	}
+	*resp = *a
+	return t.out()
+}
+
+// send sends an append or a heartbeat, and records what the response proves.
+func (t *trans) send(ctx context.Context, id raft.ServerID, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	r, f := t.r, t.r.follower(cluster.ReplicaID(id))
 	// A message that is not full contains the last entries that raft wants to send in this round.
 	ends := len(req.Entries) < r.h.cfg.AppendEntriesMax
 	ends = !fit(req, r.h.cfg.AppendBytesMax) && ends && !IsHeartbeat(req)
 	var a *raft.AppendEntriesResponse
 	var sent time.Time
 	var to *way
+	var e Envelope
 	for {
-		var e Envelope
 		if to, e = t.route(id); to == nil {
+			f.missing.Store(true)
 			var err error
 			if to, err = t.awaitPeer(ctx, id); err != nil {
-				return err
+				return nil, err
 			}
 		}
+		if to == &r.away && r.repeatsIdleAppend(e, req) {
+			return &raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: true}, nil
+		}
+		e.CatchingUp = IsHeartbeat(req) && r.catchingUp(e.To)
 		sent, e.PreviousSum = time.Now(), r.previousSum(e.To, req)
 		var err error
 		a, err = to.AppendEntries(ctx, e, req)
 		if err == nil {
 			break
 		}
+		f.missing.Store(true)
 		if to == &r.here || !errs.Is(err, errs.Gone) || IsHeartbeat(req) {
-			return err
+			return nil, err
 		}
 		// The replica belongs to this process, but does not run now.
 		if err := t.awaitLocal(ctx, id); err != nil {
-			return err
+			return nil, err
 		}
+	}
+	if a.Term == req.Term && to != &r.instead {
+		f.answered.Store(new(time.Now()))
+		f.missing.Store(false)
 	}
 	if a.Success && to != &r.instead {
 		if !IsHeartbeat(req) {
-			r.notePeer(cluster.ReplicaID(id), req.PrevLogEntry+uint64(len(req.Entries)))
+			raise(&f.match, req.PrevLogEntry+uint64(len(req.Entries)))
+			f.noteIdleAppend(e, req)
 		}
 		if l := r.lead.Load(); ends && l != nil && l.term == req.Term {
 			l.noteRound(cluster.ReplicaID(id))
@@ -393,8 +424,7 @@ func (t *trans) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *raft.
 			}
 		}
 	}
-	*resp = *a
-	return t.out()
+	return a, nil
 }
 
 // fit shortens a message to the entries that fit into bytes, but to at least one, and reports whether it did so.
@@ -474,6 +504,9 @@ func (t *trans) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *raft
 	}
 	ctx, cancel := context.WithTimeout(t.r.ctx, t.r.h.cfg.ElectionTimeout)
 	defer cancel()
+	if err := t.awaitLateHeartbeats(ctx); err != nil {
+		return err
+	}
 	if err := t.ballot(ctx, id, func(to *way, e Envelope) error {
 		a, err := to.RequestPreVote(ctx, e, req)
 		if err == nil {
@@ -493,7 +526,7 @@ func (t *trans) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req *raf
 	if ctx == nil || to == nil {
 		return errGone("multiraft.install", e.To)
 	}
-	if l := t.r.lead.Load(); l != nil && l.again(e.To, req.LastLogIndex) {
+	if t.r.follower(e.To).snapshot.Swap(req.LastLogIndex) == req.LastLogIndex {
 		// The peer may have the snapshot and still reject what follows. Then raft would send the snapshot again and again
 		// without a pause.
 		pause := time.NewTimer(t.r.h.cfg.HeartbeatTimeout)

@@ -2,6 +2,7 @@ package raftrpc
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -20,18 +22,28 @@ type beats struct {
 	p    *peer
 	lane lane[nodepb.RaftBeats, nodepb.RaftBeatsReply]
 
-	mu       sync.Mutex
-	queue    []*nodepb.RaftBeat
-	on       *beatFlow // stream on which the responses to the queue are expected
-	sequence uint64
-	asked    asked // when the message with that sequence was sent
+	mu        sync.Mutex
+	on        *beatFlow // stream to which the next three fields belong
+	queue     []*pendingBeat
+	slots     map[beatKey]uint32 // see repeats.go
+	remembers bool               // the receiver fills slots
+	calls     uint64             // last number of a call
+	sequence  uint64             // of the last message, which is the number of its first call
+	asked     asked              // when that message was sent
+}
+
+// pendingBeat is a heartbeat whose caller waits for the response.
+type pendingBeat struct {
+	beatKey
+	reply chan *nodepb.RaftAppendReply // one without an answer or an error means that it was accepted
+	call  uint64                       // 0 until it is sent; guarded by beats.mu
 }
 
 func (b *beats) init(p *peer) {
 	b.p = p
 	b.lane = lane[nodepb.RaftBeats, nodepb.RaftBeatsReply]{t: p.t, op: "raftrpc.heartbeat",
 		open: func(ctx context.Context) (grpc.BidiStreamingClient[nodepb.RaftBeats, nodepb.RaftBeatsReply], error) {
-			c, err := p.t.cfg.Conn(p.node)
+			c, err := p.t.cfg.Conn(p.node, rpc.Raft)
 			if err != nil {
 				return nil, err
 			}
@@ -47,18 +59,23 @@ func (t *Transport) beat(ctx context.Context, e multiraft.Envelope, req *raft.Ap
 	if err != nil {
 		return nil, err
 	}
-	m := &nodepb.RaftBeat{Call: t.calls.Add(1), Envelope: fromEnvelope(e, req.RPCHeader), Term: req.Term}
-	ch := make(chan *nodepb.RaftAppendReply, 1)
-	f, err := p.beats.add(m, ch)
+	if p.delivery.blocked() {
+		return nil, errs.New(errs.Unavailable, "raftrpc.heartbeat", string(p.node), "appends do not reach the node")
+	}
+	m := &pendingBeat{beatKey: beatKey{e, uint32(req.ProtocolVersion), req.Term}, reply: make(chan *nodepb.RaftAppendReply, 1)}
+	f, err := p.beats.add(m)
 	if err != nil {
 		return nil, err
 	}
-	defer f.forget(m.Call)
+	defer p.beats.forget(f, m)
 	began := t.elapsed()
 	timer := time.NewTimer(t.cfg.BeatTimeout)
 	defer timer.Stop()
 	select {
-	case a := <-ch:
+	case a := <-m.reply:
+		if a.Answer == nil && a.Error == nil {
+			a.Answer = &nodepb.RaftAppended{Protocol: m.protocol, Term: m.term, Success: true}
+		}
 		resp, err := t.fromReply(e.To, a)
 		if err == nil {
 			t.isBack(e.To)
@@ -78,7 +95,7 @@ func (t *Transport) beat(ctx context.Context, e multiraft.Envelope, req *raft.Ap
 }
 
 // add adds a heartbeat to the next message.
-func (b *beats) add(m *nodepb.RaftBeat, ch chan<- *nodepb.RaftAppendReply) (*beatFlow, error) {
+func (b *beats) add(m *pendingBeat) (*beatFlow, error) {
 	f, err := b.lane.get()
 	if err != nil {
 		return nil, err
@@ -87,8 +104,8 @@ func (b *beats) add(m *nodepb.RaftBeat, ch chan<- *nodepb.RaftAppendReply) (*bea
 	defer b.mu.Unlock()
 	if b.on != f {
 		b.queue, b.on = nil, f // callers that wait on the old stream know that it has failed
+		b.slots, b.remembers = map[beatKey]uint32{}, false
 	}
-	f.expect(m.Call, ch)
 	b.queue = append(b.queue, m)
 	if len(b.queue) == 1 {
 		window := b.p.t.cfg.BeatWindow
@@ -104,22 +121,62 @@ func (b *beats) send(f *beatFlow) {
 	if b.on != f || len(b.queue) == 0 {
 		return
 	}
-	b.sequence++
-	m := &nodepb.RaftBeats{Beats: b.queue, Sequence: b.sequence}
+	if len(b.slots) == beatsMax {
+		clear(b.slots) // most are from earlier terms
+	}
+	b.sequence, b.asked = b.calls+1, b.p.t.ask()
+	m := &nodepb.RaftBeats{Sequence: b.sequence}
+	number := func(beat *pendingBeat) {
+		b.calls++
+		beat.call = b.calls
+		f.expect(beat.call, beat.reply)
+	}
+	for _, beat := range b.queue {
+		if slot := b.slots[beat.beatKey]; slot != 0 && b.remembers && len(m.Repeats) < beatsMax {
+			number(beat)
+			m.Repeats = append(m.Repeats, slot)
+		}
+	}
+	for _, beat := range b.queue {
+		if beat.call != 0 {
+			continue
+		}
+		number(beat)
+		if b.slots[beat.beatKey] == 0 && len(b.slots) < beatsMax {
+			b.slots[beat.beatKey] = uint32(len(b.slots) + 1)
+		}
+		envelope := fromEnvelope(beat.envelope, raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(beat.protocol)})
+		m.Beats = append(m.Beats, &nodepb.RaftBeat{Call: beat.call, Envelope: envelope, Term: beat.term, Slot: b.slots[beat.beatKey]})
+	}
 	b.queue = nil
-	b.asked = b.p.t.ask()
 	select {
 	case f.out <- m:
-	default: // the peer accepts nothing: the heartbeats time out
+	default: // without this message, the slots of the two ends would differ
+		f.fail(errs.New(errs.Unavailable, "raftrpc.heartbeat", string(b.p.node), "the node accepts no messages"))
 	}
+}
+
+// forget ends the wait for the response to a heartbeat.
+func (b *beats) forget(f *beatFlow, m *pendingBeat) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if m.call == 0 {
+		b.queue = slices.DeleteFunc(b.queue, func(o *pendingBeat) bool { return o == m })
+	}
+	f.forget(m.call)
 }
 
 func (b *beats) got(f *beatFlow, m *nodepb.RaftBeatsReply) {
 	b.mu.Lock()
 	at, known := b.asked, m.Sequence != 0 && m.Sequence == b.sequence
+	b.remembers = b.remembers || m.Remembers && b.on == f
 	b.mu.Unlock()
+	b.p.delivery.heartbeatPassed()
 	if known {
 		b.p.t.compare(b.p.node, at, m.NowUnixNs)
+	}
+	for i := range uint64(min(m.Accepted, beatsMax)) {
+		f.answer(&nodepb.RaftAppendReply{Call: m.Sequence + i})
 	}
 	for _, a := range m.Answers {
 		f.answer(a)

@@ -9,14 +9,15 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/storage/errs"
 )
 
 // Config configures a Transport. Self, Conn and Resolve are required.
 type Config struct {
 	Self cluster.NodeID
-	// Conn returns the connection for Raft to a node. It never blocks.
-	Conn func(node cluster.NodeID) (grpc.ClientConnInterface, error)
+	// Conn returns a connection to a node. It never blocks.
+	Conn func(node cluster.NodeID, class rpc.Class) (grpc.ClientConnInterface, error)
 	// Resolve returns the node of a replica, if it is known.
 	Resolve func(cluster.GroupID, cluster.ReplicaID) (cluster.NodeID, bool)
 	// Caller returns the node that made a call. After an error, the call is rejected. nil: all callers are trusted; only
@@ -38,9 +39,10 @@ type Config struct {
 	// awake for its own work anyway (package pulse). A third of raft's HeartbeatTimeout is best: raft pauses for up to a
 	// fifth of it between two heartbeats, so there is one in each tick. Default 200 ms.
 	BeatWindow time.Duration
-	// BeatTimeout is how long a heartbeat waits for its response. Default 1 s.
+	// BeatTimeout is how long a heartbeat waits for its response. Default 3 s.
 	BeatTimeout time.Duration
-	// AppendTimeout is how long an append may take at the peer before it is sent again. Default 10 s.
+	// AppendTimeout is how long an append may take here after it has arrived. Its transfer has no deadline, because package
+	// rpc closes a connection that makes no progress. Default 10 s.
 	AppendTimeout time.Duration
 	// StallTimeout is how long a snapshot may make no progress. Default 30 s.
 	StallTimeout time.Duration
@@ -70,7 +72,7 @@ func (c *Config) setDefaults() error {
 	}
 	def(&c.Logger, slog.New(slog.DiscardHandler))
 	def(&c.BeatWindow, 200*time.Millisecond)
-	def(&c.BeatTimeout, time.Second)
+	def(&c.BeatTimeout, 3*time.Second)
 	def(&c.AppendTimeout, 10*time.Second)
 	def(&c.StallTimeout, 30*time.Second)
 	def(&c.RetryMax, time.Second)

@@ -8,6 +8,9 @@
 // answers them together, except for slow ones. So an idle node costs its peers at most one small
 // message per tick. Votes and similar messages are ordinary calls.
 //
+// Heartbeats and votes have a connection of their own (rpc.Raft), so that they never wait behind
+// appends (rpc.Log) or snapshots (rpc.Bulk).
+//
 // A snapshot has a stream of its own. The receiver accepts only a few at a time, and reports when
 // it is ready. It receives chunks with checksums as fast as its disk permits, and reports now and
 // then that it is still working. Both sides give up when nothing moves for Config.StallTimeout.

@@ -72,6 +72,11 @@ type node struct {
 	peers *rpc.Client
 	fs    *vfsx.Mem
 	beats atomic.Int64 // received heartbeat messages
+
+	snapshots                atomic.Int64 // that have begun to arrive
+	noSlots                  atomic.Bool  // it handles heartbeats as 0.4.0 does
+	sent, received           atomic.Int64 // bytes, on the connections that it has dialed
+	bytesPerSecond, writeMax atomic.Int64 // limits of each of these; 0: none
 }
 
 // stuck is the receiving end of a node, in which the appends of some groups are blocked as on a drive that does not
@@ -134,7 +139,7 @@ func (w *world) start(i int) {
 	n.peers = w.client(n)
 	rc := Config{
 		Self: n.id,
-		Conn: n.peers.ConnOf(rpc.Raft),
+		Conn: n.peers.Conn,
 		Resolve: func(_ cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -158,13 +163,18 @@ func (w *world) start(i int) {
 		w.t.Fatal(err)
 	}
 	mc.Remote = n.t
+	srv, peers := newServer(n.id), n.peers
+	mc.Heard = func(g cluster.GroupID, from cluster.ReplicaID, within time.Duration) bool {
+		id, _ := rc.Resolve(g, from)
+		return srv.Heard(id, within) || peers.Heard(id, within)
+	}
 	if n.host, err = multiraft.New(mc); err != nil {
 		w.t.Fatal(err)
 	}
 	if err := errors.Join(n.fs.MkdirAll("d", 0o755), syncDir(n.fs, "/"), n.host.AddDrive(multiraft.Drive{ID: n.drive, FS: n.fs, Dir: "d", Space: n.space})); err != nil {
 		w.t.Fatal(err)
 	}
-	n.srv = newServer(n.id)
+	n.srv = srv
 	n.t.Register(counted{n.srv, n}, stuck{n.host.Transport(), n})
 	var l net.Listener
 	if w.tcp {
@@ -213,10 +223,23 @@ type counting struct {
 
 func (c counting) RecvMsg(m any) error {
 	err := c.ServerStream.RecvMsg(m)
-	if _, ok := m.(*nodepb.RaftBeats); ok && err == nil {
+	if beats, ok := m.(*nodepb.RaftBeats); ok && err == nil {
 		c.n.beats.Add(1)
+		if c.n.noSlots.Load() {
+			beats.Repeats = nil
+		}
+	}
+	if install, ok := m.(*nodepb.RaftInstall); ok && install.Header != nil {
+		c.n.snapshots.Add(1)
 	}
 	return err
+}
+
+func (c counting) SendMsg(m any) error {
+	if reply, ok := m.(*nodepb.RaftBeatsReply); ok && c.n.noSlots.Load() {
+		reply.Remembers = false
+	}
+	return c.ServerStream.SendMsg(m)
 }
 
 const storeID = "a-store"
@@ -234,7 +257,11 @@ func (w *world) client(n *node) *rpc.Client {
 				real, _ := w.at.Load(a)
 				return (&net.Dialer{}).DialContext(ctx, "tcp", real.(string))
 			}
-			return n.net.Dial(ctx, a)
+			conn, err := n.net.Dial(ctx, a)
+			if err != nil {
+				return nil, err
+			}
+			return &shaped{Conn: conn, n: n}, nil
 		},
 	})
 }
@@ -259,9 +286,13 @@ func (n *node) stop() {
 
 func (w *world) close() {
 	for _, n := range w.nodes {
+		n.bytesPerSecond.Store(0)
 		n.halt(w.t)
 	}
 	w.sim.Close()
+	if !w.tcp {
+		time.Sleep(time.Second) // for shaped writes
+	}
 }
 
 func (w *world) replicaOn(g cluster.GroupID, i int) cluster.Replica {

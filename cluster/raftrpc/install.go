@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -20,7 +21,7 @@ const installChunk = 256 << 10
 
 // InstallSnapshot implements multiraft.Transport.
 func (t *Transport) InstallSnapshot(ctx context.Context, e multiraft.Envelope, req *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
-	c, _, err := t.client("raftrpc.install", e)
+	c, _, err := t.client("raftrpc.install", e, rpc.Bulk)
 	if err != nil {
 		return nil, err
 	}

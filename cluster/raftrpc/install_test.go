@@ -63,7 +63,7 @@ func (n *node) serve(t *testing.T, w *world, h host) {
 	var err error
 	n.t, err = New(Config{
 		Self: n.id, StallTimeout: 10 * time.Second, InstallsMax: 1,
-		Conn:    func(cluster.NodeID) (grpc.ClientConnInterface, error) { return nil, errors.New("nowhere") },
+		Conn:    func(cluster.NodeID, rpc.Class) (grpc.ClientConnInterface, error) { return nil, errors.New("nowhere") },
 		Resolve: func(cluster.GroupID, cluster.ReplicaID) (cluster.NodeID, bool) { return "", false },
 	})
 	if err != nil {

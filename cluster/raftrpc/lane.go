@@ -84,10 +84,7 @@ func (l *lane[Req, Rep]) run(ctx context.Context, f *flow[Req, Rep]) {
 	for {
 		select {
 		case m := <-f.out:
-			patience.Reset(l.t.cfg.AppendTimeout) // in case the peer reads nothing
-			err := s.Send(m)
-			patience.Stop()
-			if err != nil {
+			if err := s.Send(m); err != nil {
 				// receive gets the reason.
 				select {
 				case <-f.broken:

@@ -165,7 +165,9 @@ func (s *server) Beats(stream grpc.BidiStreamingServer[nodepb.RaftBeats, nodepb.
 		return err
 	}
 	limit := semaphore.NewWeighted(beatsMax)
+	slots := map[uint32]*nodepb.RaftBeat{}
 	return serve(s.t, stream, func(ctx context.Context, m *nodepb.RaftBeats, wg *sync.WaitGroup, answer func(*nodepb.RaftBeatsReply)) {
+		expand(m, slots)
 		n := int64(min(len(m.Beats), beatsMax))
 		if n == 0 || limit.Acquire(ctx, n) != nil {
 			return
@@ -198,6 +200,7 @@ func (s *server) beatAll(ctx context.Context, from sender, m *nodepb.RaftBeats, 
 	flush := func() {
 		if len(rep.Answers) > 0 {
 			rep.Sequence, rep.NowUnixNs = sequence, s.t.cfg.Now().UnixNano()
+			abbreviate(rep, m)
 			answer(rep)
 			rep, sequence = &nodepb.RaftBeatsReply{}, 0
 		}

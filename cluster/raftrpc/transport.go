@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
@@ -52,10 +53,11 @@ type waiter struct {
 
 // peer is another node.
 type peer struct {
-	t       *Transport
-	node    cluster.NodeID
-	appends lane[nodepb.RaftAppend, nodepb.RaftAppendReply]
-	beats   beats
+	t        *Transport
+	node     cluster.NodeID
+	appends  lane[nodepb.RaftAppend, nodepb.RaftAppendReply]
+	beats    beats
+	delivery delivery
 }
 
 // New makes a Transport. It must be closed, after the Host that uses it. Error: InvalidArgument.
@@ -106,13 +108,16 @@ func (t *Transport) peer(op string, e multiraft.Envelope) (*peer, error) {
 	p := &peer{t: t, node: node}
 	p.appends = lane[nodepb.RaftAppend, nodepb.RaftAppendReply]{t: t, op: "raftrpc.append",
 		open: func(ctx context.Context) (grpc.BidiStreamingClient[nodepb.RaftAppend, nodepb.RaftAppendReply], error) {
-			c, err := t.cfg.Conn(node)
+			c, err := t.cfg.Conn(node, rpc.Log)
 			if err != nil {
 				return nil, err
 			}
 			return nodepb.NewRaftClient(c).Appends(ctx)
 		},
-		got: func(f *flow[nodepb.RaftAppend, nodepb.RaftAppendReply], m *nodepb.RaftAppendReply) { f.answer(m) },
+		got: func(f *flow[nodepb.RaftAppend, nodepb.RaftAppendReply], m *nodepb.RaftAppendReply) {
+			p.delivery.succeeded()
+			f.answer(m)
+		},
 	}
 	p.beats.init(p)
 	got, _ := t.peers.LoadOrStore(node, p)
@@ -120,12 +125,12 @@ func (t *Transport) peer(op string, e multiraft.Envelope) (*peer, error) {
 }
 
 // client returns a client for a single call to the node of a replica.
-func (t *Transport) client(op string, e multiraft.Envelope) (nodepb.RaftClient, cluster.NodeID, error) {
+func (t *Transport) client(op string, e multiraft.Envelope, class rpc.Class) (nodepb.RaftClient, cluster.NodeID, error) {
 	p, err := t.peer(op, e)
 	if err != nil {
 		return nil, "", err
 	}
-	c, err := t.cfg.Conn(p.node)
+	c, err := t.cfg.Conn(p.node, class)
 	if err != nil {
 		return nil, "", err
 	}
@@ -171,9 +176,6 @@ func (p *peer) append(ctx context.Context, e multiraft.Envelope, m *nodepb.RaftA
 	ch := make(chan *nodepb.RaftAppendReply, 1)
 	f.expect(m.Call, ch)
 	defer f.forget(m.Call)
-	began := p.t.elapsed()
-	timer := time.NewTimer(p.t.cfg.AppendTimeout + p.t.cfg.BeatTimeout)
-	defer timer.Stop()
 	out := f.out
 	for {
 		select {
@@ -182,15 +184,10 @@ func (p *peer) append(ctx context.Context, e multiraft.Envelope, m *nodepb.RaftA
 		case a := <-ch:
 			return p.t.fromReply(e.To, a)
 		case <-f.broken:
+			p.delivery.failed()
 			return nil, f.why
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-timer.C:
-			err := errs.New(errs.Unavailable, "raftrpc.append", string(p.node), "no answer")
-			if f.heard.Load() < began {
-				f.fail(err) // nothing has arrived at all, although the peer would respond in time even if it could do nothing: the stream has failed
-			}
-			return nil, err
 		}
 	}
 }
@@ -256,7 +253,7 @@ func (t *Transport) RequestPreVote(ctx context.Context, e multiraft.Envelope, re
 type voteCall func(c nodepb.RaftClient, ctx context.Context, m *nodepb.RaftVote, opts ...grpc.CallOption) (*nodepb.RaftVoteReply, error)
 
 func (t *Transport) vote(ctx context.Context, op string, e multiraft.Envelope, m *nodepb.RaftVote, call voteCall) (*nodepb.RaftVoteReply, error) {
-	c, node, err := t.client(op, e)
+	c, node, err := t.client(op, e, rpc.Raft)
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +270,7 @@ func (t *Transport) vote(ctx context.Context, op string, e multiraft.Envelope, m
 
 // TimeoutNow implements multiraft.Transport.
 func (t *Transport) TimeoutNow(ctx context.Context, e multiraft.Envelope, term uint64) error {
-	c, _, err := t.client("raftrpc.timeoutNow", e)
+	c, _, err := t.client("raftrpc.timeoutNow", e, rpc.Raft)
 	if err != nil {
 		return err
 	}
@@ -285,7 +282,7 @@ func (t *Transport) TimeoutNow(ctx context.Context, e multiraft.Envelope, term u
 
 // ConfirmTerm implements multiraft.Transport.
 func (t *Transport) ConfirmTerm(ctx context.Context, e multiraft.Envelope) (uint64, error) {
-	c, _, err := t.client("raftrpc.confirm", e)
+	c, _, err := t.client("raftrpc.confirm", e, rpc.Raft)
 	if err != nil {
 		return 0, err
 	}
@@ -300,7 +297,7 @@ func (t *Transport) ConfirmTerm(ctx context.Context, e multiraft.Envelope) (uint
 
 // ConfirmMerge implements multiraft.Transport.
 func (t *Transport) ConfirmMerge(ctx context.Context, e multiraft.Envelope, m cluster.Merge) error {
-	c, _, err := t.client("raftrpc.merge", e)
+	c, _, err := t.client("raftrpc.merge", e, rpc.Raft)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ import (
 func fromEnvelope(e multiraft.Envelope, h raft.RPCHeader) *nodepb.RaftEnvelope {
 	return &nodepb.RaftEnvelope{Group: uint64(e.Group), From: string(e.From), To: string(e.To), Protocol: uint32(h.ProtocolVersion),
 		ByLog: e.By.Log, ByCount: e.By.Count, ByMark: e.By.Mark, ForLog: e.For.Log, ForCount: e.For.Count, ForMark: e.For.Mark,
-		BeforeLog: e.Before.Log, BeforeCount: e.Before.Count, BeforeMark: e.Before.Mark, ForCheckpoint: e.ForCheckpoint, PreviousSum: e.PreviousSum}
+		BeforeLog: e.Before.Log, BeforeCount: e.Before.Count, BeforeMark: e.Before.Mark, ForCheckpoint: e.ForCheckpoint, PreviousSum: e.PreviousSum,
+		CatchingUp: e.CatchingUp}
 }
 
 func toEnvelope(e *nodepb.RaftEnvelope) multiraft.Envelope {
@@ -25,7 +26,7 @@ func toEnvelope(e *nodepb.RaftEnvelope) multiraft.Envelope {
 		For:    multiraft.Start{Log: e.GetForLog(), Count: e.GetForCount(), Mark: e.GetForMark()},
 		Before: multiraft.Start{Log: e.GetBeforeLog(), Count: e.GetBeforeCount(), Mark: e.GetBeforeMark()},
 
-		ForCheckpoint: e.GetForCheckpoint(), PreviousSum: e.GetPreviousSum()}
+		ForCheckpoint: e.GetForCheckpoint(), PreviousSum: e.GetPreviousSum(), CatchingUp: e.GetCatchingUp()}
 }
 
 // header returns what raft expects of a sender: its ID and address are the replica ID.

@@ -75,6 +75,7 @@ func (c *ClientConfig) setDefaults() {
 // nothing) is detected with pings while it owes a response. From then on, calls to it fail immediately until it
 // returns. A Client is safe for concurrent use.
 type Client struct {
+	arrivals
 	cfg   ClientConfig
 	ctx   context.Context // ends with Close
 	began time.Time
@@ -110,6 +111,14 @@ func NewClient(cfg ClientConfig) *Client {
 // over the limit. Callers may call Conn again for each call, or keep the connection. After Close, or once the node has
 // been unknown for a while, its calls fail with Closed.
 func (c *Client) Conn(node cluster.NodeID, class Class) (grpc.ClientConnInterface, error) {
+	co, err := c.conn(node, class)
+	if err != nil {
+		return nil, err
+	}
+	return co, nil
+}
+
+func (c *Client) conn(node cluster.NodeID, class Class) (*conn, error) {
 	k := connKey{node, class}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,7 +128,7 @@ func (c *Client) Conn(node cluster.NodeID, class Class) (grpc.ClientConnInterfac
 	if co := c.mu.conns[k]; co != nil {
 		return co, nil
 	}
-	if class >= classes {
+	if class >= classes && class != Log {
 		return nil, errs.Newf(errs.InvalidArgument, "rpc.conn", string(node), "no %v", class)
 	}
 	if len(c.cfg.Addresses(node)) == 0 {
@@ -155,7 +164,7 @@ func (c *Client) all(node cluster.NodeID) []*conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var cs []*conn
-	for class := range Class(classes) {
+	for class := range Log + 1 {
 		if co := c.mu.conns[connKey{node, class}]; co != nil {
 			cs = append(cs, co)
 		}
@@ -174,18 +183,6 @@ func (c *Client) Reachable(node cluster.NodeID) bool {
 		failed = failed || co.failed.Load()
 	}
 	return !failed
-}
-
-// RoundTrip returns the shortest of the latest round-trip times to a node on each class, and false if none was
-// measured. They are measured when a connection is opened, and by pings.
-func (c *Client) RoundTrip(node cluster.NodeID) (time.Duration, bool) {
-	var best int64
-	for _, co := range c.all(node) {
-		if rtt := co.rtt.Load(); rtt > 0 && (best == 0 || rtt < best) {
-			best = rtt
-		}
-	}
-	return time.Duration(best), best > 0
 }
 
 // LastError returns why a node is unreachable, or nil.

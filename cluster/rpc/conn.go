@@ -45,6 +45,8 @@ type conn struct {
 	wire    atomic.Pointer[wire] // of the last transport
 	lastErr atomic.Pointer[error]
 	dialing atomic.Int64 // start of the current attempt, or 0
+
+	probeDue atomic.Int64 // when rtt is outdated, by Client.clock
 }
 
 var _ grpc.ClientConnInterface = (*conn)(nil)
@@ -195,6 +197,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 		}
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
+	w.arrival = co.c.of(co.key.node)
 	l := &link{conn: conn, wire: w, peer: p, rtt: max(rtt, 1)}
 	if tc, ok := conn.(*tls.Conn); ok {
 		l.conn = &abrupt{Conn: tc, raw: w}
@@ -389,10 +392,8 @@ func (co *conn) ping(w *wire) {
 	before := w.reads.Load()
 	ctx, cancel := context.WithTimeout(co.c.ctx, co.c.cfg.PingTimeout)
 	defer cancel()
-	start := time.Now()
 	err := co.cc.Invoke(ctx, methodPing, &nodepb.PingRequest{}, &nodepb.PingResponse{})
 	if err == nil {
-		co.rtt.Store(int64(max(time.Since(start), 1)))
 		w.quiet.Store(min(w.quiet.Load()*2, pingEveryMax))
 		return
 	}
@@ -432,6 +433,7 @@ type wire struct {
 	closed atomic.Bool
 
 	authority pki.Authority // of this node's certificate when the connection began
+	arrival   *arrival      // nil during the greeting
 }
 
 func (w *wire) Read(b []byte) (int, error) {
@@ -439,6 +441,7 @@ func (w *wire) Read(b []byte) (int, error) {
 	if n > 0 {
 		w.read.Store(w.co.c.clock())
 		w.reads.Add(1)
+		w.arrival.note()
 		w.owed.Store(0)
 	}
 	if err != nil && !w.closed.Load() {

@@ -3,8 +3,8 @@
 //
 // # Connections
 //
-// A Client has one connection for each peer and class (Raft, Meta, Bulk), so that bulk data delays
-// no vote. A connection begins with TLS and certificates of the store's own CA (package pki). Then
+// A Client has one connection for each peer and class (Raft, Log, Meta, Bulk), so that data delays
+// no heartbeat. A connection begins with TLS and certificates of the store's own CA (package pki). Then
 // both sides send a nodepb.Greeting with their name, their store and the protocol versions that
 // they support. A side that disagrees sends the reason as text before it disconnects. HTTP/2 begins
 // only after that. Certificates are verified after the TLS handshake for the same reason: an alert
@@ -21,7 +21,8 @@
 // second without a single byte, all connections to the peer are pinged. Each that returns nothing
 // within another second and a half is closed, which ends its calls. Keepalive of gRPC is too slow
 // for that (at least 10 s). An idle connection costs nothing, except that the server checks every
-// 20 s whether the caller still exists, to end the calls of failed ones.
+// 20 s whether the caller still exists, to end the calls of failed ones. While a large
+// message is arriving, the server sends signs of life by itself (receipts.go).
 //
 // If the last attempt to reach a peer failed, calls to it fail immediately. Attempts continue once
 // a second, to all addresses that are then known.

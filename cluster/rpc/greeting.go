@@ -35,18 +35,29 @@ type Class uint8
 
 // Classes.
 const (
-	Raft Class = iota
+	Raft Class = iota // heartbeats and votes
 	Meta
 	Bulk
 	classes = iota // number of classes for calls
 
-	Payloads Class = classes // see Lane
+	Payloads Class = classes     // see Lane
+	Log      Class = classes + 1 // Raft's appends
 )
+
+// announced returns the class that a greeting names. Servers need not tell Log from Raft, and older ones reject it.
+func (c Class) announced() Class {
+	if c == Log {
+		return Raft
+	}
+	return c
+}
 
 func (c Class) String() string {
 	switch c {
 	case Raft:
 		return "raft"
+	case Log:
+		return "log"
 	case Meta:
 		return "meta"
 	case Bulk:
@@ -215,7 +226,7 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 	}
 	start := time.Now()
 	err := writeGreeting(conn, &nodepb.Greeting{
-		Version: Version, VersionMin: max(VersionMin, c.least), StoreId: c.storeID, Node: string(c.self), WantNode: string(c.want), Class: uint32(c.class),
+		Version: Version, VersionMin: max(VersionMin, c.least), StoreId: c.storeID, Node: string(c.self), WantNode: string(c.want), Class: uint32(c.class.announced()),
 		Software: c.software, Joining: c.joining, Renewing: c.renewing, TimeMs: c.now().UnixMilli(),
 	})
 	if err != nil {

@@ -68,6 +68,7 @@ type ServerConfig struct {
 
 // Server serves the calls of other nodes. Create it, register services, and then call Serve.
 type Server struct {
+	arrivals
 	cfg      ServerConfig
 	grpc     *grpc.Server
 	calls    atomic.Int64
@@ -244,7 +245,7 @@ func (c serverCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 		}
 		return nil, nil, credentials.ErrConnDispatched
 	}
-	return conn, authInfo{p}, nil
+	return &receipts{Conn: conn}, authInfo{p}, nil
 }
 
 func (s *Server) greet(raw net.Conn) (net.Conn, Peer, error) {
@@ -284,6 +285,9 @@ func (s *Server) greet(raw net.Conn) (net.Conn, Peer, error) {
 	if c, ok := raw.(*countedConn); ok {
 		if id != nil && !p.Joining && !p.Expired {
 			c.trusted = func() bool { return s.cfg.Identity().Trusts(p.shown) }
+		}
+		if !p.Joining {
+			c.arrival = s.of(p.Node)
 		}
 		if err := c.known(p.Joining); err != nil {
 			return nil, Peer{}, s.refuse(conn, err)
@@ -485,6 +489,7 @@ type countedConn struct {
 	// trusted returns false once the caller's certificate would only allow its own renewal. It is set before anything but
 	// the greeting is read. nil means always true.
 	trusted func() bool
+	arrival *arrival // of a member; set at the same time
 
 	dispatched atomic.Bool // it is a lane: deadlines that gRPC sets no longer apply
 
@@ -523,6 +528,9 @@ func (c *countedConn) known(joining bool) error {
 // opened another one (Client.Refresh).
 func (c *countedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
+	if n > 0 {
+		c.arrival.note()
+	}
 	if c.trusted != nil && !c.trusted() {
 		return 0, errs.New(errs.AccessDenied, "rpc.read", "", "the connection began with a certificate of an authority that was replaced")
 	}

@@ -283,7 +283,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			c.cache.Unref()
 			return nil, err
 		}
-		tune.Raft.Node, tune.Raft.Remote = c.node.self, c.node.raft
+		tune.Raft.Node, tune.Raft.Remote, tune.Raft.Heard = c.node.self, c.node.raft, c.node.heard
 	}
 	if err := c.openPlanes(ctx, &tune); err != nil {
 		if c.node != nil {

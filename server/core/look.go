@@ -29,7 +29,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 			if !r.Member {
 				continue
 			}
-			rep := overview.ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(r.State), Applied: r.Applied}
+			rep := overview.ReplicaReport{ID: r.ID, Drive: r.Drive.String(), Voter: r.Voter, State: string(r.State), Applied: r.Applied, CatchingUp: r.CatchingUp}
 			if r.Err != nil {
 				rep.Err = r.Err.Error()
 			}

@@ -508,7 +508,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }
 	n.raft, err = raftrpc.New(raftrpc.Config{
-		Self: n.self, Conn: n.client.ConnOf(rpc.Raft), Resolve: resolve, Caller: rpc.Caller, Logger: c.env.Logger, Now: c.env.Now,
+		Self: n.self, Conn: n.client.Conn, Resolve: resolve, Caller: rpc.Caller, Logger: c.env.Logger, Now: c.env.Now,
 		Clock:     func(id cluster.NodeID, off time.Duration) { c.Groups.NoteClock(id, off) },
 		Space:     func(id cluster.ReplicaID) multiraft.Space { return c.Groups.SpaceOf(id) },
 		NoteSpace: func(id cluster.ReplicaID, low multiraft.Space) { c.Groups.NoteSpace(id, low) },
@@ -520,6 +520,12 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	n.pins = pinrpc.New(pinrpc.Config{Self: n.self, Registry: c.Pins, Nodes: n.readers, Conn: n.client.ConnOf(rpc.Meta)})
 	cfg.Cluster.StoreID, cfg.Cluster.SealedCA = n.storeID, n.sealed
 	return nil
+}
+
+// heard implements multiraft.Config.Heard.
+func (n *node) heard(g cluster.GroupID, from cluster.ReplicaID, within time.Duration) bool {
+	id, ok := n.c.Controller.Resolve(g, from)
+	return ok && (n.server.Heard(id, within) || n.client.Heard(id, within))
 }
 
 // Propose commits a command, no matter which node leads the group.

@@ -33,6 +33,11 @@ func mergeGroupReports(t *cluster.Topology, reports map[cluster.NodeID]*NodeRepo
 			row.add(&g)
 		}
 	}
+	for _, l := range reports {
+		for _, g := range l.Groups {
+			all[g.ID].addProgress(&g)
+		}
+	}
 	out := make([]GroupReport, 0, len(all))
 	for _, g := range all {
 		slices.SortFunc(g.Replicas, func(a, b ReplicaReport) int { return strings.Compare(string(a.ID), string(b.ID)) })
@@ -52,12 +57,25 @@ func (g *GroupReport) add(seen *GroupReport) {
 		if r.State == string(multiraft.ReplicaAway) {
 			continue
 		}
+		r.CatchingUp = false // see addProgress
 		i := slices.IndexFunc(g.Replicas, func(o ReplicaReport) bool { return o.ID == r.ID })
 		if i < 0 {
 			g.Replicas = append(g.Replicas, r)
 			continue
 		}
 		g.Replicas[i] = r
+	}
+}
+
+// addProgress marks the replicas that are catching up, if seen is from the leader of the newest term.
+func (g *GroupReport) addProgress(seen *GroupReport) {
+	for _, r := range seen.Replicas {
+		if !r.CatchingUp || seen.Term != g.Term {
+			continue
+		}
+		if i := slices.IndexFunc(g.Replicas, func(o ReplicaReport) bool { return o.ID == r.ID }); i >= 0 {
+			g.Replicas[i].CatchingUp = true
+		}
 	}
 }
 
@@ -127,6 +145,8 @@ func replicaStatus(g *GroupReport, r *ReplicaReport, d cluster.Drive) status.Rep
 	case multiraft.ReplicaRunning:
 		if r.ID == g.Leader {
 			row.State = "leader"
+		} else if r.CatchingUp {
+			row.State = "catching up"
 		}
 	case multiraft.ReplicaEmpty:
 		row.State = "catching up"

@@ -67,6 +67,8 @@ type ReplicaReport struct {
 	State   string            `json:"state"` // multiraft.ReplicaState
 	Applied uint64            `json:"applied"`
 	Err     string            `json:"err,omitempty"`
+
+	CatchingUp bool `json:"catching_up,omitempty"` // only the leader's node knows
 }
 
 // TimeOf returns t in UTC, or nil if it is zero.

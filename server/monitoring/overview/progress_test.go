@@ -1,0 +1,22 @@
+package overview
+
+import (
+	"testing"
+
+	"cairn/cluster"
+)
+
+func TestOnlyTheNewestLeaderDecidesWhoIsCatchingUp(t *testing.T) {
+	report := func(term uint64, leader cluster.ReplicaID, replicas ...ReplicaReport) *NodeReport {
+		return &NodeReport{Groups: []GroupReport{{ID: 2, Term: term, Leader: leader, Replicas: replicas}}}
+	}
+	for term, want := range map[uint64]string{3: "catching up", 2: "follower"} {
+		groups := Groups(&cluster.Topology{}, map[cluster.NodeID]*NodeReport{
+			"a": report(term, "a", ReplicaReport{ID: "a", State: "running"}, ReplicaReport{ID: "c", State: "away", CatchingUp: true}),
+			"c": report(3, "a", ReplicaReport{ID: "c", State: "running"}),
+		})
+		if got := groups[0].Replicas[1].State; got != want {
+			t.Errorf("with a leader's report from term %d of 3, the state is %q, want %q", term, got, want)
+		}
+	}
+}
