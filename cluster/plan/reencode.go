@@ -49,18 +49,22 @@ func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, driv
 		}
 	}
 	var as [2]bool
-	outage := slices.ContainsFunc(plans, func(p placement.Plan) bool { return placement.InOutage(t, p) })
+	var during []placement.Plan // for temporary groups; none without an outage
+	for _, p := range plans {
+		if placement.InOutage(t, p) {
+			during = append(during, p.ForOutage(t, drives))
+		}
+	}
 	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
 	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
 		// A costly group that is younger than the planned ones was created for the space that full drives leave.
 		fits, costly := false, pg.ID < firstPlanned && wastesSpace(&pg, plans, firstCoded)
+		if pg.Temporary && !pg.Closed && !LacksReplacementDrive(t, &pg) {
+			fits = slices.ContainsFunc(during, func(p placement.Plan) bool { return p.Fits(t, &pg) })
+		}
 		for i := range plans {
-			switch {
-			case pg.Closed || !plans[i].Fits(t, &pg) || LacksReplacementDrive(t, &pg):
-			case pg.Temporary:
-				fits = outage
-			case !costly:
+			if !pg.Closed && !pg.Temporary && !costly && plans[i].Fits(t, &pg) && !LacksReplacementDrive(t, &pg) {
 				fits = true
 				as[i] = as[i] || (pg.Scheme.K == 1) == (plans[i].Scheme.K == 1)
 			}

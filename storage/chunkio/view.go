@@ -38,7 +38,8 @@ type choice struct {
 	plan  placement.Plan
 	ranks [][]*group // the best groups, followed by others that are as safe, for when the best ones have no space
 
-	// If writers avoid outages (placement.AvoidsOutages), these are the ranks with the temporary groups after the first.
+	// The ranks with the temporary groups after the first, if an outage has left one of the best groups without a quorum,
+	// or a single late drive would.
 	detours [][]*group
 	weights atomic.Pointer[groupWeights]
 
@@ -153,11 +154,6 @@ func (p *Plane) view() *view {
 		return v
 	}
 	v := &view{plane: p, topology: t, groups: make(map[storage.PGID]*group, len(t.PGs))}
-	type kind struct {
-		class  storage.StorageClass
-		scheme storage.Scheme
-	}
-	needsRedundancy := map[kind]bool{}
 	for id, pg := range t.PGs {
 		n := pg.Scheme.Shards()
 		if pg.Scheme.K == 0 || n > placement.ShardsMax || len(pg.Drives) != n {
@@ -173,15 +169,6 @@ func (p *Plane) view() *view {
 			}
 			if t.Drives[id].Label.Rotating() {
 				g.rotating |= 1 << i
-			}
-		}
-		if g.active != g.all && bits.OnesCount64(g.active) <= int(pg.Scheme.K) {
-			k := kind{pg.Class, pg.Scheme}
-			if _, known := needsRedundancy[k]; !known {
-				needsRedundancy[k] = placement.NeedsRedundancy(t, pg.Class, pg.Scheme)
-			}
-			if needsRedundancy[k] {
-				g.quorum.RequireAll(n)
 			}
 		}
 		v.groups[id] = g
@@ -315,10 +302,10 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 			continue
 		}
 		switch {
-		case !plan.Fits(v.topology, &g.pg):
-			poor = append(poor, g)
 		case g.pg.Temporary:
 			temporary = append(temporary, g)
+		case !plan.Fits(v.topology, &g.pg):
+			poor = append(poor, g)
 		case g.pg.Scheme == plan.Scheme:
 			planned = append(planned, g)
 		case (g.pg.Scheme.K == 1) == (plan.Scheme.K == 1):
@@ -328,14 +315,23 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 		}
 	}
 	switch c.ranks = withGroups(planned, similar, others); {
-	case len(c.ranks) > 0 && (placement.AvoidsOutages(v.topology, class, plan.Scheme) || placement.InOutage(v.topology, plan)):
-		c.detours = withGroups(planned, temporary, similar, others)
 	case len(c.ranks) > 0:
 	case len(poor) > 0:
 		c.ranks = withGroups(poor)
 	case class != storage.Standard && placement.MayUseStandard(v.topology.Protection, class):
 		standard := v.choiceFor(storage.Standard, small)
 		c.plan, c.ranks, c.detours = standard.plan, standard.ranks, standard.detours
+		return
+	default:
+		return
+	}
+	lacksQuorum := func(g *group) bool { return !g.quorum.Holds(g.active) }
+	if plan.Scheme.M == 1 && placement.HasLevel(v.topology, class) || slices.ContainsFunc(c.ranks[0], lacksQuorum) {
+		during := plan.ForOutage(v.topology, homes)
+		temporary = slices.DeleteFunc(temporary, func(g *group) bool { return !during.Fits(v.topology, &g.pg) })
+		if c.detours = withGroups(planned, temporary, similar, others); len(planned)+len(similar)+len(others) == 0 {
+			c.detours = withGroups(temporary, poor)
+		}
 	}
 }
 
@@ -415,12 +411,12 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 		return best, best.all, nil
 	}
 	for _, groups := range c.detours {
-		if best, try = p.pick(groups, n, true); best != nil {
+		if best, try = p.pick(groups, n); best != nil {
 			return best, try, nil
 		}
 	}
 	for _, groups := range c.ranks {
-		if best, try = p.pick(groups, n, false); best != nil {
+		if best, try = p.pick(groups, n); best != nil {
 			return best, try, nil
 		}
 		if !crowded(groups, n.exceeds) && !detoursCrowded(c, n) {
@@ -430,14 +426,14 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	return nil, 0, noRoom(n.class)
 }
 
-// detoursCrowded reports whether there are groups that an outage does not affect, and each of them has a full drive.
+// detoursCrowded reports whether there are groups that have a quorum despite an outage, and each of them has a full drive.
 func detoursCrowded(c *choice, n *need) bool {
-	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return g.active != g.all })
+	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return !g.quorum.Holds(g.active) })
 	return len(working) > 0 && crowded(working, n.exceeds)
 }
 
-// pick is choose, limited to these groups and, if complete is true, to groups in which every drive is usable.
-func (p *Plane) pick(groups []*group, want *need, complete bool) (best *group, try uint64) {
+// pick is choose, limited to these groups.
+func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 	random, n, bestScore := p.cfg.Rand(), uint64(len(groups)), -1
 	start := int(random % n)
 	if other := int(random >> 32 % n); groups[other].load.Load() < groups[start].load.Load() {
@@ -452,7 +448,7 @@ func (p *Plane) pick(groups []*group, want *need, complete bool) (best *group, t
 		if fine == g.all {
 			return g, fine
 		}
-		if complete && usable != g.all || !g.quorum.Holds(usable) {
+		if !g.quorum.Holds(usable) {
 			continue
 		}
 		score := bits.OnesCount64(fine)

@@ -15,15 +15,9 @@ func HasLevel(t *cluster.Topology, class storage.StorageClass) bool {
 	return t.Protection.Of(SameTarget(class)).Mode != cluster.LevelUnset
 }
 
-// AvoidsOutages reports whether writers leave the groups with a scheme while one of their drives is down or late,
-// because the other drives would store the data without any redundancy.
-func AvoidsOutages(t *cluster.Topology, class storage.StorageClass, s storage.Scheme) bool {
-	return s.M == 1 && HasLevel(t, class)
-}
-
-// InOutage reports whether writers avoid all the usual groups of a plan.
+// InOutage reports whether drives that are down leave none of the usual groups of a plan with redundancy.
 func InOutage(t *cluster.Topology, p Plan) bool {
-	return (AvoidsOutages(t, p.Class, p.Scheme) || p.Medium != "") && !hasWorkingGroup(t, p, false) &&
+	return (p.Scheme.M > 0 || p.Medium != "") && !hasWorkingGroup(t, p, false) &&
 		slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.State == cluster.DriveDown })
 }
 
@@ -37,7 +31,7 @@ func hasWorkingGroup(t *cluster.Topology, p Plan, temporary bool) bool {
 				down++
 			}
 		}
-		working := down == 0 || !temporary && p.Scheme.M > 1 && down < int(pg.Scheme.M)
+		working := down == 0 || !temporary && down < int(pg.Scheme.M)
 		if !pg.Closed && pg.Temporary == temporary && (pg.Scheme.K == 1) == (p.Scheme.K == 1) && working && p.Fits(t, &pg) {
 			return true
 		}
@@ -45,8 +39,8 @@ func hasWorkingGroup(t *cluster.Topology, p Plan, temporary bool) bool {
 	return false
 }
 
-// OutagePGs returns the temporary groups that a plan needs now: narrower groups that are as safe, on those of the
-// drives that are active. With 2+1 on three drives, they are 1+1 on the other two. IDs are 0, epochs 1.
+// OutagePGs returns the temporary groups that a plan needs now: the safest that those of the drives allow that are
+// active. With 2+1 on three drives, they are 1+1 on the other two. IDs are 0, epochs 1.
 func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG {
 	if !InOutage(t, p) {
 		return nil
@@ -62,22 +56,35 @@ func OutagePGs(t *cluster.Topology, p Plan, drives []cluster.Drive) []cluster.PG
 	return pgs
 }
 
-// outagePlan returns the active ones of some drives, and their plan. ok is false if it is not as safe as p.
+// ForOutage returns the plan that temporary groups must fit now. It is p, unless the active ones of the drives allow
+// only less, such as two copies on the remaining one of two machines.
+func (p Plan) ForOutage(t *cluster.Topology, drives []cluster.Drive) Plan {
+	if narrower, _, ok := outagePlan(t, p, drives); ok && !narrower.AsSafeAs(p) {
+		return narrower
+	}
+	return p
+}
+
+// outagePlan returns the active ones of some drives, and their plan. ok is false if no temporary groups can be created
+// for it. Before format 5, the leader may be a release that closes groups that are less safe than p.
 func outagePlan(t *cluster.Topology, p Plan, drives []cluster.Drive) (narrower Plan, active []cluster.Drive, ok bool) {
 	active = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !settled(t, &d) })
 	narrower, err := PlanFor(t.Protection, p.Class, active, p.Small)
-	return narrower, active, err == nil && narrower.AsSafeAs(p)
+	ok = t.Format >= cluster.Format5 && narrower.Scheme.M > 0 || (HasLevel(t, p.Class) || p.Medium != "") && narrower.AsSafeAs(p)
+	return narrower, active, err == nil && ok
 }
 
-// NeedsRedundancy reports whether writers must not use a group whose active drives give no redundancy, because other
-// active drives could. That applies to 1+1 groups, except in stores with two drives or two machines, and to all groups
-// of a class that has a medium.
-func NeedsRedundancy(t *cluster.Topology, class storage.StorageClass, s storage.Scheme) bool {
+// needsRedundancy reports whether writers must not use a group that has exactly k active drives, because the active
+// drives of the store allow redundancy.
+func needsRedundancy(t *cluster.Topology, class storage.StorageClass, s storage.Scheme) bool {
+	if s.K > 1 && s.M == 1 && HasLevel(t, class) {
+		return true // even drives that are leaving have groups for two copies
+	}
 	drives := t.SortedDrives()
 	p, err := PlanFor(t.Protection, class, drives, s.K == 1)
-	if err != nil || p.Medium == "" && (s != storage.Scheme{K: 1, M: 1} || !AvoidsOutages(t, class, p.Scheme)) {
+	if err != nil {
 		return false
 	}
-	_, _, ok := outagePlan(t, p, drives)
-	return ok
+	narrower, _, ok := outagePlan(t, p, drives)
+	return ok && narrower.Scheme.M > 0
 }

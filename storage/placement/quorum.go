@@ -3,6 +3,7 @@ package placement
 import (
 	"math/bits"
 	"slices"
+	"sync"
 
 	"cairn/cluster"
 	"cairn/storage"
@@ -20,9 +21,9 @@ import (
 //     is one less than the code allows, so that one late or failed drive does not stop writes (2+2: 3 shards). 1+1
 //     requires both copies. This applies as long as A has that many shards.
 //  4. Never fewer than k shards.
-//  5. Once the class has a protection level, a code with one parity shard needs all its shards, although their drives
-//     may have gone down since. Otherwise, the next failure would lose the write, even if the absent drive returns.
-//     Writers use other groups meanwhile: see OutagePGs. For two copies and for media, see NeedsRedundancy.
+//  5. More than k shards, whenever the active drives can store the class with redundancy, in whatever group. Otherwise,
+//     the next failure would lose the write, even if the absent drives return. A shard counts here although its drive
+//     has gone down since. Writers use other groups meanwhile: see OutagePGs.
 //
 // If the layout survives the loss of a node but not that of a zone, and the class has a protection level, nodes take
 // the place of zones.
@@ -32,10 +33,13 @@ import (
 type Quorum struct {
 	k     int
 	least int               // number of required shards
+	all   uint64            // the n shards
 	alive uint64            // A
-	whole uint64            // all shards, if rule 5 applies
 	zones [ShardsMax]uint64 // the shards in each zone, if the zone rule applies
 	count int               // number of zones
+
+	// needsRedundancy reports whether rule 5 applies. It is nil unless exactly k drives are active, and is costly at first.
+	needsRedundancy func() bool
 }
 
 // ShardsMax is the maximum number of shards in a placement group.
@@ -44,16 +48,16 @@ const ShardsMax = 32
 // NewQuorum returns the rule for a group.
 func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 	n := min(pg.Scheme.Shards(), len(pg.Drives), ShardsMax)
-	q := Quorum{k: int(pg.Scheme.K)}
 	all := uint64(1)<<n - 1
+	q := Quorum{k: int(pg.Scheme.K), all: all}
 	zoneDown := q.divide(t, pg.Drives[:n], ZoneDomain)
 	if !q.zoneSafe(all) && HasLevel(t, pg.Class) {
 		zoneDown = q.divide(t, pg.Drives[:n], NodeDomain)
 	}
-	if pg.Scheme.K > 1 && AvoidsOutages(t, pg.Class, pg.Scheme) {
-		q.RequireAll(n)
-	}
 	alive := bits.OnesCount64(q.alive)
+	if class, scheme := pg.Class, pg.Scheme; alive == q.k && n > q.k {
+		q.needsRedundancy = sync.OnceValue(func() bool { return needsRedundancy(t, class, scheme) })
+	}
 	switch {
 	case !q.zoneSafe(all):
 		q.count = 0
@@ -66,9 +70,6 @@ func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 	}
 	return q
 }
-
-// RequireAll applies rule 5 to a group of n shards.
-func (q *Quorum) RequireAll(n int) { q.whole = 1<<n - 1 }
 
 // divide records which shards are active, and which share a domain. It reports whether one of their zones, or nodes, is
 // recorded as down.
@@ -109,13 +110,12 @@ func (q *Quorum) zoneSafe(shards uint64) bool {
 }
 
 // Holds reports whether a write is durable if these shards are on disk (bit i: shard i). Shards on drives that are not
-// recorded as active do not count.
+// recorded as active count only for rule 5.
 func (q *Quorum) Holds(durable uint64) bool {
-	if durable&q.whole != q.whole {
+	if alive := durable & q.alive; bits.OnesCount64(alive) < q.least || !q.zoneSafe(alive) {
 		return false
 	}
-	durable &= q.alive
-	return bits.OnesCount64(durable) >= q.least && q.zoneSafe(durable)
+	return q.needsRedundancy == nil || bits.OnesCount64(durable&q.all) > q.k || !q.needsRedundancy()
 }
 
 // Durable reports whether a chunk in pg without the shards in missing may be acknowledged according to the topology
