@@ -49,10 +49,19 @@ type Elsewhere interface {
 	System(ctx context.Context, notLeader error) sysstate.Reader
 }
 
+// Staged contains the chunks that this process has written, and that no command has named yet: chunkio.Plane.
+type Staged interface {
+	// EnsureDurable gives the chunks their quorum in the newest topology, which it returns, and updates the references.
+	EnsureDurable(ctx context.Context, refs []*metapb.ChunkRef) (*cluster.Topology, error)
+	// HandOver returns those of the chunks that were staged, and their owner. Their writer no longer discards them.
+	HandOver(refs []*metapb.ChunkRef) (storage.Owner, []*metapb.ChunkRef)
+}
+
 // Config configures a Client. Groups, Topology, Now and Rand are required.
 type Config struct {
 	Groups    Groups
 	Elsewhere Elsewhere                // nil: all leaders are in this process
+	Staged    Staged                   // nil: this process writes no chunks
 	Lease     Lease                    // nil: the configuration is read at its leader
 	Topology  func() *cluster.Topology // the newest snapshot; never nil
 	Now       func() time.Time
@@ -87,6 +96,7 @@ type Client struct {
 	times     sync.Map     // cluster.GroupID -> *groupTime
 	route     atomic.Pointer[routes]
 	learned   learned
+	discards  discardQueue
 	changes   atomic.Uint64 // number of configuration changes by this client, including those whose outcome is unknown
 	views     *rangestate.Views
 	rnd       struct {
@@ -206,20 +216,32 @@ func decided(err error) bool {
 // Do proposes cmd in the range that contains (bucket, key) and returns its result. It sets the command's version, and
 // its ID and time if they are empty. If the range rejects the command, Do returns an error of the same kind along with
 // the result. OutcomeUnknown means that the command may or may not have been applied, or may still be.
+//
+// If a command with staged chunks fails, they are freed unless it was applied. No other command may name them.
 func (c *Client) Do(ctx context.Context, b storage.BucketID, key storage.Key, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	return c.do(ctx, func() (cluster.GroupID, error) { return c.GroupOf(b, key) }, cmd)
+	chunks := chunksOf(cmd)
+	if cmd.GetRewriteData() == nil { // the proposer of a rewrite has verified every new shard (design rule 12)
+		if err := c.admit(ctx, chunks); err != nil {
+			return nil, err
+		}
+	}
+	var owner storage.Owner
+	var taken []*metapb.ChunkRef
+	if len(chunks) > 0 && c.cfg.Staged != nil {
+		owner, taken = c.cfg.Staged.HandOver(chunks)
+	}
+	res, err := c.run(ctx, func() (cluster.GroupID, error) { return c.GroupOf(b, key) }, cmd)
+	c.cancel(cmd, res, err, owner, taken)
+	return res, err
 }
 
 // DoGroup is Do for commands that concern a range rather than a key. It returns Gone if the range was merged into
 // another one.
 func (c *Client) DoGroup(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	return c.do(ctx, func() (cluster.GroupID, error) { return g, c.checkNotMerged(g) }, cmd)
+	return c.run(ctx, func() (cluster.GroupID, error) { return g, c.checkNotMerged(g) }, cmd)
 }
 
-func (c *Client) do(ctx context.Context, group func() (cluster.GroupID, error), cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
-	if err := c.admit(ctx, cmd); err != nil {
-		return nil, err
-	}
+func (c *Client) run(ctx context.Context, group func() (cluster.GroupID, error), cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), encodeDay(c.cfg.Day), c.cfg.Time().UnixMilli()
 	cmd.HistoryDayMs = encodeDay(c.cfg.HistoryDay)
 	cmd.Site = c.site(cmd.Version)
@@ -276,32 +298,44 @@ func resultErr(r *metapb.RangeResult) error {
 	return errs.New(errs.Kind(r.Kind), "metadata", "", r.Detail)
 }
 
+// chunksOf returns the chunks that a command would store in a row. A command that is missing here would lose them.
+func chunksOf(cmd *metapb.RangeCommand) []*metapb.ChunkRef {
+	switch op := cmd.Op.(type) {
+	case *metapb.RangeCommand_PutObject:
+		return op.PutObject.Row.GetData().GetChunks()
+	case *metapb.RangeCommand_PutReplica:
+		return op.PutReplica.Row.GetData().GetChunks()
+	case *metapb.RangeCommand_AmendImport:
+		return op.AmendImport.Fill.GetData().GetChunks()
+	case *metapb.RangeCommand_PutPart:
+		return op.PutPart.Row.GetData().GetChunks()
+	case *metapb.RangeCommand_RewriteData:
+		return op.RewriteData.Data.GetChunks()
+	}
+	return nil
+}
+
 // admit checks, before the proposal, that the data which the command makes visible is as durable as its class promises
 // with the current topology (design rule 16). This check is on the proposer's side because only this side has the
 // topology; a state machine sees only its own rows.
-func (c *Client) admit(ctx context.Context, cmd *metapb.RangeCommand) error {
-	var chunks []*metapb.ChunkRef
-	switch op := cmd.Op.(type) {
-	case *metapb.RangeCommand_PutObject:
-		chunks = op.PutObject.Row.GetData().GetChunks()
-	case *metapb.RangeCommand_PutReplica:
-		chunks = op.PutReplica.Row.GetData().GetChunks()
-	case *metapb.RangeCommand_AmendImport:
-		chunks = op.AmendImport.Fill.GetData().GetChunks()
-	case *metapb.RangeCommand_PutPart:
-		chunks = op.PutPart.Row.GetData().GetChunks()
-	default:
+func (c *Client) admit(ctx context.Context, chunks []*metapb.ChunkRef) (err error) {
+	if len(chunks) == 0 {
 		return nil
 	}
 	if len(chunks) > storage.ObjectChunksMax {
 		return errs.Newf(errs.EntityTooLarge, "metadata", "", "%d chunks in one write, at most %d", len(chunks), storage.ObjectChunksMax)
 	}
-	if len(chunks) > 0 && c.cfg.Informed != nil {
+	if c.cfg.Informed != nil {
 		if err := c.cfg.Informed(ctx); err != nil {
 			return err
 		}
 	}
 	t := c.cfg.Topology()
+	if c.cfg.Staged != nil {
+		if t, err = c.cfg.Staged.EnsureDurable(ctx, chunks); err != nil {
+			return err
+		}
+	}
 	for _, ref := range chunks {
 		pg, ok := t.PGs[storage.PGID(ref.Pg)]
 		if !ok {

@@ -173,6 +173,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		if err != nil {
 			return err
 		}
+		defer st.close()
 		if out, err = s.commitPut(ctx, b, owner, ownedBy, acct, notification.ObjectCreatedCopy, st, attrs, sums, in.Conditions); err == nil {
 			out.SourceVersionID = src.VersionID
 		}

@@ -24,6 +24,7 @@ type ImportWriter struct {
 	customer *CustomerKey
 
 	upload *metapb.UploadRow // nil: the data is written as a whole
+	whole  stored            // the result of Write
 }
 
 // NewImportWriter begins to copy a version. said contains its attributes in the old store. customer is the key of a
@@ -48,7 +49,7 @@ func (a *ImportWriter) encrypt(ctx context.Context) (*metapb.Encryption, *sealer
 }
 
 // Write stores all data of the version from body, which must end after it. It returns the MD5 in hex, or a random value
-// for SSE-C.
+// for SSE-C. If it succeeds, the caller must call Close.
 func (a *ImportWriter) Write(ctx context.Context, body io.Reader) (md5 string, err error) {
 	enc, seal, err := a.encrypt(ctx)
 	if err != nil {
@@ -60,8 +61,12 @@ func (a *ImportWriter) Write(ctx context.Context, body io.Reader) (md5 string, e
 		return "", err
 	}
 	a.fill.WriteId, a.fill.Data, a.fill.Attributes.Encryption = to.owner.Write[:], st.data, enc
+	a.whole = *st
 	return st.etag, nil
 }
+
+// Close frees the data of Write, unless it was committed. Commit must not be called afterwards.
+func (a *ImportWriter) Close() { a.whole.close() }
 
 func (a *ImportWriter) uploadID() storage.UploadID {
 	return storage.UploadID{Seq: storage.Seq(a.upload.Seq), Nonce: a.upload.Nonce}
@@ -118,6 +123,7 @@ func (a *ImportWriter) WritePart(ctx context.Context, number int, body io.Reader
 	if err != nil {
 		return nil, err
 	}
+	defer st.close()
 	_, err = a.s.commitPart(ctx, Internal(a.bucket.Owner), a.bucket, to.owner, a.uploadID(), number, st, nil, a.upload)
 	return &metapb.PartRow{Number: uint32(number), Size: uint64(size), Etag: st.etag}, err
 }

@@ -220,9 +220,11 @@ func (s *Store) PutReplica(ctx context.Context, acct Account, bucket string, v *
 			}
 			from := body
 			body = nil
-			if err := s.writeReplica(ctx, acct, &b, v, row, from); err != nil {
+			st, err := s.writeReplica(ctx, acct, &b, v, row, from)
+			if err != nil {
 				return err
 			}
+			defer st.close()
 		}
 		res, err := s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutReplica{PutReplica: &metapb.PutReplicaOp{Bucket: uint64(b.ID), Key: v.Key, Row: row, Rights: rights}}})
 		if out, err = replicaResult(res, err); err == nil && out.Outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA && v.Parts > 0 {
@@ -241,22 +243,22 @@ func replicaResult(res *metapb.RangeResult, err error) (*sitepb.Result, error) {
 }
 
 // writeReplica stores the data of a version, and adds it to its row.
-func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) error {
+func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) (*stored, error) {
 	key := storage.Key(v.Key)
 	if err := s.precheckQuota(ctx, &acct, b, key, newReplica(row, int64(row.Size))); err != nil {
-		return err
+		return nil, err
 	}
 	enc, seal, err := s.encrypt(ctx, acct, b, key, s.replicaEncryption(acct, b, v))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	to := target{owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(row.Attributes), seal: seal}
 	st, err := s.writeBody(ctx, to, newReplicaBody(body, row.Checksums), int64(row.Size), nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	row.WriteId, row.Data, row.Attributes.Encryption = to.owner.Write[:], st.data, enc
-	return nil
+	return st, nil
 }
 
 // replicaBody verifies the data of a replica against the checksum that its client has left at the source.

@@ -102,6 +102,7 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		if err != nil {
 			return err
 		}
+		defer st.close()
 		st.etag = part.Etag
 		_, err = s.commitPart(ctx, acct, b, to.owner, id, int(part.Number), st, part.Checksums, up)
 		return err

@@ -111,6 +111,7 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 		if err != nil {
 			return err
 		}
+		defer st.close()
 		sums := in.Body.Checksums()
 		if declared(up) { // its parts have only the checksum that the upload declared
 			sums = slices.DeleteFunc(slices.Clone(sums), func(c *metapb.Checksum) bool { return c.Algorithm != alg })
@@ -223,6 +224,7 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 		if err != nil {
 			return err
 		}
+		defer st.close()
 		if out, err = s.commitPart(ctx, acct, b, to.owner, id, in.Number, st, sums, up); err == nil {
 			out.SourceVersionID = src.VersionID
 		}

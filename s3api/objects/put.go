@@ -25,6 +25,15 @@ type stored struct {
 	data *metapb.Data
 	etag string
 	size int64
+
+	staging *chunkio.Staging // nil: the data is inline
+}
+
+// close frees the chunks, unless a command has named them. None may do so afterwards.
+func (st *stored) close() {
+	if st.staging != nil {
+		st.staging.Close()
+	}
 }
 
 // errOtherBucket is the error of a request whose bucket was deleted and created again after its body was read, if that
@@ -42,8 +51,8 @@ type target struct {
 }
 
 // writeBody makes the bytes of a body durable and computes their MD5 at the same time. The metadata does not refer to
-// them yet. If the command that adds the reference never follows, the bytes are later found as orphans.
-func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size int64, tee func([]byte)) (*stored, error) {
+// them yet. The caller must close the result, after the command that adds the reference.
+func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size int64, tee func([]byte)) (st *stored, _ error) {
 	owner, class := to.owner, to.class
 	late, _ := body.(LateBody)
 	if late != nil && late.MinSize() == 0 {
@@ -82,23 +91,28 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 	if b, ok := body.(interface{ ProveLater() func([]byte) }); ok {
 		tee = both(b.ProveLater(), tee)
 	}
+	staging := &chunkio.Staging{}
+	defer func() {
+		if st == nil {
+			staging.Close()
+		}
+	}()
 	var refs []*metapb.ChunkRef
 	plane, at := s.plane(key, spare), int64(0)
 	write := func(body io.Reader, size int64) error {
 		more, err := plane.Write(ctx, chunkio.WriteRequest{
 			Owner: owner, Class: class, Size: size, Body: body, BirthMS: s.cfg.Meta.NowMS, At: at, Tee: tee, Digest: sum.digest(),
+			Staging: staging,
 		})
 		refs, at = append(refs, more...), at+size
 		return err
 	}
-	rest, since := size, plane.Topology()
-	var sure []*metapb.ChunkRef // written before the size was known, because that can take long with a slow client
-	if late != nil {            // a chunk has a fixed length from the start: first the certain bytes, then the rest
+	rest := size
+	if late != nil { // a chunk has a fixed length from the start: first the certain bytes, then the rest
 		n := late.MinSize()
 		if err := write(io.LimitReader(body, n), n); err != nil {
 			return nil, err
 		}
-		sure = refs
 		var err error
 		if rest, err = late.Rest(); err != nil {
 			return nil, err
@@ -110,10 +124,9 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 	if err := write(body, rest); err != nil {
 		return nil, err
 	}
-	if err := plane.EnsureDurable(ctx, owner, sure, since); err != nil {
-		return nil, err
-	}
-	return to.stored(&metapb.Data{Chunks: refs}, key, sum.text(known), size), nil
+	st = to.stored(&metapb.Data{Chunks: refs}, key, sum.text(known), size)
+	st.staging = staging
+	return st, nil
 }
 
 // stored returns the written data with its sealed key. It encrypts inline data. Empty data needs no encryption.
@@ -265,6 +278,7 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if err != nil {
 			return err
 		}
+		defer st.close()
 		event := notification.ObjectCreatedPut
 		if in.Form {
 			event = notification.ObjectCreatedPost

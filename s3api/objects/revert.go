@@ -107,15 +107,16 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 	if src.Row.GetData().GetParts() > 0 {
 		return c.copyMultipart(ctx)
 	}
-	write, data, err := c.copyData(ctx, 0, 0, src.Row.Size)
+	write, st, err := c.copyData(ctx, 0, 0, src.Row.Size)
 	if err != nil {
 		return err
 	}
+	defer st.close()
 	_, err = c.commit(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(in.Key), Conditions: in.Conditions, Event: uint32(notification.ObjectCreatedCopy),
 		Row: &metapb.ObjectRow{
 			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: write[:], Size: src.Row.Size, Etag: src.Row.Etag,
-			Owner: src.Row.Owner, Attributes: c.attrs, Checksums: src.Row.Checksums, Data: data,
+			Owner: src.Row.Owner, Attributes: c.attrs, Checksums: src.Row.Checksums, Data: st.data,
 		},
 	}}})
 	return err
@@ -159,17 +160,14 @@ func (c *reversion) commit(ctx context.Context, cmd *metapb.RangeCommand) (*meta
 	return c.s.commit(ctx, &c.owner, &c.Bucket, c.in.Key, cmd)
 }
 
-func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint64) (storage.WriteID, *metapb.Data, error) {
+func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint64) (storage.WriteID, *stored, error) {
 	write := c.s.cfg.Meta.NewWriteID()
 	to := target{owner: storage.Owner{Bucket: c.Bucket.ID, Key: c.in.Key, Write: write}, class: putClass(c.attrs), part: int(part), seal: c.seal}
 	from := &Object{Length: int64(size), send: func(w io.Writer) error {
 		return c.src.Send(chunkio.Copying(ctx), w, int64(offset), int64(size))
 	}}
 	st, _, err := c.s.copyBytes(ctx, nil, to, from, nil)
-	if err != nil {
-		return write, nil, err
-	}
-	return write, st.data, nil
+	return write, st, err
 }
 
 // abortTimeout limits the cleanup after a copy that has failed.
@@ -241,12 +239,13 @@ func (c *reversion) copyParts(ctx context.Context, id storage.UploadID) error {
 	}
 	var offset uint64
 	for _, p := range parts {
-		write, data, err := c.copyData(ctx, p.Number, offset, p.Size)
+		write, st, err := c.copyData(ctx, p.Number, offset, p.Size)
 		if err != nil {
 			return err
 		}
-		owner, st := storage.Owner{Key: c.in.Key, Write: write}, &stored{data: data, etag: p.Etag, size: int64(p.Size)}
-		if _, err := c.s.commitPart(ctx, c.owner, c.Bucket, owner, id, int(p.Number), st, p.Checksums, up); err != nil {
+		st.etag = p.Etag
+		_, err = c.s.commitPart(ctx, c.owner, c.Bucket, storage.Owner{Key: c.in.Key, Write: write}, id, int(p.Number), st, p.Checksums, up)
+		if st.close(); err != nil {
 			return err
 		}
 		op.Parts, offset = append(op.Parts, &metapb.ManifestPart{Number: p.Number, Size: p.Size}), offset+p.Size

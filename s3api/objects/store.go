@@ -92,6 +92,9 @@ type Store struct {
 
 // New returns a Store.
 func New(cfg Config) *Store {
+	if cfg.Chunks != nil && !cfg.Meta.TakesChunks() {
+		panic("objects: without metaclient.Config.Staged, committed chunks would be discarded")
+	}
 	if cfg.BucketCacheMax == 0 {
 		cfg.BucketCacheMax = 10000
 	}

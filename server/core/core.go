@@ -384,10 +384,13 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
 		tune.Chunks.Store, tune.Chunks.Distance = n.store, n.distance
 		if tune.Chunks.QuorumWait == 0 {
-			tune.Chunks.QuorumWait = 6 * time.Second // longer than it takes to record a zone as down
+			tune.Chunks.QuorumWait = 15 * time.Second // longer than it takes to record a zone as down, or as excluded
 		}
 	}
-	c.Meta, c.Chunks = metaclient.New(meta), chunkio.New(tune.Chunks)
+	tune.Chunks.Discard = func(owner storage.Owner, chunks []*metapb.ChunkRef) { c.Meta.Discard(owner, chunks) }
+	c.Chunks = chunkio.New(tune.Chunks)
+	meta.Staged = c.Chunks
+	c.Meta = metaclient.New(meta)
 	c.makeRangeWorkers(tune)
 	c.makeReports()
 	c.Events = c.makeEvents(tune.OpenTarget)
@@ -396,7 +399,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.makeKeys(tune.OpenKeyService)
 	share := int64(c.cfg.BufferBytes) / 4
-	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, Topology: c.Controller.Topology, WriteBytesMax: share, ReadBytesMax: share}); err != nil {
+	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share}); err != nil {
 		return err
 	}
 	c.Crypt = crypt.New(c.Chunks, int64(c.cfg.BufferBytes)/4)
@@ -585,6 +588,8 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		options worker.Options
 	}{
 		{c.Garbage, worker.Options{Interval: 2 * time.Second, Linger: 200 * time.Millisecond, BackoffMax: 30 * time.Second}},
+		{c.discarder(), worker.Options{Interval: 2 * time.Second, BackoffMax: 10 * time.Second}},
+		{chunkio.UploadRepair{Plane: c.Chunks}, worker.Options{Interval: 5 * time.Second, BackoffMax: 10 * time.Second}},
 		{c.Repair.Rows, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Healer, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Resync, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
@@ -675,7 +680,7 @@ func (c *Core) wakeOnChange(ctx context.Context) {
 		case <-changed:
 		}
 		c.Garbage.Unblock()
-		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Reencoder} {
+		for _, w := range []worker.Worker{c.Garbage, c.Repair.Rows, c.Repair.Resync, c.Repair.Reencoder, chunkio.UploadRepair{}} {
 			if h := c.Runner.Handle(w.Name()); h != nil {
 				h.Wake()
 			}
@@ -785,6 +790,7 @@ func (c *Core) Close() error {
 	}
 	if c.Objects != nil {
 		c.flushAccesses()
+		c.flushDiscards()
 		c.quotas.Enforcer.Close()
 	}
 	if c.Usage != nil {

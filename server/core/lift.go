@@ -18,7 +18,7 @@ import (
 func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
 	return repair.NewReencoder(repair.ReencoderConfig{
 		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, NeedReencoding: plan.NeedReencoding, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
-		Rewriter: &rewrite.Rewriter{Plane: c.Bodies, Propose: m.Rewrite, BirthMS: c.Meta.NowMS, Topology: c.Controller.Topology, Logger: c.env.Logger},
+		Rewriter: &rewrite.Rewriter{Plane: c.Bodies, Propose: m.Rewrite, BirthMS: c.Meta.NowMS, Topology: c.Controller.Topology},
 	})
 }
 

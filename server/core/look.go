@@ -12,6 +12,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
+	"cairn/storage/chunkio"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
 )
@@ -39,6 +40,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 	}
 	if c.made.Load() { // other nodes may ask earlier
 		l.Repaired, l.Stuck = c.repairing()
+		l.UploadRepairs, _ = chunkio.UploadRepair{Plane: c.Chunks}.Left()
 		l.Moves = c.moves.Report()
 		l.Leftover = c.Repair.Sweep.Stats().Left
 		lc := c.lifecycleHere()

@@ -34,7 +34,7 @@ type rangeSpace struct {
 }
 
 // admitUpload returns DriveFull if an upload would certainly be rejected for lack of space. That must be known before
-// its shards are written: they would stay as orphans, and a client that retries would fill all other drives.
+// its shards are written: a client that retries would fill all other drives with them for a while.
 func (c *Core) admitUpload(class storage.StorageClass) error {
 	t, spaces := c.Controller.Topology(), c.Controller.Spaces()
 	known := c.rangeSpace.Load()

@@ -214,7 +214,7 @@ func (s *scan) same(o *scan) bool { return s.group == o.group && s.bucket == o.b
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
 	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[storage.StorageClass]*block{}}
-	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology, Logger: cfg.Logger}
+	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
 	w.status.init(cfg.RulesMax)
 	return w
 }

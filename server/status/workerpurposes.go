@@ -4,6 +4,7 @@ package status
 func WorkerPurposes() map[string]string {
 	return map[string]string{
 		"repair":                "rebuilds shards that a write missed",
+		"upload repair":         "rebuilds shards that an open upload missed",
 		"heal":                  "rebuilds shards that a read found damaged",
 		"resync":                "fills returned and new drives",
 		"scrub":                 "reads all data to find damage",
@@ -12,6 +13,7 @@ func WorkerPurposes() map[string]string {
 		"metadata check":        "reads all rows of the metadata",
 		"metadata scrub":        "reads all replicas of the metadata",
 		"garbage":               "frees the space of deleted data",
+		"discard":               "frees the space of failed writes",
 		"sweep":                 "frees the space of data that has moved",
 		"balance":               "evens out the drives",
 		"removals":              "advances removals of drives and nodes",

@@ -37,16 +37,20 @@ func KeepDurable(ctx context.Context, r Rebuilder, owner storage.Owner, ref *met
 
 // RebuildMissing rebuilds the shards in ref.Missing, and clears that field.
 func RebuildMissing(ctx context.Context, r Rebuilder, owner storage.Owner, ref *metapb.ChunkRef) error {
-	var indexes []int
-	for set := ref.Missing; set != 0; set &= set - 1 {
-		indexes = append(indexes, bits.TrailingZeros64(set))
-	}
-	if len(indexes) == 0 {
+	if ref.Missing == 0 {
 		return nil
 	}
-	if err := r.Rebuild(ctx, owner, ref, indexes); err != nil {
+	if err := r.Rebuild(ctx, owner, ref, indexesOf(ref.Missing)); err != nil {
 		return err
 	}
 	ref.Missing = 0
 	return nil
+}
+
+// indexesOf returns the indexes of a set of shards.
+func indexesOf(set uint64) (indexes []int) {
+	for ; set != 0; set &= set - 1 {
+		indexes = append(indexes, bits.TrailingZeros64(set))
+	}
+	return indexes
 }

@@ -8,8 +8,11 @@
 // data, and slices of the buffer go to the drives. At most windowStripes stripes of a write are in
 // progress. A stripe is settled when its durable shards satisfy the quorum rule (package placement)
 // and the others have responded or had QuorumGrace to do so. ChunkRef.missing names the shards that
-// are not durable by then. If drives fail and a stripe cannot reach its quorum, the chunk ends
-// before it, and the rest continues in a new chunk in another group.
+// are not durable by then. Failed shards that the quorum needs are sent again. If a stripe still
+// cannot reach its quorum, the chunk ends before it, and the rest continues in a new chunk.
+//
+// Until its commit, a chunk belongs to a Staging. UploadRepair gives it the shards that it missed in
+// an outage, and Staging.Close discards it if the write fails.
 //
 // # Reading
 //
@@ -78,7 +81,7 @@ import (
 const (
 	windowStripes = 3  // stripes of a write that hold buffers, apart from those for bursts
 	aheadStripes  = 2  // stripes that a read starts ahead if it reads entire stripes
-	movesMax      = 4  // maximum number of consecutive changes of the placement group in a write
+	movesMax      = 4  // consecutive changes of the placement group after which a write prefers to wait
 	reportsMax    = 16 // concurrent calls of OnBadShard; further bad shards are not reported
 	quorumPoll    = 50 * time.Millisecond
 	shunFor       = 1 * time.Second // how long a drive that failed is avoided if there are alternatives; doubles each time
@@ -111,7 +114,10 @@ type Config struct {
 	HedgeAfter       time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms
 	ShardTimeout     time.Duration // a shard that takes longer counts as failed; 0 means 5 s
 	QuorumGrace      time.Duration // how long a write waits for late shards; 0 means 200 ms
-	QuorumWait       time.Duration // how long a write waits for a placement group that has a quorum; 0 means 3 s
+	QuorumWait       time.Duration // how long a write without a quorum waits for drives, or for the record of their outage; 0 means 3 s
+
+	// Discard receives chunks that no command has named, or ever will. It must not block. nil: they become orphans.
+	Discard func(storage.Owner, []*metapb.ChunkRef)
 
 	// OnBadShard is called in a separate goroutine for shards that are corrupt, or missing without a known reason. It may
 	// block. While reportsMax calls are running, further shards are not reported: the next read or scrub finds them again.
@@ -142,6 +148,7 @@ type Plane struct {
 	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
 	drives    sync.Map     // storage.DriveID -> *drive
 	reporting chan struct{}
+	staged    stagedChunks
 
 	began        time.Time
 	burstWriters atomic.Int64 // writes that share the memory for bursts
@@ -178,6 +185,7 @@ func New(cfg Config) *Plane {
 		buffers:   newBuffers(cfg.BufferBytesMax, cfg.BufferWait),
 		lagMax:    max(cfg.BufferBytesMax/16, 2*storage.StripeBytes),
 		reporting: make(chan struct{}, reportsMax),
+		staged:    stagedChunks{chunks: map[storage.ChunkID]*stagedChunk{}},
 	}
 }
 
@@ -232,6 +240,8 @@ type WriteRequest struct {
 	// Digest, if not nil, hashes the body. It is settled when Write returns nil. A layer that encrypts or compresses the
 	// body passes the original bytes to Digest (Show) and does not pass Digest on.
 	Digest Digest
+	// Staging owns the chunks. If it is nil, the returned ones belong to the caller, and others are discarded.
+	Staging *Staging
 }
 
 // Pacer is a body that reads another body ahead. So it knows the speed of that body better than its reader.

@@ -426,7 +426,8 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	return nil, 0, noRoom(n.class)
 }
 
-// detoursCrowded reports whether there are groups that have a quorum despite an outage, and each of them has a full drive.
+// detoursCrowded reports whether there are groups that have a quorum despite an outage, and each of them has a full
+// drive.
 func detoursCrowded(c *choice, n *need) bool {
 	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return !g.quorum.Holds(g.active) })
 	return len(working) > 0 && crowded(working, n.exceeds)

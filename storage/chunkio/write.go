@@ -13,12 +13,11 @@ import (
 	"cairn/storage/erasure"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
 )
 
 // Write stores a body durably and returns its chunks, in order. If it returns no error, the chunks survive the failures
 // defined by the quorum rule, and the body has returned io.EOF after exactly Size bytes. There are no references to the
-// chunks yet. After an error, no references to the written chunks may be created; they are found as orphans later.
+// chunks yet. All chunks belong to req.Staging, including those that a failed write does not return.
 //
 // Errors: IncompleteBody, EntityTooLarge (the body is longer than Size), errors of the body, Busy (no buffers),
 // Unavailable (no quorum), DriveFull (no space), errors of ctx.
@@ -30,11 +29,19 @@ func (p *Plane) Write(ctx context.Context, req WriteRequest) ([]*metapb.ChunkRef
 	if copying(ctx) {
 		w.pace = steady
 	}
+	if req.Staging == nil {
+		w.req.Staging = &Staging{}
+		defer w.req.Staging.Close()
+	}
 	defer w.close()
 	if err := w.run(); err != nil {
 		return nil, err
 	}
-	return w.refs()
+	refs, err := w.refs()
+	if req.Staging == nil {
+		p.HandOver(refs)
+	}
+	return refs, err
 }
 
 // writer is one call of Write. Only the goroutine of Write uses its fields, except those guarded by mu.
@@ -55,6 +62,7 @@ type writer struct {
 	timer  *time.Timer
 	wake   chan struct{} // see poke
 
+	stalledAt time.Time // since when the write lacks a quorum; zero if it does not
 	bursting  bool      // counted in Plane.burstWriters
 	heldSince time.Time // when the first stripe that was not sent yet was complete
 
@@ -69,12 +77,12 @@ type writer struct {
 type chunk struct {
 	group   *group
 	id      storage.ChunkID
-	epoch   storage.Epoch
 	codec   *erasure.Codec
 	layout  storage.Layout
-	try     uint64 // shards to write
-	durable uint64 // shards that are on disk for every stripe settled so far
-	stripes int    // number of stripes so far
+	try     uint64      // shards to write
+	durable uint64      // shards that are on disk for every stripe settled so far
+	stripes int         // number of stripes so far
+	staged  stagedChunk // valid once a stripe was sent
 }
 
 // stripe is data that is not durable yet. buf contains it in the layout of its codec.
@@ -86,6 +94,8 @@ type stripe struct {
 	hashed int64 // number of bytes that the digest must have processed before the buffer is released
 	shards [][]byte
 	ship   *shipment // nil while it is held for a burst
+
+	resends int // of shards of ship
 }
 
 func (w *writer) run() error {
@@ -261,7 +271,7 @@ func (w *writer) fillingChunk() (*chunk, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.chunks = append(w.chunks, c)
+	w.chunks, w.stalledAt = append(w.chunks, c), time.Time{}
 	return c, nil
 }
 
@@ -269,41 +279,49 @@ func (w *writer) fillingChunk() (*chunk, error) {
 // divided into stripes of stripeBytes.
 func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 	p := w.plane
-	want := need{class: w.req.Class, small: length < placement.CopiedBelow(w.req.Class), length: length, by: byClient}
-	if w.lane >= background {
-		want.by = byWork
-	}
+	want := w.need(length)
 	g, try, err := w.chooseInTime(&want)
 	if err != nil {
 		return nil, err
 	}
 	if want.by == byClient && len(w.chunks) == 0 && w.req.Size > length && p.view().tooLarge(w.req.Class, g, w.req.Size) {
-		return nil, noRoom(w.req.Class) // check this at the first chunk, because the data of a failed write is kept for a day
+		return nil, noRoom(w.req.Class) // before the write fills the drives for all others
 	}
 	codec, err := p.codecs.For(g.pg.Scheme)
 	if err != nil {
 		return nil, err
 	}
 	return &chunk{
-		group: g, codec: codec, epoch: g.pg.Epoch, try: try, durable: g.all,
+		group: g, codec: codec, try: try, durable: g.all,
 		id:     storage.NewChunkID(w.req.BirthMS(), p.cfg.Rand()).At(w.req.At + at),
 		layout: storage.Layout{Scheme: g.pg.Scheme, StripeBytes: stripeBytes, Length: length},
 	}, nil
 }
 
+// need describes a chunk of this write.
+func (w *writer) need(length int64) need {
+	n := need{class: w.req.Class, small: length < placement.CopiedBelow(w.req.Class), length: length, by: byClient}
+	if w.lane >= background {
+		n.by = byWork
+	}
+	return n
+}
+
 // chooseInTime chooses a group. If a zone fails, no group has a quorum until the failure is recorded, which takes a
-// moment. The write waits for that.
+// moment. The write waits for that, and meanwhile tries drives again whose appends have ended.
 func (w *writer) chooseInTime(want *need) (g *group, try uint64, err error) {
 	p := w.plane
-	until := time.Now().Add(p.cfg.QuorumWait)
-	for {
+	for waited := false; ; waited = true {
 		w.mu.Lock()
+		if waited && w.quorumWaitLeft() > 0 {
+			w.avoid = slices.DeleteFunc(slices.Clone(w.avoid), func(id storage.DriveID) bool { return p.drive(id).lag.Load() == 0 })
+		}
 		want.avoid = w.avoid
 		w.mu.Unlock()
 		if g, try, err = p.choose(p.view(), want); err == nil || errs.Is(err, errs.DriveFull) {
 			return g, try, err // a full store usually stays full for a while
 		}
-		left := time.Until(until)
+		left := w.quorumWaitLeft()
 		if left <= 0 {
 			if w.why != nil {
 				err = w.unavailable()
@@ -334,7 +352,10 @@ func (w *writer) ship(s *stripe) error {
 	if err := s.encode(); err != nil {
 		return err
 	}
-	s.ship = newShipment(w, s)
+	if s.index == 0 {
+		w.stage(s.chunk)
+	}
+	s.ship, s.resends = newShipment(w, s), 0
 	s.ship.send(s.chunk.try)
 	return nil
 }
@@ -355,6 +376,10 @@ func (w *writer) settleFirst() error {
 			w.window = append(w.window[:0], w.window[1:]...)
 			s.buf.release()
 			return nil
+		case interrupted:
+			if err := w.resendOrMove(s); err != nil {
+				return err
+			}
 		case lost:
 			if err := w.move(s); err != nil {
 				return err
@@ -370,9 +395,10 @@ func (w *writer) settleFirst() error {
 type verdict int
 
 const (
-	waiting verdict = iota
-	settled         // durable, and no shard is worth waiting for
-	lost            // cannot become durable here
+	waiting     verdict = iota
+	settled             // durable, and no shard is worth waiting for
+	interrupted         // needs shards that have failed
+	lost                // cannot become durable here
 )
 
 // judge returns the state of a stripe. While the stripe is waiting, again is the time until the next check.
@@ -383,32 +409,42 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 	if v == waiting {
 		return v, again
 	}
-	if s.ship.full {
-		v = lost // see group.hasFullDrive
+	if s.ship.full { // see group.hasFullDrive
+		return lost, 0
 	}
-	if v == settled {
-		s.ship.leaveLocked()
-		s.chunk.durable &= s.ship.durable
-		// A shard that lacks one stripe is rebuilt completely, so do not write its other stripes. But a slow drive will
-		// eventually have all of them.
-		s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
-		w.avoid, w.moves = nil, 0
-		if s.chunk.usesBursts() {
-			w.plane.adaptLane(burstLane, s.buf, s.ship.tookLocked())
-		}
-	} else {
-		s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
-		w.why = s.ship.why
-		if s.chunk.usesBursts() && errs.Is(w.why, errs.Timeout) {
-			w.plane.buffers.resize(burstLane, -1, 0) // start again with the ordinary window
-		}
+	if v != settled {
+		return v, 0
 	}
-	return v, 0
+	if !w.plane.staged.extend(s) {
+		return lost, 0
+	}
+	s.ship.leaveLocked()
+	s.chunk.durable &= s.ship.durable
+	// A shard that lacks one stripe is rebuilt completely, so do not write its other stripes. But a slow drive will
+	// eventually have all of them.
+	s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
+	w.avoid, w.moves, w.stalledAt = nil, 0, time.Time{}
+	if s.chunk.usesBursts() {
+		w.plane.adaptLane(burstLane, s.buf, s.ship.tookLocked())
+	}
+	return settled, 0
+}
+
+// giveUp ends the shipment of a stripe that must move.
+func (w *writer) giveUp(s *stripe) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
+	w.why = s.ship.why
+	if s.chunk.usesBursts() && errs.Is(w.why, errs.Timeout) {
+		w.plane.buffers.resize(burstLane, -1, 0) // start again with the ordinary window
+	}
 }
 
 func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 	ship, c, cfg := s.ship, s.chunk, &w.plane.cfg
-	pending := ship.all &^ ship.answered
+	open := w.refreshLocked(c)
+	pending := ship.all &^ ship.answered & c.group.active
 	have := ship.durable & c.durable
 	if c.group.quorum.Holds(have) {
 		if ship.quorumAt.IsZero() {
@@ -419,22 +455,28 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 		}
 		return settled, 0
 	}
-	left := w.plane.timeLeft(c.group, pending, ship.sent)
-	if left <= 0 || !c.group.quorum.Holds(have|pending&c.durable) {
+	if expected := have | pending&c.durable; !c.group.quorum.Holds(expected) {
+		if open && c.group.quorum.Holds(expected|ship.failedLocked()) {
+			return interrupted, 0
+		}
 		return lost, 0
 	}
-	w.refreshLocked(c)
+	left := w.plane.timeLeft(c.group, pending, ship.sent)
+	if left <= 0 {
+		return lost, 0
+	}
 	return waiting, min(left, cfg.QuorumGrace)
 }
 
-// refreshLocked lets a write continue if the outage for which it waits was recorded in the meantime. A group that was
-// closed gets no more data.
-func (w *writer) refreshLocked(c *chunk) {
+// refreshLocked gives a chunk the quorum of the newest topology, in which an outage may have begun or ended. It returns
+// false instead if the group was closed, and so gets no more data, or has other drives.
+func (w *writer) refreshLocked(c *chunk) bool {
 	g := w.plane.view().groups[c.group.pg.ID]
 	if g != nil && !g.pg.Closed && g != c.group && slices.Equal(g.pg.Drives, c.group.pg.Drives) {
 		c.group = g
 		c.try &= g.active
 	}
+	return g == c.group
 }
 
 // poke wakes the writer.
@@ -472,16 +514,14 @@ func (w *writer) sleep(d time.Duration) error {
 // as a new chunk. Their buffers still exist, because stripes are settled in order.
 func (w *writer) move(s *stripe) error {
 	old := s.chunk
+	w.giveUp(s)
 	if !errs.Is(w.why, errs.DriveFull) { // this drive is avoided from now on, and others may become full at the same time
 		w.moves++
 	}
-	if w.moves > movesMax || len(w.chunks) >= storage.ObjectChunksMax {
+	if w.moves > movesMax && w.quorumWaitLeft() <= 0 || len(w.chunks) >= storage.ObjectChunksMax {
 		return w.unavailable()
 	}
 	w.leave(old) // first, so that the choice of a group sees the lag that this causes
-	if err := w.pause(); err != nil {
-		return err
-	}
 	kept := int64(s.index) * int64(old.layout.StripeBytes)
 	at := kept
 	for _, before := range w.chunks[:slices.Index(w.chunks, old)] {
@@ -520,20 +560,6 @@ func (w *writer) leave(c *chunk) {
 	}
 }
 
-// pause waits for a topology that is just changing.
-func (w *writer) pause() error {
-	if !errs.Is(w.why, errs.StaleEpoch) {
-		return nil
-	}
-	until := time.Now().Add(retry.Delay(25*time.Millisecond, time.Second, w.moves+1))
-	for left := time.Until(until); left > 0; left = time.Until(until) {
-		if err := w.sleep(left); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // replaceChunk shortens old to its first kept bytes, or removes it if there are none, and inserts c after it.
 func (w *writer) replaceChunk(old, c *chunk, kept int64) {
 	for i := range w.chunks {
@@ -551,7 +577,7 @@ func (w *writer) replaceChunk(old, c *chunk, kept int64) {
 }
 
 // recode prepares a stripe for another chunk. Drives may still be reading the old shards, so another scheme needs
-// separate memory. This may exceed the budget, but only by the window of a write for each of its movesMax moves.
+// separate memory. This may exceed the budget, but only by the window of a write for each of its moves.
 func (w *writer) recode(s *stripe, old *erasure.Codec) error {
 	codec := s.chunk.codec
 	if codec == old {
@@ -567,28 +593,16 @@ func (w *writer) recode(s *stripe, old *erasure.Codec) error {
 
 // refs returns the references to the chunks, which are durable in the current topology.
 func (w *writer) refs() ([]*metapb.ChunkRef, error) {
-	v := w.plane.view()
-	refs := make([]*metapb.ChunkRef, 0, len(w.chunks))
-	for _, c := range w.chunks {
-		ref := c.ref()
-		if v.groups[c.group.pg.ID] != c.group {
-			if _, err := KeepDurable(w.ctx, w.plane, w.req.Owner, ref, &c.group.pg, v.topology); err != nil {
-				return nil, err
-			}
-		}
-		refs = append(refs, ref)
+	refs := make([]*metapb.ChunkRef, len(w.chunks))
+	w.plane.staged.mu.Lock()
+	for i, c := range w.chunks {
+		refs[i] = c.staged.ref()
+	}
+	w.plane.staged.mu.Unlock()
+	if _, err := w.plane.EnsureDurable(w.ctx, refs); err != nil {
+		return nil, err
 	}
 	return refs, nil
-}
-
-// ref returns the reference to the chunk for its row.
-func (c *chunk) ref() *metapb.ChunkRef {
-	return &metapb.ChunkRef{
-		Id: c.id[:], Pg: uint32(c.group.pg.ID), Epoch: uint64(c.epoch),
-		K: uint32(c.layout.Scheme.K), M: uint32(c.layout.Scheme.M),
-		StripeBytes: uint32(c.layout.StripeBytes), Length: uint64(c.layout.Length),
-		Missing: c.group.all &^ c.durable,
-	}
 }
 
 // close releases everything. Drives that have not responded keep their references to the buffers. After a successful

@@ -15,7 +15,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/chunkio"
@@ -26,29 +25,15 @@ import (
 
 // fake is an in-memory data plane. It stores each write as one chunk, or as several.
 type fake struct {
-	topo    *cluster.Topology
-	chunks  map[storage.ChunkID][]byte
-	writes  int
-	split   func(write int) bool // reports whether a write returns two chunks
-	after   func()               // called after a write
-	rebuild error
-	rebuilt []int
+	chunks map[storage.ChunkID][]byte
+	writes int
+	split  func(write int) bool // reports whether a write returns two chunks
 }
 
 const group = 7
 
 func newFake() *fake {
-	t := &cluster.Topology{Version: 1, Format: cluster.FormatNewest, Drives: map[storage.DriveID]cluster.Drive{}, PGs: map[storage.PGID]cluster.PG{}}
-	pg := cluster.PG{ID: group, Scheme: storage.Scheme{K: 2, M: 1}, Class: storage.Glacier, Epoch: 1, Previous: make([]storage.DriveID, 3)}
-	for i := range byte(4) {
-		d := storage.DriveID{i + 1}
-		t.Drives[d] = cluster.Drive{ID: d, Zone: cluster.Zone(fmt.Sprint(i % 3)), State: cluster.DriveActive}
-		if i < 3 {
-			pg.Drives = append(pg.Drives, d)
-		}
-	}
-	t.PGs[group] = pg
-	return &fake{topo: t, chunks: map[storage.ChunkID][]byte{}}
+	return &fake{chunks: map[storage.ChunkID][]byte{}}
 }
 
 func (f *fake) keep(p []byte) *metapb.ChunkRef {
@@ -70,9 +55,6 @@ func (f *fake) Write(_ context.Context, req chunkio.WriteRequest) ([]*metapb.Chu
 	}
 	if n, err := req.Body.Read(make([]byte, 1)); n > 0 || err != io.EOF {
 		return nil, fmt.Errorf("no end behind the body: %d, %v", n, err)
-	}
-	if f.after != nil {
-		f.after()
 	}
 	if f.split != nil && f.split(f.writes) {
 		return []*metapb.ChunkRef{f.keep(p[:len(p)/2]), f.keep(p[len(p)/2:])}, nil
@@ -96,14 +78,11 @@ func (f *fake) Read(_ context.Context, dst io.Writer, _ storage.Owner, refs []*m
 	return nil
 }
 
-func (f *fake) Rebuild(_ context.Context, _ storage.Owner, _ *metapb.ChunkRef, indexes []int) error {
-	f.rebuilt = append(f.rebuilt, indexes...)
-	return f.rebuild
-}
+func (*fake) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int) error { return nil }
 
 func newPlane(t testing.TB, f *fake) *Plane {
 	t.Helper()
-	p, err := New(Config{Chunks: f, Topology: func() *cluster.Topology { return f.topo }, Wait: time.Millisecond})
+	p, err := New(Config{Chunks: f, Wait: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -410,62 +389,6 @@ func TestManyPieces(t *testing.T) {
 	rest := int(size-w.read+storage.ChunkBytesMax-1) / storage.ChunkBytesMax
 	if n := len(w.refs) + rest; n > storage.ObjectChunksMax-chunksSpare || len(w.refs) < 30 {
 		t.Errorf("%d pieces and %d chunks behind them", len(w.refs), rest)
-	}
-}
-
-// TestPlacesChange checks that chunks that became durable long ago are verified again.
-func TestPlacesChange(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(seed.Of(t), 0))
-	move := func(f *fake, slots ...int) {
-		now := *f.topo
-		now.PGs = map[storage.PGID]cluster.PG{}
-		pg := f.topo.PGs[group]
-		pg.Drives, pg.Epoch = slices.Clone(pg.Drives), pg.Epoch+1
-		pg.Previous = make([]storage.DriveID, len(pg.Drives)) // still read, but forgotten when the move ends
-		for _, s := range slots {
-			pg.Drives[s], pg.Previous[s] = storage.DriveID{4}, pg.Drives[s]
-		}
-		now.PGs[group] = pg
-		f.topo = &now
-	}
-	for what, c := range map[string]struct {
-		slots   []int
-		rebuild error
-		want    errs.Kind
-		rebuilt []int
-	}{
-		"nothing":       {nil, nil, 0, nil},
-		"a drive":       {[]int{0}, nil, 0, []int{0}},
-		"not rebuilt":   {[]int{0}, errs.New(errs.DriveFailed, "", "", ""), errs.Unavailable, []int{0}},
-		"another drive": {[]int{2}, nil, 0, []int{2}},
-	} {
-		f := newFake()
-		f.rebuild = c.rebuild
-		p := newPlane(t, f)
-		p.pieces = frameBytes
-		f.after = func() {
-			if f.writes == 2 {
-				move(f, c.slots...)
-			}
-		}
-		body := text(rnd, 2*frameBytes+5000)
-		refs, _, err := write(p, storage.Glacier, body)
-		if errs.KindOf(err) != c.want && (err != nil || c.want != 0) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		if want := slices.Concat(c.rebuilt, c.rebuilt); err == nil && !slices.Equal(f.rebuilt, want) || !slices.Equal(f.rebuilt[:len(c.rebuilt)], c.rebuilt) {
-			t.Errorf("%s: rebuilt %v, want %v of the first two chunks", what, f.rebuilt, c.rebuilt)
-		}
-		for _, ref := range refs {
-			if ref.Missing != 0 {
-				t.Errorf("%s: missing %b", what, ref.Missing)
-			}
-		}
-		if err == nil {
-			if got, err := read(p, refs, 0, int64(len(body))); err != nil || !bytes.Equal(got, body) {
-				t.Fatal(what, err)
-			}
-		}
 	}
 }
 

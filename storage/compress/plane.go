@@ -57,7 +57,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/semaphore"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/chunkio"
@@ -84,13 +83,12 @@ type Chunks interface {
 	Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
 }
 
-// Config is the configuration of a Plane. Chunks and Topology are required.
+// Config is the configuration of a Plane. Chunks is required.
 type Config struct {
 	Chunks        Chunks
-	Topology      func() *cluster.Topology // the newest snapshot, never nil
-	WriteBytesMax int64                    // memory for all writes that compress; at least 8 MiB; 0 means 24 MiB
-	ReadBytesMax  int64                    // the same for reads of compressed chunks
-	Wait          time.Duration            // how long reads wait for memory before they return Busy; 0 means 5 s. Writes wait a fifth of that
+	WriteBytesMax int64         // memory for all writes that compress; at least 8 MiB; 0 means 24 MiB
+	ReadBytesMax  int64         // the same for reads of compressed chunks
+	Wait          time.Duration // how long reads wait for memory before they return Busy; 0 means 5 s. Writes wait a fifth of that
 }
 
 // Plane reads and writes bodies. All methods are safe for concurrent use. A Plane has no goroutines.
@@ -102,9 +100,8 @@ type Plane struct {
 	wait    time.Duration
 	pieces  int64 // pieceBytesMin
 
-	topology func() *cluster.Topology
-	enc      *zstd.Encoder // both are used only for single frames, which may be processed concurrently
-	dec      *zstd.Decoder
+	enc *zstd.Encoder // both are used only for single frames, which may be processed concurrently
+	dec *zstd.Decoder
 }
 
 // New returns a Plane.
@@ -120,7 +117,7 @@ func New(cfg Config) (*Plane, error) {
 	}
 	budget := func(n int64) *semaphore.Weighted { return semaphore.NewWeighted(max(cmp.Or(n, 24<<20), budgetMin)) }
 	return &Plane{
-		chunks: cfg.Chunks, topology: cfg.Topology, enc: enc, dec: dec, pieces: pieceBytesMin,
+		chunks: cfg.Chunks, enc: enc, dec: dec, pieces: pieceBytesMin,
 		writing: budget(cfg.WriteBytesMax), reading: budget(cfg.ReadBytesMax), moving: budget(budgetMin), wait: cmp.Or(cfg.Wait, 5*time.Second),
 	}, nil
 }

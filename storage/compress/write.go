@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 
-	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/chunkio"
@@ -14,6 +13,8 @@ import (
 
 // Write stores a body durably, with the same guarantees and errors as chunkio.Plane.Write. It compresses the data if
 // the class allows it, there is enough memory, and the savings are sufficient. Tee receives the bytes of the body.
+//
+// The topology may change between two pieces. The commit checks all chunks again: see chunkio.Plane.EnsureDurable.
 func (p *Plane) Write(ctx context.Context, req chunkio.WriteRequest) ([]*metapb.ChunkRef, error) {
 	if !Compresses(req.Class) || req.Size <= 0 || req.Coded {
 		return p.chunks.Write(ctx, req)
@@ -52,7 +53,6 @@ type writer struct {
 	read  int64  // bytes read from the body so far
 	dull  int    // consecutive pieces without enough savings
 	refs  []*metapb.ChunkRef
-	since []*cluster.Topology // for each of refs: a topology from before it was written
 }
 
 func (w *writer) run() error {
@@ -69,21 +69,13 @@ func (w *writer) run() error {
 }
 
 // put writes data through the layer below.
-func (w *writer) put(body io.Reader, size int64, tee func([]byte)) ([]*metapb.ChunkRef, *cluster.Topology, error) {
-	before := w.plane.topology()
+func (w *writer) put(body io.Reader, size int64, tee func([]byte)) ([]*metapb.ChunkRef, error) {
 	req := w.req
 	req.Body, req.Size, req.Tee, req.Digest = body, size, tee, nil
 	for _, ref := range w.refs {
 		req.At += int64(ref.ObjectBytes())
 	}
-	refs, err := w.plane.chunks.Write(w.ctx, req)
-	return refs, before, err
-}
-
-func (w *writer) take(refs []*metapb.ChunkRef, before *cluster.Topology) {
-	for _, ref := range refs {
-		w.refs, w.since = append(w.refs, ref), append(w.since, before)
-	}
+	return w.plane.chunks.Write(w.ctx, req)
 }
 
 // done returns the chunks.
@@ -91,31 +83,7 @@ func (w *writer) done() ([]*metapb.ChunkRef, error) {
 	if len(w.refs) > storage.ObjectChunksMax {
 		return nil, errs.New(errs.Unavailable, "compress.write", string(w.req.Class), "placement groups lost their quorum too often")
 	}
-	for i := range w.refs {
-		if err := w.plane.EnsureDurable(w.ctx, w.req.Owner, w.refs[i:i+1], w.since[i]); err != nil {
-			return nil, err
-		}
-	}
 	return w.refs, nil
-}
-
-// Topology returns the newest topology.
-func (p *Plane) Topology() *cluster.Topology { return p.topology() }
-
-// EnsureDurable calls chunkio.KeepDurable for chunks that may have been written long ago. since is a topology from
-// before that.
-func (p *Plane) EnsureDurable(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, since *cluster.Topology) error {
-	now := p.topology()
-	if since == now {
-		return nil
-	}
-	for _, ref := range refs {
-		was := since.PGs[storage.PGID(ref.Pg)]
-		if _, err := chunkio.KeepDurable(ctx, p.chunks, owner, ref, &was, now); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // mayCut reports whether the rest of the body fits into the chunks that a row may contain if another piece is cut from
@@ -189,8 +157,8 @@ func (w *writer) frame(pc *piece, n int) error {
 
 // chunk writes n bytes uncompressed. Tee has already received them.
 func (w *writer) chunk(from io.Reader, n int64) error {
-	refs, before, err := w.put(from, n, nil)
-	w.take(refs, before)
+	refs, err := w.put(from, n, nil)
+	w.refs = append(w.refs, refs...)
 	return err
 }
 
@@ -202,29 +170,29 @@ func (w *writer) passOn(head []byte, n int64) error {
 	if w.read += rest; w.read == w.req.Size && rest > 0 {
 		body = w.req.Body // including its end
 	}
-	refs, before, err := w.put(io.MultiReader(bytes.NewReader(head), body), n, func(p []byte) {
+	refs, err := w.put(io.MultiReader(bytes.NewReader(head), body), n, func(p []byte) {
 		skip := min(seen, len(p))
 		seen -= skip
 		if skip < len(p) {
 			w.req.Show(p[skip:])
 		}
 	})
-	w.take(refs, before)
+	w.refs = append(w.refs, refs...)
 	return err
 }
 
 // compressed writes a piece as one chunk. If the placement group loses its quorum during the write, the result is
 // several chunks. They cannot be used, because a frame must not be split between chunks, so compressed writes the
-// entire piece again and, after a few attempts, uncompressed. Scrub removes the unused chunks, as after a failed write.
+// entire piece again and, after a few attempts, uncompressed. The request's staging discards the unused chunks.
 func (w *writer) compressed(pc *piece) error {
 	for range triesMax {
-		refs, before, err := w.put(pc.reader(), pc.stored(), nil)
+		refs, err := w.put(pc.reader(), pc.stored(), nil)
 		if err != nil {
 			return err
 		}
 		if len(refs) == 1 {
 			refs[0].Compression, refs[0].RawLength, refs[0].FrameBytes = metapb.Compression_ZSTD_SEEKABLE, uint64(pc.raw), frameBytes
-			w.take(refs, before)
+			w.refs = append(w.refs, refs...)
 			return nil
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -95,8 +94,7 @@ func (f *fake) Rebuild(context.Context, storage.Owner, *metapb.ChunkRef, []int) 
 
 func (f *fake) compress(t testing.TB) *compress.Plane {
 	t.Helper()
-	topology := &cluster.Topology{Version: 1}
-	c, err := compress.New(compress.Config{Chunks: f, Topology: func() *cluster.Topology { return topology }})
+	c, err := compress.New(compress.Config{Chunks: f})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +148,7 @@ func TestRanges(t *testing.T) {
 			}
 		}
 		if i%3 == 0 {
-			r := rewrite.Rewriter{Plane: plane, BirthMS: func() int64 { return 1 }, Topology: func() *cluster.Topology { return nil }, Logger: slog.New(slog.DiscardHandler), Propose: func(_ context.Context, op *metapb.RewriteDataOp) error {
+			r := rewrite.Rewriter{Plane: plane, BirthMS: func() int64 { return 1 }, Topology: func() *cluster.Topology { return nil }, Propose: func(_ context.Context, op *metapb.RewriteDataOp) error {
 				data = op.Data
 				return nil
 			}}

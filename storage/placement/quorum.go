@@ -38,7 +38,8 @@ type Quorum struct {
 	zones [ShardsMax]uint64 // the shards in each zone, if the zone rule applies
 	count int               // number of zones
 
-	// needsRedundancy reports whether rule 5 applies. It is nil unless exactly k drives are active, and is costly at first.
+	// needsRedundancy reports whether rule 5 applies. It is nil unless exactly k drives are active, and is costly at
+	// first.
 	needsRedundancy func() bool
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -90,7 +89,7 @@ func TestLift(t *testing.T) {
 		var order []storage.Key
 		l := NewReencoder(ReencoderConfig{
 			Meta: w, Plane: w, Topology: w.Topology, Stores: w.Store, NeedReencoding: func(*cluster.Topology) []storage.PGID { return []storage.PGID{one, two} },
-			Rewriter: &rewrite.Rewriter{Plane: w, Topology: w.Topology, BirthMS: func() int64 { return time.Now().UnixMilli() }, Logger: slog.New(slog.DiscardHandler), Propose: func(ctx context.Context, op *metapb.RewriteDataOp) error {
+			Rewriter: &rewrite.Rewriter{Plane: w, Topology: w.Topology, BirthMS: func() int64 { return time.Now().UnixMilli() }, Propose: func(ctx context.Context, op *metapb.RewriteDataOp) error {
 				w.mu.Lock()
 				order = append(order, storage.Key(op.Key))
 				w.mu.Unlock()

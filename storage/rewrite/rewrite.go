@@ -19,7 +19,6 @@ import (
 	"crypto/sha256"
 	"hash"
 	"io"
-	"log/slog"
 	"sync"
 
 	"cairn/cluster"
@@ -44,12 +43,11 @@ type Plane interface {
 type Rewriter struct {
 	Plane Plane
 	// Propose proposes the command RewriteData. It returns Conflict if the data was changed or deleted since it was read.
-	// The copy is then garbage.
+	// It must take over the new chunks, as metaclient.Client.Do does: all others are discarded.
 	Propose func(ctx context.Context, op *metapb.RewriteDataOp) error
 	BirthMS func() int64 // range time as far as known: the creation time of new chunks
 	// Topology returns the newest topology. Positions may be assigned to other drives while a copy is being written.
 	Topology func() *cluster.Topology
-	Logger   *slog.Logger
 }
 
 // Job describes the rewrite of one version or part.
@@ -71,12 +69,15 @@ type Job struct {
 	// If Seal is nil, both stay unchanged.
 	Seal   *metapb.Seal
 	Inline []byte
+
+	staging chunkio.Staging // owns the copies during Do
 }
 
 // Do copies the chunks that must move and proposes the command. ok is false without an error if the data was changed or
 // deleted in the meantime. Then there is nothing to do, or the changed data needs another job. Do also returns the
 // number of copied bytes, even if the copy cannot be used.
 func (w *Rewriter) Do(ctx context.Context, j *Job) (copied int64, ok bool, err error) {
+	defer j.staging.Close()
 	op, old := j.Op, j.Data.GetChunks()
 	var all []written
 	op.Generation, op.Data = j.Data.GetGeneration(), &metapb.Data{Inline: j.Data.GetInline(), Seal: j.Data.GetSeal()}
@@ -104,7 +105,6 @@ func (w *Rewriter) Do(ctx context.Context, j *Job) (copied int64, ok bool, err e
 			err = errs.New(errs.Unavailable, "rewrite", string(j.Owner.Key), "placement groups lost their quorum too often")
 		}
 		if err != nil {
-			w.discard(ctx, op)
 			if errs.Is(err, errs.Gone) { // deleted since it was read
 				return copied, false, nil
 			}
@@ -113,7 +113,6 @@ func (w *Rewriter) Do(ctx context.Context, j *Job) (copied int64, ok bool, err e
 		i = n
 	}
 	if err := w.proveMoved(ctx, j.Owner, all); err != nil {
-		w.discard(ctx, op)
 		return copied, false, err
 	}
 	err = w.Propose(ctx, op)
@@ -150,18 +149,6 @@ func (w *Rewriter) proveMoved(ctx context.Context, owner storage.Owner, all []wr
 		all[i].since, i = now, -1 // this may also have taken a long time, so check all chunks again
 	}
 	return nil
-}
-
-// discard turns copies that will not be used into garbage. It proposes a command that always fails, because no data
-// ever has that generation. If this does not succeed, the copies are found as orphans.
-func (w *Rewriter) discard(ctx context.Context, op *metapb.RewriteDataOp) {
-	if len(op.Data.Chunks) == len(op.Kept) || ctx.Err() != nil {
-		return
-	}
-	op.Generation = 1 << 63
-	if err := w.Propose(ctx, op); err != nil && !errs.Is(err, errs.Conflict) {
-		w.Logger.Info("unused copy not removed, leaving it to scrub", "bucket", op.Bucket, "key", string(op.Key), "err", err)
-	}
 }
 
 // SizeOf returns the number of object bytes in data.
@@ -217,7 +204,7 @@ func (w *Rewriter) copy(ctx context.Context, j *Job, old []*metapb.ChunkRef, at 
 		if err != nil || !p.stored || old[0].Compression == metapb.Compression_COMPRESSION_NONE || len(fresh) == 1 {
 			return fresh, size, err
 		}
-		// A frame must not be split between chunks. Scrub removes the unused chunks, as after a failed write.
+		// A frame must not be split between chunks. The staging discards the unused ones.
 		if try == triesMax {
 			return nil, size, errs.New(errs.Unavailable, "rewrite", string(j.Owner.Key), "placement groups lost their quorum too often")
 		}
@@ -270,7 +257,7 @@ func (w *Rewriter) write(ctx context.Context, j *Job, p *pass, sum hash.Hash) ([
 	wg.Go(func() { to.CloseWithError(p.from.Read(ctx, dst, j.Owner, p.old, 0, p.size)) })
 	fresh, err := p.to.Write(ctx, chunkio.WriteRequest{
 		Owner: j.Owner, Class: j.Class, Size: p.size, Body: r, BirthMS: w.BirthMS, At: p.at, Coded: p.stored,
-		Tee: func(p []byte) { sum.Write(p) },
+		Tee: func(p []byte) { sum.Write(p) }, Staging: &j.staging,
 	})
 	cancel()
 	r.CloseWithError(context.Canceled)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"slices"
 	"testing"
 
@@ -28,6 +27,7 @@ type world struct {
 	moves  bool   // shard 1 of the group moves to another drive after the first copy was verified
 	table  *cluster.Topology
 	freed  int
+	staged []*metapb.ChunkRef // written with a staging, which discards them unless a command names them
 }
 
 func (w *world) chunk(p []byte) *metapb.ChunkRef {
@@ -71,6 +71,9 @@ func (w *world) Write(_ context.Context, req chunkio.WriteRequest) ([]*metapb.Ch
 		w.unread[string(ref.Id)] = 0b1111
 		refs = append(refs, ref)
 	}
+	if req.Staging != nil {
+		w.staged = append(w.staged, refs...)
+	}
 	return refs, w.err("write")
 }
 
@@ -104,6 +107,7 @@ func table(drive byte) *cluster.Topology {
 }
 
 func (w *world) propose(_ context.Context, op *metapb.RewriteDataOp) error {
+	w.staged = slices.DeleteFunc(w.staged, func(ref *metapb.ChunkRef) bool { return slices.Contains(op.Data.Chunks, ref) })
 	if op.Generation != w.row.Generation {
 		for _, ref := range op.Data.Chunks {
 			if !slices.ContainsFunc(op.Kept, func(id []byte) bool { return bytes.Equal(id, ref.Id) }) {
@@ -159,7 +163,7 @@ func TestDo(t *testing.T) {
 			if c.change != nil {
 				c.change(w)
 			}
-			r := Rewriter{Plane: w, Topology: func() *cluster.Topology { return w.table }, Propose: w.propose, BirthMS: func() int64 { return 1 }, Logger: slog.New(slog.DiscardHandler)}
+			r := Rewriter{Plane: w, Topology: func() *cluster.Topology { return w.table }, Propose: w.propose, BirthMS: func() int64 { return 1 }}
 			_, ok, err := r.Do(t.Context(), &Job{
 				Data: read, Op: &metapb.RewriteDataOp{}, Class: storage.Standard,
 				Moves: func(ref *metapb.ChunkRef) bool {
@@ -178,7 +182,7 @@ func TestDo(t *testing.T) {
 			if s := fmt.Sprint(w.freed, " freed"); s != c.want {
 				t.Errorf("%s, want %s", s, c.want)
 			}
-			if n := len(w.row.Chunks); len(w.chunks) != n && c.name != "can't be written" && c.name != "can't be read" { // in these cases, the writer does not know the chunks: they are orphans
+			if n := len(w.row.Chunks); len(w.chunks)-len(w.staged) != n {
 				t.Errorf("%d chunks are there, the row names %d", len(w.chunks), n)
 			}
 		})

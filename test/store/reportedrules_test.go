@@ -113,7 +113,7 @@ func (g told) putRules(id string) {
 }
 
 func leased(c *core.Core, l *lookups) *objects.Store {
-	meta := metaclient.New(metaclient.Config{Groups: c.Groups, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
+	meta := metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, Lease: l})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 

@@ -94,7 +94,7 @@ func (l *losing) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 
 // over returns a second gateway of the store, with its own metadata plane.
 func over(c *core.Core, g metaclient.Groups) *objects.Store {
-	meta := metaclient.New(metaclient.Config{Groups: g, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond})
+	meta := metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: g, Topology: c.Controller.Topology, Now: time.Now, Rand: rand.Reader, RetryMin: time.Millisecond})
 	return objects.New(objects.Config{Meta: meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: sharedKeys(), Pins: c.Pins})
 }
 
@@ -534,7 +534,7 @@ func TestNamedSettings(t *testing.T) {
 	harness.Unencrypted(t) // the bucket must have no other setting
 	c, _ := open(t)
 	ctx := t.Context()
-	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *cluster.Topology {
+	old := objects.New(objects.Config{Meta: metaclient.New(metaclient.Config{Staged: c.Chunks, Groups: c.Groups, Now: time.Now, Rand: rand.Reader, Topology: func() *cluster.Topology {
 		as := *c.Controller.Topology()
 		as.Format = cluster.Format1
 		return &as

@@ -114,7 +114,7 @@ func New(cfg Config) *Worker {
 	}
 	return &Worker{
 		cfg: cfg, status: map[storage.BucketID]*Status{},
-		rewriter: rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology, Logger: cfg.Logger},
+		rewriter: rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology},
 	}
 }
 

@@ -148,6 +148,7 @@ func (t *transfer) copyWhole(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(data.err, err)
 	}
+	defer t.writer.Close()
 	t.s.fetched.Add(a.length)
 	proven := data.sum != nil && bytes.Equal(data.sum.Sum(nil), t.sums[0].Value)
 	if !proven {

@@ -413,6 +413,7 @@ func AddMoves(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *st
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		l := reports[id]
 		r.Repaired += l.Repaired
+		r.RepairQueue += l.UploadRepairs
 		r.LeftoverBytes += l.Leftover
 		current = current && l.Lost == ""
 		if l.Moves != nil && (leader == nil || l.systemTerm() > leader.systemTerm()) {

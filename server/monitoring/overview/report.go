@@ -45,6 +45,8 @@ type NodeReport struct {
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
+	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
+
 	Lost string `json:"-"` // why the node did not report
 }
 
