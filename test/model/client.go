@@ -25,6 +25,8 @@ type request struct {
 	via                 *machine      // nil: the load balancer
 	bodyDelay           time.Duration // after the header
 	form                form
+
+	wrapBody func(io.Reader) io.Reader // if not nil, the request may take another repairTimeout
 }
 
 func (r request) through(m *machine) request {
@@ -89,7 +91,11 @@ func (s *site) send(r request) (response, error) {
 	}
 	r.keys = cmp.Or(r.keys, &s.root)
 	r.encode(req)
-	resp, err := s.httpClient(r.via).Do(req)
+	client := s.httpClient(r.via)
+	if r.wrapBody != nil {
+		req.Body, client.Timeout = io.NopCloser(r.wrapBody(req.Body)), client.Timeout+repairTimeout
+	}
+	resp, err := client.Do(req)
 	if err != nil {
 		return response{}, err
 	}
