@@ -47,6 +47,7 @@ func layers() map[string]string {
 		"storage/textfile":             "1a",
 		"server/migration/detect":      "1a",
 		"server/monitoring/conditions": "1c",
+		"cluster/loss":                 "1c",
 		"cluster/plan":                 "1c",
 		// 2: the local disk, and the state machines.
 		"storage/vfsx":         "2a",
