@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -19,6 +20,9 @@ type MinIO struct {
 	// Ready returns nil if this node serves reads and writes. It is called concurrently, without authentication, and must
 	// be cheap.
 	Ready func() error
+	// MayStop reports whether the other nodes would serve everything without this one. It is called concurrently,
+	// without authentication. nil: they would not.
+	MayStop func(context.Context) bool
 	// Console returns the URL of the web console for a client that has reached S3 at host. nil: there is no console.
 	Console func(host string) string
 	// Admin handles MinIO's admin API; nil: all its calls are rejected.
@@ -44,8 +48,8 @@ func (h *handler) serveHealth(w http.ResponseWriter, r *http.Request) bool {
 	case "ready", "cluster", "cluster/read":
 		if h.cfg.MinIO.Ready() != nil { // the reason is not for anonymous clients
 			status, text = http.StatusServiceUnavailable, "This node is not ready: 'cairn status' shows why.\n"
-		} else if r.URL.Query().Get("maintenance") == "true" { // 200 would mean that it is safe to stop this node
-			status, text = http.StatusNotImplemented, "The maintenance check is not implemented: 'cairn status' shows which failures the store survives.\n"
+		} else if r.URL.Query().Get("maintenance") == "true" && (h.cfg.MinIO.MayStop == nil || !h.cfg.MinIO.MayStop(r.Context())) {
+			status, text = http.StatusPreconditionFailed, "The store needs this node now: 'cairn status' shows what may fail.\n"
 		}
 	default:
 		return false

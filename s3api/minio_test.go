@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -73,7 +74,11 @@ func TestMinIOHealthChecksReportReadiness(t *testing.T) {
 		h.want(h.unsigned(method, healthPath+"live"), 200, "")
 	}
 	down.Store(false)
-	h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), 501, "")
+	h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), 412, "")
+	for may, code := range map[bool]int{false: 412, true: 200} {
+		h.handler.cfg.MinIO.MayStop = func(context.Context) bool { return may }
+		h.want(h.unsigned("GET", healthPath+"cluster?maintenance=true"), code, "")
+	}
 	h.want(h.unsigned("GET", "http://bucket.s3.test"+healthPath+"live"), 404, "NoSuchBucket")
 }
 

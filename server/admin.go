@@ -111,7 +111,7 @@ func (s *Server) remove(ctx context.Context, in admin.RemovalRequest) (status.Re
 
 func (s *Server) recoveryHandlers() []admin.Handler {
 	return []admin.Handler{
-		admin.Verify.Handle(s.core.Checker.Verify),
+		admin.Verify.Handle(s.core.Verify),
 		admin.Recover.Handle(func(ctx context.Context, in admin.RecoverRequest) (status.RecoverPlan, error) {
 			if in.Plan {
 				return s.core.Recovery.Plan(ctx)

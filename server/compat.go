@@ -1,11 +1,17 @@
 package server
 
 import (
+	"context"
 	"net"
+	"slices"
+	"sync/atomic"
+	"time"
 
 	"cairn/s3api"
 	"cairn/s3api/minioapi"
 	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/storage/retry"
 )
 
 // minio returns the settings of --compat minio, or nil without it. console is nil if there is no console.
@@ -13,7 +19,7 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	if s.cfg.Compat != config.CompatMinIO {
 		return nil
 	}
-	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.probeReady}
+	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.probeReady, MayStop: s.maintenanceCheck()}
 	owner := config.AccountID(config.RootName)
 	keys := map[string]string{owner: s.root.AccessKey}
 	for _, a := range s.cfg.Accounts {
@@ -30,4 +36,24 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 		m.Console = func(host string) string { return s.consoleURL(console, host) }
 	}
 	return m
+}
+
+// maintenancePause precedes each maintenance check, because anonymous clients must not keep all nodes busy with status.
+// A cached result would be cheaper, but could be from before another node stopped.
+const maintenancePause = time.Second
+
+// maintenanceCheck returns s3api.MinIO.MayStop. While one check runs, it refuses others.
+func (s *Server) maintenanceCheck() func(context.Context) bool {
+	var busy atomic.Bool
+	return func(ctx context.Context) bool {
+		if busy.Swap(true) {
+			return false
+		}
+		defer busy.Store(false)
+		if !retry.Sleep(ctx, maintenancePause) {
+			return false
+		}
+		st := s.core.Status(ctx)
+		return slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == st.Node && n.MayStop })
+	}
 }

@@ -285,7 +285,7 @@ func (r *restore) plan(ctx context.Context) error {
 			drives = append(drives, d)
 		}
 	}
-	r.voters, _ = placement.Voters(drives, r.cfg.Voters)
+	r.voters = placement.Voters(drives, r.cfg.Voters)
 	if len(r.voters) == 0 {
 		text := "none of these drives was in the store when it was backed up. Configure a drive of that time as well, even one that was retired since, or use a newer backup. Otherwise, read the objects from the drives ('cairn salvage list DRIVE...')"
 		if r.single {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/storage"
 	"cairn/storage/placement"
 	"cairn/test/testkit/tier"
@@ -110,10 +111,10 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 		primary := Primary(top, RemainingDrives(top))
 		for id, g := range top.Groups {
 			voters, onNode := votersOf(top, g.Replicas)
-			got := placement.VotersSurvive(voters, false)
+			got := majoritySurvives(voters)
 			second := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return top.Drives[r.Drive].Node != primary })
 			switch {
-			case len(voters) != len(ideal) || got != placement.VotersSurvive(ideal, false):
+			case len(voters) != len(ideal) || got != majoritySurvives(ideal):
 				t.Fatalf("seed %d: drives %v: group %d has the voters %v, want as good as %v", seed, perNode, id, voters, ideal)
 			case len(perNode) > 2 && !got.Node:
 				t.Fatalf("seed %d: drives %v: a node has the majority of group %d: %v", seed, perNode, id, onNode)
@@ -219,4 +220,12 @@ func TestUpgradedStoreKeepsItsVotersUntilItHasALevel(t *testing.T) {
 			t.Errorf("%d drives get the replicas %v, want %d", len(top.Drives), got, want)
 		}
 	}
+}
+
+func majoritySurvives(voters []cluster.Drive) placement.Survival {
+	q := loss.Quorum{Need: len(voters)/2 + 1}
+	for _, d := range voters {
+		q.Copies = append(q.Copies, loss.Copy{{Disks: []string{d.ID.String()}, Machine: string(d.Node), Zone: d.Zone}})
+	}
+	return loss.Metadata(q, q.Copies).Tolerance()
 }

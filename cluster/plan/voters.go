@@ -512,11 +512,9 @@ func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []clus
 // if two voters can continue with one.
 func ChooseVoters(drives []cluster.Drive, want int, pairs bool) (ids []storage.DriveID) {
 	if pairs {
-		ids, _ = placement.LocalVoters(drives, want)
-	} else {
-		ids, _ = placement.Voters(drives, want)
+		return placement.LocalVoters(drives, want)
 	}
-	return ids
+	return placement.Voters(drives, want)
 }
 
 // manyNodes reports whether drives are on more than one node.

@@ -250,7 +250,7 @@ func TestPlansSettle(t *testing.T) {
 		}
 		w := newWorld(t, drives, voters...)
 		moves := w.settle()
-		ideal, _ := placement.Voters(drives, 0)
+		ideal := placement.Voters(drives, 0)
 		if len(w.v.Members) != len(ideal) {
 			t.Fatalf("seed %d: %v of %v: %d voters, want %d after %v", seed, voters, drives, len(w.v.Members), len(ideal), moves)
 		}

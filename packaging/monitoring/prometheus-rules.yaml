@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: "A copy of metadata group {{ $labels.subject }} has stopped"
           action: "cairn replaces a damaged copy automatically. If the copy needs a newer version of cairn, upgrade its node"
+      - alert: CairnMetadataBehind
+        expr: max by (job, subject) (cairn_condition{condition="metadata-behind"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The metadata on node {{ $labels.subject }} is catching up"
+          action: "Keep the other nodes and drives running until this ends. If it lasts, check the network and the disks of that node"
       - alert: CairnMetadataDamaged
         expr: max by (job, subject) (cairn_condition{condition="metadata-damaged"}) > 0
         labels: {severity: critical}

@@ -12,7 +12,6 @@ import (
 	"cairn/cluster"
 	"cairn/s3api/kms"
 	"cairn/server/config"
-	"cairn/server/keys/escrow"
 	"cairn/server/monitoring/conditions"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
@@ -119,18 +118,16 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *s
 }
 
 // keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.
-// onOneDisk reports whether the loss of one disk may lose the keys.
-func (c *Core) keysStatus(ctx context.Context) (out *status.Keys, onOneDisk bool) {
+func (c *Core) keysStatus(ctx context.Context) (out *status.Keys) {
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
 	k, err := c.Escrow.Safety(ctx)
 	if err != nil || !k.Created {
-		return nil, err != nil && c.Escrow.DependsOnDataDisk()
+		return nil
 	}
-	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved, SharesNeeded: k.SharesNeeded}
+	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
 	for _, r := range k.Risks {
 		out.Risks = append(out.Risks, status.KeyRisk(r))
-		onOneDisk = onOneDisk || r.ID == escrow.RiskSystemDisk
 	}
-	return out, onOneDisk
+	return out
 }

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"sync/atomic"
 
 	"cairn/server/status"
@@ -12,10 +11,9 @@ import (
 // dirWatch is the worker that checks the disk of the data directory. Nothing else waits for that disk, because it may
 // hang.
 type dirWatch struct {
-	c      *Core
-	low    atomic.Pointer[string]
-	out    atomic.Bool  // of space
-	beside atomic.Int64 // drives on that disk, if other drives are elsewhere
+	c   *Core
+	low atomic.Pointer[string]
+	out atomic.Bool // of space
 }
 
 // recordSpace is the space that the next audit records need.
@@ -35,22 +33,6 @@ func (w *dirWatch) Step(context.Context) (int64, bool, error) {
 	}
 	w.low.Store(&low)
 	w.out.Store(out)
-	id, err := w.c.env.FS.StatID(dir)
-	if err != nil {
-		return 0, false, nil
-	}
-	on, beside, all := strconv.FormatUint(id.Dev, 16), 0, 0
-	for _, d := range w.c.drivesHere() {
-		if d.FileSystem != "" {
-			if all++; d.FileSystem == on {
-				beside++
-			}
-		}
-	}
-	if beside == all {
-		beside = 0
-	}
-	w.beside.Store(int64(beside))
 	return 0, false, nil
 }
 

@@ -20,7 +20,7 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
 		LocalKey: c.localSealKey, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
-		DrivesOnDataDisk: c.dataDir.beside.Load, NodeReports: c.looks,
+		NodeReports: c.looks,
 	})
 }
 

@@ -12,7 +12,6 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/placement"
 )
 
 // PlanLeave returns the consequences of removing drives, a node or a zone now. Errors: NotFound (the name is unknown),
@@ -27,7 +26,11 @@ func (c *Core) PlanLeave(ctx context.Context, who status.RemovalTarget) (status.
 	if err != nil {
 		return status.RemovalPlan{}, err
 	}
-	return overview.PlanRemoval(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all), nil
+	return c.planRemoval(ctx, t, all), nil
+}
+
+func (c *Core) planRemoval(ctx context.Context, t *cluster.Topology, all []plan.Removal) status.RemovalPlan {
+	return overview.PlanRemoval(c.Controller.WithHardware(t), new(c.Status(ctx)), c.Controller.Load(ctx, t), c.cfg.MetaVoters, all)
 }
 
 // Leave starts to remove drives, a node or a zone, after checking whether the remaining drives can hold the data, or
@@ -41,7 +44,7 @@ func (c *Core) Leave(ctx context.Context, who status.RemovalTarget, leaving, for
 		return plan, err
 	}
 	if leaving {
-		if plan = overview.PlanRemoval(t, drives, func() placement.Load { return c.Controller.Load(ctx, t) }, all); len(plan.Refused) > 0 && (plan.Final || !force) {
+		if plan = c.planRemoval(ctx, t, all); len(plan.Refused) > 0 && (plan.Final || !force) {
 			why := strings.Join(plan.Refused, "; ")
 			if !plan.Final {
 				why += ". --force loses nothing: data that does not fit waits for free space"

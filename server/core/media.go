@@ -21,7 +21,7 @@ func (c *Core) AssignMedia(ctx context.Context, q status.MediaRequest) (status.M
 		return status.MediaPlan{}, errs.New(errs.Unavailable, "media", "", "nothing can be planned now: "+s.Unsure)
 	}
 	t := c.Controller.Latest(ctx)
-	plan, next := overview.PlanMedia(t, &s, c.Controller.Load(ctx, t), assignment)
+	plan, next := overview.PlanMedia(c.Controller.WithHardware(t), &s, c.Controller.Load(ctx, t), assignment)
 	switch {
 	case q.Plan || next.Equal(t.Protection):
 		return plan, nil

@@ -22,8 +22,7 @@ func (c *Core) Protect(ctx context.Context, q status.ProtectRequest) (status.Pro
 		return status.ProtectPlan{}, errs.New(errs.Unavailable, "protect", "", "nothing can be planned now: "+s.Unsure)
 	}
 	t := c.Controller.Latest(ctx)
-	_, keysOnOneDisk := c.keysStatus(ctx)
-	plan, next := overview.PlanProtect(t, &s, c.Controller.Load(ctx, t), keysOnOneDisk, change)
+	plan, next := overview.PlanProtect(c.Controller.WithHardware(t), &s, c.Controller.Load(ctx, t), change)
 	switch {
 	case q.Plan || q.Level == "":
 		return plan, nil

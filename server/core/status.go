@@ -23,7 +23,7 @@ func (c *Core) Status(ctx context.Context) status.Status {
 
 // statusWithEvidence also returns what the protection in the status was calculated from.
 func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.Evidence) {
-	t := c.Controller.Latest(ctx)
+	t := c.Controller.WithHardware(c.Controller.Latest(ctx))
 	s := status.Status{StoreID: c.Controller.StoreID(), Node: string(c.nodeID()), Topology: t.Version, Version: c.env.Version, Unsure: c.unsure(), Paused: t.Paused}
 	part := statusPart
 	if s.Unsure != "" {
@@ -55,7 +55,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 		used := c.withoutVacant(ctx, t)
 		evidence.Topology = used
 		s.PGs = overview.PGs(used)
-		s.Keys, evidence.KeysOnOneDisk = c.keysStatus(ctx)
+		s.Keys = c.keysStatus(ctx)
 		s.Proof = c.proof(fit, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 		s.Redundancy, evidence.MissedShards = c.redundancy(ctx, used)
 	})
@@ -65,6 +65,9 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
+	for _, l := range looks {
+		evidence.UploadRepairs = evidence.UploadRepairs || l.UploadRepairs > 0
+	}
 	evidence.Outdated = old
 	for _, id := range old {
 		pg := t.PGs[id]
@@ -75,7 +78,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
 		within(func(ctx context.Context) { evidence.Occupied = overview.OccupiedClasses(t, c.Controller.Load(ctx, t)) })
 	}
-	s.Plans = overview.Plans(evidence)
+	s.Plans = overview.Plans(t)
 	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)
 	within(func(ctx context.Context) { s.Removals = c.leaving(ctx, t, s.Moves) })
 	within(func(ctx context.Context) { s.Events = c.Events.WaitingHere(ctx) })
@@ -100,7 +103,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	for i := range s.Plans {
 		s.Plans[i].Matters = overview.IsClassRelevant(&s.Plans[i], &s.Usage)
 	}
-	s.Protection = overview.Protection(evidence.WithComingGroups(), &s)
+	overview.AddProtection(evidence, &s)
 	if spaces := c.Controller.Spaces(); spaces != nil {
 		s.Level = overview.Level(t, &s, *spaces)
 		s.Space = overview.Space(t, *spaces, s.Drives, c.Chunks.Full(storage.Standard))
@@ -110,6 +113,15 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s, evidence
+}
+
+// Verify is Checker.Verify with a note about what may fail, which includes the findings.
+func (c *Core) Verify(ctx context.Context, repairs bool, progress func(status.Progress)) (status.Report, error) {
+	report, err := c.Checker.Verify(ctx, repairs, progress)
+	if err == nil {
+		report.Notes = append(report.Notes, c.Status(ctx).Protection.Text)
+	}
+	return report, err
 }
 
 // markLostInHistory marks the lost chunks of hidden versions in the reports.

@@ -3,6 +3,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -103,7 +104,7 @@ func (s *service) listKeys(ctx context.Context, _ admin.None) (*admin.KeyList, e
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range safety.Risks {
+	for _, r := range cmp.Or(s.core.Status(ctx).Keys, &status.Keys{}).Risks {
 		out.Seal.Risks = append(out.Seal.Risks, fmt.Sprintf("If %s is lost, cairn cannot read %s: %s.", r.Failure, r.Loses, r.Do))
 	}
 	if safety.Exposed != "" {

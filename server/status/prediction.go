@@ -2,13 +2,14 @@ package status
 
 import (
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"cairn/storage/terminal"
 )
 
 // Prediction is what a new store on some drives would offer for STANDARD, before reserves and metadata. It is the
-// output of 'cairn plan'.
+// output of 'cairn plan'. Its tolerance holds for all classes but ONEZONE_IA, and Protection.Planned for STANDARD.
 type Prediction struct {
 	Machines  int   `json:"machines"` // with drives for objects
 	Witnesses int   `json:"witnesses,omitempty"`
@@ -39,17 +40,10 @@ func (p *Prediction) Print(w io.Writer) {
 	if p.UnusedBytes > p.RawBytes/1000 { // less is an effect of rounding
 		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
 	}
-	terminal.Fprintf(t, "protection\t%s\n", p.Protection.Text)
-	if p.Media != nil {
-		for _, c := range p.Media.Classes[1:] {
-			if c.Survives != p.Media.Classes[0].Survives {
-				terminal.Fprintf(t, "\t%s differs from STANDARD: its shards survive %s.\n", c.Class, c.Survives)
-			}
-		}
-	}
+	printLines(t, "protection", strings.Split(strings.ReplaceAll(p.Protection.Text, " With ", "\nWith "), "\n"))
 	printLines(t, "media", p.Media.lines(true))
 	if len(p.Alternatives) > 0 {
-		terminal.Fprintf(t, "\nOther levels:\n\t%s\n", outcomeHeading)
+		terminal.Fprintf(t, "\nOther levels, for STANDARD:\n\t%s\n", outcomeHeading)
 		printAlternatives(t, "", p.Alternatives)
 	}
 }

@@ -41,7 +41,9 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 		state = "NOT READY: " + s.NotReady
 	}
 	terminal.Fprintf(w, "cairn %s   %s   S3 on %s   up %s\n", s.Version, state, s.S3, span(now.Sub(s.Started)))
-	if s.Unsure != "" {
+	if s.Unsure != "" && len(s.Nodes) < 2 {
+		terminal.Fprintf(w, "OUTDATED: node %s cannot read the metadata and shows the last state that it knows.\n", s.Node)
+	} else if s.Unsure != "" {
 		terminal.Fprintf(w, "OUTDATED: node %s has no contact with the rest of the cluster and shows the last state that it knows.\n", s.Node)
 	}
 	if len(s.Warnings) > 0 {
@@ -72,6 +74,12 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 	}
 	s.whoIsUp(line)
 	s.protection(line)
+	if s.Sharing != "" {
+		line("protection", "%s", s.Sharing)
+	}
+	if all && s.Assumption != "" {
+		line("protection", "%s", s.Assumption)
+	}
 	s.printLevel(line)
 	s.redundancy(line)
 	s.moving(line)
@@ -207,7 +215,9 @@ func (s *Status) whoIsUp(line func(what, format string, args ...any)) {
 			zones = append(zones, z.Name+" ("+strings.ToUpper(z.State)+")")
 		}
 	}
-	if len(zones) > 1 {
+	if all == 0 {
+		line("drives", "unknown: the metadata is unavailable")
+	} else if len(zones) > 1 {
 		line("drives", "%d of %d up in zones %s", up, all, strings.Join(zones, ", "))
 	} else {
 		line("drives", "%d of %d up", up, all)
@@ -262,6 +272,10 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 		line(what, "DAMAGED: and %d more; 'cairn verify' lists all", more)
 	}
 	for _, v := range s.Proof.Violations {
+		if len(s.Removals) > 0 {
+			line(what, "new objects already have the protection of the drives that stay")
+			break
+		}
 		line(what, "zone rule VIOLATED: %s", v)
 	}
 	for _, v := range r.NotKnown {

@@ -3,9 +3,10 @@ package status
 import "fmt"
 
 // Tolerance is a set of alternatives: any one of these failures loses no object and does not stop the store.
+// Only a single node that also loses its data directory may need the export of its keys, and then the text says so.
 type Tolerance struct {
-	Drives int  `json:"drives"` // any this many drives; drives on one file system count as one
-	Node   bool `json:"node"`   // any one node
+	Drives int  `json:"drives"` // any this many drives; drives on one disk count as one
+	Node   bool `json:"node"`   // any one machine, with all of its nodes
 	Zone   bool `json:"zone"`   // any one zone
 }
 

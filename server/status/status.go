@@ -49,6 +49,9 @@ type Status struct {
 	Retrieved map[string]int64 `json:"retrieved,omitempty"`
 	Warnings  []string         `json:"warnings,omitempty"` // what an operator should act on, each with the next step
 
+	Sharing    string `json:"sharing,omitempty"`    // a sentence about nodes or zones that share a machine
+	Assumption string `json:"assumption,omitempty"` // sentences about hardware that Protection counts as separate without knowing
+
 	MovesKnown bool `json:"-"` // a node reports Moves; if none does, their metrics are left out
 
 	Replication         []Replication `json:"replication,omitempty"`          // of the whole store, each with only its first failure
@@ -90,6 +93,7 @@ type Node struct {
 	Silent    bool       `json:"silent,omitempty"`    // it does not respond to the node that got the request
 	NotReady  string     `json:"not_ready,omitempty"` // why it responds, but serves no clients
 	Leaving   bool       `json:"leaving,omitempty"`
+	MayStop   bool       `json:"may_stop,omitempty"` // the other nodes would serve everything without it now
 	DownSince *time.Time `json:"down_since,omitempty"`
 	Addresses []string   `json:"addresses"`
 	Version   string     `json:"version,omitempty"`
@@ -232,6 +236,7 @@ type Plan struct {
 	Matters  bool    `json:"matters,omitempty"` // it is the default class, or something is stored in it
 	Why      string  `json:"why,omitempty"`     // what the drives lack for Target
 
+	SurvivesNow   string `json:"survives_now,omitempty"`   // Survives, in addition to what has failed already; absent before 0.5.0
 	ShardsSurvive string `json:"shards_survive,omitempty"` // the failures that its shards and copies on drives survive here, if the metadata does
 
 	// Data in the class, or in one that shares its placement groups, that was stored with other drives and is not

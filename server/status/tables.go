@@ -28,6 +28,9 @@ func (s *Status) printNodes(w io.Writer) {
 			if n.Format != 0 {
 				knows = fmt.Sprintf("supports format %d", n.Format)
 			}
+			if n.MayStop {
+				knows += "; may stop now"
+			}
 			terminal.Fprintf(w, "  %s\tzone %s\t%s\t%s\t%s\t%s\n", n.Name, n.Zone, loud(n.State, "active"), strings.Join(n.Addresses, " "), n.Version, knows)
 		}
 	})
@@ -104,6 +107,9 @@ func (s *Status) printGroups(w io.Writer) {
 
 // tolerance describes which failures the class survives.
 func (p *Plan) tolerance() string {
+	if p.SurvivesNow != "" && p.SurvivesNow != p.Survives {
+		return "currently survives " + p.SurvivesNow
+	}
 	text := "survives " + p.Survives
 	if strings.HasPrefix(p.Survives, "nothing") {
 		text = "no drive may fail"
@@ -152,7 +158,7 @@ func (s *Status) printDetails(w io.Writer) {
 		terminal.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", Bytes(r.LeftoverBytes))
 	}
 	rule := "zone rule"
-	if len(s.Proof.Violations) > 0 {
+	if len(s.Proof.Violations) > 0 && len(s.Removals) == 0 {
 		rule += " VIOLATED"
 	} else if !s.Proof.OK {
 		rule += " NOT MET YET"

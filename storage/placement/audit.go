@@ -3,7 +3,6 @@ package placement
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"cairn/cluster"
 	"cairn/storage"
@@ -36,7 +35,6 @@ func AuditExcept(t *cluster.Topology, empty func(*cluster.PG) bool) Report {
 		pg := t.PGs[id]
 		if why := a.check(&pg); why != "" {
 			if empty != nil && empty(&pg) {
-				a.idle++
 				continue
 			}
 			a.violations = append(a.violations, fmt.Sprintf("placement group %d (%s %s): %s", id, pg.Class, pg.Scheme, why))
@@ -55,21 +53,15 @@ type auditor struct {
 	drives     []cluster.Drive
 	plans      map[planKey]Plan
 	violations []string
-	byZone     int // groups that survive the loss of any zone
-	byNode     int // other groups that survive the loss of any node
-	inZone     int // groups in one zone, because of their class or the available drives
-	bare       int // groups that survive no failure
-	idle       int // empty groups with a problem
-	least      int // the smallest number of drives that any group in one zone may lose
 }
 
 // check returns the problem of a group, or "".
 func (a *auditor) check(pg *cluster.PG) string {
 	s, why := shapeOf(a.topology, pg)
-	if why != "" {
+	if why != "" || pg.Temporary { // a temporary group is the best that the drives allow during an outage
 		return why
 	}
-	return a.judge(pg, s)
+	return a.compare(pg, s)
 }
 
 // shapeOf returns the layout of a group's shards, or the problem with its drives.
@@ -104,8 +96,8 @@ func spreadOf(t *cluster.Topology, pg *cluster.PG) shape {
 	return s
 }
 
-// judge compares what a layout survives with what is possible, and counts it.
-func (a *auditor) judge(pg *cluster.PG, s shape) string {
+// compare compares what a layout survives with what is possible.
+func (a *auditor) compare(pg *cluster.PG, s shape) string {
 	if _, ok := TargetOf(pg.Class); !ok {
 		return "no such storage class"
 	}
@@ -115,19 +107,6 @@ func (a *auditor) judge(pg *cluster.PG, s shape) string {
 	}
 	if !s.meets(plan.rule) {
 		return fmt.Sprintf("survives %s, but with the drives at hand it could survive %s", s.survives(), plan.Survives)
-	}
-	switch m := s.n - s.k; {
-	case m == 0:
-		a.bare++
-	case s.n-s.most >= s.k:
-		a.byZone++
-	case s.n-s.onNode >= s.k:
-		a.byNode++
-	default:
-		if a.inZone == 0 || m < a.least {
-			a.least = m
-		}
-		a.inZone++
 	}
 	return ""
 }
@@ -149,25 +128,7 @@ func (a *auditor) summary(groups int) string {
 	if n := len(a.violations); n > 0 {
 		return fmt.Sprintf("The check FAILS for %d of %s. The first is %s.", n, count(groups, "placement group"), a.violations[0])
 	}
-	var sentences []string
-	for _, kind := range []struct {
-		groups int
-		format string
-	}{
-		{a.byZone, "Any one zone can fail in %s."},
-		{a.byNode, "Any one machine can fail in %s."},
-		{a.inZone, "Any " + strings.TrimPrefix(Survival{Drives: a.least, Zone: -1}.String(), "any ") + " can fail in %s."},
-		{a.bare, "There is one copy in %s."},
-		{a.idle, "There is no data in %s for earlier drives."},
-	} {
-		if kind.groups > 0 {
-			sentences = append(sentences, fmt.Sprintf(kind.format, count(kind.groups, "placement group")))
-		}
-	}
-	if len(sentences) == 0 {
-		return "There are no placement groups yet."
-	}
-	return strings.Join(sentences, " ")
+	return fmt.Sprintf("The check passes for %s.", count(groups, "placement group"))
 }
 
 func count(n int, what string) string {

@@ -32,11 +32,11 @@ func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 func TestTwoVotersOnOneNodeSurviveADriveOnlyOutsideACluster(t *testing.T) {
 	voters := drivesIn(2)
 	voters[1].Node = voters[0].Node
-	if got := VotersSurvive(voters, HasPairs(&cluster.Topology{})); got.Drives != 1 {
-		t.Errorf("a single-node store survives %s", got)
+	if got := VotersNeeded(voters, HasPairs(&cluster.Topology{})); got != 1 {
+		t.Errorf("a single-node store needs %d voters, want 1", got)
 	}
 	pairs := HasPairs(&cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{voters[0].Node: {}}})
-	if got := VotersSurvive(voters, pairs); got != nothing || VotersNeeded(voters, pairs) != 2 {
-		t.Errorf("a cluster survives %s: %s", got, VotersText(voters, pairs))
+	if got := VotersNeeded(voters, pairs); got != 2 {
+		t.Errorf("a cluster needs %d voters, want 2", got)
 	}
 }

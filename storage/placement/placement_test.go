@@ -200,8 +200,6 @@ func TestMatrix(t *testing.T) {
 				t.Logf("%-12s %-20s %-7s %-7s %4d  %s", fmt.Sprint(counts), class, large.Scheme, small.Scheme, len(BuildPGs(large, drives, 24)), large.Survives)
 			}
 		}
-		_, survives := Voters(drives, 0)
-		t.Logf("%-12s metadata: %s", fmt.Sprint(counts), survives)
 	}
 }
 
@@ -381,7 +379,7 @@ func TestSmallCopiesUseEveryCombination(t *testing.T) {
 			t.Errorf("drive %s is read first in %d groups", id.Short(), n)
 		}
 	}
-	if got, want := Audit(topologyOf(drives, pgs)).Summary, "Any one zone can fail in 24 placement groups."; got != want {
+	if got, want := Audit(topologyOf(drives, pgs)).Summary, "The check passes for 24 placement groups."; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 }
@@ -497,47 +495,28 @@ func TestAuditFindsViolations(t *testing.T) {
 	}
 }
 
-func TestAuditSummaries(t *testing.T) {
-	for _, c := range []struct {
-		counts []int
-		want   string
-	}{
-		{[]int{1}, "There is one copy in 1 placement group."},
-		{[]int{2}, "Any one drive can fail in 2 placement groups."},
-		{[]int{4}, "Any one machine can fail in 4 placement groups."},
-		{[]int{1, 1, 1}, "Any one zone can fail in 3 placement groups."},
-	} {
-		drives := drivesIn(c.counts...)
-		r := Audit(topologyOf(drives, BuildPGs(mustPlan(t, storage.Standard, drives, false), drives, 4)))
-		if !r.OK || r.Summary != c.want {
-			t.Errorf("%v: got %s", c.counts, r.Summary)
-		}
-	}
-}
-
 func TestVoters(t *testing.T) {
 	for _, c := range []struct {
 		counts []int
 		want   int
 		zones  []int // number of voters in each zone
-		words  string
 	}{
-		{[]int{1}, 0, []int{1}, "Its only voter must not fail."},
-		{[]int{2}, 0, []int{1}, "Its only voter must not fail."},
-		{[]int{3}, 0, []int{3}, "Any one drive can fail."},
-		{[]int{6}, 0, []int{5}, "Any one machine, or any two drives, can fail."},
-		{[]int{1, 1}, 0, []int{1}, "Its only voter must not fail."},
-		{[]int{2, 2}, 0, []int{2, 1}, "Any zone but a, or any one drive, can fail."},
-		{[]int{3, 3}, 0, []int{3, 2}, "Any one machine, any two drives, or any zone but a can fail."},
-		{[]int{1, 1, 1}, 0, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
-		{[]int{2, 2, 2}, 0, []int{2, 2, 1}, "Any one zone, or any two drives, can fail."},
-		{[]int{2, 2, 2}, 3, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
-		{[]int{2, 2, 2}, 1, []int{1}, "Its only voter must not fail."},
-		{[]int{4, 1, 1}, 0, []int{1, 1, 1}, "Any one zone, or any one drive, can fail."},
-		{[]int{1, 1, 1, 1, 1}, 0, []int{1, 1, 1, 1, 1}, "Any one zone, or any two drives, can fail."},
+		{[]int{1}, 0, []int{1}},
+		{[]int{2}, 0, []int{1}},
+		{[]int{3}, 0, []int{3}},
+		{[]int{6}, 0, []int{5}},
+		{[]int{1, 1}, 0, []int{1}},
+		{[]int{2, 2}, 0, []int{2, 1}},
+		{[]int{3, 3}, 0, []int{3, 2}},
+		{[]int{1, 1, 1}, 0, []int{1, 1, 1}},
+		{[]int{2, 2, 2}, 0, []int{2, 2, 1}},
+		{[]int{2, 2, 2}, 3, []int{1, 1, 1}},
+		{[]int{2, 2, 2}, 1, []int{1}},
+		{[]int{4, 1, 1}, 0, []int{1, 1, 1}},
+		{[]int{1, 1, 1, 1, 1}, 0, []int{1, 1, 1, 1, 1}},
 	} {
 		drives := drivesIn(c.counts...)
-		ids, words := Voters(drives, c.want)
+		ids := Voters(drives, c.want)
 		zones := map[cluster.Zone]int{}
 		for _, id := range ids {
 			zones[topologyOf(drives).Drives[id].Zone]++
@@ -548,17 +527,17 @@ func TestVoters(t *testing.T) {
 		}
 		slices.Sort(got)
 		slices.Reverse(got)
-		if !slices.Equal(got, c.zones) || words != c.words {
-			t.Errorf("%v want %d: got %v %q; want %v %q", c.counts, c.want, got, words, c.zones, c.words)
+		if !slices.Equal(got, c.zones) {
+			t.Errorf("%v want %d: got %v; want %v", c.counts, c.want, got, c.zones)
 		}
 	}
 	down := drivesIn(1, 1, 1)
 	down[0].State = cluster.DriveDown
-	if ids, _ := Voters(down, 0); slices.Contains(ids, down[0].ID) {
+	if ids := Voters(down, 0); slices.Contains(ids, down[0].ID) {
 		t.Error("a drive that is down votes")
 	}
-	if ids, words := Voters(nil, 0); len(ids) != 0 || words == "" {
-		t.Errorf("got %v %q", ids, words)
+	if ids := Voters(nil, 0); len(ids) != 0 {
+		t.Errorf("got %v", ids)
 	}
 }
 
@@ -569,25 +548,24 @@ func TestLocalVoters(t *testing.T) {
 		counts []int
 		want   int
 		voters int
-		words  string
 	}{
-		{[]int{1}, 0, 1, "Its only voter must not fail."},
-		{[]int{2}, 0, 2, "Any one drive can fail."},
-		{[]int{2}, 3, 2, "Any one drive can fail."},
-		{[]int{2}, 1, 1, "Its only voter must not fail."},
-		{[]int{1, 1}, 0, 2, "Any one zone, or any one drive, can fail."},
-		{[]int{3, 3}, 0, 2, "Any one zone, or any one drive, can fail."},
-		{[]int{1, 4}, 0, 2, "Any one zone, or any one drive, can fail."},
-		{[]int{3, 3}, 3, 3, "Any zone but a, or any one drive, can fail."},
-		{[]int{3}, 0, 3, "Any one drive can fail."},
-		{[]int{1, 1, 1}, 0, 3, "Any one zone, or any one drive, can fail."},
+		{[]int{1}, 0, 1},
+		{[]int{2}, 0, 2},
+		{[]int{2}, 3, 2},
+		{[]int{2}, 1, 1},
+		{[]int{1, 1}, 0, 2},
+		{[]int{3, 3}, 0, 2},
+		{[]int{1, 4}, 0, 2},
+		{[]int{3, 3}, 3, 3},
+		{[]int{3}, 0, 3},
+		{[]int{1, 1, 1}, 0, 3},
 	} {
 		drives := drivesIn(c.counts...)
 		for i := range drives {
 			drives[i].Node = "node-1"
 		}
-		if ids, words := LocalVoters(drives, c.want); len(ids) != c.voters || words != c.words {
-			t.Errorf("%v want %d: %d voters, %q; want %d, %q", c.counts, c.want, len(ids), words, c.voters, c.words)
+		if ids := LocalVoters(drives, c.want); len(ids) != c.voters {
+			t.Errorf("%v want %d: %d voters; want %d", c.counts, c.want, len(ids), c.voters)
 		}
 	}
 }

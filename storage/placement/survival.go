@@ -14,8 +14,8 @@ type Survival struct {
 	Node   bool // any one node
 }
 
-// nothing means that no loss is survived.
-var nothing = Survival{Zone: -1}
+// NoTolerance returns the Survival of data that survives no loss.
+func NoTolerance() Survival { return Survival{Zone: -1} }
 
 // And returns what both survive.
 func (s Survival) And(o Survival) Survival {
@@ -49,24 +49,21 @@ func (s Survival) String() string {
 func (s shape) survival() Survival {
 	m := s.n - s.k
 	if m == 0 {
-		return nothing
+		return NoTolerance()
 	}
 	return Survival{Drives: m, Zone: max(m-s.most, -1), Node: s.onNode <= m}
 }
 
-// Promise is what a storage class survives with the available drives. It is computed for the weakest form in which the
-// class stores data: erasure-coded shards, copies of small chunks, and metadata, whose rows contain the smallest
-// objects and are needed to find all others.
+// Promise is what the planner aims at for a storage class with the available drives: the weaker of its erasure-coded
+// shards and its copies of small chunks. Package loss judges what a store really survives.
 type Promise struct {
-	All     Survival // for any data in the class
 	Shards  Survival // for data that is stored as shards, including small chunks
 	Reached bool     // Shards reaches the target of the class
 	Why     string   // the reason if the target is not reached
 }
 
-// PromiseOf returns the Promise of a class. metadata is what the metadata survives, see VotersSurvive. The errors are
-// those of PlanFor.
-func PromiseOf(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, metadata Survival) (Promise, error) {
+// PromiseOf returns the Promise of a class. The errors are those of PlanFor.
+func PromiseOf(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive) (Promise, error) {
 	large, err := PlanFor(protection, class, drives, false)
 	if err != nil {
 		return Promise{}, err
@@ -79,6 +76,5 @@ func PromiseOf(protection cluster.Protection, class storage.StorageClass, drives
 	if large.Reached {
 		p.Why = small.Why
 	}
-	p.All = p.Shards.And(metadata)
 	return p, nil
 }

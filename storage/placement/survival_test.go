@@ -12,7 +12,7 @@ import (
 
 // TestPromisesHold checks the texts that status and the documentation print. A storage class once claimed to survive
 // the same as its large objects, although the copies of its small ones did not. For every store with 1 to 12 drives in
-// 1 to 4 zones and every class, the test creates real placement groups and voters. It removes everything that may be
+// 1 to 4 zones and every class, the test creates real placement groups. It removes everything that may be
 // lost according to the text, in every possible way. Then everything must still be readable.
 func TestPromisesHold(t *testing.T) {
 	checked := 0
@@ -47,22 +47,15 @@ func layoutsOf(n, zones int) [][]int {
 // holds checks the promises of all classes on these drives.
 func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
 	t.Helper()
-	ids, _ := Voters(drives, 0)
 	byID := topologyOf(drives).Drives
-	var voters []cluster.Drive
-	for _, id := range ids {
-		voters = append(voters, byID[id])
-	}
-	metadata := VotersSurvive(voters, false)
 	// Each form of data, with its drives and the number of drives that it needs.
 	type form struct {
 		name  string
 		on    []cluster.Drive
 		needs int
 	}
-	meta := form{"metadata", voters, len(voters)/2 + 1}
 	for _, class := range allClasses {
-		p, err := PromiseOf(cluster.Protection{}, class, drives, metadata)
+		p, err := PromiseOf(cluster.Protection{}, class, drives)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,22 +70,17 @@ func holds(t *testing.T, name string, drives []cluster.Drive) (checked int) {
 				shards = append(shards, f)
 			}
 		}
-		for _, c := range []struct {
-			words string
-			forms []form
-		}{{p.Shards.String(), shards}, {p.All.String(), append(shards, meta)}} {
-			for _, lost := range promised(t, c.words, drives) {
-				for _, f := range c.forms {
-					left := 0
-					for _, d := range f.on {
-						if !lost[d.ID] {
-							left++
-						}
+		for _, lost := range promised(t, p.Shards.String(), drives) {
+			for _, f := range shards {
+				left := 0
+				for _, d := range f.on {
+					if !lost[d.ID] {
+						left++
 					}
-					if checked++; left < f.needs {
-						t.Fatalf("%s %s promises to survive %s; with %d drives lost %d shards of %s are left, and %d are needed",
-							name, class, c.words, len(lost), left, f.name, f.needs)
-					}
+				}
+				if checked++; left < f.needs {
+					t.Fatalf("%s %s promises to survive %s; with %d drives lost %d shards of %s are left, and %d are needed",
+						name, class, p.Shards.String(), len(lost), left, f.name, f.needs)
 				}
 			}
 		}
@@ -153,44 +141,22 @@ func promised(t *testing.T, words string, drives []cluster.Drive) (losses []map[
 // TestPromises checks the texts for common sets of drives.
 func TestPromises(t *testing.T) {
 	for _, c := range []struct {
-		class       storage.StorageClass
-		counts      []int
-		all, shards string
-		reached     bool
+		class   storage.StorageClass
+		counts  []int
+		shards  string
+		reached bool
 	}{
-		{storage.Standard, []int{2, 2, 2}, "any zone, or any two drives", "any zone and one more drive", true},
-		{storage.StandardIA, []int{2, 2, 2}, "any zone", "any zone", true},
-		{storage.Glacier, []int{4, 4, 4}, "any zone", "any zone", true},
-		{storage.OnezoneIA, []int{2, 2, 2}, "any one drive", "any one drive", true},
-		{storage.Standard, []int{2}, "nothing: no drive may be lost", "any one drive", false},
-		{storage.Standard, []int{6}, "any two drives", "any two drives", false},
+		{storage.Standard, []int{2, 2, 2}, "any zone and one more drive", true},
+		{storage.StandardIA, []int{2, 2, 2}, "any zone", true},
+		{storage.Glacier, []int{4, 4, 4}, "any zone", true},
+		{storage.OnezoneIA, []int{2, 2, 2}, "any one drive", true},
+		{storage.Standard, []int{2}, "any one drive", false},
+		{storage.Standard, []int{6}, "any two drives", false},
 	} {
 		drives := drivesIn(c.counts...)
-		ids, _ := Voters(drives, 0)
-		var voters []cluster.Drive
-		for _, id := range ids {
-			voters = append(voters, topologyOf(drives).Drives[id])
-		}
-		p, err := PromiseOf(cluster.Protection{}, c.class, drives, VotersSurvive(voters, false))
-		if err != nil || p.All.String() != c.all || p.Shards.String() != c.shards || p.Reached != c.reached || p.Reached == (p.Why != "") {
-			t.Errorf("%s on %v: %+v (%s; %s), %v", c.class, c.counts, p, p.All, p.Shards, err)
-		}
-	}
-}
-
-// TestVotersThatAreDown checks a group with two of five voters down: the loss of another one stops the service, but
-// status claimed that one more could be lost.
-func TestVotersThatAreDown(t *testing.T) {
-	for _, c := range []struct {
-		down int
-		want string
-	}{{0, "Any one zone, or any two drives, can fail."}, {1, "Any zone but b, or any one drive, can fail."}, {2, "It needs every voter that is up (3 of 5). If one fails, the group stops."}} {
-		voters := drivesIn(2, 2, 1)
-		for i := range c.down {
-			voters[i].State = cluster.DriveDown
-		}
-		if got := VotersText(voters, false); got != c.want {
-			t.Errorf("%d down: %s", c.down, got)
+		p, err := PromiseOf(cluster.Protection{}, c.class, drives)
+		if err != nil || p.Shards.String() != c.shards || p.Reached != c.reached || p.Reached == (p.Why != "") {
+			t.Errorf("%s on %v: %+v (%s), %v", c.class, c.counts, p, p.Shards, err)
 		}
 	}
 }

@@ -249,10 +249,10 @@ func TestLayoutsHoldWhatPlanPredicts(t *testing.T) {
 			}
 			predicted := predict(t, layout, flags...)
 			h := startHardware(t, build, layout, zone)
-			h.awaitProtection(predicted.Protection.Tolerance)
+			h.awaitProtection(predicted.Protection.Planned)
 			objects := h.fill()
 			share := float64(objects) * layoutObjectBytes / float64(predicted.UsableBytes)
-			s := h.awaitProtection(predicted.Protection.Tolerance)
+			s := h.awaitProtection(predicted.Protection.Planned)
 			t.Logf("%.0f%% of the predicted space. %s", 100*share, s.Protection.Text)
 			if share < 0.9 {
 				t.Errorf("the store holds %.0f%% of the predicted %s, want at least 90%%", 100*share, status.Bytes(predicted.UsableBytes))

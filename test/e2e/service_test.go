@@ -351,7 +351,7 @@ func TestSeeingIt(t *testing.T) {
 		t.Fatalf("status: %d %s", exit, errOut)
 	}
 	t.Logf("\n%s", out)
-	for _, want := range []string{"ready", "zone-a/drive-1", "zone-c/drive-2", "STANDARD", "3+3", "Any one zone can fail in 144 placement groups.", "Any one drive can fail in 12 placement groups.", "1.50 bytes per byte", "healthy; last full check", "5 voters"} {
+	for _, want := range []string{"ready", "zone-a/drive-1", "zone-c/drive-2", "STANDARD", "3+3", "The check passes for 156 placement groups.", "1.50 bytes per byte", "healthy; last full check", "5 voters"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("status does not say %q", want)
 		}

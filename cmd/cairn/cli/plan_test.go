@@ -102,7 +102,7 @@ func TestPlanShowsMedia(t *testing.T) {
 	drives := "1T:meta" + strings.Repeat(" 2T:ssd", 3) + strings.Repeat(" 16T:hdd", 9)
 	code, out, errOut := runPlan(t, "--media", "hdd,standard=SSD", drives)
 	for _, want := range []string{"meta: 1 drive", "ssd: 3 drives", "STANDARD on ssd as 1+2: room for about 2.0 TiB", "GLACIER on hdd as 7+1: room for about 126",
-		"STANDARD_IA differs from STANDARD: its shards survive"} {
+		"With objects in STANDARD_IA, "} {
 		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "unused") {
 			t.Errorf("want %q and no unused space, got %s%s", want, out, errOut)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"cairn/cmd/cairn/cli"
+	"cairn/server/status"
 	"cairn/test/testkit"
 )
 
@@ -26,10 +27,7 @@ func TestLayoutsOfTheReadmeMatchThePlan(t *testing.T) {
 		var plan struct {
 			Raw        float64 `json:"raw_bytes"`
 			Usable     float64 `json:"usable_bytes"`
-			Protection struct {
-				Drives int
-				Node   bool
-			}
+			Protection status.Protection
 		}
 		out := wantExit(t, cli.ExitOK, strings.Fields("plan --json "+layout.hardware)...)
 		testkit.Must(t, json.Unmarshal([]byte(out), &plan))
@@ -37,9 +35,9 @@ func TestLayoutsOfTheReadmeMatchThePlan(t *testing.T) {
 		for text, want := range map[string]bool{
 			fmt.Sprintf(" %.0f%%", 100*plan.Usable/plan.Raw): true,
 
-			"nothing":        plan.Protection.Drives == 0,
-			"any two drives": plan.Protection.Drives == 2,
-			"any machine":    plan.Protection.Node,
+			"nothing":        plan.Protection.Planned.Drives == 0,
+			"any two drives": plan.Protection.Planned.Drives == 2,
+			"any machine":    plan.Protection.Planned.Node,
 		} {
 			if got := strings.Contains(string(row), text); got != want {
 				t.Errorf("cairn plan %s: the row %q contains %q: %t, want %t", layout.hardware, row, text, got, want)

@@ -31,10 +31,9 @@ type Config struct {
 
 	MetadataEncrypted func() bool // whether this node has or had encrypted metadata files
 
-	LocalKey         func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time
-	IdentityKeys     func() ([]seal.Key, error)                      // the keys that seal the store's keys
-	ClusterKeys      func() [][]byte                                 // the keys that seal the cluster CA; called only in a cluster
-	Authority        func() pki.Record                               // the cluster CA; called only in a cluster
-	DrivesOnDataDisk func() int64                                    // 0 if all drives are on the disk of the data directory
-	NodeReports      func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+	LocalKey     func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time
+	IdentityKeys func() ([]seal.Key, error)                      // the keys that seal the store's keys
+	ClusterKeys  func() [][]byte                                 // the keys that seal the cluster CA; called only in a cluster
+	Authority    func() pki.Record                               // the cluster CA; called only in a cluster
+	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
 }

@@ -318,7 +318,6 @@ type shareState struct {
 	key         string              // see secretID; "": there was no step yet
 	splits      []status.KeySplit   // of that key, with the drives of this node
 	split       string              // the current one; "": not all drives of this node have their shares
-	need        int                 // number of shares that restore the copy key
 	drives      int                 // that get a share
 	localDrives int                 // drives of this node that have it
 	have        int                 // drives of all nodes that had it when the files were written last
@@ -375,7 +374,7 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}
-	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, need: majority(len(p.drives)), drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
+	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
 	if now.localDrives == p.localDrives {
 		now.split = splitName(now.key, p.drives)
 	}

@@ -15,18 +15,13 @@ import (
 type Safety struct {
 	Created bool   // there are encryption keys. Without them, nothing is encrypted and nothing can be lost
 	Missing string // why this node cannot open the keys now, and what to do; "" if it can. No encrypted object can be read here until then
-	// Risks are the failures that would permanently lose keys, the most likely one first. Empty: no single failure does.
+	// Risks has the loss of the operator's seal key, unless that is exported. Status adds those of the hardware.
 	Risks []Risk
 	// Exposed describes how one stolen drive would reveal encrypted objects, and how to prevent it; "": it would not.
 	Exposed  string
 	Exported time.Time // of the last 'cairn keys export' of all keys; zero: never, or not known
 	Unsaved  []string  // IDs of master keys that were created or rotated after that
-	// SharesNeeded is the same field as in status.Keys.
-	SharesNeeded int
 }
-
-// RiskSystemDisk is the ID of the risk that one failed disk takes both drives and the keys of the others.
-const RiskSystemDisk = "system-disk"
 
 // Risk is a failure that would permanently lose keys.
 type Risk struct {
@@ -56,21 +51,12 @@ func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
 		return out, nil // it is too late for an export
 	}
 	shares := k.state.Load()
-	exported := k.isExported(use, shares.key)
-	switch {
-	case use.sealKey != "" && (root.Operators || metadata) && !k.isSealKeyExported(use):
+	if use.sealKey != "" && (root.Operators || metadata) && !k.isSealKeyExported(use) {
 		risk := Risk{"seal-key", "your seal key " + root.Fingerprint, "all encrypted objects", "run 'cairn keys export keys.json', and keep the file apart from the drives"}
 		if metadata {
 			risk.Failure, risk.Loses = "your seal key "+use.sealKey, "all objects and their metadata"
 		}
 		out.Risks = []Risk{risk}
-	case !root.Operators && !k.cfg.Settings.InCluster() && shares.localDrives < max(shares.need, 1) && !exported:
-		out.Risks = []Risk{{"data-directory", "the data directory " + k.cfg.Settings.DataDir, "all encrypted objects", "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
-	case !root.Operators && !exported && k.DependsOnDataDisk():
-		out.Risks = []Risk{{RiskSystemDisk, "the disk with the data directory " + k.cfg.Settings.DataDir, "all encrypted objects, although the other drives still have them", "run 'cairn keys export keys.json', and keep the file apart from the drives, or add drives"}}
-	}
-	if !root.Operators && !exported && !k.cfg.Settings.InCluster() && k.cfg.DrivesOnDataDisk() > 0 {
-		out.SharesNeeded = shares.need
 	}
 	if use.sealKey == "" && shares.drives == 1 {
 		out.Exposed = "the store has only one drive, which therefore has the whole key: whoever takes that drive can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three drives or more"
@@ -121,11 +107,4 @@ func (k *Keeper) isExported(use *keyUse, fingerprint string) bool {
 // isSealKeyExported also considers an older seal key that still seals the master keys.
 func (k *Keeper) isSealKeyExported(use *keyUse) bool {
 	return k.isExported(use, use.sealKey) && (!use.root.Operators || k.isExported(use, use.root.Fingerprint))
-}
-
-// DependsOnDataDisk reports whether a failure of the disk with the data directory leaves too few drives to restore the
-// keys, although other drives survive. Drives that do not work now cannot help.
-func (k *Keeper) DependsOnDataDisk() (lost bool) {
-	s, beside := k.state.Load(), int(k.cfg.DrivesOnDataDisk())
-	return !k.cfg.Settings.InCluster() && beside > 0 && min(s.drives, len(k.cfg.Controller.Drives()))-beside < s.need
 }

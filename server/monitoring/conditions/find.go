@@ -79,6 +79,21 @@ func stoppedCopies(v *View) (all []found) {
 	return all
 }
 
+// votersBehind finds the nodes with a voter that is catching up, while the store survives less than it should.
+func votersBehind(v *View) (all []found) {
+	if p := v.Status.Protection; p == nil || p.Tolerance == p.Planned {
+		return nil
+	}
+	for _, g := range v.Status.Groups {
+		for _, r := range g.Replicas {
+			if f := (found{subject: r.Node}); r.Voter && r.State == "catching up" && !slices.Contains(all, f) {
+				all = append(all, f)
+			}
+		}
+	}
+	return all
+}
+
 func repairStuck(v *View) []found {
 	s := v.Status
 	if s.Redundancy.Repairing == "" {
@@ -89,6 +104,8 @@ func repairStuck(v *View) []found {
 	switch {
 	case slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State == "down" }):
 		do = "Bring back or replace the drives that 'cairn status' shows as down"
+	case len(s.Removals) > 0 && s.Redundancy.LostObjects == 0 && s.Redundancy.DamagedShards == 0:
+		do = "No object is known to be damaged, but a removal cannot move its data. Add drives, or repeat its command with --cancel"
 	case full >= 0 && s.Redundancy.LostObjects == 0:
 		do = fmt.Sprintf("No object is known to be lost. Free space on drive %s, or retire it", drivePlace(&s.Drives[full]))
 	}

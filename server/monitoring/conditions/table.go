@@ -52,6 +52,12 @@ func ofData() []Row {
 		Do:    stoppedCopyAdvice,
 		find:  stoppedCopies,
 	}, {
+		Name: "metadata-behind", Severity: status.Warning, After: 10 * time.Minute,
+		When:  "a copy of the metadata lacks recent changes, so fewer nodes or drives may fail",
+		Title: "The metadata on node %s is catching up",
+		Do:    "Keep the other nodes and drives running until this ends. If it lasts, check the network and the disks of that node",
+		find:  votersBehind,
+	}, {
 		Name: "metadata-damaged", Severity: status.Critical, Shown: true,
 		When:  "a check found damaged metadata, keys or contents",
 		Title: "Metadata is damaged",

@@ -122,7 +122,7 @@ func TestSharedFileSystemCountsOnce(t *testing.T) {
 	if z := Zones(top, rows); z[0].BytesTotal != 1<<30 || z[0].Drives != 3 || z[1].BytesTotal != 1<<30 {
 		t.Errorf("of one: %+v", z)
 	}
-	p := PlanRemoval(top, rows, nil, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
+	p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
 	if len(p.Refused) > 0 || p.Free != 100<<20 {
 		t.Errorf("a plan: %+v", p)
 	}

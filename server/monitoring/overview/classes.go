@@ -1,11 +1,11 @@
 package overview
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
@@ -48,88 +48,24 @@ func Classes() []storage.StorageClass {
 	return []storage.StorageClass{storage.Standard, storage.StandardIA, storage.OnezoneIA, storage.GlacierIR, storage.Glacier, storage.DeepArchive}
 }
 
-// Plans returns which failures the classes survive: only those that shards, metadata and encryption keys all
-// survive. It assumes that all drives work and have their shards: Protection describes the present state.
-func Plans(e Evidence) (out []status.Plan) {
-	drives, others := e.Topology.SortedDrives(), metadataSurvives(e.Topology)
-	if e.KeysOnOneDisk {
-		others = placement.NoTolerance()
-	}
-	for _, id := range plan.WillNeedReencoding(e.Topology) { // until there are better groups, all data of the class is in these
-		if !slices.Contains(e.Outdated, id) && e.Occupied[placement.SameTarget(e.Topology.PGs[id].Class)] {
-			e.Unrewritten = append(slices.Clip(e.Unrewritten), id)
-		}
-	}
+// Plans returns the schemes and targets of the classes. AddProtection adds what they survive.
+func Plans(t *cluster.Topology) (out []status.Plan) {
+	drives := t.SortedDrives()
 	for _, class := range Classes() {
-		large, err := placement.PlanFor(e.Topology.Protection, class, drives, false)
+		large, err := placement.PlanFor(t.Protection, class, drives, false)
 		if err != nil {
 			continue
 		}
 		p := status.Plan{Class: string(class), Scheme: large.Scheme.String(), Target: large.Target, Overhead: float64(large.Scheme.Shards()) / float64(large.Scheme.K)}
-		if promise, err := placement.PromiseOf(e.Topology.Protection, class, drives, others); err == nil {
-			shards := e.limitToUnrewritten(class, promise.Shards)
-			p.Survives, p.ShardsSurvive = shards.And(promise.All).String(), shards.String()
+		if promise, err := placement.PromiseOf(t.Protection, class, drives); err == nil {
 			p.Met, p.Why = promise.Reached, promise.Why
 		}
-		if small, err := placement.PlanFor(e.Topology.Protection, class, drives, true); err == nil {
+		if small, err := placement.PlanFor(t.Protection, class, drives, true); err == nil {
 			p.Small = small.Scheme.String()
 		}
 		out = append(out, p)
 	}
 	return out
-}
-
-// limitToUnrewritten lowers what new data of a class survives to what its older data does.
-func (e *Evidence) limitToUnrewritten(class storage.StorageClass, s placement.Survival) placement.Survival {
-	for _, id := range e.Unrewritten {
-		if pg, ok := e.Topology.PGs[id]; ok && placement.SameTarget(pg.Class) == placement.SameTarget(class) {
-			s = s.And(layoutSurvives(e.Topology, &pg))
-		}
-	}
-	return s
-}
-
-// layoutSurvives returns what a group survives while each of its drives is a disk that works and has its shards.
-func layoutSurvives(t *cluster.Topology, pg *cluster.PG) placement.Survival {
-	var shards [][]placement.Location
-	for _, drive := range pg.Drives {
-		if d := t.Drives[drive]; d.State != cluster.DriveRemoved {
-			shards = append(shards, []placement.Location{locationOf(&d)})
-		}
-	}
-	return placement.ToleranceOf(shards, int(pg.Scheme.K))
-}
-
-// metadataSurvives returns which failures all groups survive while all their voters are up. Like the plan of a class,
-// that does not change during an outage. A voter whose drive was replaced never returns, so it counts as lost.
-func metadataSurvives(t *cluster.Topology) placement.Survival {
-	var weakest *placement.Survival
-	for _, g := range t.Groups {
-		var voters []cluster.Drive
-		var existing [][]placement.Location
-		for _, r := range g.Replicas {
-			if r.Voter {
-				d := t.Drives[r.Drive]
-				if d.State != cluster.DriveRemoved {
-					existing = append(existing, []placement.Location{locationOf(&d)})
-				}
-				d.State = cluster.DriveActive
-				voters = append(voters, d)
-			}
-		}
-		s := placement.VotersSurvive(voters, placement.HasPairs(t))
-		if len(existing) < len(voters) {
-			s = s.And(placement.ToleranceOf(existing, placement.VotersNeeded(voters, placement.HasPairs(t))))
-		}
-		if weakest != nil {
-			s = weakest.And(s)
-		}
-		weakest = &s
-	}
-	if weakest == nil {
-		return placement.VotersSurvive(nil, false)
-	}
-	return *weakest
 }
 
 // IsClassRelevant reports whether a class is the default one or contains something. Of the classes that share their
@@ -158,17 +94,34 @@ func representsSharedGroups(class storage.StorageClass, u *status.Usage) bool {
 	return false
 }
 
-// classesInUse returns a function that reports whether the placement groups of a class may contain data.
-func classesInUse(u *status.Usage) func(storage.StorageClass) bool {
-	return func(class storage.StorageClass) bool {
-		return u.Partial || slices.ContainsFunc(u.Classes, func(k status.ClassUsage) bool {
-			return k.Objects+k.Versions+k.Uploads > 0 && usesGroupsOf(storage.StorageClass(k.Class), class)
-		})
-	}
+// hasObjects reports whether the placement groups of a class may contain objects.
+func hasObjects(u *status.Usage, class storage.StorageClass) bool {
+	return u.Partial || slices.ContainsFunc(u.Classes, func(k status.ClassUsage) bool {
+		return k.Objects+k.Versions+k.Uploads > 0 && usesGroupsOf(storage.StorageClass(k.Class), class)
+	})
 }
 
 // usesGroupsOf reports whether objects of a class may be in the placement groups of another one. The tiers of
 // INTELLIGENT_TIERING use those of all classes that span the zones.
 func usesGroupsOf(class, other storage.StorageClass) bool {
 	return placement.SameTarget(class) == placement.SameTarget(other) || class == storage.IntelligentTiering && other != storage.OnezoneIA
+}
+
+// sentencesByClass formats each different text about the levelKeys with the names of its classes. It skips empty texts.
+func sentencesByClass(format string, about func(storage.StorageClass) string) (all []string) {
+	classes := map[string][]storage.StorageClass{}
+	for _, class := range levelKeys() {
+		text := about(class)
+		if classes[text] = append(classes[text], class); text != "" && len(classes[text]) == 1 {
+			all = append(all, text)
+		}
+	}
+	for i, text := range all {
+		names := "any class"
+		if len(classes) > 1 {
+			names = strings.Join(classesSharingGroups(classes[text]...), ", ")
+		}
+		all[i] = fmt.Sprintf(format, names, text)
+	}
+	return all
 }

@@ -120,7 +120,6 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 			}
 		}
 	}
-	r.Unreadable = countUnavailableGroups(t, &s.Usage)
 	addFaults(reports, r)
 	working := addFailing(t, reports, s)
 	switch {
@@ -139,7 +138,7 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 		}
 	}
 	noRisk := r.AtRisk != nil && r.AtRisk.Objects == 0
-	r.Whole = noRisk && working && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && r.Unreadable == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
+	r.Whole = noRisk && working && r.DirtySlots == 0 && r.RepairQueue == 0 && r.DamagedShards == 0 && r.LostObjects == 0 && len(r.Faults) == 0 && r.MoreFaults == 0 && len(r.NotKnown) == 0
 }
 
 // addFailing reports whether all drives with positions work. All other figures follow the topology, which records a
@@ -210,30 +209,4 @@ func listLostObjects(lost map[string]LostChunk, names func(storage.BucketID) str
 		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key))
 	})
 	r.Lost = r.Lost[:min(len(r.Lost), lostListedMax)]
-}
-
-// countUnavailableGroups returns the number of placement groups that have fewer drives up than a read needs, but would
-// have enough if all drives returned that still can. It counts only classes in which something is stored. Data that
-// permanently lacks drives is lost, and is counted object by object.
-func countUnavailableGroups(t *cluster.Topology, u *status.Usage) (n int) {
-	used := classesInUse(u)
-	for _, pg := range t.PGs {
-		up, away := 0, 0
-		for i, id := range pg.Drives {
-			now, before := t.Drives[id].State, cluster.DriveRemoved
-			if i < len(pg.Previous) && !pg.Previous[i].IsZero() {
-				before = t.Drives[pg.Previous[i]].State
-			}
-			switch {
-			case now == cluster.DriveActive || before == cluster.DriveActive:
-				up++
-			case now != cluster.DriveRemoved || before != cluster.DriveRemoved:
-				away++
-			}
-		}
-		if k := int(pg.Scheme.K); up < k && up+away >= k && used(pg.Class) {
-			n++
-		}
-	}
-	return n
 }

@@ -50,13 +50,20 @@ func (f *Figures) Drives(t *cluster.Topology, reports map[cluster.NodeID]*NodeRe
 }
 
 // DriveID returns the ID of the drive whose status row has this ID, or zero.
-func DriveID(t *cluster.Topology, text string) (id storage.DriveID) {
-	for id := range t.Drives {
-		if id.String() == text {
-			return id
-		}
+func DriveID(t *cluster.Topology, text string) storage.DriveID {
+	id, _ := storage.ParseDriveID(text) // a row without a drive has no ID
+	if _, known := t.Drives[id]; !known {
+		return storage.DriveID{}
 	}
 	return id
+}
+
+// fileSystemOf returns a name that drives on the same file system share, or "" if the file system is unknown.
+func fileSystemOf(d *status.Drive) string {
+	if d.FileSystem == "" || d.State == "removed" {
+		return ""
+	}
+	return d.Node + " " + d.FileSystem
 }
 
 // Zones sums up the drives of each zone. The space of drives in a zone that share a file system counts once, and

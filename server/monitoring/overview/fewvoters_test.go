@@ -23,7 +23,7 @@ func TestALevelCostsVotersOnlyForAGainAndAfterConfirmation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, load, false, change)
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, load, change)
 		if got := p.After.Protection.Tolerance; got != want || (len(p.Lowered) > 0) != (want.Drives < 2) {
 			t.Errorf("%s gives %+v and lowers %v, want %+v, and a confirmation if that is less than two drives", level, got, p.Lowered, want)
 		}

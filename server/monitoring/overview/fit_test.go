@@ -58,7 +58,7 @@ func TestPlanRefusesSmallObjectsThatDoNotFit(t *testing.T) {
 	for _, jitter := range []int64{0, 4096} {
 		s := newJudgedStore(t, 6, "a1")
 		s.setLevel(cluster.Level{Mode: cluster.LevelDrives, Drives: 1})
-		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.8, true, jitter), false, LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 2}})
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.8, true, jitter), LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 2}})
 		if p.Refused == "" {
 			t.Errorf("free space differs by %d bytes: accepted", jitter)
 		}
@@ -72,7 +72,7 @@ func mergeZone(t *testing.T, s *judgedStore, l placement.Load) status.ZonePlan {
 	for _, d := range top.Drives {
 		top.Nodes[d.Node] = cluster.Node{ID: d.Node, Zone: d.Zone, State: cluster.NodeActive}
 	}
-	s.Protection = Protection(s.Evidence, &s.Status)
+	s.Protection = s.protection()
 	p, err := PlanZone(s.Evidence, &s.Status, l, plan.NodeRemoval(top, "c1"), "b", 0)
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestPlanCountsSmallObjectsAmongLargeCopies(t *testing.T) {
 		s := newJudgedStore(t, 6, "a1")
 		s.setLevel(cluster.Level{Mode: cluster.LevelNone})
 		s.Usage.Classes = []status.ClassUsage{{Class: "STANDARD", Objects: objects}}
-		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.5, true, 0), false, LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 2}})
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.5, true, 0), LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 2}})
 		if (p.Refused != "") != refused {
 			t.Errorf("%d objects: the refusal is %q", objects, p.Refused)
 		}
@@ -115,7 +115,7 @@ func TestPlanNamesTieredObjects(t *testing.T) {
 		storage.OnezoneIA:  "ONEZONE_IA",
 		"":                 "STANDARD STANDARD_IA ONEZONE_IA GLACIER_IR GLACIER DEEP_ARCHIVE INTELLIGENT_TIERING REDUCED_REDUNDANCY",
 	} {
-		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.1, false, 0), false, LevelChange{Level: cluster.Level{Mode: cluster.LevelNone}, Class: class})
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.spread(0.1, false, 0), LevelChange{Level: cluster.Level{Mode: cluster.LevelNone}, Class: class})
 		if got := strings.Join(p.Lowered, " "); got != want {
 			t.Errorf("class %q: lowered are %s, want %s", class, got, want)
 		}

@@ -8,7 +8,6 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/server/status"
-	"cairn/storage/placement"
 )
 
 // mergeGroupReports combines what all nodes report about the groups: each replica as its own node reports it, and
@@ -90,13 +89,11 @@ func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []
 		if g.ID == cluster.SystemGroup {
 			row.Role = "system"
 		}
-		var drives []cluster.Drive
 		for _, r := range g.Replicas {
 			d := byID[r.Drive]
 			row.Replicas = append(row.Replicas, replicaStatus(&g, &r, d))
 			if r.Voter {
 				row.Voters++
-				drives = append(drives, d)
 			}
 			if r.Err != "" {
 				row.Trouble = fmt.Sprintf("Its replica on %s has stopped: %s", replicaLocation(string(d.Node), r.Drive), r.Err)
@@ -105,7 +102,6 @@ func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []
 		if g.Leader == "" {
 			row.Trouble = explainNoLeader(&row)
 		}
-		row.Survives = placement.VotersText(drives, placement.HasPairs(t))
 		out = append(out, row)
 	}
 	return out

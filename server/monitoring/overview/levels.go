@@ -19,19 +19,18 @@ import (
 
 // hardware is the drives and voters of a real or an imagined store. It calculates what protection levels give on them.
 type hardware struct {
-	topology      cluster.Topology          // every drive that is not removed is active
-	status        status.Status             // nodes, drives and voters, which all work
-	homes         []cluster.Drive           // see plan.ShardDrives
-	sizes         map[storage.DriveID]int64 // from which the automatic level follows
-	available     map[storage.DriveID]int64 // bytes for shards, including those that are stored
-	usage         status.Usage
-	keysOnOneDisk bool
+	topology  cluster.Topology          // every drive that is not removed is active
+	status    status.Status             // nodes, drives and voters, which all work
+	homes     []cluster.Drive           // see plan.ShardDrives
+	sizes     map[storage.DriveID]int64 // from which the automatic level follows
+	available map[storage.DriveID]int64 // bytes for shards, including those that are stored
+	usage     status.Usage
 }
 
 // hardwareOf returns the hardware of a store as if nothing had failed. It fails if a drive's size is unknown.
-func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, keysOnOneDisk bool) (*hardware, error) {
-	h := &hardware{topology: *t, usage: s.Usage, keysOnOneDisk: keysOnOneDisk}
-	h.topology.Drives, h.status.Keys = maps.Clone(t.Drives), s.Keys
+func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces) (*hardware, error) {
+	h := &hardware{topology: *t, usage: s.Usage}
+	h.topology.Drives, h.status.Secrets = maps.Clone(t.Drives), s.Secrets
 	for id, d := range t.Drives {
 		if d.State != cluster.DriveRemoved {
 			d.State = cluster.DriveActive
@@ -67,6 +66,32 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces, 
 	return h, nil
 }
 
+// settle takes the leaving drives and nodes away, and puts the voters and the shares of the keys where they belong.
+// voters is their configured number, or 0.
+func (h *hardware) settle(voters int) {
+	t, s, drives := &h.topology, &h.status, plan.RemainingDrives(&h.topology)
+	s.Groups = []status.Group{{Leader: "any"}}
+	for _, r := range plan.IdealReplicas(t, drives) {
+		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
+	}
+	if voters > 0 {
+		s.Groups[0] = settledVoters(t, s, voters)
+	}
+	split, stays := status.KeySplit{Need: len(drives)/2 + 1}, map[string]bool{}
+	for _, d := range drives {
+		split.Drives, stays[string(d.Node)] = append(split.Drives, d.ID.String()), true
+	}
+	s.Drives = slices.DeleteFunc(s.Drives, func(d status.Drive) bool { return !slices.Contains(split.Drives, d.ID) })
+	s.Nodes = slices.DeleteFunc(s.Nodes, func(n status.Node) bool { return !stays[n.Name] })
+	s.Secrets = slices.Clone(s.Secrets)
+	for i, secret := range s.Secrets {
+		s.Secrets[i].Nodes = slices.DeleteFunc(slices.Clone(secret.Nodes), func(node string) bool { return !stays[node] })
+		if len(secret.Splits) > 0 {
+			s.Secrets[i].Splits = []status.KeySplit{split}
+		}
+	}
+}
+
 // withLevel returns the levels after an operator has chosen one for a class, or for the store if class is "".
 func (h *hardware) withLevel(class storage.StorageClass, l cluster.Level) cluster.Protection {
 	if class == "" && l.Mode == cluster.LevelAuto {
@@ -98,7 +123,7 @@ func (h *hardware) groups(p cluster.Protection, class storage.StorageClass) (pgs
 
 // obstacle returns why the drives cannot give a class its level, or nil.
 func (h *hardware) obstacle(p cluster.Protection, class storage.StorageClass) error {
-	promise, err := placement.PromiseOf(p, class, h.homes, placement.NoTolerance())
+	promise, err := placement.PromiseOf(p, class, h.homes)
 	switch {
 	case err != nil:
 		return errors.New("there is no drive for objects")
@@ -127,19 +152,23 @@ func (h *hardware) votersWith(p cluster.Protection) []status.Group {
 	return []status.Group{settledVoters(&next, &h.status, max(1, voters))}
 }
 
-// outcome returns what the levels give a class. Its sentence comes from the same code as that of status.
-func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) status.Outcome {
+// judge returns the judge of a store that has only a class, when its data and the voters are where some levels want
+// them.
+func (h *hardware) judge(p cluster.Protection, class storage.StorageClass) *judge {
 	t, s := h.topology, h.status
-	s.Groups = h.votersWith(p)
-	t.Protection, t.PGs = cluster.Protection{Store: p.Of(class)}, map[storage.PGID]cluster.PG{}
+	s.Groups, t.Protection, t.PGs = h.votersWith(p), p, map[storage.PGID]cluster.PG{}
 	for i, pg := range h.groups(p, class) {
-		pg.Class = storage.Standard // Protection judges this class
 		t.PGs[storage.PGID(i+1)] = pg
 	}
+	return newJudge(Evidence{Topology: &t}, &s)
+}
+
+// outcome returns what the levels give a class.
+func (h *hardware) outcome(p cluster.Protection, class storage.StorageClass) status.Outcome {
 	layers := placement.Capacity(p, class, h.homes, h.available)
 	o := status.Outcome{
 		Level: p.Of(class).String(), UsableBytes: placement.UsableBytes(layers), UnusedBytes: unusedBytes(layers, onMediumOf(p, class, h.homes, h.available)),
-		Protection: *Protection(Evidence{Topology: &t, KeysOnOneDisk: h.keysOnOneDisk}, &s),
+		Protection: *h.judge(p, class).protection(class),
 	}
 	o.ShardsSurviveMore = o.Protection.Planned.Drives > 0 && h.shardsSurvive(p, class).Drives > o.Protection.Planned.Drives
 	for _, l := range layers {
@@ -177,11 +206,7 @@ func (h *hardware) alternatives(class storage.StorageClass) (all []status.Outcom
 // shardsSurvive returns what the shards of a class survive. Unlike an outcome, it ignores voters, keys and shared
 // disks.
 func (h *hardware) shardsSurvive(p cluster.Protection, class storage.StorageClass) placement.Survival {
-	weakest := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
-	for _, pg := range h.groups(p, class) {
-		weakest = weakest.And(layoutSurvives(&h.topology, &pg))
-	}
-	return weakest
+	return h.judge(p, class).data(0, class).Tolerance()
 }
 
 // LevelChange is a request to 'cairn protect' that ParseLevelChange has checked.
@@ -245,7 +270,7 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 			out.Unmet = cmp.Or(out.Unmet, p.Why)
 		}
 	}
-	h, err := hardwareOf(t, s, spaces, false)
+	h, err := hardwareOf(t, s, spaces)
 	if err != nil {
 		return out
 	}
@@ -262,10 +287,10 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 	return out
 }
 
-// WithComingGroups returns a copy of the evidence with the placement groups that the controller is about to create. So
+// withComingGroups returns a copy of the evidence with the placement groups that the controller is about to create. So
 // the reported protection falls as soon as a lower level is recorded, before any data is rewritten. The IDs of these
-// groups are invented, so the copy is only for Protection.
-func (e Evidence) WithComingGroups() Evidence {
+// groups are invented, so the copy is only for a judge.
+func (e Evidence) withComingGroups() Evidence {
 	t := new(*e.Topology)
 	e.Topology, t.PGs = t, maps.Clone(t.PGs)
 	type kind struct {
@@ -319,10 +344,10 @@ func (h *hardware) hint() string {
 }
 
 // PlanProtect returns the consequences of a change, and the levels that would have to be recorded.
-func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, keysOnOneDisk bool, c LevelChange) (out status.ProtectPlan, next cluster.Protection) {
+func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, c LevelChange) (out status.ProtectPlan, next cluster.Protection) {
 	shown := cmp.Or(c.Class, storage.Standard)
 	out = status.ProtectPlan{Levels: levelsOf(t.Protection), Classes: classesSharingGroups(shown), StoredBytes: load.ObjectBytes(t)}
-	h, err := hardwareOf(t, s, load.Spaces, keysOnOneDisk)
+	h, err := hardwareOf(t, s, load.Spaces)
 	if err != nil {
 		out.Refused = err.Error()
 		return out, next
@@ -351,13 +376,7 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, key
 	}
 	after := h.outcome(next, shown)
 	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
-	out.Lowered = classesSharingGroups(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
-		if class == shown && lostTolerance(before.Protection.Tolerance, after.Protection.Tolerance) {
-			return false // spreading the voters over nodes can reduce their number
-		}
-		was := h.shardsSurvive(t.Protection, class)
-		return was.And(h.shardsSurvive(next, class)) == was
-	})...)
+	out.Lowered = h.loweredBy(next)
 	if why := h.overflow(h, next, load); out.Refused == "" && why != "" {
 		out.Refused = why + ": add drives or delete objects first"
 	}

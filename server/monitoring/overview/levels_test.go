@@ -61,7 +61,7 @@ func TestPlanProtectPredictsRefusalsAndRewrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, load, false, change)
+		p, _ := PlanProtect(s.Evidence.Topology, &s.Status, load, change)
 		if !strings.Contains(p.Refused, c.refused) || (p.Refused == "") != (c.refused == "") {
 			t.Errorf("%s: want the refusal %q, got %q", c.name, c.refused, p.Refused)
 		} else if c.refused == "" && (p.After.Layers[0].Scheme != c.after || (len(p.Lowered) > 0) != c.lowers || (p.RewriteBytes > 0) != c.rewrites) {
@@ -72,12 +72,13 @@ func TestPlanProtectPredictsRefusalsAndRewrites(t *testing.T) {
 
 func TestPlanCountsSharedDisksAndKeys(t *testing.T) {
 	s := newJudgedStore(t, 3, "a1")
+	s.putKeysOn(1, 3)
 	change := LevelChange{Level: cluster.Level{Mode: cluster.LevelDrives, Drives: 1}}
-	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), true, change); p.After.Protection.Drives != 0 {
+	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), change); p.After.Protection.Drives != 0 {
 		t.Errorf("want no tolerance with the keys on one disk, got %+v", p.After)
 	}
-	s.Drives[1].FileSystem = s.Drives[0].FileSystem
-	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), false, change); !strings.Contains(p.After.Protection.Text, "one file system") {
+	s.shareFileSystem()
+	if p, _ := PlanProtect(s.Evidence.Topology, &s.Status, s.filled(0), change); !strings.Contains(p.After.Protection.Text, "one file system") {
 		t.Errorf("want no tolerance with a shared disk, got %+v", p.After)
 	}
 }
@@ -89,7 +90,7 @@ func TestUpgradedStoreGetsHintOnlyIfAutoIsBetter(t *testing.T) {
 		"":                  {newJudgedStore(t, 1, "a1"), newJudgedStore(t, 6, "a1"), newJudgedStore(t, 2, "a1", "b1", "c1")},
 	} {
 		for i, s := range stores {
-			s.Status.Plans = Plans(s.Evidence)
+			s.Status.Plans = Plans(s.Evidence.Topology)
 			spaces := s.filled(0).Spaces
 			if l := Level(s.Evidence.Topology, &s.Status, spaces); !strings.Contains(l.Hint, want) || (l.Hint == "") != (want == "") || l.Unmet != "" {
 				t.Errorf("store %d: want the hint %q, got %+v", i, want, l)
@@ -124,7 +125,7 @@ func TestFullStoreSaysWhatHelps(t *testing.T) {
 func TestProtectionFallsBeforeWeakerGroupsExist(t *testing.T) {
 	s := newJudgedStore(t, 6, "a1")
 	s.Evidence.Topology.Protection.Store = cluster.Level{Mode: cluster.LevelDrives, Drives: 1}
-	if got := Protection(s.Evidence.WithComingGroups(), &s.Status); got.Drives != 1 {
+	if got := s.judged().Protection; got.Drives != 1 {
 		t.Errorf("want one drive, got %+v", got)
 	}
 }
@@ -151,7 +152,7 @@ func TestPlanOfFirstLevelMovesTheVoters(t *testing.T) {
 		s.layOut(t)
 		load := s.filled(0)
 		top.Format = format
-		p, _ := PlanProtect(top, &s.Status, load, false, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}})
+		p, _ := PlanProtect(top, &s.Status, load, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}})
 		if now, after := p.Before.Protection, p.After.Protection; now.Drives != 2 || now.Node || after.Drives != 1 || !after.Node {
 			t.Errorf("format %d: want two drives now and one machine afterwards, got %+v and %+v", format, now, after)
 		}

@@ -56,7 +56,8 @@ func classMedia(p cluster.Protection, homes []cluster.Drive, free map[storage.Dr
 		c := status.ClassMedium{
 			Class: string(class), Medium: cmp.Or(string(p.Media[class]), status.AnyMedium), Scheme: layout.Scheme.String(), Unmet: layout.Medium != p.Media[class],
 		}
-		if c.Survives = layout.Survives; free != nil {
+		promise, _ := placement.PromiseOf(p, class, homes) // it fails like PlanFor
+		if c.Survives = promise.Shards.String(); free != nil {
 			c.UsableBytes = new(placement.UsableBytes(placement.Capacity(p, class, homes, free)))
 		}
 		all = append(all, c)

@@ -69,7 +69,7 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 	if next = a.applyTo(t.Protection); s.Media != nil {
 		out.Before = *s.Media
 	}
-	h, err := hardwareOf(t, s, load.Spaces, false)
+	h, err := hardwareOf(t, s, load.Spaces)
 	switch {
 	case next.Equal(t.Protection):
 		return out, next
@@ -80,7 +80,7 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 		// A class can always be released from its medium, because that is the remedy when those drives are down.
 		if len(a.applyTo(cluster.Protection{}).Media) > 0 {
 			out.Refused = err.Error()
-		} else if h, err = hardwareOf(t, s, withGuessedSizes(t, load.Spaces), false); err == nil {
+		} else if h, err = hardwareOf(t, s, withGuessedSizes(t, load.Spaces)); err == nil {
 			out.Lowered = h.loweredBy(next)
 		}
 		return out, next
@@ -96,7 +96,7 @@ func PlanMedia(t *cluster.Topology, s *status.Status, load placement.Load, a Ass
 	return out, next
 }
 
-// loweredBy returns the classes that survive fewer failures with other media.
+// loweredBy returns the classes that survive fewer failures with other levels or media.
 func (h *hardware) loweredBy(next cluster.Protection) []string {
 	return classesSharingGroups(slices.DeleteFunc(levelKeys(), func(class storage.StorageClass) bool {
 		was := h.shardsSurvive(h.topology.Protection, class)

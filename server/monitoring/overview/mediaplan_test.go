@@ -80,7 +80,7 @@ func TestRetirementCannotOverfillAMedium(t *testing.T) {
 	for _, c := range [][2]string{{"asssshhhhhh", "drives=2"}, {"asshh bsshh csshh", "zone"}, {"assshh bssshh cssshh", "auto"}} {
 		w := newMediaStore(c[0], c[1], "hdd,STANDARD=ssd", 0.7)
 		was, data := w.plan(false).Scheme, w.capacity()/10*7
-		p := PlanRemoval(w.t, w.s.Drives, func() placement.Load { return w.l }, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])})
+		p := PlanRemoval(w.t, w.s, w.l, 0, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])})
 		w.edit(1, func(d *cluster.Drive) { d.Leaving = true })
 		if len(p.Refused) == 0 && data > w.capacity() {
 			t.Errorf("%v: accepted; %v -> %v, %d GiB into %d GiB; %+v", c, was, w.plan(false).Scheme, data>>30, w.capacity()>>30, p)
@@ -115,7 +115,7 @@ func TestLeavingAMediumNeedsConfirmationWithUnknownSizes(t *testing.T) {
 func TestAutoLevelRespectsTheMedium(t *testing.T) {
 	w := newMediaStore("asshhhhhhhhh", "auto", "hdd,STANDARD=ssd", 0)
 	w.t.Protection.Store.Drives = 1 // as AdaptToDrives keeps it
-	if p, _ := PlanProtect(w.t, w.s, w.l, false, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}}); p.Refused != "" {
+	if p, _ := PlanProtect(w.t, w.s, w.l, LevelChange{Level: cluster.Level{Mode: cluster.LevelAuto}}); p.Refused != "" {
 		t.Errorf("got the refusal %q, want the automatic level to be accepted", p.Refused)
 	}
 }
@@ -138,12 +138,11 @@ func TestClassWithoutMediumFitsInWhatIsLeft(t *testing.T) {
 
 func TestMediumWithEnoughSpaceCanLoseADrive(t *testing.T) {
 	w := newMediaStore("asssshhhhhh", "drives=2", "hdd,STANDARD=ssd", 0.4)
-	load := func() placement.Load { return w.l }
-	if p := PlanRemoval(w.t, w.s.Drives, load, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])}); len(p.Refused) > 0 {
+	if p := PlanRemoval(w.t, w.s, w.l, 0, []plan.Removal{plan.DriveRemoval(w.t.Drives[storage.DriveID{1}])}); len(p.Refused) > 0 {
 		t.Errorf("got the refusals %v, want the drive to be removable", p.Refused)
 	}
 	w.edit(1, func(d *cluster.Drive) { d.Label = "" })
-	if next, ok := plan.AdaptToMedia(w.t, load); !ok || len(next.Displaced) > 0 {
+	if next, ok := plan.AdaptToMedia(w.t, func() placement.Load { return w.l }); !ok || len(next.Displaced) > 0 {
 		t.Errorf("want no displaced class, got %v, %v", next.Displaced, ok)
 	}
 }

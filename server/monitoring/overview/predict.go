@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
-	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -50,11 +50,7 @@ func Predict(machines []Machine, level cluster.Level, media Assignment) (out sta
 	}
 	drives := h.topology.SortedDrives()
 	h.homes, h.available = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() }), h.sizes
-	group := status.Group{Leader: "any"}
-	for _, r := range plan.IdealReplicas(&h.topology, drives) {
-		group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
-	}
-	h.status.Groups = []status.Group{group}
+	h.settle(0)
 	p := media.applyTo(h.withLevel("", level))
 	if err := h.obstacle(p, storage.Standard); err != nil {
 		return out, err
@@ -66,9 +62,26 @@ func Predict(machines []Machine, level cluster.Level, media Assignment) (out sta
 		out.Media = &status.Media{Drives: mediaOf(h.status.Drives), Classes: classMedia(p, h.homes, h.available)}
 	}
 	out.Drives, out.Machines, out.Outcome = len(h.homes), len(machines)-out.Witnesses, h.outcome(p, storage.Standard)
-	if len(machines) == 1 && len(group.Replicas) == 2 && out.Protection.Drives > 0 { // design rule 32
+	if len(machines) == 1 && len(h.status.Groups[0].Replicas) == 2 && out.Protection.Drives > 0 { // design rule 32
 		out.Protection.Text += " If it fails while the server is stopped, run 'cairn recover'."
 	}
+	h.addWeakerClasses(&out.Protection)
 	out.Alternatives = slices.DeleteFunc(h.alternatives(""), func(o status.Outcome) bool { return o.Level == out.Level })
 	return out, nil
+}
+
+// addWeakerClasses lowers the protection of STANDARD to what status will report once the other classes have objects,
+// and names these classes. ONEZONE_IA is only named, because it is meant to survive less.
+func (h *hardware) addWeakerClasses(p *status.Protection) {
+	standard := p.Tolerance
+	p.Text = strings.Join(append([]string{p.Text}, sentencesByClass("With objects in %s: %s", func(class storage.StorageClass) string {
+		own := h.judge(h.topology.Protection, class).protection(class)
+		if !lostTolerance(standard, own.Tolerance) {
+			return ""
+		}
+		if class != storage.OnezoneIA {
+			p.Tolerance = status.Tolerance{Drives: min(p.Drives, own.Drives), Node: p.Node && own.Node, Zone: p.Zone && own.Zone}
+		}
+		return own.Text
+	})...), " ")
 }

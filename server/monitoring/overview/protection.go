@@ -3,281 +3,242 @@ package overview
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/cluster/plan"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
 )
 
-// Evidence is what Protection needs to know about the stored data, in addition to the status.
-type Evidence struct {
-	Topology      *cluster.Topology             // without the placement groups that are empty and can get no data
-	Unrewritten   []storage.PGID                // outgrown groups that still have data, in order
-	Outdated      []storage.PGID                // including those without known data, in order
-	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
-	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
-	KeysOnOneDisk bool                          // the encryption keys would be lost with the disk of the data directory
+// AddProtection adds all that a status says about further failures. s must have its plans, usage and damage.
+func AddProtection(e Evidence, s *status.Status) {
+	s.Redundancy.Unreadable = newJudge(e, s).unreadableGroups()
+	j := newJudge(e.withComingGroups(), s)
+	s.Protection = j.protection(storage.Standard)
+	s.Sharing, s.Assumption = j.domains.Sharing(), j.domains.Assumption()
+	now := j.now()
+	store := j.store(now, storage.Standard)
+	for i := range s.Nodes {
+		s.Nodes[i].MayStop = j.isSure(now) && !e.UploadRepairs && store.After(loss.Loss{Node: cluster.NodeID(s.Nodes[i].Name)}) == loss.Serves
+	}
+	for i, g := range s.Groups {
+		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^uncertainty, j.metadata(now, g)))
+	}
+	j.addClasses(now &^ otherClasses)
+	j.addKeyRisks(now)
 }
 
-// Protection returns what may fail now. It begins with the layout of STANDARD, and then takes one kind of weakness
-// after the other into account. Each one that lowers the result adds a sentence. s must be complete otherwise.
-func Protection(e Evidence, s *status.Status) *status.Protection {
-	v := newProtectionView(e, s)
-	if chosen := v.oneCopyByChoice(); chosen != "" {
+// unreadableGroups returns the number of placement groups with objects that cannot be read until drives return. Data
+// that permanently lacks drives is lost, and is counted object by object.
+func (j *judge) unreadableGroups() (n int) {
+	for _, pg := range j.Topology.PGs {
+		if hasObjects(&j.status.Usage, pg.Class) && j.counts(downDrives|olderGroups|otherClasses, storage.Standard, &pg) &&
+			j.shards(downDrives, &pg).After(loss.Loss{}) > j.shards(removedDrives, &pg).After(loss.Loss{}) {
+			n++
+		}
+	}
+	return n
+}
+
+// addClasses adds what the stored and the new objects of each class survive.
+func (j *judge) addClasses(now facts) {
+	others, othersNow := j.tolerance(lasting, j.store(lasting, "")), j.tolerance(now, j.store(now, ""))
+	for i := range j.status.Plans {
+		p := &j.status.Plans[i]
+		class := placement.SameTarget(storage.StorageClass(p.Class))
+		promise, _ := placement.PromiseOf(j.Topology.Protection, class, j.Topology.SortedDrives()) // Plans has succeeded
+		shards := promise.Shards.And(j.tolerance(lasting, j.data(lasting, class)))
+		p.ShardsSurvive, p.Survives = shards.String(), shards.And(others).String()
+		p.SurvivesNow = shards.And(othersNow).And(j.tolerance(now, j.data(now, class))).String()
+	}
+}
+
+// addKeyRisks adds the loss of the data directory or of its disk, if that would lose the keys.
+func (j *judge) addKeyRisks(now facts) {
+	keys, dir := j.status.Keys, j.dataDir(now, cluster.NodeID(j.status.Node))
+	if keys == nil || len(keys.Risks) > 0 { // with a seal key of the operator, that is the risk
+		return
+	}
+	lost := loss.Loss{Disks: dir.Disks}
+	switch {
+	case j.secrets(now&^physical).After(lost) == loss.LosesData:
+		keys.Risks = []status.KeyRisk{{ID: "data-directory", Failure: "the data directory", Loses: "all encrypted objects",
+			Do: "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
+	case j.secrets(now).After(lost) == loss.LosesData && j.metadata(now, j.status.Groups...).After(lost) < loss.LosesData:
+		keys.Risks = []status.KeyRisk{{ID: "system-disk", Failure: "the disk with the data directory", Loses: "all encrypted objects, although the other drives still have them",
+			Do: "run 'cairn keys export keys.json', and keep the file apart from the drives, or add drives"}}
+	}
+	for _, s := range j.status.Secrets {
+		if len(j.status.Nodes) < 2 && !dir.NoDrive && s.Encrypts && !s.Exported && len(s.Splits) > 0 {
+			keys.SharesNeeded = s.Splits[0].Need
+		}
+	}
+}
+
+// protection returns what may fail now. It begins with the layout of a class, and then takes one weakness after the
+// other into account. Each one that lowers the result adds a sentence.
+func (j *judge) protection(class storage.StorageClass) *status.Protection {
+	if chosen := oneCopyByChoice(j.Topology, class); chosen != "" {
 		return &status.Protection{Text: chosen}
 	}
-	planned := v.tolerance()
-	now, reasons := planned, []string(nil)
-	for _, w := range v.weaknesses() {
-		if !w.present || now.Drives == 0 {
+	with := func(f facts) status.Tolerance { return reported(j.tolerance(f, j.store(f, class))) }
+	p := &status.Protection{Planned: with(0)}
+	p.Tolerance = p.Planned
+	var f facts
+	var reasons []string
+	for _, w := range j.weaknesses() {
+		mirrored := j.twoMachines(f, class, 0) != ""
+		if f |= w.facts; p.Drives == 0 && !mirrored || w.reason == "" {
 			continue
 		}
-		w.include()
-		if lower := now.And(v.tolerance()); reported(lower) != reported(now) {
-			now, reasons = lower, append(reasons, w.reason)
+		if lower := with(f); lostTolerance(p.Tolerance, lower) || mirrored && j.twoMachines(f, class, 0) == "" {
+			if w.facts == unsavedKeys && lower.Drives > 0 {
+				w.reason = "A larger loss could include the data directory and too many shares of the encryption keys: save them with 'cairn keys export FILE'."
+			}
+			p.Tolerance, reasons = lower, append(reasons, w.reason)
 		}
 	}
-	first := reported(now).Sentence(len(s.Nodes))
-	if only := v.onlyCopy(); only != "" {
-		first = only
+	if lostTolerance(p.Tolerance, reported(j.secrets(f|savedKeys).Tolerance())) {
+		reasons = append(reasons, "If the data directory is lost too, you may need your export of the keys: 'cairn keys import FILE'.")
 	}
-	if two := describeTwoMachines(e, s, reported(now)); two != "" {
-		first = two
-	}
-	return &status.Protection{Tolerance: reported(now), Planned: reported(planned), Text: strings.Join(append([]string{first}, reasons...), " ")}
+	first := cmp.Or(j.twoMachines(f, class, p.Drives), j.onlyCopy(), p.Sentence(len(j.status.Nodes)))
+	p.Text = strings.Join(append([]string{first}, reasons...), " ")
+	return p
 }
 
 func reported(t placement.Survival) status.Tolerance {
 	return status.Tolerance{Drives: t.Drives, Node: t.Node, Zone: t.Zone >= 0}
 }
 
-// protectionView is a store as Protection sees it at one step.
-type protectionView struct {
-	Evidence
-	status *status.Status
-	ids    map[string]storage.DriveID // by the IDs in the status
-	drives map[storage.DriveID]*status.Drive
-
-	// The weaknesses that are taken into account so far.
-	otherClasses, olderGroups, lateUploads, sharedDisks, keyShares, failures, missingShards, hopeless bool
+func lostTolerance(before, after status.Tolerance) bool {
+	return after.Drives < before.Drives || before.Node && !after.Node || before.Zone && !after.Zone
 }
 
-func newProtectionView(e Evidence, s *status.Status) *protectionView {
-	v := &protectionView{Evidence: e, status: s, ids: map[string]storage.DriveID{}, drives: map[storage.DriveID]*status.Drive{}}
-	for id := range e.Topology.Drives {
-		v.ids[id.String()] = id
-	}
-	for i := range s.Drives {
-		if id, ok := v.ids[s.Drives[i].ID]; ok && s.Drives[i].State != "removed" {
-			v.drives[id] = &s.Drives[i]
-		}
-	}
-	return v
-}
-
-// weakness is a reason why data may survive less than the layout of STANDARD does.
+// weakness is a reason why data may survive less than its layout does.
 type weakness struct {
-	present bool // false saves the work
-	include func()
-	reason  string
+	present bool
+	facts   facts
+	reason  string // empty if the facts alone change nothing
 }
 
-func (v *protectionView) weaknesses() []weakness {
-	s, r := v.status, &v.status.Redundancy
-	hopeless := func() { v.hopeless = true }
-	a, b := v.sharingDrives()
-	silent := slices.IndexFunc(s.Nodes, func(n status.Node) bool { return n.Silent })
+// weaknesses returns those that the store may have.
+func (j *judge) weaknesses() []weakness {
+	s, r := j.status, &j.status.Redundancy
 	all := []weakness{
-		{r.LostObjects > 0, hopeless, "Some objects are lost already."},
-		{r.Unreadable > 0, hopeless, "Some objects cannot be read already."},
-		{len(r.Faults) > 0 || r.MoreFaults > 0, hopeless, "Some metadata, keys or contents are damaged already."},
-		{a != "", func() { v.sharedDisks = true }, fmt.Sprintf("%s and %s are on one file system, so they would fail together: mount the missing disk, or retire one of them.", a, b)},
-		{v.KeysOnOneDisk, hopeless, "The encryption keys would be lost with the disk of the data directory."},
-		{s.Keys != nil && s.Keys.SharesNeeded > 0, func() { v.keyShares = true },
-			"A larger loss could include the data directory and too many shares of the encryption keys: save them with 'cairn keys export FILE'."},
-		{len(s.Usage.Classes) > 0 || len(v.Occupied) > 0, func() { v.otherClasses = true }, "Some objects are in a storage class that survives less than STANDARD."},
-		{len(v.Unrewritten) > 0, func() { v.olderGroups = true }, "Protection is reduced until older objects are rewritten for the current drives."},
-		{len(v.Outdated) > 0, func() { v.lateUploads = true }, "Protection is reduced until no upload can use the previous layout."},
-		{true, func() { v.failures = true }, "Protection is reduced until all drives and metadata replicas work again."},
-		{r.DirtySlots > 0 || v.MissedShards > 0 || r.DamagedShards > 0, func() { v.missingShards = true }, "Protection is reduced until missing shards are rebuilt or moved."},
-		{r.RepairMore, hopeless, "So many objects lack shards that cairn has not counted them all."},
-		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), hopeless,
+		{r.LostObjects > 0, uncertainty, "Some objects are lost already."},
+		{r.Unreadable > 0, uncertainty, "Some objects cannot be read already."},
+		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
+		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},
+		{true, sharedDisks, j.sharedDisk()},
+		{len(s.Nodes) > 1, dataDirs, "A node has its data directory on the disk of a drive, and would stop with that disk."},
+		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
+		{len(j.Unrewritten) > 0, olderGroups, "Protection is reduced until older objects are rewritten for the current drives."},
+		{len(j.Outdated) > 0, lateUploads, "Protection is reduced until no upload can use the previous layout."},
+		{true, failures, "Protection is reduced until all drives and metadata replicas work again."},
+		{len(s.Secrets) > 0, unsavedKeys, "The encryption keys would be lost with the disk of the data directory: save them with 'cairn keys export FILE'."},
+		{r.DirtySlots > 0 || j.MissedShards > 0 || r.DamagedShards > 0, missingShards, "Protection is reduced until missing shards are rebuilt or moved."},
+		{r.RepairMore, uncertainty, "So many objects lack shards that cairn has not counted them all."},
+		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), uncertainty,
 			"Some metadata is unavailable, so cairn cannot check more."},
 	}
-	if silent >= 0 {
-		all = append(all, weakness{true, hopeless, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", s.Nodes[silent].Name)})
+	for _, n := range s.Nodes {
+		all = append(all, weakness{n.Silent, uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
 	}
-	return all
+	return slices.DeleteFunc(all, func(w weakness) bool { return !w.present })
 }
 
-// tolerance returns what all placement groups and Raft groups survive.
-func (v *protectionView) tolerance() placement.Survival {
-	if v.hopeless || len(v.status.Groups) == 0 {
-		return placement.NoTolerance()
+// now returns the facts of all weaknesses.
+func (j *judge) now() (f facts) {
+	for _, w := range j.weaknesses() {
+		f |= w.facts
 	}
-	weakest := placement.Survival{Drives: math.MaxInt, Zone: math.MaxInt, Node: true}
-	for i := range v.status.Groups {
-		weakest = weakest.And(v.voterTolerance(&v.status.Groups[i]))
-	}
-	if v.keyShares {
-		weakest = weakest.And(v.keyShareTolerance())
-	}
-	for _, pg := range v.placementGroups() {
-		weakest = weakest.And(placement.ToleranceOf(v.shardsOf(&pg)))
-	}
-	return weakest
+	return f
 }
 
-// placementGroups returns the groups that are taken into account so far.
-func (v *protectionView) placementGroups() (all []cluster.PG) {
-	used := classesInUse(&v.status.Usage)
-	for id, pg := range v.Topology.PGs {
-		class := placement.SameTarget(pg.Class)
-		_, older := slices.BinarySearch(v.Unrewritten, id)
-		_, outgrown := slices.BinarySearch(v.Outdated, id)
-		if older && !v.olderGroups || outgrown && !older && !v.lateUploads {
-			continue
-		}
-		if class == storage.Standard || v.otherClasses && (used(class) || v.Occupied[class]) {
-			all = append(all, pg)
-		}
+// isSure reports whether enough is known to let a particular node fail. The count of objects at risk does not say which
+// of two machines lacks their shards.
+func (j *judge) isSure(f facts) bool {
+	risk := j.status.Redundancy.AtRisk
+	return f&uncertainty == 0 && len(j.status.Groups) > 0 && (len(j.status.Nodes) != 2 || risk == nil || risk.Objects == 0)
+}
+
+// twoMachines returns the sentences for two machines of which one can fail, while the other one needs a recovery.
+// Otherwise, it returns "".
+func (j *judge) twoMachines(f facts, class storage.StorageClass, drives int) string {
+	var names []string
+	for _, n := range j.status.Nodes {
+		names = append(names, j.machine(f, cluster.NodeID(n.Name)))
 	}
-	return all
-}
-
-func (v *protectionView) voterTolerance(g *status.Group) placement.Survival {
-	var voters []cluster.Drive
-	var working [][]placement.Location
-	for _, r := range g.Replicas {
-		if id := v.ids[r.Drive]; r.Voter {
-			voters = append(voters, v.Topology.Drives[id])
-			if !v.failures || v.works(id) && (r.State == "leader" || r.State == "follower") {
-				working = append(working, []placement.Location{v.locate(id)})
-			}
-		}
-	}
-	return placement.ToleranceOf(working, placement.VotersNeeded(voters, placement.HasPairs(v.Topology)))
-}
-
-// keyShareTolerance returns what the shares of the keys survive. Any loss may include the data directory, which has the
-// keys themselves.
-func (v *protectionView) keyShareTolerance() placement.Survival {
-	var shares [][]placement.Location
-	for id := range v.drives {
-		if !v.failures || v.works(id) {
-			shares = append(shares, []placement.Location{v.locate(id)})
-		}
-	}
-	return placement.ToleranceOf(shares, v.status.Keys.SharesNeeded)
-}
-
-// shardsOf returns the locations of a group's complete shards, and how many of them are needed.
-func (v *protectionView) shardsOf(pg *cluster.PG) (complete [][]placement.Location, need int) {
-	need = int(pg.Scheme.K)
-	if v.missingShards { // they may be in any group, at its most valuable positions
-		need += v.MissedShards + int(min(v.status.Redundancy.DamagedShards, placement.ShardsMax))
-	}
-	for i, id := range pg.Drives {
-		switch {
-		case v.failures && !v.works(id):
-		case !v.missingShards || pg.DirtySince[i] == 0:
-			complete = append(complete, []placement.Location{v.locate(id)})
-		case plan.IsVoluntaryMove(v.Topology, pg, i) && v.works(pg.Previous[i]):
-			complete = append(complete, []placement.Location{v.locate(id), v.locate(pg.Previous[i])})
-		}
-	}
-	return complete, need
-}
-
-func (v *protectionView) works(id storage.DriveID) bool {
-	d := v.drives[id]
-	return d != nil && d.State == "active" && !d.Fails()
-}
-
-func (v *protectionView) locate(id storage.DriveID) placement.Location {
-	d := v.Topology.Drives[id]
-	l := locationOf(&d)
-	if row := v.drives[id]; v.sharedDisks && row != nil {
-		l.Disk = cmp.Or(diskOf(row), l.Disk)
-	}
-	return l
-}
-
-// locationOf returns the location of a drive that has a disk of its own.
-func locationOf(d *cluster.Drive) placement.Location {
-	return placement.Location{Disk: string(d.ID[:]), Node: d.Node, Zone: d.Zone}
-}
-
-// diskOf returns a name that drives on the same file system share, or "" if the file system is unknown.
-func diskOf(d *status.Drive) string {
-	if d.FileSystem == "" || d.State == "removed" {
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) != 2 || !j.isSure(f) {
 		return ""
 	}
-	return d.Node + " " + d.FileSystem
-}
-
-// sharingDrives returns the names of two drives on one file system, or "" if there are none.
-func (v *protectionView) sharingDrives() (a, b string) {
-	first := map[string]string{}
-	for i := range v.status.Drives {
-		d := &v.status.Drives[i]
-		if disk := diskOf(d); first[disk] != "" {
-			return first[disk], v.name(d)
-		} else if disk != "" {
-			first[disk] = v.name(d)
-		}
-	}
-	return "", ""
-}
-
-// name returns a drive as commands accept it.
-func (v *protectionView) name(d *status.Drive) string {
-	if len(v.status.Nodes) > 1 {
-		return d.Node + ":" + d.Path
-	}
-	return d.Path
-}
-
-// oneCopyByChoice returns the sentence for a store whose level asks for no redundancy, or "" for other stores. It
-// applies as soon as the level is recorded, because any object may be rewritten from then on.
-func (v *protectionView) oneCopyByChoice() string {
-	t := v.Topology
-	switch t.Protection.Of(storage.Standard).Mode {
-	case cluster.LevelNone:
-		return "There is one copy of each object: if a drive fails, you need your backup."
-	case cluster.LevelRedundant:
-		if p, err := placement.PlanFor(t.Protection, storage.Standard, plan.ShardDrives(t), false); err == nil && p.Scheme.M == 0 {
-			return "cairn keeps one copy and relies on your RAID."
+	store := j.store(f, class)
+	for i, primary := range names {
+		if second := names[1-i]; store.After(loss.Loss{Machine: second}) == loss.Serves && store.After(loss.Loss{Machine: primary}) == loss.NeedsRecover {
+			formats := []string{"Machine %s can fail.", "Machine %s, or any one drive, can fail.", "Machine %s, or any two drives, can fail."}
+			return fmt.Sprintf(formats[min(drives, 2)]+" If %s fails, run 'cairn recover' on %[1]s; the last changes may be lost.", second, primary)
 		}
 	}
 	return ""
 }
 
-// onlyCopy returns a sentence that names the drive with the only copy of all metadata, or "" if there are others.
-func (v *protectionView) onlyCopy() string {
-	if !slices.ContainsFunc(v.status.Groups, func(g status.Group) bool { return len(g.Replicas) < 2 }) {
-		return "" // 'cairn recover' can continue with the replicas that do not vote
+// onlyCopy returns a sentence that names a drive with the only copy of some metadata, or "" if there is none.
+func (j *judge) onlyCopy() string {
+	for _, g := range j.status.Groups {
+		if len(g.Replicas) != 1 {
+			continue
+		}
+		if d := j.drives[DriveID(j.Topology, g.Replicas[0].Drive)]; d != nil && len(j.drives) == 1 {
+			return fmt.Sprintf("There is one copy: if %s fails, you need your backup.", j.name(d))
+		} else if d != nil {
+			return fmt.Sprintf("There is one copy of the metadata: if %s fails, you need your backup.", j.name(d))
+		}
 	}
-	var voter *status.Drive
-	for _, g := range v.status.Groups {
-		for _, r := range g.Replicas {
-			if d := v.drives[v.ids[r.Drive]]; r.Voter && voter != nil && d != voter {
-				return ""
-			} else if r.Voter {
-				voter = d
+	return ""
+}
+
+// sharedDisk returns a sentence about two drives on one disk, or "" if there are none.
+func (j *judge) sharedDisk() string {
+	first := map[string]*status.Drive{}
+	for _, drive := range j.Topology.SortedDrives() {
+		for _, disk := range j.domains.Disks(drive.ID) {
+			switch a, b := first[disk], j.drives[drive.ID]; {
+			case b == nil:
+			case a == nil:
+				first[disk] = b
+			case fileSystemOf(a) != "" && fileSystemOf(a) == fileSystemOf(b):
+				return fmt.Sprintf("%s and %s are on one file system, so they would fail together: mount the missing disk, or retire one of them.", j.name(a), j.name(b))
+			default:
+				return fmt.Sprintf("%s and %s share a disk or pool, so they count as one drive.", j.name(a), j.name(b))
 			}
 		}
 	}
-	switch {
-	case voter == nil:
-		return ""
-	case len(v.drives) == 1:
-		return fmt.Sprintf("There is one copy: if %s fails, you need your backup.", v.name(voter))
+	return ""
+}
+
+// name returns a drive as commands accept it.
+func (j *judge) name(d *status.Drive) string {
+	if len(j.status.Nodes) > 1 {
+		return d.Node + ":" + d.Path
 	}
-	return fmt.Sprintf("There is one copy of the metadata: if %s fails, you need your backup.", v.name(voter))
+	return d.Path
+}
+
+// oneCopyByChoice returns the sentence for a class whose level asks for no redundancy, or "" for other classes. It
+// applies as soon as the level is recorded, because any object may be rewritten from then on.
+func oneCopyByChoice(t *cluster.Topology, class storage.StorageClass) string {
+	switch t.Protection.Of(class).Mode {
+	case cluster.LevelNone:
+		return "There is one copy of each object: if a drive fails, you need your backup."
+	case cluster.LevelRedundant:
+		if p, err := placement.PlanFor(t.Protection, class, plan.ShardDrives(t), false); err == nil && p.Scheme.M == 0 {
+			return "cairn keeps one copy and relies on your RAID."
+		}
+	}
+	return ""
 }

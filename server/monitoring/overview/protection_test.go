@@ -16,7 +16,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite testdata/protection.txt")
 
-// judgedStore is the input of Protection.
+// judgedStore is the input of a judge.
 type judgedStore struct {
 	Evidence
 	status.Status
@@ -39,6 +39,41 @@ func newJudgedStore(t *testing.T, drivesEach int, nodes ...string) *judgedStore 
 	return s
 }
 
+func (s *judgedStore) protection() *status.Protection {
+	return newJudge(s.Evidence, &s.Status).protection(storage.Standard)
+}
+
+func (s *judgedStore) judged() *status.Status {
+	s.Plans = Plans(s.Evidence.Topology)
+	AddProtection(s.Evidence, &s.Status)
+	return &s.Status
+}
+
+// setHardware changes the hardware of some drives, which are numbered from 1.
+func setHardware(top *cluster.Topology, change func(*cluster.Hardware), drives ...byte) {
+	for _, n := range drives {
+		d := top.Drives[storage.DriveID{n}]
+		change(&d.Hardware)
+		top.Drives[d.ID] = d
+	}
+}
+
+func (s *judgedStore) shareFileSystem() {
+	s.Drives[1].FileSystem = s.Drives[0].FileSystem
+	setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Disks = "sda" }, 1, 2)
+}
+
+// putKeysOn puts the data directory of a single node on the disk of a drive, and a share of its keys on every drive.
+func (s *judgedStore) putKeysOn(drive byte, sharesNeeded int) {
+	setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Disks, h.DataDir = "sda", "sda" }, drive)
+	split := status.KeySplit{Need: sharesNeeded}
+	for _, d := range s.Drives {
+		split.Drives = append(split.Drives, d.ID)
+	}
+	s.Node, s.Keys = s.Nodes[0].Name, &status.Keys{}
+	s.Secrets = []status.Secret{{Nodes: []string{s.Node}, Splits: []status.KeySplit{split}, Encrypts: true}}
+}
+
 func (s *judgedStore) putLastDriveInZone(t *testing.T, zone cluster.Zone) {
 	top := s.Evidence.Topology
 	d := top.SortedDrives()[len(top.Drives)-1]
@@ -58,13 +93,14 @@ func (s *judgedStore) layOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, pg := range placement.BuildPGs(p, top.SortedDrives(), 24) {
-				top.PGs[storage.PGID(len(top.PGs)+1)] = pg
+				pg.ID = storage.PGID(len(top.PGs) + 1)
+				top.PGs[pg.ID] = pg
 			}
 		}
 	}
 	s.Groups = []status.Group{{Leader: "leader"}}
 	for _, id := range plan.ChooseVoters(top.SortedDrives(), 0, len(s.Nodes) == 1) {
-		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
+		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: id.String(), Node: string(top.Drives[id].Node), Voter: true, State: "follower"})
 	}
 }
 
@@ -72,7 +108,7 @@ func (s *judgedStore) layOut(t *testing.T) {
 func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	var got strings.Builder
 	show := func(name string, s *judgedStore) {
-		fmt.Fprintf(&got, "%s\n    %s\n", name, Protection(s.Evidence, &s.Status).Text)
+		fmt.Fprintf(&got, "%s\n    %s\n", name, s.protection().Text)
 	}
 	for _, n := range []int{1, 2, 3, 4, 6} {
 		show(fmt.Sprintf("one machine, drives: %d", n), newJudgedStore(t, n, "a1"))
@@ -86,7 +122,7 @@ func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	inTwoZones := newJudgedStore(t, 3, "a1")
 	inTwoZones.putLastDriveInZone(t, "b")
 	show("one machine, two drives in one zone and one in another", inTwoZones)
-	inTwoZones.Keys = &status.Keys{SharesNeeded: 2}
+	inTwoZones.putKeysOn(1, 2)
 	show("the same, with the data directory on one of these disks", inTwoZones)
 	for _, state := range []struct {
 		name  string
@@ -100,20 +136,24 @@ func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 		{"a write has missed one", func(s *judgedStore) { s.MissedShards = 1 }},
 		{"too many writes have missed one", func(s *judgedStore) { s.MissedShards, s.Redundancy.RepairMore = 1, true }},
 		{"shards are corrupt", func(s *judgedStore) { s.Redundancy.DamagedShards = 40 }},
-		{"two are on one file system", func(s *judgedStore) { s.Drives[1].FileSystem = s.Drives[0].FileSystem }},
+		{"two are on one file system", func(s *judgedStore) { s.shareFileSystem() }},
 		{"objects are in STANDARD_IA", func(s *judgedStore) { s.Usage.Classes = []status.ClassUsage{{Class: "STANDARD_IA", Objects: 1}} }},
 		{"objects are from the time of the first drive", func(s *judgedStore) {
-			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Evidence.Topology.PGs[999] = cluster.PG{ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
 			s.Unrewritten = []storage.PGID{999}
 		}},
 		{"a group from the time of the first drive is empty, but not removed yet", func(s *judgedStore) {
-			s.Evidence.Topology.PGs[999] = cluster.PG{Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
+			s.Evidence.Topology.PGs[999] = cluster.PG{ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{{1}}}
 			s.Outdated = []storage.PGID{999}
 		}},
 		{"an object is being moved to STANDARD_IA", func(s *judgedStore) { s.Occupied = map[storage.StorageClass]bool{storage.StandardIA: true} }},
 		{"the level is none", func(s *judgedStore) { s.Evidence.Topology.Protection.Store.Mode = cluster.LevelNone }},
 		{"the level is redundant-disks", func(s *judgedStore) { s.Evidence.Topology.Protection.Store.Mode = cluster.LevelRedundant }},
-		{"the keys are on one disk", func(s *judgedStore) { s.KeysOnOneDisk = true }},
+		{"the keys are on one disk", func(s *judgedStore) { s.putKeysOn(1, 6) }},
+		{"the keys are on one disk, and exported", func(s *judgedStore) { s.putKeysOn(1, 6); s.Secrets[0].Exported = true }},
+		{"two are partitions of one disk", func(s *judgedStore) {
+			setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Disks = "sda" }, 1, 2)
+		}},
 		{"objects are lost", func(s *judgedStore) { s.Redundancy.LostObjects = 5 }},
 		{"objects cannot be read", func(s *judgedStore) { s.Redundancy.Unreadable = 1 }},
 		{"metadata is damaged", func(s *judgedStore) { s.Redundancy.MoreFaults = 1 }},
@@ -126,6 +166,9 @@ func TestProtectionOfEachStateMatchesItsGoldenFile(t *testing.T) {
 	s := newJudgedStore(t, 2, "a1", "b1", "c1")
 	s.Nodes[2].Silent = true
 	show("three zones: a node does not respond", s)
+	s = newJudgedStore(t, 1, "a1", "b1", "c1")
+	setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Machine = "host" }, 1, 2)
+	show("three zones: two nodes share a machine", s)
 
 	const file = "testdata/protection.txt"
 	if *update {

@@ -96,10 +96,10 @@ func suggestNames(name string, known []string) string {
 	return ": there are " + strings.Join(known, ", ")
 }
 
-// PlanRemoval determines the consequences of a removal. drives is what is known about all drives now. load is called
-// only if a class has a medium.
-func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placement.Load, all []plan.Removal) (p status.RemovalPlan) {
-	after, gone := *t, map[storage.DriveID]bool{}
+// PlanRemoval determines the consequences of a removal. s and load describe the store now. voters is the configured
+// number of voters, or 0.
+func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, voters int, all []plan.Removal) (p status.RemovalPlan) {
+	after, gone, drives := *t, map[storage.DriveID]bool{}, s.Drives
 	after.Drives = maps.Clone(t.Drives)
 	for _, l := range all {
 		p.Who = append(p.Who, l.Name)
@@ -112,8 +112,7 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 			after.Drives[id] = d
 		}
 	}
-	stay := remainingDrives(&after)
-	if len(stay) == 0 {
+	if len(plan.RemainingDrives(&after)) == 0 {
 		p.Refused, p.Final = []string{"no drive would be left to hold anything: add another one first"}, true
 		return p
 	}
@@ -126,17 +125,18 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 		p.Refused = mediumOverflows(&after, gone, plan.ShardDrives(&after), drives)
 	}
 	if len(p.Refused) == 0 && len(t.Protection.Media) > 0 {
-		p.Refused = classesOverflow(&after, gone, load())
+		p.Refused = classesOverflow(&after, gone, load)
 	}
 	p.Seconds = float64(p.Bytes) / status.RepairRate
-	was, is := remainingDrives(t), metadataToleranceOn(t, stay)
-	for _, class := range Classes() {
-		before, err1 := placement.PromiseOf(t.Protection, class, was, metadataToleranceOn(t, was))
-		next, err2 := placement.PromiseOf(t.Protection, class, stay, is)
-		if err1 == nil && err2 == nil && placement.SameTarget(class) == class && before.All != next.All && before.All.Drives > 0 {
-			p.Weaker = append(p.Weaker, weakerText(class, before.All, next.All))
-		}
+	spaces := withGuessedSizes(t, load.Spaces) // so hardwareOf cannot fail
+	now, _ := hardwareOf(t, s, spaces)
+	next, _ := hardwareOf(&after, s, spaces)
+	if why := now.overflow(next, t.Protection, load); why != "" && len(p.Refused) == 0 {
+		p.Refused = []string{fmt.Sprintf("on the remaining drives, %s: add drives first, or delete objects", why)}
 	}
+	now.settle(voters)
+	next.settle(voters)
+	p.Weaker = weakerClasses(now, next)
 	for _, l := range all {
 		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
 			p.Risks = append(p.Risks, l.Text(r))
@@ -148,29 +148,19 @@ func PlanRemoval(t *cluster.Topology, drives []status.Drive, load func() placeme
 	return p
 }
 
-// weakerText describes the fault tolerance that a class loses.
-func weakerText(class storage.StorageClass, now, afterwards placement.Survival) string {
-	if afterwards.Drives == 0 {
-		return fmt.Sprintf("%s will survive no drive failure. Now it survives the loss of %s.", class, now)
-	}
-	return fmt.Sprintf("%s will survive the loss of %s. Now it survives the loss of %s.", class, afterwards, now)
-}
-
-// remainingDrives returns the drives that are not being removed.
-func remainingDrives(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return plan.IsLeaving(t, d.ID) })
-}
-
-// metadataToleranceOn returns which failures the metadata survives with its voters on these drives.
-func metadataToleranceOn(t *cluster.Topology, drives []cluster.Drive) placement.Survival {
-	var voters []cluster.Drive
-	for _, r := range plan.IdealReplicas(t, drives) {
-		if d := t.Drives[r.Drive]; r.Voter {
-			d.State = cluster.DriveActive
-			voters = append(voters, d)
+// weakerClasses describes the classes that survive less on the next hardware. The shards also count alone, because a
+// loss that only stops the store now may lose data then.
+func weakerClasses(now, next *hardware) []string {
+	return sentencesByClass("Objects in %s get less protection. %s", func(class storage.StorageClass) string {
+		p := now.topology.Protection
+		was, is := now.judge(p, class).protection(class), next.judge(p, class).protection(class)
+		shards := reported(now.shardsSurvive(p, class))
+		shards.Drives = min(shards.Drives, 1)
+		if lostTolerance(was.Tolerance, is.Tolerance) || lostTolerance(was.Planned, is.Planned) || lostTolerance(shards, reported(next.shardsSurvive(p, class))) {
+			return is.Text
 		}
-	}
-	return placement.VotersSurvive(voters, placement.HasPairs(t))
+		return ""
+	})
 }
 
 // reserveDivisor determines the part of a drive that plans keep free: one part in this many.

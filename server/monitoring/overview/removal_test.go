@@ -83,7 +83,7 @@ func TestPlanLeave(t *testing.T) {
 			for _, n := range c.who {
 				all = append(all, plan.NodeRemoval(top, n))
 			}
-			p := PlanRemoval(top, rows, nil, all)
+			p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, all)
 			if (c.refused == "") != (len(p.Refused) == 0) || !strings.HasPrefix(strings.Join(p.Refused, "; "), c.refused) || (len(p.Weaker) > 0) != c.weaker || c.check != nil && !c.check(&p) {
 				t.Errorf("%+v", p)
 			}
@@ -96,7 +96,7 @@ func TestPlanLeave(t *testing.T) {
 	}
 	top, rows := yard(t, plenty, 3, 2, 2)
 	top.Format = cluster.Format1
-	if p := PlanRemoval(top, rows, nil, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
+	if p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !p.Final || len(p.Refused) != 1 {
 		t.Errorf("nodes of an earlier release would not know of it: %+v", p)
 	}
 }
@@ -145,12 +145,12 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 		d.Node = "node-1"
 		top.Drives[id] = d
 	}
-	p := PlanRemoval(top, rows, nil, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
-	if strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") || len(p.Refused) > 0 {
+	p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])})
+	if strings.Contains(strings.Join(p.Weaker, "\n"), "one copy") || len(p.Refused) > 0 {
 		t.Errorf("%+v", p)
 	}
 	top.Format = cluster.Format2 // has one replica
-	if p := PlanRemoval(top, rows, nil, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "STANDARD will survive no drive failure") {
+	if p := PlanRemoval(top, &status.Status{Drives: rows}, placement.Load{}, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1, 1}])}); !strings.Contains(strings.Join(p.Weaker, "\n"), "one copy") {
 		t.Errorf("%+v", p)
 	}
 }

@@ -112,7 +112,7 @@ func adviceText(kind placement.Domain, names []string, drives, domains int) stri
 func freeBytes(homes []cluster.Drive, spaces placement.Spaces, drives []status.Drive) map[storage.DriveID]int64 {
 	disks, sharing := map[string]string{}, map[string]int64{}
 	for i := range drives {
-		if disk := diskOf(&drives[i]); disk != "" && drives[i].Label != cluster.MetaLabel {
+		if disk := fileSystemOf(&drives[i]); disk != "" && drives[i].Label != cluster.MetaLabel {
 			disks[drives[i].ID] = disk
 			sharing[disk]++
 		}

@@ -88,8 +88,8 @@ func exampleStates() map[string][]example {
 			{"One of three machines is down", 1, oneZone, func(s *exampleStore) { s.stopNode("a3", allAtRisk()) }},
 		},
 		"shared-disk": {
-			{"Two of three drives are on one file system", 3, "", func(s *exampleStore) { s.drive(1).FileSystem = s.drive(0).FileSystem }},
-			{"The two drives of one machine are on one file system", 2, oneZone, func(s *exampleStore) { s.drive(1).FileSystem = s.drive(0).FileSystem }},
+			{"Two of three drives are on one file system", 3, "", (*exampleStore).shareFileSystem},
+			{"The two drives of one machine are on one file system", 2, oneZone, (*exampleStore).shareFileSystem},
 		},
 		"unavailable": {
 			{"Three of six drives have failed", 6, "", func(s *exampleStore) { s.failDrives(allAtRisk(), 3, 4, 5) }},
@@ -134,7 +134,7 @@ type exampleStore struct {
 }
 
 // newExampleStore returns a healthy store with drives of 4 TiB.
-func newExampleStore(t *testing.T, drivesEach int, nodes string) *exampleStore {
+func newExampleStore(t testing.TB, drivesEach int, nodes string) *exampleStore {
 	s := &exampleStore{now: time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC), reports: map[cluster.NodeID]*NodeReport{}, top: &cluster.Topology{
 		Format: cluster.FormatNewest, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{},
 		PGs: map[storage.PGID]cluster.PG{}, Groups: map[cluster.GroupID]cluster.Group{},
@@ -177,7 +177,7 @@ func (s *exampleStore) addNode(node cluster.NodeID, zone cluster.Zone, drives in
 	look := &NodeReport{Format: cluster.FormatNewest, Damage: &DamageReport{Verified: s.now.Add(-9 * time.Hour)}}
 	s.nodes, s.reports[node] = append(s.nodes, node), look
 	for n := range drives {
-		d := cluster.Drive{ID: storage.DriveID{byte(len(s.ids) + 1)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
+		d := cluster.Drive{ID: storage.DriveID{byte(len(s.ids) + 1), byte((len(s.ids) + 1) >> 8)}, Node: node, Zone: zone, Path: fmt.Sprint("/mnt/", n+1), State: cluster.DriveActive}
 		s.ids, s.top.Drives[d.ID] = append(s.ids, d.ID), d
 		look.Drives = append(look.Drives, status.Drive{
 			ID: d.ID.String(), Node: string(node), Zone: string(zone), Path: d.Path, State: "active", FileSystem: fmt.Sprint(n), BytesTotal: 4 << 40, BytesFree: 3 << 40,
@@ -294,12 +294,12 @@ func (s *exampleStore) status() *status.Status {
 	AddMoves(top, reports, out)
 	_, old := WithoutOutdatedGroups(top)
 	evidence := Evidence{Topology: top, MissedShards: int(min(1, s.missedWrites)), Unrewritten: Unrewritten(top, old, reports, func(*cluster.PG) bool { return false })}
-	out.Plans = Plans(evidence)
+	out.Plans = Plans(top)
 	AddReencoding(top, evidence.Unrewritten, reports, out)
 	bucket := func(storage.BucketID) string { return "photos" }
 	AddDamage(top, reports, bucket, out)
 	AddStuck(reports, bucket, out)
-	out.Protection = Protection(evidence, out)
+	AddProtection(evidence, out)
 	spaces := placement.Spaces{}
 	for _, d := range out.Drives {
 		spaces[DriveID(top, d.ID)] = placement.Space{Total: d.BytesTotal, Free: max(0, d.BytesFree-1<<30)}
@@ -309,4 +309,9 @@ func (s *exampleStore) status() *status.Status {
 	out.Conditions = conditions.Of(conditions.View{Status: out, Now: s.now})
 	out.Warnings = conditions.Warnings(out.Conditions)
 	return out
+}
+
+func (s *exampleStore) shareFileSystem() {
+	s.drive(1).FileSystem = s.drive(0).FileSystem
+	setHardware(s.top, func(h *cluster.Hardware) { h.Disks = "sda" }, 1, 2)
 }

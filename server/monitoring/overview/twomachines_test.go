@@ -26,8 +26,8 @@ func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
 		return s
 	}
 	for drives, want := range map[int]string{1: "Machine b1 can fail.", 2: "Machine b1, or any one drive, can fail.", 3: "Machine b1, or any two drives, can fail."} {
-		if s := newStore(drives); Protection(s.Evidence, &s.Status).Text != want+recovery {
-			t.Errorf("%d drives each: %q, want %q", drives, Protection(s.Evidence, &s.Status).Text, want+recovery)
+		if s := newStore(drives); s.protection().Text != want+recovery {
+			t.Errorf("%d drives each: %q, want %q", drives, s.protection().Text, want+recovery)
 		}
 	}
 	for name, cause := range map[string]func(*judgedStore){
@@ -51,7 +51,7 @@ func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
 	} {
 		s := newStore(1)
 		cause(s)
-		if text := Protection(s.Evidence, &s.Status).Text; strings.Contains(text, "can fail") {
+		if text := s.protection().Text; strings.Contains(text, "can fail") {
 			t.Errorf("%s: got %q, want no promise that something can fail", name, text)
 		}
 	}
@@ -74,7 +74,7 @@ func TestWitnessIsNoSpaceForObjects(t *testing.T) {
 	if used := sampleUsage(top, spaces, time.Now()).Used["a"]; used != 600 {
 		t.Errorf("the forecast counts %d used bytes, want 600", used)
 	}
-	if p := PlanRemoval(top, s.Drives, nil, []plan.Removal{plan.NodeRemoval(top, "a1")}); !p.Final {
+	if p := PlanRemoval(top, &s.Status, placement.Load{}, 0, []plan.Removal{plan.NodeRemoval(top, "a1")}); !p.Final {
 		t.Errorf("the last node with shards may leave: %+v", p)
 	}
 }

@@ -46,8 +46,8 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Remova
 		return p, nil
 	}
 	t := withZone(e.Topology, who, zone)
-	before, beforeErr := hardwareOf(e.Topology, s, load.Spaces, e.KeysOnOneDisk)
-	after, err := hardwareOf(t, s, load.Spaces, e.KeysOnOneDisk)
+	before, beforeErr := hardwareOf(e.Topology, s, load.Spaces)
+	after, err := hardwareOf(t, s, load.Spaces)
 	if err = cmp.Or(beforeErr, err); err != nil {
 		return p, err
 	}
@@ -65,7 +65,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Remova
 				lowered = append(lowered, class)
 			}
 		}
-		return *Protection(e, s)
+		return *newJudge(e, s).protection(storage.Standard)
 	}
 
 	t.PGs = after.withPlannedGroups(t.Protection).PGs
@@ -93,27 +93,14 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Remova
 // toleranceByClass returns what STANDARD and each other class with data survive. The protection of the store is that
 // of its weakest class, so it does not show what the others lose.
 func toleranceByClass(e Evidence, s *status.Status) map[storage.StorageClass]status.Tolerance {
-	all, used, out := e.Topology, classesInUse(&s.Usage), map[storage.StorageClass]status.Tolerance{}
+	j, out := newJudge(e, s), map[storage.StorageClass]status.Tolerance{}
+	now := j.now() &^ otherClasses
 	for _, class := range levelKeys() {
-		if class != storage.Standard && !used(class) && !e.Occupied[class] {
-			continue
+		if class == storage.Standard || j.inUse(class) {
+			out[class] = reported(j.tolerance(now, j.store(now, class)))
 		}
-		t := *all
-		t.Protection, t.PGs = cluster.Protection{Store: all.Protection.Of(class)}, map[storage.PGID]cluster.PG{}
-		for id, pg := range all.PGs {
-			if placement.SameTarget(pg.Class) == class {
-				pg.Class = storage.Standard // Protection judges this class
-				t.PGs[id] = pg
-			}
-		}
-		e.Topology = &t
-		out[class] = Protection(e, s).Tolerance
 	}
 	return out
-}
-
-func lostTolerance(before, after status.Tolerance) bool {
-	return after.Drives < before.Drives || before.Node && !after.Node || before.Zone && !after.Zone
 }
 
 // withZone returns a copy of a topology in which a node or a drive has another zone.

@@ -23,7 +23,7 @@ func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 			load.Spaces[d.ID], load.Sizes[d.ID] = placement.Space{Total: 1 << 30, Free: free}, map[storage.PGID]int64{1: 60 << 20}
 		}
 		s.Groups = []status.Group{settledVoters(top, s, 0)}
-		s.Protection = Protection(Evidence{Topology: top}, s)
+		AddProtection(Evidence{Topology: top}, s)
 		p, err := PlanZone(Evidence{Topology: top}, s, load, plan.NodeRemoval(top, "c2"), "a", 0)
 		if err != nil || !p.Now.Zone || !p.Finally.Zone || p.RewriteBytes != 180<<20 || (p.Refused != "") != refused {
 			t.Errorf("%d bytes free: %+v, %v", free, p, err)

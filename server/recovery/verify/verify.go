@@ -433,11 +433,7 @@ func (r *run) audit(context.Context) error {
 	for _, id := range r.outgrown(&t) {
 		delete(t.PGs, id)
 	}
-	rep := placement.AuditExcept(&t, r.cfg.Empty)
-	if rep.Summary != "" {
-		r.note("%s", rep.Summary)
-	}
-	for _, v := range rep.Violations {
+	for _, v := range placement.AuditExcept(&t, r.cfg.Empty).Violations {
 		r.problem(status.Problem{Kind: KindZone, Detail: v})
 	}
 	return nil

@@ -29,6 +29,7 @@ func unadvised() map[string]string {
 		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"file-not-applied":     "TestStatusShowsAFileThatWasNotApplied follows its advice",
+		"metadata-behind":      "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",

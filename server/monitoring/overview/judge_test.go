@@ -1,0 +1,152 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/monitoring/conditions"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+func TestNoLineOfStatusPromisesMoreThanTheProtection(t *testing.T) {
+	for name, cause := range map[string]func(*judgedStore){
+		"one file system": (*judgedStore).shareFileSystem,
+		"an outage":       func(s *judgedStore) { s.Drives[0].State = "down" },
+	} {
+		s := newJudgedStore(t, 2, "a1")
+		s.setLevel(cluster.Level{Mode: cluster.LevelAuto, Drives: 1})
+		cause(s)
+		var text strings.Builder
+		if s.judged().PrintAll(&text, s.Started); s.Protection.Drives > 0 || strings.Contains(text.String(), "survives any") || strings.Contains(text.String(), "survive any") {
+			t.Errorf("two drives and %s: want no promise, got\n%s", name, &text)
+		}
+	}
+}
+
+func TestVoterThatIsBehindKeepsOtherNodesFromStopping(t *testing.T) {
+	for state, want := range map[string][]string{"follower": {"a1", "b1", "c1"}, "catching up": {"c1"}} {
+		s := newJudgedStore(t, 1, "a1", "b1", "c1")
+		s.Groups[0].Replicas[2].State = state
+		var got []string
+		for _, n := range s.judged().Nodes {
+			if n.MayStop {
+				got = append(got, n.Name)
+			}
+		}
+		warned := slices.ContainsFunc(conditions.Of(conditions.View{Status: &s.Status}), func(c status.Condition) bool { return c.ID() == "metadata-behind:c1" })
+		if !slices.Equal(got, want) || warned != (len(want) == 1) {
+			t.Errorf("c1 is %s: %v may stop (warning: %v), want %v, and a warning unless all may", state, got, warned, want)
+		}
+	}
+}
+
+func TestNoNodeMayStopWhileUploadsLackShards(t *testing.T) {
+	s := newJudgedStore(t, 1, "a1", "b1", "c1")
+	if s.UploadRepairs = true; s.judged().Nodes[0].MayStop {
+		t.Error("a node may stop, want it to wait for the repair")
+	}
+}
+
+func TestKeysAreAtRiskOnlyIfTheirDiskLeavesTooFewShares(t *testing.T) {
+	for _, c := range []struct {
+		drives, need int
+		want         string
+	}{{1, 1, ""}, {2, 2, "system-disk"}, {3, 2, ""}, {2, 3, "data-directory"}} {
+		s, got := newJudgedStore(t, c.drives, "a1"), ""
+		s.putKeysOn(1, c.need)
+		for _, r := range s.judged().Keys.Risks {
+			got += r.ID
+		}
+		if got != c.want {
+			t.Errorf("%d of %d shares are needed: got the risk %q, want %q", c.need, c.drives, got, c.want)
+		}
+	}
+}
+
+func TestOutgrownGroupIsUnavailableOnlyWithObjects(t *testing.T) {
+	for want, unrewritten := range [][]storage.PGID{nil, {999}} {
+		s := newJudgedStore(t, 3, "a1")
+		top, d := s.Evidence.Topology, s.Evidence.Topology.Drives[storage.DriveID{1}]
+		d.State = cluster.DriveDown
+		top.Drives[d.ID], top.PGs[999] = d, cluster.PG{ID: 999, Class: storage.Standard, Scheme: storage.Scheme{K: 1}, Drives: []storage.DriveID{d.ID}}
+		s.Outdated, s.Unrewritten, s.Usage.Classes = []storage.PGID{999}, unrewritten, []status.ClassUsage{{Class: "STANDARD", Objects: 1}}
+		if got := s.judged().Redundancy.Unreadable; got != want {
+			t.Errorf("%d groups are unavailable, want %d", got, want)
+		}
+	}
+}
+
+func TestPlanOfARemovalNamesTheLossOfAMirrorOrOfTheKeys(t *testing.T) {
+	withKeys := newJudgedStore(t, 3, "a1")
+	withKeys.putKeysOn(1, 2)
+	for want, s := range map[string]*judgedStore{"There is one copy": newJudgedStore(t, 1, "a1", "a2"), "cairn keys export": withKeys} {
+		s.setLevel(cluster.Level{Mode: cluster.LevelAuto, Drives: 1, Nodes: len(s.Nodes) > 1})
+		top := s.Evidence.Topology
+		p := PlanRemoval(top, &s.Status, s.filled(0), 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{2}])})
+		if len(p.Weaker) != 1 || !strings.Contains(p.Weaker[0], want) {
+			t.Errorf("got %q, want one line with %q", p.Weaker, want)
+		}
+	}
+}
+
+// The free bytes would suffice, but the small drive needs a copy of everything.
+func TestRemovalIsRefusedIfTheCopiesCannotBeOnDifferentDrives(t *testing.T) {
+	for share, refused := range map[float64]bool{0.1: false, 0.2: true} {
+		s := newJudgedStore(t, 3, "a1")
+		s.setLevel(cluster.Level{Mode: cluster.LevelAuto, Drives: 1})
+		top, load := s.Evidence.Topology, s.spread(share, false, 0)
+		load.Spaces[storage.DriveID{3}] = placement.Space{Total: testDriveBytes / 4, Free: testDriveBytes/4 - s.Drives[2].BytesLive}
+		for i, d := range top.SortedDrives() {
+			s.Drives[i].Zone, s.Drives[i].BytesTotal, s.Drives[i].BytesFree = "a", load.Spaces[d.ID].Total, load.Spaces[d.ID].Free
+		}
+		if p := PlanRemoval(top, &s.Status, load, 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{1}])}); (len(p.Refused) > 0) != refused {
+			t.Errorf("large drives are %v full: got the refusals %q, want some: %v", share, p.Refused, refused)
+		}
+	}
+}
+
+func TestPredictionCoversSmallObjectsOfColderClasses(t *testing.T) {
+	var machines []Machine
+	for _, name := range []string{"a", "b", "c"} {
+		machines = append(machines, Machine{Name: name, Zone: cluster.Zone(name), Sizes: []int64{4 << 40, 4 << 40}, Labels: []string{"hdd", "hdd"}})
+	}
+	p, err := Predict(machines, cluster.Level{Mode: cluster.LevelAuto}, nil)
+	if got := p.Protection; err != nil || got.Drives != 1 || !got.Zone || got.Planned.Drives != 2 || !strings.Contains(got.Text, "STANDARD_IA") || p.Media.Classes[1].Survives != "any zone" {
+		t.Errorf("got %+v, %+v, %v; want two drives only for STANDARD", got, p.Media, err)
+	}
+}
+
+// BenchmarkStatusOf432Drives measures the calculations of one status, with the groups of all classes and 500 ranges.
+func BenchmarkStatusOf432Drives(b *testing.B) {
+	var nodes []string
+	for n := range 36 {
+		nodes = append(nodes, fmt.Sprintf("%c%d", 'a'+n%3, n))
+	}
+	s := newExampleStore(b, 12, strings.Join(nodes, " "))
+	clear(s.top.PGs)
+	drives := s.top.SortedDrives()
+	for _, class := range levelKeys() {
+		for _, small := range []bool{false, true} {
+			p, _ := placement.PlanFor(s.top.Protection, class, drives, small)
+			groups, _ := placement.GroupsFor(p, len(drives))
+			for _, pg := range placement.MorePGs(p, drives, nil, groups) {
+				s.addPG(pg)
+			}
+		}
+	}
+	for id := range cluster.GroupID(500) {
+		s.top.Groups[cluster.SystemGroup+id] = s.top.Groups[cluster.SystemGroup]
+	}
+	for b.Loop() {
+		s.first().Groups = nil
+		if p := s.status().Protection; p.Drives != 2 || !p.Zone {
+			b.Fatalf("got %+v, want a zone or two drives", p)
+		}
+	}
+}
