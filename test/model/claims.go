@@ -64,6 +64,7 @@ func (s *site) drill(st *status.Status, seed uint64) {
 	if healthy(st) && seed%2 == 0 {
 		check, said, claim = FalseHealthy, "STANDARD survives "+st.Plans[0].Survives, s.claimedTolerance(st, "STANDARD")
 	}
+	s.checkAgreement(st)
 	if claim.drives == 0 || !s.mayDrill(check) {
 		return
 	}
@@ -91,6 +92,20 @@ func (s *site) drill(st *status.Status, seed uint64) {
 		return true
 	}) {
 		w.refute(check, "status of %s says %q, but without %v, reading %v fails with %v", s.name, said, lost, versions[0], err)
+	}
+}
+
+// checkAgreement checks that the other lines of a status give the same answer as the line "protection".
+func (s *site) checkAgreement(st *status.Status) {
+	p := st.Protection
+	if p.Node && healthy(st) && slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return !n.MayStop }) {
+		s.world.refute(TooCautious, "status of %s says %q, but not every node may stop: %+v", s.name, p.Text, st.Nodes)
+	}
+	if len(st.Plans) == 0 || strings.Contains(p.Text, "storage class") {
+		return
+	}
+	if now, _ := parseTolerance(st.Plans[0].SurvivesNow); now.drives > p.Drives || now.zone && !p.Zone || now.machine && !p.Node {
+		s.world.refute(FalseTolerance, "status of %s says %q, but also that STANDARD survives %s", s.name, p.Text, st.Plans[0].SurvivesNow)
 	}
 }
 

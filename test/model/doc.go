@@ -13,6 +13,7 @@
 //	bursts.go, races.go      concurrent clients
 //	interruptions.go         faults inside a step; outages.go checks what clusters promise during faults
 //	durability.go            a power failure at the moment of a response
+//	setups.go                generated hardware with shared disks and hosts, and each loss that status allows
 //	limits.go                small internal limits
 //	damage.go                keeps permanent faults within what status has promised
 //	settle.go                the operator who ends all faults, after which everything must work

@@ -110,6 +110,9 @@ func (m *machine) configure() {
 	if s.layout.cluster {
 		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+m.host+":9002", "cluster-advertise: "+m.host+":9002", m.bootstrap)
 	}
+	if host := s.world.hardware.hosts[m.name]; host != "" && s.layout.cluster {
+		lines = append(lines, "machine: "+host)
+	}
 	must(os.WriteFile(m.configFile(), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 }
 
@@ -282,6 +285,7 @@ func (m *machine) environment(p *process) core.Env {
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
 		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), DialSite: m.site.watchedDial(w.dialSites(p.host)), Tune: m.tune,
+		DisksOf: func(dir string) cluster.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) },
 	}
 }
 

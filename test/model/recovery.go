@@ -11,7 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
@@ -304,16 +303,7 @@ func loseDataDir(c *call) error {
 		}
 	}
 	// The command 'restore keys' can only use the real file system, so this calls the function behind it.
-	cfg := config.Default()
-	cfg.DataDir = m.dataDir()
-	if s.layout.cluster {
-		cfg.Node, cfg.Zone = m.name, m.zone
-	}
-	for _, d := range m.drives {
-		cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.mountPoint, Zone: m.zone})
-	}
-	p := m.boot()
-	_, err := escrow.RestoreKeyFiles(p.mounts, &cfg, shares)
+	_, err := escrow.RestoreKeyFiles(m.boot().mounts, m.keySettings(), shares)
 	if err == nil {
 		c.report(Event{Command: "restore keys"})
 	}

@@ -11,7 +11,7 @@ import (
 	"cairn/test/testkit/tier"
 )
 
-var showSteps = flag.Bool("model.steps", false, "the tests of restores show the result of each step")
+var showSteps = flag.Bool("model.steps", false, "the tests of restores and setups show the result of each step")
 
 // TestThousandRestoresGiveTheStateOfTheirTimes runs the same seeds each time, unless -model.seed selects others.
 func TestThousandRestoresGiveTheStateOfTheirTimes(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 // Script is one history: a setup and a list of steps. Its text form is what a failure prints, and what the files in
 // testdata contain.
 type Script struct {
+	Setup  uint64 // unless 0, the script is only checkSetup with this seed
 	Sites  []SiteSetup
 	Limits Limits
 	Steps  []Step
@@ -71,6 +72,9 @@ func (s Step) String() string {
 }
 
 func (s Script) String() string {
+	if s.Setup != 0 {
+		return fmt.Sprintf("setup %d\n", s.Setup)
+	}
 	var b strings.Builder
 	for _, site := range s.Sites {
 		fmt.Fprintln(&b, site)
@@ -86,6 +90,10 @@ func (s Script) String() string {
 
 // ParseScript parses the text form of a script. It ignores empty lines, and comments from # to the end of a line.
 func ParseScript(text string) (Script, error) {
+	var seed uint64
+	if _, err := fmt.Sscanf(text, "setup %d", &seed); err == nil && seed != 0 {
+		return Script{Setup: seed}, nil
+	}
 	var s Script
 	for n, line := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
 		line, _, _ = strings.Cut(line, "#")

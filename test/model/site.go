@@ -120,22 +120,27 @@ func (s *site) install() error {
 		for n, capacity := range s.layout.capacity {
 			m.drives[n].mem.SetCapacity(capacity)
 		}
-		if i > 0 {
-			if err := s.join(m); err != nil {
-				return err
-			}
-			continue
+		if err := s.installMachine(m); err != nil {
+			return err
 		}
-		m.bootstrap = "cluster-init: true"
-		m.start()
-		if !eventually(startTimeout, m.ready) {
-			return fmt.Errorf("%s does not start: %s", m.name, s.lastExit)
-		}
-		m.bootstrap = ""
 	}
 	if s.layout.cluster {
 		time.Sleep(15 * time.Second) // until new data uses all nodes; the step "add-node" covers the time before that
 	}
+	return nil
+}
+
+// installMachine creates the store on the first machine, and lets any other one join.
+func (s *site) installMachine(m *machine) error {
+	if m != s.machines[0] {
+		return s.join(m)
+	}
+	m.bootstrap = "cluster-init: true"
+	m.start()
+	if !eventually(startTimeout, m.ready) {
+		return fmt.Errorf("%s does not start: %s", m.name, s.lastExit)
+	}
+	m.bootstrap = ""
 	return nil
 }
 

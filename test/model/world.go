@@ -76,6 +76,7 @@ type world struct {
 	failed  map[Check]bool
 	imports importState
 
+	hardware  sharedHardware
 	directory directoryState
 	consoles  bool // the servers run their consoles
 
@@ -109,6 +110,10 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event), out
 			panic(p)
 		}
 	}()
+	if script.Setup != 0 {
+		w.checkSetup(script.Setup)
+		return
+	}
 	for _, setup := range script.Sites {
 		w.sites = append(w.sites, w.newSite(setup, w.network))
 	}

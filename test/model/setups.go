@@ -1,0 +1,333 @@
+package model
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/netsim"
+	"cairn/server/admin"
+	"cairn/server/config"
+	"cairn/server/keys/escrow"
+	"cairn/server/status"
+	"cairn/storage/vfsx"
+)
+
+// Kinds of losses that checkSetup counts.
+const (
+	lossWithRecovery = "losses followed by 'cairn recover'"
+	lossWithImport   = "losses followed by 'cairn keys import'"
+	lossOfSharedDisk = "losses of a disk with several directories"
+	lossOfSharedHost = "losses of a host with several nodes"
+)
+
+// sharedHardware says what fails together. It does not change once a server runs. Without an entry, a file system has
+// its own disk, and a node its own host.
+type sharedHardware struct {
+	disks map[uint64]uint64 // by device: the first device on the same disk
+	hosts map[string]string // by node
+}
+
+func (h sharedHardware) diskOf(device uint64) cluster.Disks {
+	if first, shared := h.disks[device]; shared {
+		device = first
+	}
+	return cluster.DisksOf(fmt.Sprint("sd", device))
+}
+
+// setup is a site on generated hardware, with all that its operator knows.
+type setup struct {
+	*site
+	objects map[string][]byte
+	export  []byte // of the keys
+	primary string // the host whose loss is followed by a recovery
+	said    string // the line "protection"
+}
+
+// hardwareLoss contains names of disks, hosts and zones.
+type hardwareLoss []string
+
+// checkSetup builds the store of a seed. A copy of it must survive each loss that status allows. For each next larger
+// claim, there must be a loss that the copy does not survive.
+func (w *world) checkSetup(seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 64))
+	s := w.newSetup(random)
+	s.fill(random)
+	s.readProtection()
+	if strings.Contains(s.said, "cairn keys export") && random.IntN(3) > 0 {
+		s.exportKeys()
+		s.readProtection()
+	}
+	w.logf("status says %q", s.said)
+	s.killAll()
+
+	claim := parseProtection(s.said)
+	if advice := regexp.MustCompile(`If (\w+) fails, run 'cairn recover'`).FindStringSubmatch(s.said); advice != nil {
+		s.primary = advice[1]
+	}
+	disks := s.names(func(d *disk) string { return string(w.hardware.diskOf(d.device)) })
+	hosts := s.names(func(d *disk) string { return w.hardware.hosts[d.machine.name] })
+	zones := s.names(func(d *disk) string { return d.machine.zone })
+	s.checkClaim(claim.drives > 0, subsets(disks, max(1, claim.drives)))
+	if claim.drives > 0 {
+		s.checkClaim(false, subsets(disks, claim.drives+1))
+	}
+	if len(hosts) > 1 {
+		s.checkClaim(claim.machine || claim.zone || strings.HasPrefix(s.said, "Machine "), subsets(hosts, 1))
+	}
+	if len(hosts) == 2 && !strings.HasPrefix(s.said, "Machine ") {
+		for _, s.primary = range hosts {
+			s.checkClaim(false, subsets(hosts, 1))
+		}
+	}
+	if len(zones) > 2 {
+		s.checkClaim(claim.zone, subsets(zones, 1))
+	}
+}
+
+// newSetup installs a store with up to four nodes.
+func (w *world) newSetup(random *rand.Rand) *setup {
+	s := &setup{site: w.newSite(SiteSetup{"west", "", newestFormat, random.IntN(2) == 0}, w.network), objects: map[string][]byte{}}
+	w.hardware = sharedHardware{disks: map[uint64]uint64{}, hosts: map[string]string{}}
+	nodes, zoned := []int{1, 1, 1, 1, 2, 3, 3, 4}[random.IntN(8)], random.IntN(3) == 0
+	s.layout.cluster = nodes > 1 || random.IntN(5) == 0
+	var host int
+	var disks []uint64 // of the host
+	for n := range nodes {
+		if n == 0 || random.IntN(4) > 0 {
+			host, disks = host+1, nil
+		}
+		zone, drives := "zone1", 1+random.IntN(2)
+		if zoned {
+			zone = fmt.Sprint("zone", host)
+		}
+		if nodes == 1 {
+			drives = []int{2, 2, 3, 3, 4, 5, 6}[random.IntN(7)]
+		}
+		m := s.newMachine(zone, drives)
+		w.hardware.hosts[m.name] = fmt.Sprint("host", host)
+		for _, d := range append(slices.Clip(m.drives), m.system) {
+			if len(disks) > 0 && (random.IntN(5) == 0 || d == m.system && random.IntN(2) == 0) {
+				w.hardware.disks[d.device] = disks[random.IntN(len(disks))]
+			} else if d != m.system {
+				disks = append(disks, d.device)
+			}
+			w.logf("%s is on %s of host%d in %s", d, w.hardware.diskOf(d.device), host, zone)
+		}
+	}
+	for _, m := range s.machines {
+		if err := s.installMachine(m); err != nil {
+			w.violate(NoService, "%v", err)
+		}
+	}
+	s.readProtection()
+	return s
+}
+
+// fill stores encrypted objects in the metadata, as copies and as shards. There are enough to use most placement
+// groups, because an empty one would make a claim seem too cautious.
+func (s *setup) fill(random *rand.Rand) {
+	send := func(r request) {
+		var err error
+		if r.method, r.bucket = http.MethodPut, unversionedBucket; !eventually(startTimeout, func() bool { _, err = s.send(r); return err == nil }) {
+			s.world.violate(NoService, "a PUT of %q fails with %v", r.key, err)
+		}
+	}
+	send(request{})
+	for _, class := range []string{"STANDARD", []string{"STANDARD_IA", "ONEZONE_IA", "GLACIER_IR"}[random.IntN(3)]}[:1+random.IntN(3)/2] {
+		for n, size := range slices.Concat([]int{100}, slices.Repeat([]int{2000, 2000, 132_000}, 12)) {
+			key, body := fmt.Sprint(class, n), make([]byte, size)
+			_, _ = rand.NewChaCha8([32]byte{byte(len(s.objects))}).Read(body) // it never fails
+			s.objects[key] = body
+			send(request{key: key, body: body, header: map[string]string{"X-Amz-Storage-Class": class, "X-Amz-Server-Side-Encryption": "AES256"}})
+		}
+	}
+}
+
+// readProtection waits until status announces no further change, and has said the same twice.
+func (s *setup) readProtection() {
+	s.said = ""
+	var before string
+	if !eventually(repairTimeout, func() bool {
+		time.Sleep(10 * time.Second)
+		st, err := s.status()
+		if err != nil {
+			return false
+		}
+		last, drives := before, ""
+		for _, g := range st.Groups {
+			for _, r := range g.Replicas {
+				drives += fmt.Sprint(r.Drive, r.Voter)
+			}
+		}
+		s.said, before = st.Protection.Text, fmt.Sprint(st.Protection.Text, st.PGs, drives)
+		return before == last && st.Proof.OK && !moving(st) && !strings.Contains(s.said, " until ")
+	}) {
+		s.world.violate(TooCautious, "a store without faults does not settle, and says %q", s.said)
+	}
+}
+
+// exportKeys and restoreKeys call the functions behind the commands, which can only use the real file system.
+func (s *setup) exportKeys() {
+	m := s.machines[0]
+	client := admin.Client{
+		Base: "http://" + m.host + ":9001", AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
+		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.deps(m.process, nil, nil).Dial}},
+	}
+	var err error
+	if s.export, err = client.ExportKeys(context.Background(), nil); err != nil {
+		s.world.violate(NoService, "the keys cannot be exported: %v", err)
+	}
+}
+
+// restoreKeys does what each start does, and then imports the keys if that was not enough and status has advised it.
+func (s *setup) restoreKeys(m *machine, advice string) (imported bool) {
+	cfg, fs := m.keySettings(), m.boot().mounts
+	if done, err := escrow.RestoreKeyFiles(fs, cfg, nil); err == nil && len(done.Lost) == 0 || !strings.Contains(advice, "cairn keys import") {
+		return false
+	}
+	keys, err := escrow.StartKeysOf(s.export)
+	must(err)
+	_, err = keys.Restore(fs, cfg)
+	return err == nil
+}
+
+// keySettings returns the settings with which key files are restored.
+func (m *machine) keySettings() *config.Config {
+	cfg := config.Default()
+	cfg.DataDir = m.dataDir()
+	if m.site.layout.cluster {
+		cfg.Node, cfg.Zone = m.name, m.zone
+	}
+	for _, d := range m.drives {
+		cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.mountPoint, Zone: m.zone})
+	}
+	return &cfg
+}
+
+// names returns the different names that the drives have.
+func (s *setup) names(of func(*disk) string) (all []string) {
+	for _, d := range s.drives() {
+		if !slices.Contains(all, of(d)) {
+			all = append(all, of(d))
+		}
+	}
+	return all
+}
+
+func subsets(names []string, size int) (all []hardwareLoss) {
+	if size == 0 {
+		return []hardwareLoss{nil}
+	}
+	for i, name := range names {
+		for _, rest := range subsets(names[i+1:], size-1) {
+			all = append(all, append(rest, name))
+		}
+	}
+	return all
+}
+
+// checkClaim checks that status allows some losses exactly if the store survives all of them.
+func (s *setup) checkClaim(allowed bool, losses []hardwareLoss) {
+	for _, lost := range losses {
+		kinds, err := s.inflict(lost)
+		s.world.logf("without %v (allowed: %v): %v", lost, allowed, err)
+		switch {
+		case allowed && err != nil:
+			s.world.violate(FalseTolerance, "status says %q, but without %v, %v", s.said, lost, err)
+		case allowed:
+			s.world.report(Event{Checked: append(kinds, string(FalseTolerance))})
+		case err != nil:
+			s.world.count(TooCautious)
+			return
+		}
+	}
+	if !allowed {
+		s.world.violate(TooCautious, "status says %q, but the store survives each of %v", s.said, losses)
+	}
+}
+
+// inflict starts a copy of the store without some hardware, follows the advice, and reads every object.
+func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
+	hardware, copied := s.world.hardware, s.shadow(netsim.NewNetwork(netsim.New(1)))
+	defer copied.killAll()
+	directories, nodes := 0, 0
+	for _, original := range s.machines {
+		if slices.Contains(lost, hardware.hosts[original.name]) || slices.Contains(lost, original.zone) {
+			nodes++
+			continue
+		}
+		m := original.clone(copied, original.host, (*vfsx.Mem).KillClone)
+		for _, d := range m.disks() {
+			if d.destroyed = slices.Contains(lost, string(hardware.diskOf(d.device))); d.destroyed {
+				directories++
+			}
+		}
+		if m.system.destroyed && len(s.machines) > 1 {
+			continue // the other nodes must serve until it is installed again
+		} else if m.system.destroyed {
+			if m.system.format(); s.restoreKeys(m, s.said) {
+				kinds = append(kinds, lossWithImport)
+			}
+		}
+		copied.machines = append(copied.machines, m)
+		m.start()
+	}
+	if directories > len(lost) {
+		kinds = append(kinds, lossOfSharedDisk)
+	} else if nodes > 1 {
+		kinds = append(kinds, lossOfSharedHost)
+	}
+	if err = s.readAll(copied); err != nil && s.recover(copied, lost) {
+		return append(kinds, lossWithRecovery), s.readAll(copied)
+	}
+	return kinds, err
+}
+
+// recover runs 'cairn recover' if status has advised it for this loss. It also does so for a single node that has
+// stopped with two voters and starts with one, because that start asks for it (design rule 32).
+func (s *setup) recover(copied *site, lost hardwareLoss) bool {
+	advised := s.primary == lost[0]
+	if !advised && len(s.machines) > 1 {
+		return false
+	}
+	m := copied.machines[0]
+	if !s.layout.cluster {
+		m.kill((*vfsx.Mem).KillClone)
+	}
+	var plan status.RecoverPlan
+	if m.runJSON(&plan, "recover") != nil || len(plan.Lost) == 0 || !advised && slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters != 2 }) {
+		return false
+	}
+	_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
+	m.start()
+	return err == nil
+}
+
+// readAll reads the objects through a node that is ready.
+func (s *setup) readAll(copied *site) (err error) {
+	keys := sortedKeys(s.objects)
+	eventually(40*time.Second, func() bool {
+		ready := slices.IndexFunc(copied.machines, (*machine).ready)
+		if err = nil; ready < 0 {
+			err = fmt.Errorf("no node is ready (%s)", copied.lastExit)
+		}
+		for err == nil && len(keys) > 0 {
+			got, failed := copied.send(request{method: http.MethodGet, bucket: unversionedBucket, key: keys[0], via: copied.machines[ready]})
+			if failed != nil || !bytes.Equal(got.body, s.objects[keys[0]]) {
+				err = fmt.Errorf("a GET of %s does not return its content (%v)", keys[0], failed)
+			} else {
+				keys = keys[1:]
+			}
+		}
+		return err == nil
+	})
+	return err
+}
