@@ -281,12 +281,19 @@ func (s *site) recoverMetadata() error {
 	return err
 }
 
-// loseDataDir empties a data directory, and restores its keys from the drives.
+// loseDataDir empties a data directory, and restores its keys from the drives, or from an export and one drive.
 func loseDataDir(c *call) error {
 	s := c.site
 	m, ok := pick(c, s.running())
 	if !ok || !s.faultless() || s.damage.permanent || s.damage.reshaped || s.damage.dataLost || s.format < 2 {
 		return errSkip
+	}
+	var exported *escrow.StartKeys
+	var err error
+	if c.choose(2) == 1 {
+		if exported, err = s.running()[0].exportStartKeys(); err != nil {
+			return err
+		}
 	}
 	time.Sleep(30 * time.Second) // the drives store a new file within seconds
 	if !s.faultless() {
@@ -294,6 +301,9 @@ func loseDataDir(c *call) error {
 	}
 	m.stop()
 	m.system.format()
+	if exported != nil {
+		m.keepOneShare()
+	}
 	var shares [][]byte
 	for _, d := range filter(s.drives(), func(d *disk) bool { return d.machine != m }) {
 		if f, err := d.mem.Open(path.Join(d.mountPoint, "keys.share")); err == nil {
@@ -303,8 +313,9 @@ func loseDataDir(c *call) error {
 		}
 	}
 	// The command 'restore keys' can only use the real file system, so this calls the function behind it.
-	_, err := escrow.RestoreKeyFiles(m.boot().mounts, m.keySettings(), shares)
-	if err == nil {
+	if exported != nil {
+		_, err = exported.Restore(m.boot().mounts, m.keySettings())
+	} else if _, err = escrow.RestoreKeyFiles(m.boot().mounts, m.keySettings(), shares); err == nil {
 		c.report(Event{Command: "restore keys"})
 	}
 	s.startAndWait()

@@ -1,0 +1,41 @@
+package model
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"path"
+
+	"cairn/server/admin"
+	"cairn/server/keys/escrow"
+)
+
+// exportStartKeys returns the part of 'cairn keys export' that restores a data directory.
+func (m *machine) exportStartKeys() (*escrow.StartKeys, error) {
+	client := admin.Client{Base: "http://" + m.host + ":9001", AccessKey: m.site.root.AccessKey, SecretKey: m.site.root.SecretKey}
+	client.HTTP = &http.Client{Timeout: commandTimeout, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
+	}}
+	export, err := client.ExportKeys(context.Background(), nil)
+	if err != nil {
+		return nil, err
+	}
+	keys, err := escrow.StartKeysOf(export)
+	return &keys, err
+}
+
+// keepOneShare removes the key shares of all drives but one, which must be enough with an export.
+func (m *machine) keepOneShare() {
+	kept := false
+	for _, d := range m.drives {
+		name := path.Join(d.mountPoint, "keys.share")
+		if _, err := d.mem.Stat(name); err != nil {
+			continue
+		}
+		if kept {
+			must(d.mem.Remove(name))
+		}
+		kept = true
+	}
+}
