@@ -132,6 +132,9 @@ func headObject(q *request) (*response, error) {
 		return nil, noPart(in, err)
 	}
 	status, err := q.objectHeaders(o, in)
+	if err == nil {
+		err = q.setFullHead(o)
+	}
 	if err != nil {
 		return nil, err
 	}

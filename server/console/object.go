@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"cairn/s3api/client"
+	"cairn/s3api/routing"
 	"cairn/s3api/sigv4"
 )
 
@@ -97,9 +98,10 @@ func (s *s3Session) callS3(method, bucket, key, query string, header http.Header
 	return out, nil
 }
 
-// head returns the headers of an object.
+// head returns the headers of an object, including those of routing.WithFullHead.
 func (s *s3Session) head(bucket, key, version string) (http.Header, error) {
-	k, err := s.callS3(http.MethodHead, bucket, key, versionQuery(version), http.Header{}, "")
+	full := s3Session{s.console, s.from.WithContext(routing.WithFullHead(s.from.Context())), s.p}
+	k, err := full.callS3(http.MethodHead, bucket, key, versionQuery(version), http.Header{}, "")
 	if err != nil {
 		return nil, err
 	}
@@ -141,6 +143,7 @@ func attributes(head http.Header) http.Header {
 // stateToken identifies a state of an object, so that a change by another user is noticed.
 func stateToken(head http.Header) string {
 	all := attributes(head)
+	all.Del("X-Amz-Server-Side-Encryption-Context") // the user could test guesses of it
 	for _, name := range []string{"Etag", "Last-Modified", "X-Amz-Version-Id"} {
 		all[name] = head[name]
 	}
@@ -243,7 +246,7 @@ func (c *console) copyObject(w http.ResponseWriter, r *http.Request, p *Person) 
 
 // copy copies an object, whose headers are head, and gives the copy the headers h.
 func (s *s3Session) copy(head http.Header, c CopyRequest, h http.Header) error {
-	if err := s.grants(c, h); err != nil {
+	if err := s.grants(head, c, h); err != nil {
 		return err
 	}
 	source := http.Header{"X-Amz-Copy-Source": {"/" + c.Bucket + "/" + sigv4.EscapePath(c.Key)}, "X-Amz-Copy-Source-If-Match": {head.Get("Etag")}}
@@ -271,10 +274,20 @@ func (s *s3Session) create(method string, c CopyRequest, query string, h http.He
 	return k, err
 }
 
+// hiddenACLError refuses a copy that would lose the ACL of its source.
+type hiddenACLError struct{}
+
+func (hiddenACLError) Error() string {
+	return "This change would remove the object’s ACL. To keep it, you need the permissions s3:GetObjectAcl and s3:PutObjectAcl."
+}
+
 // grants adds the headers that repeat the ACL of an object. An object whose only grant is its owner's needs none.
-func (s *s3Session) grants(c CopyRequest, h http.Header) error {
+func (s *s3Session) grants(head http.Header, c CopyRequest, h http.Header) error {
 	k, err := s.callS3(http.MethodGet, c.Bucket, c.Key, strings.Trim("acl&"+versionQuery(c.Version), "&"), http.Header{}, "")
-	if refused := (s3Failure{}); errors.As(err, &refused) && refused.status == http.StatusForbidden { // this user can't see the ACL, and can't set one
+	if refused := (s3Failure{}); errors.As(err, &refused) && refused.status == http.StatusForbidden {
+		if head.Get(routing.HasACLHeader) != "" {
+			return hiddenACLError{}
+		}
 		return nil
 	}
 	if err != nil {
@@ -379,6 +392,10 @@ func (s *s3Session) tags(c CopyRequest) (string, error) {
 
 // relayError responds with the error of S3 as the page would get it from S3.
 func relayError(w http.ResponseWriter, err error) {
+	if errors.Is(err, hiddenACLError{}) {
+		refuse(w, http.StatusForbidden, err.Error())
+		return
+	}
 	var refused s3Failure
 	if !errors.As(err, &refused) {
 		refuse(w, http.StatusBadGateway, err.Error())
