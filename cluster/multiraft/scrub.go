@@ -61,6 +61,15 @@ func (h *Host) Damaged() (found []Damage) {
 	return found
 }
 
+// Scrubbed reports for each open drive whether a scrub has read it completely since it was opened.
+func (h *Host) Scrubbed() map[storage.DriveID]bool {
+	all := map[storage.DriveID]bool{}
+	for _, ds := range h.openDrives() {
+		all[ds.d.ID] = ds.damage.Load() != nil
+	}
+	return all
+}
+
 // scrub checks both stores of a drive, and records the result for Damaged. complete is false if it was interrupted.
 func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, complete bool) {
 	complete = true

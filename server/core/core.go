@@ -330,6 +330,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 const (
 	clockName, damageName, foundName = "clock.json", "damage.json", "found.json"
 	scrubName, roomName              = "scrub.json", "room.json"
+	metadataDamageName               = "metadata-damage.json"
 )
 
 // writeBuffers is the total size of the write buffers of a drive's log, state and index. Each of these stores has two:

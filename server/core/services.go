@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"cairn/cluster"
@@ -42,6 +43,7 @@ func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 // makeRecovery creates the services that check the store and recover its metadata.
 func (c *Core) makeRecovery(m ranges) {
 	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, Logger: c.env.Logger}
+	n.Recorded = checker.LoadDamageRecord(progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, metadataDamageName), checker.DamageRecordBytesMax})
 	if c.node != nil {
 		n.Peers, n.Router = c.node.client, c.node.router
 	}

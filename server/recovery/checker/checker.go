@@ -60,6 +60,7 @@ type Node struct {
 	Groups     *multiraft.Host
 	Peers      *rpc.Client     // nil in a single-node store
 	Router     *metarpc.Router // nil in a single-node store
+	Recorded   *DamageRecord
 	Logger     *slog.Logger
 }
 

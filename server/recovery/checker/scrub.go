@@ -2,6 +2,7 @@ package checker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -35,13 +36,15 @@ const FirstScrubDelay = 15 * time.Minute
 func (*MetadataScrub) Name() string { return "metadata scrub" }
 
 // Step implements worker.Worker.
-func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
+func (w *MetadataScrub) Step(ctx context.Context) (_ int64, _ bool, err error) {
 	n, resumed := w.Node, time.Now()
+	var replaced []storage.DriveID
+	defer func() { err = errors.Join(err, n.recordDamage(replaced)) }()
 	if w.next.IsZero() {
 		w.next = resumed.Add(w.Delay)
 	}
 	// The scrubs of IntactReplicas find damage, too.
-	if resumed.Before(w.next) && (resumed.Before(w.retryAt) || len(n.Groups.Damaged()) == 0) {
+	if resumed.Before(w.next) && (resumed.Before(w.retryAt) || len(n.Groups.Damaged()) == 0) && len(n.unconfirmedDamage()) == 0 {
 		return 0, false, nil
 	}
 	found, err := n.Groups.Scrub(ctx, func() {
@@ -55,6 +58,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	if len(found) == 0 {
 		return 0, false, nil
 	}
+	_ = n.recordDamage(nil) // now, because the other nodes may take an hour. The deferred call reports a failure
 	w.retryAt = time.Now().Add(recheckInterval)
 	// Another node may be about to discard its own store, so only replicas that were just read count.
 	intact, err := n.IntactReplicas(ctx)
@@ -65,6 +69,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 		if hasQuorumWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
 			n.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
+			replaced = append(replaced, d.Drive)
 			continue
 		}
 		// The rest of the store is still readable, and may be the only copy.
@@ -122,7 +127,11 @@ func (n *Node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []s
 // DamagedMetadata returns the damage that the latest scrub has found on this node's drives, for status.
 func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	t := n.Controller.Topology()
-	for _, d := range n.Groups.Damaged() {
+	var earlier []multiraft.Damage
+	for _, id := range n.unconfirmedDamage() {
+		earlier = append(earlier, multiraft.Damage{Drive: id, Err: errors.New("before the drive was opened again")})
+	}
+	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
 		problems = append(problems, status.Problem{
 			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
 			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --output DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),

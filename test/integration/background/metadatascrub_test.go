@@ -45,3 +45,30 @@ func TestCachedMetadataHidesNoDamage(t *testing.T) {
 		})
 	}
 }
+
+// The damage is undone before the restart, so that only the record can cause the report, and the scrub must end it.
+func TestKnownMetadataDamageIsCheckedAgainAtStart(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.tune = func(t *core.Tuning) { t.ScrubMetadataAfter = time.Minute }
+		s.fillTables()
+		s.wantAll()
+		s.wantClean()
+		damage := func() {
+			s.damageTable(1, "state")
+			s.damageTable(2, "state")
+		}
+		damage()
+		wait.Until(s.T, 5*time.Minute, "the scrub finds the damage", func() bool { return len(s.Checker.DamagedMetadata()) == 2 })
+		time.Sleep(time.Minute)
+		damage() // flips the bits back
+		s.tune = func(t *core.Tuning) { t.Workers = false }
+		s.restart()
+		if got := s.Checker.DamagedMetadata(); len(got) != 2 {
+			s.Errorf("after a restart: %+v, want the damage of both drives", got)
+		}
+		s.tune = func(t *core.Tuning) { t.ScrubMetadataAfter = time.Hour }
+		s.restart()
+		wait.Until(s.T, time.Minute, "an early scrub finds the drives intact", func() bool { return len(s.Checker.DamagedMetadata()) == 0 })
+	})
+}
