@@ -58,6 +58,8 @@ type Cluster struct {
 	// PlacedByLoad reports whether load determines the leader of a group that is led here. The controller then leaves it
 	// here, unless its drive is slow or leaves. It may be nil.
 	PlacedByLoad func(cluster.GroupID) bool
+	// RemovalWaits returns what a node without data must still do before it is removed, or "". It may be nil.
+	RemovalWaits func(context.Context, cluster.NodeID) string
 
 	SessionEvery   time.Duration // between renewals of this node's session; 0 is 1 s
 	SessionTimeout time.Duration // a node silent for so long is recorded as down, and a gateway's configuration lease is over; 0 is 3 s

@@ -100,6 +100,12 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 			idle = pl.emptyBlockingGroups(ctx, t, l)
 		}
 		if why == "" || len(idle) > 0 {
+			if c := pl.cfg.Cluster; c != nil && c.RemovalWaits != nil && l.Drive.IsZero() {
+				if waits := c.RemovalWaits(ctx, l.Node); waits != "" {
+					pl.logOnce("leave "+l.Name, slog.LevelInfo, waits)
+					continue
+				}
+			}
 			_, err := pl.view.propose(ctx, l.FinalCommand(idle, false))
 			if err == nil {
 				pl.log.Info("removal complete, no data remains", "who", l.Name)

@@ -41,6 +41,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/audit/journal"
 	"cairn/server/events/target"
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/storage/worker"
 )
@@ -80,6 +81,9 @@ type Config struct {
 	Logger  *slog.Logger
 	Runner  *worker.Runner // lists the loops; may be nil
 
+	// Departing reports whether this node is about to be removed, so that it must empty its queue. It may be nil.
+	Departing func() bool
+
 	FileEvery   time.Duration // how long records for a bucket are collected; 0 is a minute
 	AccessEvery time.Duration // how long access logs are collected; 0 is five minutes
 	// Others runs Search on the other nodes; nil: there are none.
@@ -97,9 +101,10 @@ type Audit struct {
 	failed  time.Time     // time of the last failure to do that; protected by looking
 	texts   sync.Pool     // *[]byte
 
-	shipping shipping
-	stop     context.CancelFunc
-	running  sync.WaitGroup
+	departing atomic.Bool // the latest result of Config.Departing, while the trail is on
+	shipping  shipping
+	stop      context.CancelFunc
+	running   sync.WaitGroup
 }
 
 var _ s3api.Audit = (*Audit)(nil)
@@ -148,7 +153,15 @@ func (a *Audit) Stop() error {
 func (a *Audit) Wanted() s3api.Moment { return a.current().moment }
 
 // Admit implements s3api.Audit.
-func (a *Audit) Admit() error { return a.journal.Admit() }
+func (a *Audit) Admit() error {
+	if a.Departing() {
+		return errs.New(errs.Unavailable, "audit", "", "this node is leaving the cluster: use another node")
+	}
+	return a.journal.Admit()
+}
+
+// Departing reports whether Admit rejects requests because the node could no longer deliver their records.
+func (a *Audit) Departing() bool { return a.departing.Load() }
 
 // Holds reports whether requests are rejected if they cannot be recorded.
 func (a *Audit) Holds() bool {

@@ -108,11 +108,12 @@ func (a *Audit) shipSome(ctx context.Context) (more bool, err error) {
 	if a.trail.Load() == nil {
 		return false, nil // the trail is not known yet
 	}
+	a.departing.Store(t.On && a.cfg.Departing != nil && a.cfg.Departing())
 	toBucket := t.Bucket != ""                        // one object per segment
 	nowhere := !toBucket && t.Target == "" && !t.File // there was never a trail: the records are from a time when that was not known
 	if toBucket {
 		every := a.cfg.FileEvery
-		if !t.On {
+		if !t.On || a.Departing() {
 			every = 0 // no more records are added
 		}
 		a.journal.Seal(every)

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/cluster/rpc"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
@@ -20,6 +21,7 @@ import (
 	"cairn/server/audit"
 	"cairn/server/config"
 	"cairn/server/events/target"
+	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
 )
@@ -54,10 +56,49 @@ func (c *Core) makeAudit(open func(*metapb.SysTarget) (target.Target, error)) (e
 		},
 	}
 	if c.node != nil {
-		cfg.Others = c.searchOthers
+		cfg.Others, cfg.Departing = c.searchOthers, c.departing
 	}
 	c.Audit, err = audit.New(cfg)
 	return err
+}
+
+// departing reports whether this node is being removed, and has no data left.
+func (c *Core) departing() bool {
+	t := c.Controller.Topology()
+	if !t.Nodes[c.nodeID()].Leaving {
+		return false
+	}
+	removal := plan.NodeRemoval(t, c.nodeID())
+	return removal.Text(plan.RemainsOn(t, removal.Drives)) == ""
+}
+
+// undeliveredAudit returns why the removal of a node must wait for its audit records, or "". Only that node can deliver
+// them, so waiting for one that is down would not help.
+func (c *Core) undeliveredAudit(ctx context.Context, id cluster.NodeID) string {
+	const unknown = "checking whether the node has delivered its audit records"
+	if c.Controller.Topology().Nodes[id].State != cluster.NodeActive {
+		return ""
+	}
+	if !c.made.Load() {
+		return unknown
+	}
+	ctx, cancel := context.WithTimeout(ctx, overview.ReportTimeout)
+	defer cancel()
+	if trail, err := c.Audit.Trail(ctx); err == nil && trail == (status.Trail{}) {
+		return "" // there never was one
+	}
+	queue := c.Audit.Here()
+	if id != c.nodeID() {
+		report, err := c.node.lookAt(ctx, id, &nodepb.LookRequest{})
+		if err != nil || report.Audit == nil {
+			return unknown
+		}
+		queue = report.Audit
+	}
+	if queue.Waiting == 0 {
+		return ""
+	}
+	return "the node must deliver its audit records first: see 'cairn audit status'. To give them up, stop the node"
 }
 
 // searchTimeout limits how long another node may search its records.

@@ -84,6 +84,9 @@ func (c *Core) refusing() error {
 		return nil
 	}
 	err := c.Audit.Admit()
+	if c.Audit.Departing() {
+		return err
+	}
 	if err == nil && c.dataDir.out.Load() && c.Audit.Holds() { // otherwise, only the first request would notice
 		err = errors.New("no space left")
 	}

@@ -86,6 +86,9 @@ func (c *Core) leaving(ctx context.Context, t *cluster.Topology, moves []status.
 		if row.Stuck && c.Controller.Undecided(&l) {
 			row.Stuck, row.Why = false, fmt.Sprintf("checking whether %d positions in placement groups have data that exists only there", r.Last)
 		}
+		if row.Why == "" && l.Drive.IsZero() {
+			row.Why = c.undeliveredAudit(ctx, l.Node)
+		}
 		for _, m := range moves {
 			if m.Kind == status.MoveRemove && m.Who == l.Name {
 				row.Seconds = m.Seconds

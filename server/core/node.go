@@ -91,6 +91,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
+		RemovalWaits:   c.undeliveredAudit,
 		PlacedByLoad:   func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
 	}
 	if c.env.FindCluster != nil {
