@@ -112,8 +112,14 @@ func (s *Service) awaitCopy(ctx context.Context, m *master) {
 	}
 	v := &m.row.Versions[len(m.row.Versions)-1]
 	left := copyWait - s.cfg.Now().Sub(v.Made).Abs()
-	for pause := time.Millisecond; left > 0 && !s.cfg.Copied(m.id, v.Number) && retry.Sleep(ctx, pause); {
-		left, pause = left-pause, min(2*pause, 50*time.Millisecond)
+	if left <= 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	backoff := retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for ctx.Err() == nil && !s.cfg.Copied(m.id, v.Number) {
+		backoff.Wait(ctx)
 	}
 }
 

@@ -126,6 +126,7 @@ func clockDecisions() map[string]string {
 		"s3api/iam.Credential":          expires,
 		"s3api/iam.ldapFailures":        "a wrong clock only shortens or lengthens the pause after wrong passwords",
 		"s3api/iam.isFresh":             dated,
+		"s3api/kms.awaitCopy":           "a wrong clock only skips or causes a short wait for a second copy of a key",
 		"s3api/kms.latest":              "the later time makes a deletion come later",
 		"server/console.keepTicket":     expires,
 		"server/console.share":          expires,
