@@ -129,6 +129,12 @@ func (m *manual) readAs(command, page string) {
 			continue
 		}
 		m.facts.add(subject, m.properties(subject, name, help, false)...)
+		// Commands with all of the server's flags have this alias as a hidden flag, so only the parser knows it.
+		if name == "admin-listen" && !m.facts.has(subject, "aliases=admin") {
+			if code, _, _ := cairn(m.t.Context(), append(strings.Fields(command)[1:], "--admin", "127.0.0.1:1", "--help")...); code == 0 {
+				m.facts.add(subject, "aliases=admin")
+			}
+		}
 		for _, property := range m.facts[subject] {
 			if alias, ok := strings.CutPrefix(property, "aliases="); ok {
 				aliases["--"+name] = "--" + alias
