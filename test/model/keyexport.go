@@ -10,14 +10,19 @@ import (
 	"cairn/server/keys/escrow"
 )
 
-// exportStartKeys returns the part of 'cairn keys export' that restores a data directory.
-func (m *machine) exportStartKeys() (*escrow.StartKeys, error) {
+// exportKeys returns the unencrypted result of 'cairn keys export'.
+func (m *machine) exportKeys() ([]byte, error) {
 	client := admin.Client{Base: "http://" + m.host + ":9001", AccessKey: m.site.root.AccessKey, SecretKey: m.site.root.SecretKey}
 	client.HTTP = &http.Client{Timeout: commandTimeout, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
 	}}
-	export, err := client.ExportKeys(context.Background(), nil)
+	return client.ExportKeys(context.Background(), nil)
+}
+
+// exportStartKeys returns the part of 'cairn keys export' that restores a data directory.
+func (m *machine) exportStartKeys() (*escrow.StartKeys, error) {
+	export, err := m.exportKeys()
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package model
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/netsim"
-	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
@@ -176,13 +174,8 @@ func (s *setup) readProtection() {
 
 // exportKeys and restoreKeys call the functions behind the commands, which can only use the real file system.
 func (s *setup) exportKeys() {
-	m := s.machines[0]
-	client := admin.Client{
-		Base: "http://" + m.host + ":9001", AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
-		HTTP: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: m.deps(m.process, nil, nil).Dial}},
-	}
 	var err error
-	if s.export, err = client.ExportKeys(context.Background(), nil); err != nil {
+	if s.export, err = s.machines[0].exportKeys(); err != nil {
 		s.world.violate(NoService, "the keys cannot be exported: %v", err)
 	}
 }
