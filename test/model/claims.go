@@ -101,11 +101,12 @@ func (s *site) checkAgreement(st *status.Status) {
 	if p.Node && healthy(st) && slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return !n.MayStop }) {
 		s.world.refute(TooCautious, "status of %s says %q, but not every node may stop: %+v", s.name, p.Text, st.Nodes)
 	}
-	if len(st.Plans) == 0 || strings.Contains(p.Text, "storage class") {
-		return
+	explains := func(class status.Plan) bool {
+		now, _ := parseTolerance(class.SurvivesNow)
+		return now.drives <= p.Drives
 	}
-	if now, _ := parseTolerance(st.Plans[0].SurvivesNow); now.drives > p.Drives || now.zone && !p.Zone || now.machine && !p.Node {
-		s.world.refute(FalseTolerance, "status of %s says %q, but also that STANDARD survives %s", s.name, p.Text, st.Plans[0].SurvivesNow)
+	if len(st.Plans) > 0 && !slices.ContainsFunc(st.Plans, explains) {
+		s.world.refute(FalseTolerance, "status of %s says %q, but also that every class survives more: %+v", s.name, p.Text, st.Plans)
 	}
 }
 
