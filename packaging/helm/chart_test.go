@@ -17,6 +17,7 @@ import (
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"sigs.k8s.io/yaml"
 )
@@ -137,6 +138,18 @@ func TestValuesReachTheObjects(t *testing.T) {
 	want := parseValues(t, values)["apply"].(map[string]any)["file"]
 	if got := objects["ConfigMap/cairn-apply"].(*corev1.ConfigMap).Data["store.yaml"]; got != want {
 		t.Errorf("want the file for apply unchanged: %q, got %q", want, got)
+	}
+}
+
+func TestPodsOfAMachineFailAndAreDrainedTogether(t *testing.T) {
+	if env := statefulSet(t, "").Template.Spec.Containers[0].Env; !slices.ContainsFunc(env, func(v corev1.EnvVar) bool {
+		return v.Name == "CAIRN_MACHINE" && v.ValueFrom.FieldRef.FieldPath == "spec.nodeName"
+	}) {
+		t.Errorf("want the machine's name in %v", env)
+	}
+	budget := release{name: "cairn", values: "maxUnavailable: 2"}.objects(t)["PodDisruptionBudget/cairn"].(*policyv1.PodDisruptionBudget)
+	if got := budget.Spec.MaxUnavailable.IntValue(); got != 2 {
+		t.Errorf("want a budget of two pods, got %d", got)
 	}
 }
 

@@ -12,6 +12,9 @@ rootSecret: cairn-root
 # The number of pods. Each one is a node.
 replicas: 6
 
+# The pods that may be down for maintenance. With local volumes, a drain ends only if this covers all pods of a machine.
+maxUnavailable: 1
+
 # Spread the pods evenly over topology.kubernetes.io/zone, and tell cairn their zones. Needs Kubernetes 1.35.
 zones: true
 

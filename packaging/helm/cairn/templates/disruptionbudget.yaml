@@ -4,6 +4,6 @@ metadata:
   name: {{ quote .Release.Name }}
   labels: { {{- include "cairn.label" . -}} }
 spec:
-  maxUnavailable: 1
+  maxUnavailable: {{ .Values.maxUnavailable | default 1 }}
   selector:
     matchLabels: { {{- include "cairn.label" . -}} }

@@ -56,6 +56,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: CAIRN_NODE
               value: $(POD_NAME)
+            - name: CAIRN_MACHINE
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
             {{- if .Values.zones }}
             - name: CAIRN_ZONE # Kubernetes 1.35 and newer give the pod this label of its machine
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
