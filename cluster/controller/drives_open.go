@@ -385,14 +385,15 @@ func (ld *localDrives) closeSlot(s *slot, d *drive.Drive, err error, trouble str
 
 // release ends the use of a slot whose drive has left.
 func (ld *localDrives) release(s *slot, id storage.DriveID) {
+	text := fmt.Sprintf("%s. To create a new drive there instead, run %s", retiredText(id), replaceCommand(&ld.cfg, s.Path))
 	ld.mu.Lock()
 	d := s.drv
-	s.released, s.problem = true, retiredText(id)
+	s.released, s.problem = true, text
 	ld.mu.Unlock()
 	if d != nil {
-		ld.closeSlot(s, d, nil, retiredText(id))
+		ld.closeSlot(s, d, nil, text)
 	}
-	ld.logOnce("slot "+s.name, slog.LevelWarn, retiredText(id))
+	ld.logOnce("slot "+s.name, slog.LevelWarn, text)
 }
 
 // closeAll closes the open drives. The metadata plane is closed already.
@@ -436,5 +437,5 @@ func (ld *localDrives) abandonAll(text string) {
 
 // retiredText is for people who have a retired drive configured.
 func retiredText(id storage.DriveID) string {
-	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied; if it is configured and empty at a start, it becomes a new drive", id.Short())
+	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied", id.Short())
 }

@@ -150,6 +150,10 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	old, replaces := w.drives.recordedDrive(t, s)
+	if id, was := w.retiredHere(t, s); was && !replaces {
+		w.drives.release(s, id)
+		return
+	}
 	if replaces && old.State != cluster.DriveDown {
 		poke(w.poked) // recorded first, replaced then
 		return
@@ -173,6 +177,19 @@ func (w *slotWatcher) handleEmpty(ctx context.Context, s *slot) {
 		return
 	}
 	w.createDrive(s, t)
+}
+
+// retiredHere returns a drive that was retired from a slot. Its directory may be a mount point on the system disk now.
+// The drives of an earlier node with the same name do not count: this data directory has never started them.
+func (w *slotWatcher) retiredHere(t *cluster.Topology, s *slot) (storage.DriveID, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, r := range w.drives.reg.Drives {
+		if r.Path == s.name && (r.Starts > 0 || w.cfg.Cluster == nil) && retired(t, r.ID) {
+			return r.ID, true
+		}
+	}
+	return storage.DriveID{}, false
 }
 
 // onlyEmptyGroupsThrottled is onlyEmptyGroups for a slot that waits. That reads all metadata, so it is tried only now

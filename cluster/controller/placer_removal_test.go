@@ -125,8 +125,7 @@ func TestDriveRetires(t *testing.T) {
 	}
 }
 
-// Retired and emptied, a folder that is configured at a start becomes a new drive.
-func TestRetiredDirectoryIsUsedAgain(t *testing.T) {
+func TestRetiredDirectoryIsUsedAgainOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 2, 1, 1).mustStart()
 	id := n.drive(1).ID
@@ -137,6 +136,15 @@ func TestRetiredDirectoryIsUsedAgain(t *testing.T) {
 	n.stop()
 	n.empty(1)
 	n.mustStart()
+	n.eventually("the empty directory stays retired", func() string {
+		if s := n.ctl.DriveStatus()[0]; !s.Retired {
+			return fmt.Sprintf("%+v", s)
+		}
+		return ""
+	})
+	if _, err := n.ctl.ReplaceDrive(t.Context(), "", n.ctl.DriveStatus()[0].Path, false); err != nil {
+		t.Fatal(err)
+	}
 	n.eventually("another one is there", n.settled)
 	if n.drive(1).ID == id {
 		t.Error("it returned under its id")
