@@ -68,7 +68,8 @@ type RestoreOptions struct {
 type PeerState struct {
 	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
 	Memory cluster.Memory
-	Joined []cluster.Node // those of t without a zone, with it
+	Lost   []cluster.NodeID // that do not respond, and that the operator has named
+	Joined []cluster.Node   // those of t without a zone, with it
 	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if
 	// the nodes speak without TLS.
 	Authority func() (*metapb.SysCA, error)
@@ -154,6 +155,7 @@ type restore struct {
 	groups    []cluster.Group // the system group first, then the ranges in order
 	others    PeerState
 	later     []cluster.Node // that are not in the backup
+	removed   sysstate.Removed
 	authority *metapb.SysCA  // that the backup lacks
 	single    bool           // it is of a single-node store, which is a cluster now
 	memory    cluster.Memory // of the drives here, and of other nodes
@@ -278,6 +280,14 @@ func (r *restore) plan(ctx context.Context) error {
 	for _, f := range r.found {
 		here[f.Identity.DriveID] = true
 	}
+	// Without the file, the operator has to retire such drives again. Format 1 cannot retire any.
+	if reg, _ := readRegistry(r.cfg.FS, r.cfg.DataDir); reg != nil && cluster.Format(r.system.Store.StoreFormat) >= cluster.Format2 {
+		for _, d := range reg.Drives {
+			if d.Retired && !here[d.ID] {
+				r.removed.Drives = append(r.removed.Drives, d.ID)
+			}
+		}
+	}
 	var drives []cluster.Drive
 	for _, d := range r.system.Drives {
 		if here[d.ID] && d.State != cluster.DriveRemoved { // a start does not use a retired or replaced drive
@@ -330,6 +340,10 @@ func (r *restore) checkPeers(ctx context.Context) (err error) {
 	}
 	r.others, err = r.o.Others(ctx, t)
 	r.later = append(r.later, r.others.Joined...)
+	r.removed.Nodes = slices.DeleteFunc(slices.Clone(r.others.Lost), func(n cluster.NodeID) bool {
+		_, member := id.Peers[n]
+		return member || len(id.Peers) == 0 // a restored data directory may know no peers
+	})
 	if err == nil && r.single {
 		r.authority, err = r.others.Authority()
 	}
@@ -408,6 +422,9 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 		if err := r.from.Rows(ctx, n, func(key, value []byte) (err error) {
 			if r.single {
 				value, err = sysstate.RestoredDrive(key, value, r.cfg.Node, r.cfg.Cluster.Zone)
+			}
+			if err == nil {
+				value, err = r.removed.Row(key, value)
 			}
 			if err != nil {
 				return err

@@ -1,7 +1,9 @@
 package sysstate
 
 import (
+	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
@@ -152,6 +154,34 @@ func RestoredDrive(k, value []byte, node cluster.NodeID, zone cluster.Zone) ([]b
 	}
 	d.Node, d.Zone = string(node), string(zone)
 	return d.MarshalVT()
+}
+
+// Removed is the nodes and drives of a backup that were removed since.
+type Removed struct {
+	Nodes  []cluster.NodeID
+	Drives []storage.DriveID
+}
+
+// Row converts a row of the backup so that they are removed again. They cannot be left out, because the placement
+// groups of the backup name them.
+func (r Removed) Row(k, value []byte) ([]byte, error) {
+	var row message
+	var leaving *bool
+	switch {
+	case slices.ContainsFunc(r.Nodes, func(id cluster.NodeID) bool { return bytes.Equal(k, nodeKey(string(id))) }):
+		n := &metapb.SysNode{}
+		row, leaving = n, &n.Leaving
+	case slices.ContainsFunc(r.Drives, func(id storage.DriveID) bool { return bytes.Equal(k, driveKey(id[:])) }):
+		d := &metapb.SysDrive{}
+		row, leaving = d, &d.Leaving
+	default:
+		return value, nil
+	}
+	if err := row.UnmarshalVT(value); err != nil {
+		return nil, corrupt(k, err)
+	}
+	*leaving = true
+	return row.MarshalVT()
 }
 
 // RestoredCluster calls set with the rows that such a store needs in addition to those of an earlier backup: its nodes,

@@ -97,6 +97,9 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 		return others, err
 	}
 	for _, n := range t.SortedNodes() {
+		if r.nodes[n.ID].Err != nil {
+			others.Lost = append(others.Lost, n.ID)
+		}
 		if n.Zone == "" && r.nodes[n.ID].Err == nil {
 			if n.Zone, n.Version, err = rs.zoneOf(ctx, client, t, n.ID); err != nil {
 				return others, err
