@@ -78,6 +78,7 @@ type Protection struct {
 	Media map[storage.StorageClass]Label
 	// Displaced contains the keys of Media that had to leave their medium, and have not returned: see plan.AdaptToMedia.
 	Displaced map[storage.StorageClass]bool
+	Layout    Layout
 }
 
 // Of returns the level for a key of Classes.
@@ -91,7 +92,7 @@ func (p Protection) Of(class storage.StorageClass) Level {
 // With returns a copy in which a class, or the store if class is "", has another level. LevelAuto removes the exception
 // for a class.
 func (p Protection) With(class storage.StorageClass, l Level) Protection {
-	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media, Displaced: p.Displaced}
+	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media, Displaced: p.Displaced, Layout: p.Layout}
 	maps.Copy(next.Classes, p.Classes)
 	switch {
 	case class == "":
@@ -143,7 +144,7 @@ func (p Protection) Pool(l Label) Label {
 	return l
 }
 
-// Equal reports whether both have the same levels and media.
+// Equal reports whether both have the same levels, media and layout.
 func (p Protection) Equal(o Protection) bool {
-	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media) && maps.Equal(p.Displaced, o.Displaced)
+	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media) && maps.Equal(p.Displaced, o.Displaced) && p.Layout.Equal(o.Layout)
 }

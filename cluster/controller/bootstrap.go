@@ -112,11 +112,15 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		c.localDrives.detectMedium(s)
 		drives = append(drives, c.localDrives.newDrive(s, id))
 		in.Drives = append(in.Drives, intentDrive{ID: hex16(id), Path: s.name, Zone: s.Zone, Label: s.Label})
+		if c.cfg.Format >= cluster.Format5 {
+			in.Drives[s.index].Disks = s.disks
+		}
 	}
+	layout := in.layout(drives)
 	if c.cfg.Format >= cluster.Format4 {
-		in.AutoDrives = placement.AutoLevel(drives, c.firstSizes(drives)).Drives
+		in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
 	}
-	voters := plan.ChooseVoters(drives, c.cfg.Voters, c.cfg.allowsPairs(c.cfg.Format))
+	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, c.cfg.allowsPairs(c.cfg.Format))
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
 		for _, d := range voters {
 			id, err := c.newReplicaID(g)
@@ -127,6 +131,16 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 		}
 	}
 	return in, nil
+}
+
+// layout returns which of a new store's drives, in the order of the intent, share disks.
+func (in *bootstrapIntent) layout(drives []cluster.Drive) cluster.Layout {
+	t := cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	for i, d := range drives {
+		d.Hardware.Disks = in.Drives[i].Disks
+		t.Drives[d.ID] = d
+	}
+	return placement.WithSharing(cluster.Layout{}, t.SortedDrives())
 }
 
 // firstSizes returns the sizes of a new store's drives, which are in the order of the slots. If a file system does not
@@ -169,7 +183,7 @@ func (c *Controller) createFirstGroups(in *bootstrapIntent) error {
 // initStoreOp is the first content of the system group. The same intent gives the same op.
 func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []cluster.Group, error) {
 	protection := in.protection()
-	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format), Protection: sysstate.ProtectionToRows(protection)}
+	op := &metapb.InitStoreOp{StoreId: in.StoreID, StoreFormat: uint32(in.Format)}
 	if cl := c.cfg.Cluster; cl != nil {
 		// No more than the intent knows: a birth that is repeated must write the same.
 		op.Nodes = []*metapb.SysNode{{Id: string(c.cfg.Node), Zone: string(cl.Zone)}}
@@ -182,6 +196,8 @@ func (c *Controller) initStoreOp(in *bootstrapIntent) (*metapb.InitStoreOp, []cl
 		}
 		drives = append(drives, cluster.Drive{ID: id, Node: c.cfg.Node, Zone: d.Zone, Path: d.Path, State: cluster.DriveActive, Label: d.Label})
 	}
+	protection.Layout = in.layout(drives)
+	op.Protection = sysstate.ProtectionToRows(protection)
 	for i := range drives {
 		op.Drives = append(op.Drives, sysstate.DriveToRow(&drives[i], 0))
 	}

@@ -16,6 +16,7 @@ type Controller struct {
 	*clusterView
 	*lease
 	*localDrives
+	*hardwareReporter
 	*sessions
 	*placer
 	*replicaManager
@@ -51,13 +52,14 @@ func New(cfg Config) (*Controller, error) {
 	lease := &lease{env: e, view: view, ready: make(chan struct{})}
 	drives := newLocalDrives(e, view, lease)
 	sessions := newSessions(e, view, lease, drives, incarnation)
+	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
-		env: e, clusterView: view, lease: lease, localDrives: drives, sessions: sessions,
+		env: e, clusterView: view, lease: lease, localDrives: drives, hardwareReporter: hardware, sessions: sessions,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
 		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives},
-		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, refreshed: make(chan struct{}, 1)},
+		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, hardware: hardware, refreshed: make(chan struct{}, 1)},
 		witnesses:      &witnesses{env: e, view: view, lease: lease, sessions: sessions, nodes: map[cluster.NodeID]*witness{}},
 		cancel:         func() {},
 	}, nil

@@ -15,6 +15,7 @@
 //	  speedMonitor    drives_speed.go      finds slow drives
 //	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
 //	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot
+//	  hardwareReporter drives_hardware.go  records their disks, and the machine
 //	  reconciler      drives_reconcile.go  follows the system group, and records the drives in it
 //	Sessions
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format

@@ -40,7 +40,6 @@ type localDrives struct {
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
 
 	// Guarded by mu.
-	hardware      cluster.Hardware // of the node, without Disks
 	reg           registry
 	regDirty      bool
 	bootstrapping bool           // a new store, not complete yet

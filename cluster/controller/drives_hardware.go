@@ -10,44 +10,54 @@ import (
 	"cairn/storage"
 )
 
+// hardwareReporter records the machine of this node, and the disks of its drives and its data directory.
+type hardwareReporter struct {
+	*env
+	view   *clusterView
+	drives *localDrives
+
+	node     cluster.Hardware // without Disks; guarded by mu
+	recorded bool             // by this process; only recordLoop uses it
+}
+
 // detectNodeHardware runs once, when the data directory exists: later, nothing may wait for its disk.
-func (ld *localDrives) detectNodeHardware() {
-	h := cluster.Hardware{Machine: ld.cfg.Machine}
-	if h.Machine == "" && ld.cfg.Cluster != nil {
-		h.Boot = ld.cfg.Boot
+func (hr *hardwareReporter) detectNodeHardware() {
+	h := cluster.Hardware{Machine: hr.cfg.Machine}
+	if h.Machine == "" && hr.cfg.Cluster != nil {
+		h.Boot = hr.cfg.Boot
 	}
-	if ld.cfg.DisksOf != nil {
-		h.DataDir = ld.cfg.DisksOf(ld.cfg.DataDir)
+	if hr.cfg.DisksOf != nil {
+		h.DataDir = hr.cfg.DisksOf(hr.cfg.DataDir)
 	}
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	ld.hardware = h
+	hr.mu.Lock()
+	defer hr.mu.Unlock()
+	hr.node = h
 }
 
 // localHardware returns the hardware of this node, and the disks of its open drives.
-func (ld *localDrives) localHardware() (cluster.Hardware, map[storage.DriveID]cluster.Disks) {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
+func (hr *hardwareReporter) localHardware() (cluster.Hardware, map[storage.DriveID]cluster.Disks) {
+	hr.mu.Lock()
+	defer hr.mu.Unlock()
 	open := map[storage.DriveID]cluster.Disks{}
-	for _, s := range ld.slots {
+	for _, s := range hr.drives.slots {
 		if s.drv != nil {
 			open[s.id] = s.disks
 		}
 	}
-	return ld.hardware, open
+	return hr.node, open
 }
 
 // WithHardware returns a copy of t whose drives also have the hardware that this node knows, but that is not recorded.
 // Before format 5, that is its own, and the disks that other nodes report with their space.
-func (ld *localDrives) WithHardware(t *cluster.Topology) *cluster.Topology {
-	node, open := ld.localHardware()
-	next, spaces := *t, ld.view.Spaces()
+func (hr *hardwareReporter) WithHardware(t *cluster.Topology) *cluster.Topology {
+	node, open := hr.localHardware()
+	next, spaces := *t, hr.view.Spaces()
 	next.Drives = maps.Clone(t.Drives)
 	for id, d := range next.Drives {
 		if d.Hardware != (cluster.Hardware{}) {
 			continue
 		}
-		if d.Node == ld.cfg.Node {
+		if d.Node == hr.cfg.Node {
 			d.Hardware = node
 		}
 		if d.Hardware.Disks = open[id]; d.Hardware.Disks == "" && spaces != nil {
@@ -58,34 +68,29 @@ func (ld *localDrives) WithHardware(t *cluster.Topology) *cluster.Topology {
 	return &next
 }
 
-// Domains returns the failure domains of the drives in t. It waits for no disk and no other node.
-func (ld *localDrives) Domains(t *cluster.Topology) cluster.Domains {
-	return cluster.NewDomains(ld.WithHardware(t).SortedDrives())
-}
-
 // recordHardware records the hardware of this node if it has changed. It returns false if that remains to be done.
-func (rc *reconciler) recordHardware(ctx context.Context) bool {
-	t := rc.view.Topology()
+func (hr *hardwareReporter) recordHardware(ctx context.Context) bool {
+	t := hr.view.Topology()
 	if t.Format < cluster.Format5 {
 		return true
 	}
-	node, open := rc.drives.localHardware()
+	node, open := hr.localHardware()
 	changed := false
 	for id, disks := range open {
 		want := node
 		want.Disks = disks
 		d := t.Drives[id]
-		changed = changed || d.Node == rc.cfg.Node && d.State != cluster.DriveRemoved && d.Hardware != want
+		changed = changed || d.Node == hr.cfg.Node && d.State != cluster.DriveRemoved && d.Hardware != want
 	}
 	if changed {
-		if _, err := rc.view.propose(ctx, sysstate.HardwareOp(rc.cfg.Node, node, open, !rc.hardwareRecorded)); err != nil {
+		if _, err := hr.view.propose(ctx, sysstate.HardwareOp(hr.cfg.Node, node, open, !hr.recorded)); err != nil {
 			if ctx.Err() == nil {
-				rc.logOnce("hardware", slog.LevelWarn, "cannot record the machine and the disks of this node yet: "+err.Error())
+				hr.logOnce("hardware", slog.LevelWarn, "cannot record the machine and the disks of this node yet: "+err.Error())
 			}
 			return false
 		}
-		rc.drives.refresh(ctx)
+		hr.drives.refresh(ctx)
 	}
-	rc.hardwareRecorded = rc.hardwareRecorded || len(open) > 0
+	hr.recorded = hr.recorded || len(open) > 0
 	return true
 }

@@ -24,10 +24,10 @@ type reconciler struct {
 	lease  *lease
 	drives *localDrives
 
+	hardware *hardwareReporter
+
 	refreshed chan struct{} // wakes recordLoop after a round of topologyLoop
 	retry     atomic.Bool   // recordLoop tries again what failed
-
-	hardwareRecorded bool // by this process; only recordLoop uses it
 }
 
 // refreshIntervalMin is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of
@@ -147,7 +147,7 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 		rc.drives.refresh(ctx)
 	}
 	all = rc.advanceEpochs(ctx) && all
-	return rc.recordHardware(ctx) && all
+	return rc.hardware.recordHardware(ctx) && all
 }
 
 func (rc *reconciler) logRecordError(ctx context.Context, s *slot, err error) {

@@ -91,6 +91,7 @@ type intentDrive struct {
 	Path  string        `json:"path"`
 	Zone  cluster.Zone  `json:"zone"`
 	Label cluster.Label `json:"label,omitempty"`
+	Disks cluster.Disks `json:"disks,omitempty"` // from format 5 on
 }
 
 type intentReplica struct {

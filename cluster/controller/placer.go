@@ -28,6 +28,8 @@ type placer struct {
 	removals       removalTracker // guarded by mu
 	emptySearched  time.Time      // when giveUpEmpty last read the metadata; only removalLoop uses it
 
+	reviewed atomic.Pointer[layoutReview]
+
 	// Only growPGs uses these.
 	planned         string    // the drives that placement groups were planned for last
 	seenDrives      string    // the drives at its last call
@@ -99,7 +101,7 @@ func (pl *placer) growPGs(ctx context.Context) (ok bool) {
 		pl.planned = set.String()
 		return true
 	}
-	if pl.drives.anyJoining(t) { // they are planned together
+	if pl.drives.anyJoining(t) || !pl.isReviewed(t) { // they are planned together
 		return true
 	}
 	pgs, err := pl.planPGs(t.Protection, drives)

@@ -65,7 +65,7 @@ func (pl *placer) balanceLoop(ctx context.Context) {
 			continue
 		}
 		pl.addOutageGroups(ctx, t)
-		if spaces == nil {
+		if spaces == nil || !pl.reviewLayout(ctx, t, *spaces) {
 			continue
 		}
 		pl.adaptToSizes(ctx, &sized, t, *spaces)
@@ -139,7 +139,7 @@ func (pl *placer) balance(ctx context.Context, b *balanceState, t *cluster.Topol
 		switch {
 		case ctx.Err() != nil || moved[m.PG] || filling[t.Drives[m.To].Node] >= movesPerNode || slices.ContainsFunc(pg.DirtySince, func(e storage.Epoch) bool { return e != 0 }):
 			return false // later
-		case !ok || pg.Closed || pg.Drives[m.Index] != m.From || slices.Contains(pg.Drives, m.To) || !plan.IsUp(t, m.To):
+		case !ok || pg.Closed || pg.Drives[m.Index] != m.From || !placement.MayTake(t.Protection.Layout, &pg, m.Index, m.To) || !plan.IsUp(t, m.To):
 			return true // outdated
 		}
 		if err := pl.movePosition(ctx, &pg, m.Index, plan.Position{Drive: m.To, Before: m.From, Since: 1}); err != nil {
@@ -181,16 +181,16 @@ func (pl *placer) redirect(ctx context.Context, t *cluster.Topology, spaces plac
 	if !plan.IsVoluntaryMove(t, pg, i) {
 		return
 	}
-	from, load := t.Drives[pg.Drives[i]], map[cluster.NodeID]int{}
+	from, load, host := t.Drives[pg.Drives[i]], map[cluster.NodeID]int{}, t.Protection.Layout.Host
 	for _, id := range pg.Drives {
-		load[t.Drives[id].Node]++
+		load[host(t.Drives[id].Node)]++
 	}
-	most := min(max(load[from.Node], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
+	most := min(max(load[host(from.Node)], int(pg.Scheme.M)), placement.NodeLimit(t, pg))
 	var best cluster.Drive
 	for _, d := range plan.ShardDrives(t) {
 		space, known := spaces[d.ID]
 		if !known || space.NearlyFull() || d.State != cluster.DriveActive || d.Leaving || d.Zone != from.Zone || !plan.SamePool(t, d, from) ||
-			slices.Contains(pg.Drives, d.ID) || d.Node != from.Node && load[d.Node] >= most {
+			!placement.MayTake(t.Protection.Layout, pg, i, d.ID) || host(d.Node) != host(from.Node) && load[host(d.Node)] >= most {
 			continue
 		}
 		if best.ID.IsZero() || space.Used() < spaces[best.ID].Used() {

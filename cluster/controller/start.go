@@ -24,7 +24,7 @@ func (c *Controller) start(ctx context.Context) error {
 	if c.lock, err = lockDir(c.cfg.FS, c.cfg.DataDir); err != nil {
 		return err
 	}
-	c.localDrives.detectNodeHardware()
+	c.hardwareReporter.detectNodeHardware()
 	era, err := checkRestored(&c.cfg)
 	if err != nil {
 		return err

@@ -223,7 +223,7 @@ func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 func (cv *clusterView) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
 	v := &plan.View{
 		Avoid: map[storage.DriveID]bool{}, Drives: plan.RemainingDrives(t), Want: cv.cfg.Voters, Pairs: cv.cfg.allowsPairs(t.Format),
-		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable,
+		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable, Layout: t.Protection.Layout,
 	}
 	v.ByNode, v.Primary = cv.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
 	if spaces := cv.Spaces(); spaces != nil {

@@ -18,14 +18,7 @@ const autoFillMax = 0.8
 // on these drives, so that it does not depend on the order in which machines join.
 func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load func() placement.Load) (next cluster.Protection, ok bool) {
 	now, drives := t.Protection.Store, ShardDrives(t)
-	if now.Mode != cluster.LevelAuto && now.Mode != cluster.LevelRedundant {
-		return t.Protection, true
-	}
-	fresh := placement.AutoLevel(drives, sizes)
-	if now.Mode == cluster.LevelRedundant {
-		fresh = cluster.Level{Mode: now.Mode, Nodes: fresh.Nodes}
-	}
-	fresh = LimitToMedium(t.Protection, fresh, drives)
+	fresh := freshLevel(t.Protection, drives, sizes)
 	if fresh == now {
 		return t.Protection, true
 	}
@@ -36,13 +29,31 @@ func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load fu
 	if l.ObjectBytes(t) == 0 {
 		return t.Protection.With("", fresh), true
 	}
-	next = t.Protection.With("", cluster.Level{
-		Mode: now.Mode, Drives: max(now.Drives, fresh.Drives), ExtraDrive: now.ExtraDrive || fresh.ExtraDrive, Nodes: now.Nodes || fresh.Nodes,
-	})
+	next = risen(t.Protection, fresh)
 	if fillWith(t, next, drives, l).Max() > autoFillMax {
 		return t.Protection, true
 	}
 	return next, true
+}
+
+// freshLevel returns the level that a new store with the same mode would have on some drives.
+func freshLevel(p cluster.Protection, drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
+	if p.Store.Mode != cluster.LevelAuto && p.Store.Mode != cluster.LevelRedundant {
+		return p.Store
+	}
+	fresh := placement.AutoLevel(p.Layout, drives, sizes)
+	if p.Store.Mode == cluster.LevelRedundant {
+		fresh = cluster.Level{Mode: p.Store.Mode, Nodes: fresh.Nodes}
+	}
+	return LimitToMedium(p, fresh, drives)
+}
+
+// risen returns the levels after that of the store has risen to fresh wherever it is lower.
+func risen(p cluster.Protection, fresh cluster.Level) cluster.Protection {
+	now := p.Store
+	return p.With("", cluster.Level{
+		Mode: now.Mode, Drives: max(now.Drives, fresh.Drives), ExtraDrive: now.ExtraDrive || fresh.ExtraDrive, Nodes: now.Nodes || fresh.Nodes,
+	})
 }
 
 // countsAll reports whether a load includes the data on all of these drives.

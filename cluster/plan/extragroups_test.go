@@ -24,7 +24,7 @@ func newStoreOn(t *testing.T, machines ...[]int64) (*cluster.Topology, placement
 		}
 	}
 	sizes, _ := spaces.Sizes(top.SortedDrives())
-	top.Protection.Store = placement.AutoLevel(top.SortedDrives(), sizes)
+	top.Protection.Store = placement.AutoLevel(cluster.Layout{}, top.SortedDrives(), sizes)
 	for _, small := range []bool{false, true} {
 		p, err := placement.PlanFor(top.Protection, storage.Standard, top.SortedDrives(), small)
 		if err != nil {

@@ -41,11 +41,12 @@ func (v *View) rankOfNew(d cluster.Drive) int {
 // directories or partitions of one SSD would attract a majority.
 func (v *View) onDiskOf(d cluster.Drive, set []cluster.Drive) (n int) {
 	disk := v.Spaces[d.ID].Disk
-	if !v.ByMedium || disk == "" {
+	if !v.ByMedium && len(v.Layout.Disks) == 0 {
 		return 0
 	}
 	for _, o := range set {
-		n += oneIf(o.ID != d.ID && o.Node == d.Node && v.Spaces[o.ID].Disk == disk)
+		reported := v.ByMedium && disk != "" && o.Node == d.Node && v.Spaces[o.ID].Disk == disk // format 4 has no layout
+		n += oneIf(o.ID != d.ID && (reported || v.Layout.Disk(o.ID) == v.Layout.Disk(d.ID)))
 	}
 	return n
 }

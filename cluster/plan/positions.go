@@ -131,9 +131,9 @@ func LastCopies(t *cluster.Topology, id storage.DriveID) (pgs, groups int) {
 // all others. A drive of another pool is used only if the present drive is not active and its pool has no other drive.
 func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.Drive) {
 	from := t.Drives[pg.Drives[i]]
-	load := map[cluster.NodeID]int{}
+	load, host := map[cluster.NodeID]int{}, t.Protection.Layout.Host
 	for _, id := range pg.Drives {
-		load[t.Drives[id].Node]++
+		load[host(t.Drives[id].Node)]++
 	}
 	limit := placement.NodeLimit(t, pg)
 	better := func(a, b cluster.Drive) bool {
@@ -142,17 +142,17 @@ func ReplacementDrive(t *cluster.Topology, pg *cluster.PG, i int) (best cluster.
 			return true
 		case SamePool(t, a, from) != SamePool(t, b, from):
 			return SamePool(t, a, from)
-		case load[a.Node] != load[b.Node]:
-			return load[a.Node] < load[b.Node]
+		case load[host(a.Node)] != load[host(b.Node)]:
+			return load[host(a.Node)] < load[host(b.Node)]
 		}
 		ra, rb := rendezvousHash(pg.ID, a.ID), rendezvousHash(pg.ID, b.ID)
 		return ra > rb || ra == rb && bytes.Compare(a.ID[:], b.ID[:]) < 0
 	}
 	for _, d := range t.Drives {
-		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || slices.Contains(pg.Drives, d.ID) {
+		if d.Zone != from.Zone || d.State != cluster.DriveActive || IsLeaving(t, d.ID) || !SamePool(t, d, from) && from.State == cluster.DriveActive || !placement.MayTake(t.Protection.Layout, pg, i, d.ID) {
 			continue
 		}
-		if d.HoldsShards() && (d.Node == from.Node || load[d.Node] < limit) && better(d, best) {
+		if d.HoldsShards() && (host(d.Node) == host(from.Node) || load[host(d.Node)] < limit) && better(d, best) {
 			best = d
 		}
 	}

@@ -42,12 +42,7 @@ func needReencoding(t *cluster.Topology, soon bool) (ids []storage.PGID) {
 // other groups for all data of the class that are as safe as is possible with these drives, and, if the class uses
 // erasure coding for large data, groups with erasure coding.
 func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive, pgs []cluster.PG) (old []cluster.PG, served bool) {
-	var plans []placement.Plan
-	for _, small := range []bool{false, true} {
-		if plan, err := placement.PlanFor(t.Protection, class, drives, small); err == nil {
-			plans = append(plans, plan)
-		}
-	}
+	plans := plansOf(t, class, drives)
 	var as [2]bool
 	var during []placement.Plan // for temporary groups; none without an outage
 	for _, p := range plans {
@@ -69,11 +64,21 @@ func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, driv
 				as[i] = as[i] || (pg.Scheme.K == 1) == (plans[i].Scheme.K == 1)
 			}
 		}
-		if !fits {
+		if !fits && !isRewriteHeld(t, &pg, plans) {
 			old = append(old, pg)
 		}
 	}
 	return old, as[0] && as[1]
+}
+
+// plansOf returns the plans of a class for large and for small chunks, or none without drives.
+func plansOf(t *cluster.Topology, class storage.StorageClass, drives []cluster.Drive) (plans []placement.Plan) {
+	for _, small := range []bool{false, true} {
+		if plan, err := placement.PlanFor(t.Protection, class, drives, small); err == nil {
+			plans = append(plans, plan)
+		}
+	}
+	return plans
 }
 
 // wasteFactorMin is the factor of additional space from which on it is worthwhile to rewrite the data of a group. It is

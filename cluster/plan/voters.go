@@ -30,6 +30,7 @@ type View struct {
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
 	Swap    Swap                       // requested because of load; zero: none
+	Layout  cluster.Layout
 
 	ByMedium  bool // see VotersByMedium; the other two fields matter only if it is set
 	Spaces    placement.Spaces
@@ -197,6 +198,7 @@ func (v *View) plan() Move {
 
 // ideal returns the drives that a new group would get.
 func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
+	drives = placement.VoterDrives(v.Layout, drives)
 	if v.ByNode {
 		return placement.NodeVoters(drives, v.Want, v.Primary)
 	}
@@ -211,6 +213,7 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 	idealInZone, inZone := map[cluster.Zone]int{}, map[cluster.Zone]int{}
 	idealOnNode, onNode := map[cluster.NodeID]int{}, map[cluster.NodeID]int{}
 	for _, d := range v.Drives {
+		d.Node = v.Layout.Host(d.Node)
 		if slices.Contains(ideal, d.ID) {
 			idealInZone[d.Zone]++
 			idealOnNode[d.Node]++
@@ -226,10 +229,11 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 	var bestCost []int
 	set := v.drivesOf(good)
 	for _, d := range v.Drives {
-		if host[d.ID] || !v.Usable(d.ID) || v.Avoid[d.ID] || inZone[d.Zone] >= zoneMax || onNode[d.Node] >= nodeMax {
+		onHost := onNode[v.Layout.Host(d.Node)]
+		if host[d.ID] || !v.Usable(d.ID) || v.Avoid[d.ID] || inZone[d.Zone] >= zoneMax || onHost >= nodeMax {
 			continue
 		}
-		cost := []int{inZone[d.Zone], onNode[d.Node], oneIf(v.rankOfNew(d) == rankFull), v.onDiskOf(d, set), v.rankOfNew(d), oneIf(!slices.Contains(ideal, d.ID))}
+		cost := []int{inZone[d.Zone], onHost, oneIf(v.rankOfNew(d) == rankFull), v.onDiskOf(d, set), v.rankOfNew(d), oneIf(!slices.Contains(ideal, d.ID))}
 		if !ok || slices.Compare(cost, bestCost) < 0 {
 			best, bestCost, ok = d.ID, cost, true
 		}
@@ -298,6 +302,15 @@ func (v *View) imbalance(ds []cluster.Drive) int {
 			n++
 		}
 	}
+	if len(v.Layout.Hosts) == 0 {
+		return n
+	}
+	hosts := slices.Clone(ds) // they weigh less than zones, and more than the disks that their nodes may share
+	for i, d := range ds {
+		hosts[i].Node = v.Layout.Host(d.Node)
+		n += 10 * v.onDiskOf(d, ds)
+	}
+	n += 1000 * imbalance(hosts)
 	return n
 }
 
@@ -493,7 +506,7 @@ func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []clus
 	v := View{
 		Drives: slices.Clone(drives), Usable: func(storage.DriveID) bool { return true },
 		Pairs:  len(t.Nodes) == 0 && !manyNodes(drives) && t.Format >= cluster.Format3,
-		ByNode: manyNodes(drives) && VotersByNode(t, drives), Primary: Primary(t, drives),
+		ByNode: manyNodes(drives) && VotersByNode(t, drives), Primary: Primary(t, drives), Layout: t.Protection.Layout,
 	}
 	for i := range v.Drives {
 		v.Drives[i].State = cluster.DriveActive

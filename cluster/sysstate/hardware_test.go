@@ -3,7 +3,10 @@ package sysstate
 import (
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"cairn/cluster"
+	"cairn/proto/metapb"
 	"cairn/storage"
 )
 
@@ -40,5 +43,28 @@ func TestMissingDriveDoesNotShareTheDiskThatGotItsName(t *testing.T) {
 	s.report(2, "", "sda", true)
 	if got := s.topology().Drives[missing].Hardware.Disks; got != "" {
 		t.Errorf("the missing drive is on %q, want unknown disks", got)
+	}
+}
+
+func TestDataThatIsFoundLateNeedsANewConfirmation(t *testing.T) {
+	s := newSim(t)
+	one, two := storage.DriveID(did(1)), storage.DriveID(did(2))
+	want := cluster.Protection{Layout: cluster.Layout{
+		Hosts: map[cluster.NodeID]cluster.NodeID{"n2": "n1"}, Disks: map[storage.DriveID]storage.DriveID{one: one, two: one},
+		SharingHeld: true, Waiting: []storage.DriveID{one}, Confirmed: []storage.DriveID{two}, Era: 1,
+	}}
+	pg := s.topology().PGs[1]
+	if err := s.db.Delete(pgKey(1), pebble.NoSync); err != nil {
+		t.Fatal(err)
+	}
+	for i, cmd := range []*metapb.SysCommand{
+		{Op: &metapb.SysCommand_SetProtection{SetProtection: &metapb.SetProtectionOp{Protection: ProtectionToRows(want)}}},
+		{Op: &metapb.SysCommand_AdoptPgs{AdoptPgs: &metapb.AdoptPGsOp{Pgs: []*metapb.SysPG{PGToRow(&pg)}}}},
+	} {
+		cmd.Id, cmd.Version = cid(9000+i), uint32(cluster.Format5)
+		if s.apply(cmd); !s.topology().Protection.Equal(want) {
+			t.Errorf("command %d: got %+v, want %+v", i, s.topology().Protection, want)
+		}
+		want.Layout.Era = 0
 	}
 }

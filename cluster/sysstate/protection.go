@@ -10,7 +10,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// levelsMax limits the rows of a store: its own level, and a level and a medium for each placement target.
+// levelsMax limits the rows of a store: its own level and layout, and a level and a medium for each placement target.
 const levelsMax = 16
 
 // setProtection records the levels. The controller then creates the placement groups for them and closes the others.
@@ -45,11 +45,18 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 	for _, class := range slices.Sorted(maps.Keys(p.Media)) {
 		rows = append(rows, &metapb.SysLevel{StorageClass: string(class), Medium: string(p.Media[class]), Displaced: p.Displaced[class]})
 	}
+	if !p.Layout.Equal(cluster.Layout{}) {
+		rows = append(rows, &metapb.SysLevel{Layout: layoutToRow(p.Layout)})
+	}
 	return rows
 }
 
 func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 	for _, r := range rows {
+		if r.GetLayout() != nil {
+			p.Layout = layoutFromRow(r.Layout)
+			continue
+		}
 		if r.GetMedium() != "" {
 			class := storage.StorageClass(r.GetStorageClass())
 			p = p.WithMedium(class, cluster.Label(r.GetMedium())).WithDisplaced(class, r.GetDisplaced())
@@ -59,4 +66,43 @@ func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 		p = p.With(storage.StorageClass(r.GetStorageClass()), l)
 	}
 	return p
+}
+
+func layoutToRow(l cluster.Layout) *metapb.SysLayout {
+	row := &metapb.SysLayout{SharingHeld: l.SharingHeld, Era: uint64(l.Era)}
+	for _, node := range slices.Sorted(maps.Keys(l.Hosts)) {
+		row.Hosts = append(row.Hosts, &metapb.SysShared{Member: []byte(node), First: []byte(l.Hosts[node])})
+	}
+	for id, first := range l.Disks {
+		row.Disks = append(row.Disks, &metapb.SysShared{Member: id[:], First: first[:]})
+	}
+	slices.SortFunc(row.Disks, func(a, b *metapb.SysShared) int { return slices.Compare(a.Member, b.Member) })
+	for _, id := range l.Waiting {
+		row.Waiting = append(row.Waiting, id[:])
+	}
+	for _, id := range l.Confirmed {
+		row.Confirmed = append(row.Confirmed, id[:])
+	}
+	return row
+}
+
+func layoutFromRow(row *metapb.SysLayout) cluster.Layout {
+	l := cluster.Layout{Hosts: map[cluster.NodeID]cluster.NodeID{}, Disks: map[storage.DriveID]storage.DriveID{}, SharingHeld: row.SharingHeld, Era: cluster.Era(row.Era)}
+	drive := func(b []byte) storage.DriveID {
+		id, _ := driveID(b) // a malformed one matches no drive
+		return id
+	}
+	for _, h := range row.Hosts {
+		l.Hosts[cluster.NodeID(h.GetMember())] = cluster.NodeID(h.GetFirst())
+	}
+	for _, d := range row.Disks {
+		l.Disks[drive(d.GetMember())] = drive(d.GetFirst())
+	}
+	for _, id := range row.Waiting {
+		l.Waiting = append(l.Waiting, drive(id))
+	}
+	for _, id := range row.Confirmed {
+		l.Confirmed = append(l.Confirmed, drive(id))
+	}
+	return l
 }

@@ -38,6 +38,11 @@ func (t *tx) adoptPGs(pgs []*metapb.SysPG) error {
 			return err
 		}
 		t.moved = true
+		for _, level := range t.store.Protection {
+			if level.GetLayout() != nil {
+				level.Layout.Era = 0 // the settings were accepted without this data, which may be safer
+			}
+		}
 	}
 	return nil
 }

@@ -71,6 +71,13 @@ groups:
         annotations:
           summary: "The drives cannot give the chosen protection level"
           action: "Objects get less protection. Add drives or nodes, or choose another level: 'cairn protect' lists those that are possible"
+      - alert: CairnLayoutHeld
+        expr: max by (job, subject) (cairn_condition{condition="layout-held"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A change of the layout waits for your confirmation"
+          action: "cairn keeps the present layout. 'cairn status' shows the reason, and how to confirm the change"
       - alert: CairnMediumUnmet
         expr: max by (job, subject) (cairn_condition{condition="medium-unmet"}) > 0
         for: 1m

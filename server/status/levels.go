@@ -51,6 +51,7 @@ type Level struct {
 	Levels
 	Schemes []string `json:"schemes"`         // of large STANDARD objects, the widest first
 	Unmet   string   `json:"unmet,omitempty"` // why the drives do not give a level that an operator has chosen
+	Held    string   `json:"held,omitempty"`  // the change of the layout that waits for an operator, with advice
 	Hint    string   `json:"hint,omitempty"`  // for a store without a level: what the automatic one would improve
 }
 

@@ -86,8 +86,14 @@ func shapeOf(t *cluster.Topology, pg *cluster.PG) (s shape, why string) {
 func spreadOf(t *cluster.Topology, pg *cluster.PG) shape {
 	s := shape{k: int(pg.Scheme.K), n: len(pg.Drives)}
 	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+	layout, disks := t.Protection.Layout, map[storage.DriveID]int{}
 	for _, id := range pg.Drives {
 		d := t.Drives[id]
+		d.Node = layout.Host(d.Node)
+		if disk, shared := layout.Disks[id]; shared {
+			s.shared = max(s.shared, disks[disk])
+			disks[disk]++
+		}
 		zones[d.Zone]++
 		nodes[d.Node]++
 		s.most, s.onNode = max(s.most, zones[d.Zone]), max(s.onNode, nodes[d.Node])

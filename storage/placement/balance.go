@@ -60,9 +60,9 @@ func Uneven(t *cluster.Topology, s Spaces, within float64) bool {
 	return false
 }
 
-// settled reports whether a drive holds shards, is active and is not being removed.
+// settled reports whether a drive holds shards, is active, is not being removed and does not wait.
 func settled(t *cluster.Topology, d *cluster.Drive) bool {
-	return d.HoldsShards() && d.State == cluster.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving
+	return d.HoldsShards() && d.State == cluster.DriveActive && !d.Leaving && !t.Nodes[d.Node].Leaving && !t.Protection.Layout.Waits(d.ID)
 }
 
 // Balance plans moves that bring the used shares of all drives of the same kind to within the given difference. It
@@ -92,7 +92,8 @@ func Balance(t *cluster.Topology, l Load, within float64, max int) []Move {
 // vessel is a drive as simulated by the balancer.
 type vessel struct {
 	id          storage.DriveID
-	node        cluster.NodeID
+	node        cluster.NodeID // its host
+	disk        storage.DriveID
 	pool        *vessels
 	at          int // index in pool.order
 	total, used float64
@@ -152,6 +153,7 @@ func (r *readings) Pop() any {
 }
 
 type balancer struct {
+	layout  cluster.Layout
 	within  float64
 	drives  map[storage.DriveID]*vessel
 	pools   []*vessels
@@ -160,7 +162,7 @@ type balancer struct {
 }
 
 func newBalancer(t *cluster.Topology, l Load, within float64) *balancer {
-	b := &balancer{within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[cluster.Label]*vessels{}}
+	b := &balancer{layout: t.Protection.Layout, within: within, drives: make(map[storage.DriveID]*vessel, len(l.Spaces)), kinds: map[cluster.Label]*vessels{}}
 	drives := t.SortedDrives()
 	pools := map[vesselsKey]*vessels{}
 	for i := range drives {
@@ -214,7 +216,7 @@ func (b *balancer) addDrive(pools map[vesselsKey]*vessels, d *cluster.Drive, lab
 			b.kinds[label] = &vessels{label: label}
 		}
 	}
-	v := &vessel{id: d.ID, node: d.Node, pool: p, total: float64(s.Total), used: float64(s.Total - s.Free - s.Headroom), free: float64(s.Free)}
+	v := &vessel{id: d.ID, node: b.layout.Host(d.Node), disk: b.layout.Disk(d.ID), pool: p, total: float64(s.Total), used: float64(s.Total - s.Free - s.Headroom), free: float64(s.Free)}
 	p.order, b.drives[d.ID] = append(p.order, v), v
 }
 
@@ -348,7 +350,7 @@ func (b *balancer) homeFor(src *vessel, p *position, below float64) (best *vesse
 			if v.share() >= below {
 				break
 			}
-			if v.free-p.group.bytes < v.total/50 || (v.used+p.group.bytes)/v.total > after || slices.Contains(p.group.on, v) || !p.group.mayChangeNode(p.index, v.node) {
+			if v.free-p.group.bytes < v.total/50 || (v.used+p.group.bytes)/v.total > after || p.group.usesDisk(p.index, v) || !p.group.mayChangeNode(p.index, v.node) {
 				continue
 			}
 			best, below = v, v.share()
@@ -356,6 +358,11 @@ func (b *balancer) homeFor(src *vessel, p *position, below float64) (best *vesse
 		}
 	}
 	return best
+}
+
+// usesDisk reports whether the group has a position on a vessel, or another one than index on its disk.
+func (g *lot) usesDisk(index int, to *vessel) bool {
+	return slices.ContainsFunc(g.on, func(v *vessel) bool { return v == to || v != g.on[index] && v.disk == to.disk })
 }
 
 // mayChangeZone reports whether the group stays as safe if one of its positions moves to another zone.

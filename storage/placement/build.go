@@ -37,8 +37,8 @@ func (p Plan) parts(all pool) []pool {
 	}
 	var out []pool
 	for _, z := range all.zones {
-		if len(z.drives) >= p.Scheme.Shards() {
-			out = append(out, pool{zones: []zonePool{z}, total: len(z.drives)})
+		if len(onePerDisk(p.layout, z.drives)) >= p.Scheme.Shards() {
+			out = append(out, pool{zones: []zonePool{z}, total: len(z.drives), layout: p.layout})
 		}
 	}
 	return out
@@ -78,6 +78,9 @@ func allSets(p pool, plan Plan, max int) (sets [][]cluster.Drive, complete bool)
 			return true
 		}
 		for i := from; i <= len(all)-(n-len(set)); i++ {
+			if len(p.layout.Disks) > 0 && usesDisk(p.layout, set, all[i]) {
+				continue
+			}
 			set = append(set, all[i])
 			ok := walk(i + 1)
 			set = set[:len(set)-1]
@@ -97,21 +100,22 @@ func spreadEvenly(p pool, set []cluster.Drive, q int) bool {
 	var zones []bin
 	for _, z := range p.zones {
 		var nodes []bin
-		for _, d := range z.drives {
+		disks := onePerDisk(p.layout, z.drives)
+		for _, d := range disks {
 			i := slices.IndexFunc(nodes, func(b bin) bool { return b.name == string(d.Node) })
 			if i < 0 {
 				i = len(nodes)
 				nodes = append(nodes, bin{name: string(d.Node)})
 			}
 			nodes[i].room++
-			if slices.ContainsFunc(set, func(s cluster.Drive) bool { return s.ID == d.ID }) {
+			if usesDisk(p.layout, set, d) {
 				nodes[i].used++
 			}
 		}
 		if !even(nodes) {
 			return false
 		}
-		zone := bin{name: string(z.name), room: min(q, len(z.drives))}
+		zone := bin{name: string(z.name), room: min(q, len(disks))}
 		for _, n := range nodes {
 			zone.used += n.used
 		}
@@ -177,7 +181,7 @@ func chooseSet(p pool, q, n int, used map[storage.DriveID]int, met map[[2]storag
 				continue
 			}
 			for _, d := range z.drives {
-				if slices.ContainsFunc(set, func(s cluster.Drive) bool { return s.ID == d.ID }) {
+				if usesDisk(p.layout, set, d) {
 					continue
 				}
 				together := 0

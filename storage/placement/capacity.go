@@ -35,7 +35,7 @@ func Capacity(protection cluster.Protection, class storage.StorageClass, drives 
 			return layers
 		}
 		layer := Layer{Scheme: p.Scheme, plan: p, on: p.pool(drives), free: maps.Clone(free)}
-		layer.Bytes = p.fill(layer.on, free) * int64(p.Scheme.K)
+		layer.Bytes = p.fillDisks(layer.on, free) * int64(p.Scheme.K)
 		switch last := len(layers) - 1; {
 		case layer.Bytes == 0:
 			return layers
@@ -53,6 +53,31 @@ func UsableBytes(layers []Layer) (sum int64) {
 		sum += l.Bytes
 	}
 	return sum
+}
+
+// fillDisks is fill for a pool whose drives may share disks. These count as one drive, and fill at the same rate.
+func (p Plan) fillDisks(on pool, free map[storage.DriveID]int64) (position int64) {
+	if len(p.layout.Disks) == 0 {
+		return p.fill(on, free)
+	}
+	disks, before := pool{zones: make([]zonePool, len(on.zones))}, map[storage.DriveID]int64{}
+	for i, z := range on.zones {
+		for _, d := range onePerDisk(p.layout, z.drives) {
+			disks.zones[i].drives = append(disks.zones[i].drives, cluster.Drive{ID: p.layout.Disk(d.ID)})
+		}
+		for _, d := range z.drives {
+			before[p.layout.Disk(d.ID)] += free[d.ID]
+		}
+	}
+	after := maps.Clone(before)
+	position = p.fill(disks, after)
+	for _, z := range on.zones {
+		for _, d := range z.drives {
+			disk := p.layout.Disk(d.ID)
+			free[d.ID] = int64(float64(free[d.ID]) * float64(after[disk]) / float64(before[disk]))
+		}
+	}
+	return position
 }
 
 // fill subtracts from free what the plan can store in a pool. It returns the bytes of one shard position, summed over

@@ -105,15 +105,15 @@ const autoShareMin = 0.4
 // AutoLevel returns cluster.LevelAuto for drives of these sizes in bytes: the strongest level that leaves autoShareMin
 // of the space, but at least one node, or one drive on a single machine. It ignores zones, because the levels for
 // several zones do not depend on sizes.
-func AutoLevel(drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
-	drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() })
+func AutoLevel(layout cluster.Layout, drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.Level {
+	drives = slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() || layout.Waits(d.ID) })
 	nodes := false
 	for i := range drives {
-		drives[i].Zone, nodes = "", nodes || drives[i].Node != drives[0].Node
+		drives[i].Zone, nodes = "", nodes || layout.Host(drives[i].Node) != layout.Host(drives[0].Node)
 	}
 	for _, extra := range []bool{true, false} {
 		l := cluster.Level{Mode: cluster.LevelAuto, Drives: 2, ExtraDrive: extra, Nodes: nodes}
-		p, err := PlanFor(cluster.Protection{Store: l}, storage.Standard, drives, false)
+		p, err := PlanFor(cluster.Protection{Store: l, Layout: layout}, storage.Standard, drives, false)
 		if err != nil || p.rule.any < 2 || extra && p.rule.extra == 0 {
 			continue
 		}
@@ -123,7 +123,7 @@ func AutoLevel(drives []cluster.Drive, sizes map[storage.DriveID]int64) cluster.
 				raw += sizes[d.ID]
 			}
 		}
-		if float64(UsableBytes(Capacity(cluster.Protection{Store: l}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
+		if float64(UsableBytes(Capacity(cluster.Protection{Store: l, Layout: layout}, storage.Standard, drives, sizes))) >= autoShareMin*float64(raw) {
 			return l
 		}
 	}

@@ -31,7 +31,7 @@ func onMedium(d cluster.Drive, medium cluster.Label) bool {
 
 // OnMedium returns those of some drives that can hold the plan's shards.
 func (p Plan) OnMedium(drives []cluster.Drive) []cluster.Drive {
-	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !onMedium(d, p.Medium) })
+	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !onMedium(d, p.Medium) || p.layout.Waits(d.ID) })
 }
 
 // headroomShare is the part of an SSD that shards leave to the metadata: one part in this many.

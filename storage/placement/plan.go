@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -26,6 +27,7 @@ type Plan struct {
 	// Medium is that of all its drives. It is empty if the class has none, is displaced, or would be less safe there.
 	Medium cluster.Label
 
+	layout   cluster.Layout
 	survival Survival
 	level    int   // index in levels
 	rule     level // levels[level]
@@ -40,10 +42,16 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 	if !ok {
 		return Plan{}, errs.New(errs.InvalidStorageClass, "plan", string(class), "no such storage class")
 	}
-	best := Plan{level: -1}
+	best, layout := Plan{level: -1}, protection.Layout
+	drives = onHosts(layout, drives)
 	for _, choice := range preferences(target, protection.MediumOf(SameTarget(class))) {
-		p, ok := planOn(levels(protection, class), drives, choice.keep, small, target.Cold)
-		p.Medium = choice.medium
+		keep := func(d cluster.Drive) bool { return choice.keep(d) && !layout.Waits(d.ID) }
+		disks := drives
+		if len(layout.Disks) > 0 {
+			disks = onePerDisk(layout, slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !keep(d) || d.State == cluster.DriveRemoved }))
+		}
+		p, ok := planOn(levels(protection, class), disks, keep, small, target.Cold)
+		p.Medium, p.layout = choice.medium, layout
 		if ok && (best.level < 0 || p.level < best.level) {
 			best = p
 		}
@@ -106,7 +114,18 @@ func (p Plan) pool(drives []cluster.Drive) pool {
 	if keep == nil {
 		keep = cluster.Drive.HoldsShards
 	}
-	return newPool(byDomain(drives, p.Domain), keep)
+	// After a change of zones, a disk can be in two of them. It counts for the first, as it did for the scheme.
+	zones := map[storage.DriveID]cluster.Zone{}
+	on := newPool(byDomain(onHosts(p.layout, drives), p.Domain), func(d cluster.Drive) bool {
+		disk, shared := p.layout.Disks[d.ID]
+		if !shared || !keep(d) {
+			return keep(d)
+		}
+		zones[disk] = cmp.Or(zones[disk], d.Zone)
+		return zones[disk] == d.Zone
+	})
+	on.layout = p.layout
+	return on
 }
 
 // overZones distributes shards over zones. It returns the layout that uses the least space for the level. If several
@@ -182,6 +201,8 @@ func (p Plan) lack(t Target, chosen cluster.Level) string {
 	switch {
 	case p.level == 0, chosen.Mode == cluster.LevelAuto, chosen.Mode == cluster.LevelRedundant:
 		return "" // these modes ask only for what the drives can give
+	case chosen.Mode == cluster.LevelDrives && len(p.layout.Disks) > 0:
+		return fmt.Sprintf("the level %s needs at least %s drives on separate disks", chosen, number(chosen.Drives+1))
 	case chosen.Mode == cluster.LevelDrives:
 		return fmt.Sprintf("the level %s needs at least %s drives", chosen, number(chosen.Drives+1))
 	case chosen.ExtraDrive:
@@ -264,4 +285,10 @@ func (p Plan) Fits(t *cluster.Topology, pg *cluster.PG) bool {
 	}
 	s, why := shapeOf(t, pg)
 	return why == "" && s.meets(p.rule)
+}
+
+// Lowers reports whether an intact group survives a failure that the groups of the plan do not.
+func (p Plan) Lowers(t *cluster.Topology, pg *cluster.PG) bool {
+	s, why := shapeOf(t, pg)
+	return why == "" && s.survival().And(p.survival) != s.survival()
 }

@@ -87,7 +87,7 @@ func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain
 		}
 		name := string(d.Zone)
 		if by == NodeDomain {
-			name = string(d.Node)
+			name = string(t.Protection.Layout.Host(d.Node))
 		}
 		z := slices.Index(names[:q.count], name)
 		if z < 0 {

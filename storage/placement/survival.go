@@ -51,7 +51,7 @@ func (s shape) survival() Survival {
 	if m == 0 {
 		return NoTolerance()
 	}
-	return Survival{Drives: m, Zone: max(m-s.most, -1), Node: s.onNode <= m}
+	return Survival{Drives: m / (1 + s.shared), Zone: max(min(m-s.most, (m-s.most)/(1+s.shared)), -1), Node: s.onNode <= m}
 }
 
 // Promise is what the planner aims at for a storage class with the available drives: the weaker of its erasure-coded

@@ -49,7 +49,7 @@ func MorePGs(p Plan, drives []cluster.Drive, have []cluster.PG, want int) (out [
 	least := len(have)*p.Scheme.Shards()/max(1, all.total) - 1
 	var zones []*turns
 	for _, z := range all.zones {
-		if p.InZone && len(z.drives) < p.Scheme.Shards() {
+		if p.InZone && len(onePerDisk(p.layout, z.drives)) < p.Scheme.Shards() {
 			continue
 		}
 		t := &turns{zone: z.name}
@@ -72,7 +72,7 @@ func MorePGs(p Plan, drives []cluster.Drive, have []cluster.PG, want int) (out [
 // nextSet takes the next drives in turn. It takes the same number from each zone and each node, as far as possible.
 func nextSet(p Plan, zones []*turns) (set []cluster.Drive) {
 	n, inZone, inNode := p.Scheme.Shards(), map[cluster.Zone]int{}, map[string]int{}
-	var taken []turn
+	var taken, skipped []turn
 	for len(set) < n {
 		var from *turns
 		for _, z := range zones {
@@ -87,13 +87,19 @@ func nextSet(p Plan, zones []*turns) (set []cluster.Drive) {
 			break
 		}
 		next := from.next(inNode)
+		if usesDisk(p.layout, set, next.drive) {
+			skipped = append(skipped, next)
+			continue
+		}
 		taken = append(taken, next)
 		set = append(set, next.drive)
 		inZone[from.zone]++
 		inNode[nodeKey(next.drive)]++
 	}
-	for _, t := range taken {
-		t.places++
+	for i := range taken {
+		taken[i].places++
+	}
+	for _, t := range append(taken, skipped...) {
 		zones[slices.IndexFunc(zones, func(z *turns) bool { return z.zone == t.drive.Zone })].add(t)
 	}
 	return set

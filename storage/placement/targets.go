@@ -11,6 +11,11 @@
 //
 // A store's cluster.Protection selects the levels. With one zone, nodes take the place of zones in everything below.
 //
+// # Shared hardware
+//
+// A group has at most one shard on a disk, and the nodes of a machine count as one node. cluster.Layout says which
+// these are: see WithSharing.
+//
 // # The zone rule
 //
 // Let q be the largest number of a chunk's shards in one zone, and e the additional drives of the
@@ -113,12 +118,13 @@ type shape struct {
 	most   int // number of shards in the zone that has the most
 	onNode int // number of shards on the node that has the most
 	zones  int // number of zones used
+	shared int // number of further shards on the disk that has the most
 	inZone bool
 }
 
 // meets reports whether a layout reaches the level.
 func (s shape) meets(l level) bool {
-	if l.inZone && s.zones != 1 || s.n-s.k < l.any {
+	if l.inZone && s.zones != 1 || s.n-s.k < l.any || s.shared > 0 {
 		return false
 	}
 	return l.domain == NoDomain || s.n-s.mostIn(l.domain)-l.extra >= s.k
@@ -149,8 +155,9 @@ func number(n int) string {
 
 // pool contains the drives for the layout of a class, grouped and ordered.
 type pool struct {
-	zones []zonePool // zones with the most drives first, then by name
-	total int
+	zones  []zonePool // zones with the most drives first, then by name
+	total  int
+	layout cluster.Layout
 }
 
 type zonePool struct {

@@ -32,7 +32,16 @@ func NeedsWeights(protection cluster.Protection, class storage.StorageClass, dri
 		return false
 	}
 	all := slices.Collect(maps.Values(sizes))
-	return float64(slices.Min(all)) < (1-sizeTolerance)*float64(slices.Max(all)) || len(Capacity(protection, class, drives, sizes)) > 1
+	return len(protection.Layout.Disks) > 0 || float64(slices.Min(all)) < (1-sizeTolerance)*float64(slices.Max(all)) || len(Capacity(protection, class, drives, sizes)) > 1
+}
+
+// CopiesLargeChunks reports whether a notable part of the capacity of some drives can only be used for copies.
+func CopiesLargeChunks(protection cluster.Protection, class storage.StorageClass, drives []cluster.Drive, spaces Spaces) bool {
+	sizes, _ := spaces.Sizes(drives)
+	layers := Capacity(protection, class, drives, sizes)
+	return slices.ContainsFunc(layers, func(l Layer) bool {
+		return l.Scheme.K == 1 && float64(l.Bytes) > sizeTolerance*float64(UsableBytes(layers))
+	})
 }
 
 // Weights returns how many bytes of objects each group should get, so that together they store the most in the free
@@ -145,7 +154,7 @@ func (l Layer) PGs() (out []cluster.PG) {
 func (l Layer) emptiestDrives(left map[storage.DriveID]int64) (set []cluster.Drive) {
 	byFreeSpace := func(a, b cluster.Drive) int { return cmp.Compare(left[b.ID], left[a.ID]) }
 	for _, z := range l.on.zones {
-		drives := slices.SortedStableFunc(slices.Values(z.drives), byFreeSpace)
+		drives := onePerDisk(l.plan.layout, slices.SortedStableFunc(slices.Values(z.drives), byFreeSpace))
 		set = append(set, drives[:min(len(drives), l.plan.PerZoneMax)]...)
 	}
 	slices.SortStableFunc(set, byFreeSpace)

@@ -168,6 +168,7 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	if st.Paused {
 		_, _ = s.run("cluster resume") // errors show in the next status, here and below
 	}
+	s.confirmLayout(st)
 	for _, m := range slices.Clone(s.machines) {
 		switch {
 		case (m.lost || m.leaving) && m.removed(st):

@@ -1,9 +1,12 @@
 package model
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
+
+	"cairn/server/status"
 )
 
 // mayReshape reports whether a careful operator would add or remove hardware now.
@@ -58,6 +61,15 @@ func removeNode(c *call) error {
 	err := c.do("cluster leave", m.name)
 	m.leaving = err == nil
 	return err
+}
+
+// confirmLayout accepts a change of the layout that waits for the operator.
+func (s *site) confirmLayout(st *status.Status) {
+	if st.Level == nil || st.Level.Held == "" {
+		return
+	}
+	s.reshape()
+	_, _ = s.run("protect", cmp.Or(st.Level.Store, "auto"), "--yes") // errors show in the next status
 }
 
 // awaitMoves waits until the data fits the hardware, and takes out what has left.

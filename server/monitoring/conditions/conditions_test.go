@@ -35,7 +35,7 @@ func TestFound(t *testing.T) {
 		Proof:      status.Proof{Violations: []string{"x"}}, Removals: []status.RemovalProgress{{Who: "node gone", Stuck: true, Why: "last copies"}}, Paused: true,
 		Protection:   &status.Protection{Planned: status.Tolerance{Drives: 1}},
 		Media:        &status.Media{Classes: []status.ClassMedium{{Class: "STANDARD", Medium: "ssd", Full: true}, {Class: "GLACIER", Medium: "hdd", Unmet: true}}},
-		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives"},
+		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives", Held: "New drives get no data"},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
 		Failover:    &status.Homes{Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},

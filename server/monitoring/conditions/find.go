@@ -352,6 +352,13 @@ func leavesStuck(v *View) (all []found) {
 	return all
 }
 
+func layoutHeld(v *View) []found {
+	if l := v.Status.Level; l != nil && l.Held != "" {
+		return []found{{text: l.Held}}
+	}
+	return nil
+}
+
 func levelUnmet(v *View) []found {
 	if l := v.Status.Level; l != nil && l.Unmet != "" {
 		return []found{{text: fmt.Sprintf("Objects get less protection, because %s. Add them, or choose another level: 'cairn protect' lists those that are possible", l.Unmet)}}

@@ -88,6 +88,12 @@ func ofData() []Row {
 		Do:    "Objects get less protection. Add drives or nodes, or choose another level: 'cairn protect' lists those that are possible",
 		find:  levelUnmet,
 	}, {
+		Name: "layout-held", Severity: status.Warning, After: time.Minute,
+		When:  "new drives, shared hardware or restored settings would shrink the store or lower its protection",
+		Title: "A change of the layout waits for your confirmation",
+		Do:    "cairn keeps the present layout. 'cairn status' shows the reason, and how to confirm the change",
+		find:  layoutHeld,
+	}, {
 		Name: "medium-unmet", Severity: status.Warning, After: time.Minute,
 		When:  "the medium of a storage class has too few drives for its protection level or its data, so the class uses all drives",
 		Title: "The medium of %s has too few drives",

@@ -94,13 +94,17 @@ func (h *hardware) settle(voters int) {
 
 // withLevel returns the levels after an operator has chosen one for a class, or for the store if class is "".
 func (h *hardware) withLevel(class storage.StorageClass, l cluster.Level) cluster.Protection {
+	p := h.topology.Protection
+	if class == "" { // this confirms the changes that wait
+		p.Layout = plan.ConfirmedLayout(&h.topology)
+	}
 	if class == "" && l.Mode == cluster.LevelAuto {
-		l = plan.LimitToMedium(h.topology.Protection, placement.AutoLevel(h.homes, h.sizes), h.homes)
+		l = plan.LimitToMedium(p, placement.AutoLevel(p.Layout, h.homes, h.sizes), h.homes)
 	}
 	if l.Mode == cluster.LevelRedundant { // the controller changes this later, but only for the store
-		l.Nodes = class != "" || placement.AutoLevel(h.homes, h.sizes).Nodes
+		l.Nodes = class != "" || placement.AutoLevel(p.Layout, h.homes, h.sizes).Nodes
 	}
-	return h.topology.Protection.With(class, l)
+	return p.With(class, l)
 }
 
 // predictedGroups is the number of placement groups of each kind from which a level is judged.
@@ -264,7 +268,7 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 	if len(s.Plans) == 0 {
 		return nil
 	}
-	out := &status.Level{Levels: levelsOf(t.Protection), Schemes: []string{s.Plans[0].Scheme}}
+	out := &status.Level{Levels: levelsOf(t.Protection), Schemes: []string{s.Plans[0].Scheme}, Held: heldChange(t)}
 	for _, p := range s.Plans {
 		if placement.HasLevel(t, storage.StorageClass(p.Class)) {
 			out.Unmet = cmp.Or(out.Unmet, p.Why)
@@ -281,7 +285,7 @@ func Level(t *cluster.Topology, s *status.Status, spaces placement.Spaces) *stat
 			}
 		}
 	}
-	if t.Format >= cluster.Format4 && len(t.Zones()) == 1 { // several zones keep their schemes
+	if t.Format >= cluster.Format4 && len(t.Zones()) == 1 && out.Held == "" { // several zones keep their schemes
 		out.Hint = h.hint()
 	}
 	return out
@@ -377,6 +381,7 @@ func PlanProtect(t *cluster.Topology, s *status.Status, load placement.Load, c L
 	after := h.outcome(next, shown)
 	out.After, out.RewriteBytes = &after, h.rewriteBytes(next, load)
 	out.Lowered = h.loweredBy(next)
+	out.Lowered = withHeldClasses(out.Lowered, t, next)
 	if why := h.overflow(h, next, load); out.Refused == "" && why != "" {
 		out.Refused = why + ": add drives or delete objects first"
 	}

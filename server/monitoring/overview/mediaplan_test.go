@@ -42,7 +42,7 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 		panic(err)
 	}
 	if sizes, _ := w.l.Spaces.Sizes(plan.ShardDrives(t)); level == "auto" {
-		t.Protection.Store = placement.AutoLevel(plan.ShardDrives(t), sizes)
+		t.Protection.Store = placement.AutoLevel(cluster.Layout{}, plan.ShardDrives(t), sizes)
 	}
 	a, _ := ParseAssignment(media)
 	t.Protection = a.applyTo(t.Protection)

@@ -151,7 +151,7 @@ func newExampleStore(t testing.TB, drivesEach int, nodes string) *exampleStore {
 	for _, d := range drives {
 		sizes[d.ID] = 4 << 40
 	}
-	s.top.Protection.Store = placement.AutoLevel(drives, sizes)
+	s.top.Protection.Store = placement.AutoLevel(cluster.Layout{}, drives, sizes)
 	for _, small := range []bool{false, true} {
 		p, err := placement.PlanFor(s.top.Protection, storage.Standard, drives, small)
 		if err != nil {

@@ -122,9 +122,10 @@ func withZone(t *cluster.Topology, who plan.Removal, zone cluster.Zone) *cluster
 // settledVoters returns a metadata group whose voters have moved to where they belong in a topology.
 func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
 	group, drives := status.Group{Leader: "any"}, plan.RemainingDrives(t) // including witnesses
-	ids := plan.ChooseVoters(drives, voters, len(s.Nodes) == 0)
+	candidates := placement.VoterDrives(t.Protection.Layout, drives)
+	ids := plan.ChooseVoters(candidates, voters, len(s.Nodes) == 0)
 	if len(s.Nodes) > 1 && plan.VotersByNode(t, drives) {
-		ids = placement.NodeVoters(drives, voters, plan.Primary(t, drives))
+		ids = placement.NodeVoters(candidates, voters, plan.Primary(t, drives))
 	}
 	for _, id := range ids {
 		group.Replicas = append(group.Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})

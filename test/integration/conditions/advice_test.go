@@ -400,6 +400,15 @@ func advisedStates() []advised {
 			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
 			s.start()
 		}, last: func(s *advisedStore) { s.do("cairn protect auto") }},
+		{name: "small second zone", settings: []string{"drives: [{path: /mnt/a}, {path: /mnt/b}, {path: /mnt/c}]"}, before: func(m *machine) {
+			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c", "/mnt/d"} {
+				m.must(m.fs.MkdirAll(dir, 0o755))
+			}
+		}, id: "layout-held", from: "shows the change, and", other: "cairn protect auto --plan", cause: func(s *advisedStore) {
+			s.halt()
+			s.setting("drives", "[{path: /mnt/a}, {path: /mnt/b}, {path: /mnt/c}, {path: /mnt/d, zone: b}]")
+			s.start()
+		}},
 		{name: "medium loses a drive", settings: []string{"drives: [{path: /mnt/a, label: ssd}, {path: /mnt/b, label: ssd}, {path: /mnt/c, label: hdd}]"}, before: func(m *machine) {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
@@ -414,7 +423,7 @@ func advisedStates() []advised {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
 			}
-		}, id: "drive-retired:/mnt/c", words: true, cause: func(s *advisedStore) { s.do("cairn drive retire /mnt/c") }, last: func(s *advisedStore) {
+		}, id: "drive-retired:/mnt/c", words: true, other: "cairn drive replace node-1:/mnt/c", cause: func(s *advisedStore) { s.do("cairn drive retire /mnt/c") }, last: func(s *advisedStore) {
 			s.halt()
 			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
 			s.start()

@@ -390,10 +390,13 @@ func (h *protectionHistory) hasOrphans() (found bool) {
 func (h *protectionHistory) settle() {
 	h.heal()
 	awaitReady(h.T, h.joined...)
+	time.Sleep(30 * time.Second) // only drives that wait already can be confirmed
 	c := coreAt(h.Nodes[0])
 	wait.NoError(h.T, patience, func() error {
-		from := c.Controller.Topology().Protection
-		return c.Controller.SetProtection(h.Context(), from, from.With("", cluster.Level{Mode: cluster.LevelAuto, Drives: 1}))
+		top := c.Controller.Topology()
+		to := top.Protection.With("", cluster.Level{Mode: cluster.LevelAuto, Drives: 1})
+		to.Layout = plan.ConfirmedLayout(top)
+		return c.Controller.SetProtection(h.Context(), top.Protection, to)
 	})
 	zones := map[string]bool{}
 	for _, n := range h.joined {

@@ -1,0 +1,169 @@
+package plan
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// shrinkMax is the share of the usable space that a change of the hardware may cost without a confirmation. Disks of
+// the same nominal size differ by up to 7%.
+const shrinkMax = 0.1
+
+// NewDrives returns the drives for shards that are in no permanent placement group.
+func NewDrives(t *cluster.Topology) (ids []storage.DriveID) {
+	used := map[storage.DriveID]bool{}
+	for _, pg := range t.PGs {
+		for _, id := range pg.Drives {
+			used[id] = used[id] || !pg.Temporary
+		}
+	}
+	for _, d := range ShardDrives(t) {
+		if !used[d.ID] {
+			ids = append(ids, d.ID)
+		}
+	}
+	return ids
+}
+
+// ConfirmedLayout returns the layout in which nothing waits for an operator.
+func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
+	if t.Format < cluster.Format5 {
+		return t.Protection.Layout
+	}
+	now := t.Protection.Layout
+	return placement.WithSharing(cluster.Layout{Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: cluster.EraOf(t.Version)}, RemainingDrives(t))
+}
+
+// ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
+// new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
+// protection. ok is false while an active drive has not reported its size and hardware.
+func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
+	r := review{t: t, classes: classes, drives: ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
+	now, fresh := t.Protection.Layout, NewDrives(t)
+	kept := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Era: now.Era}
+	if t.Relink == 0 && len(HeldRewrites(t)) == 0 {
+		kept.Era = cluster.EraOf(t.Version)
+	}
+	kept.Confirmed = slices.DeleteFunc(slices.Clone(now.Confirmed), func(id storage.DriveID) bool { return !slices.Contains(fresh, id) })
+	r.before.Layout = kept
+	r.before.Layout.Waiting = slices.DeleteFunc(fresh, func(id storage.DriveID) bool { return slices.Contains(now.Confirmed, id) })
+	detected := placement.WithSharing(kept, RemainingDrives(t))
+	if detected.Equal(r.before.Layout) {
+		return r.before, true
+	}
+	reports := slices.ContainsFunc(r.drives, func(d cluster.Drive) bool { return d.Hardware != cluster.Hardware{} })
+	for _, d := range r.drives {
+		space, known := spaces[d.ID]
+		if d.State == cluster.DriveActive && (!known || reports && d.Hardware == cluster.Hardware{}) {
+			return t.Protection, false
+		}
+		r.sizes[d.ID] = space.Total
+	}
+	next, unshared := r.adapted(detected), r.adapted(kept)
+	switch {
+	case !r.lowers(next, unshared) && !r.shrinks(next), countsAll(load(), r.drives) && load().ObjectBytes(t) == 0:
+		return next, true
+	case r.shrinks(unshared), r.onlyNewDrivesShare():
+		return r.before, true
+	}
+	unshared.Layout.SharingHeld = true
+	return unshared, true
+}
+
+// review compares possible layouts with the one that the stored data has.
+type review struct {
+	t       *cluster.Topology
+	classes []storage.StorageClass
+	drives  []cluster.Drive
+	sizes   map[storage.DriveID]int64 // 0 if a drive has been down since this node started
+	load    func() placement.Load
+	before  cluster.Protection // all new drives wait
+}
+
+// adapted returns the levels that the store would have with a layout.
+func (r *review) adapted(l cluster.Layout) cluster.Protection {
+	t := *r.t
+	t.Protection.Layout = l
+	next, _ := AdaptToDrives(&t, r.sizes, r.load) // if it cannot decide, shrinks expects the level to rise later
+	return next
+}
+
+// onlyNewDrivesShare reports whether the recorded sharing is right for the drives that are in use.
+func (r *review) onlyNewDrivesShare() bool {
+	l := r.before.Layout
+	return l.SameSharing(placement.WithSharing(l, slices.DeleteFunc(RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
+}
+
+// lowers reports whether next gives a class a lower level than before, or, because of its sharing, fewer parity shards.
+func (r *review) lowers(next, unshared cluster.Protection) bool {
+	sameLevel := r.before // only plans for the same levels can be compared
+	sameLevel.Layout = next.Layout
+	for _, class := range r.classes {
+		for _, small := range []bool{false, true} {
+			planOf := func(p cluster.Protection) placement.Plan {
+				plan, _ := placement.PlanFor(p, class, r.drives, small) // without drives, it has no parity
+				return plan
+			}
+			if was := planOf(r.before); was.Scheme.M > 0 && (!planOf(sameLevel).AsSafeAs(was) || planOf(next).Scheme.M < min(was.Scheme.M, planOf(unshared).Scheme.M)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// shrinks reports whether next leaves much less space than before, or too little for the stored data.
+func (r *review) shrinks(next cluster.Protection) bool {
+	usable := func(p cluster.Protection) float64 {
+		return float64(placement.UsableBytes(placement.Capacity(p, storage.Standard, r.drives, r.sizes)))
+	}
+	least := (1 - shrinkMax) * usable(r.before)
+	if !countsAll(r.load(), r.drives) {
+		return usable(risen(next, freshLevel(next, r.drives, r.sizes))) < least
+	}
+	const noise = 1.02 // equal drives differ a little in their metadata
+	t := *r.t
+	t.Protection = r.before
+	fill := func(p cluster.Protection) float64 {
+		return placement.FillOf(p, r.drives, shardSpace(r.drives, r.load()), storedByClass(&t, r.load())).Max()
+	}
+	return usable(next) < least || least > 0 && fill(next) > max(autoFillMax, noise*fill(r.before))
+}
+
+// settingsMayBeOld reports whether the levels, media and zones come from a restore or recovery, and are not confirmed.
+// Earlier formats cannot record a confirmation, so there it lasts until the operator releases the data without rows.
+func settingsMayBeOld(t *cluster.Topology) bool {
+	return cluster.EraOf(t.Version) > t.Protection.Layout.Era && (t.Format >= cluster.Format5 || t.KeepMS != 0)
+}
+
+// HeldRewrites returns the placement groups whose data could be rewritten to less protection if an operator confirmed
+// the settings: now, or to save space when the next drive joins.
+func HeldRewrites(t *cluster.Topology) (ids []storage.PGID) {
+	if !settingsMayBeOld(t) {
+		return nil
+	}
+	confirmed := *t
+	confirmed.Protection.Layout.Era = cluster.EraOf(t.Version)
+	outgrown, plans := WillNeedReencoding(&confirmed), map[storage.StorageClass][]placement.Plan{}
+	for id, pg := range t.PGs {
+		if plans[pg.Class] == nil {
+			plans[pg.Class] = plansOf(t, pg.Class, ShardDrives(t))
+		}
+		if _, now := slices.BinarySearch(outgrown, id); (now || wastesSpace(&pg, plans[pg.Class], 0)) && isRewriteHeld(t, &pg, plans[pg.Class]) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// isRewriteHeld reports whether an outgrown group stays open for now. plans are those for large and small chunks.
+func isRewriteHeld(t *cluster.Topology, pg *cluster.PG, plans []placement.Plan) bool {
+	if !settingsMayBeOld(t) || pg.Closed || pg.Temporary || LacksReplacementDrive(t, pg) {
+		return false
+	}
+	return slices.ContainsFunc(plans, func(p placement.Plan) bool { return (!p.Small || pg.Scheme.K == 1) && p.Lowers(t, pg) })
+}
