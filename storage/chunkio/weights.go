@@ -68,6 +68,9 @@ func (c *choice) computeWeights(t *cluster.Topology, spaces *placement.Spaces, s
 	groups := slices.Concat(c.ranks...)
 	if small {
 		groups = c.ranks[0] // copies, although a code would be more economical
+	} else if !placement.CopiesLargeChunks(t.Protection, c.plan.Class, drives, *spaces) {
+		// Until the narrower codes have their groups, copies would seem to be the only use for the larger drives.
+		groups = slices.DeleteFunc(groups, func(g *group) bool { return g.pg.Scheme.K == 1 })
 	}
 	pgs, free := make([]*cluster.PG, len(groups)), map[storage.DriveID]int64{}
 	for i, g := range groups {
