@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/policy"
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // master is a master key that is ready to seal and open. It does not change after its creation.
@@ -110,6 +111,10 @@ func (s *Service) master(ctx context.Context, number, name string) (*master, err
 	return s.byID(ctx, id)
 }
 
+// creationPause is the time between lookups of a key that another node has just created. Until that is acknowledged,
+// the configuration here can lack it.
+const creationPause = 50 * time.Millisecond
+
 // byID returns a master key by its ID. It creates the store's own key at first use.
 func (s *Service) byID(ctx context.Context, id string) (*master, error) {
 	if m := recall[master](s, what{'m', 0, id}); m != nil {
@@ -119,7 +124,7 @@ func (s *Service) byID(ctx context.Context, id string) (*master, error) {
 	if err != nil {
 		return nil, err
 	}
-	for {
+	for created := false; ; created = true {
 		m, err := remember(ctx, s, what{'m', 0, id}, func(t *tx) (*masterRow, error) { return get[masterRow](t, masterKey(id)) },
 			func(_ context.Context, row *masterRow) (*master, error) {
 				if row == nil {
@@ -129,6 +134,9 @@ func (s *Service) byID(ctx context.Context, id string) (*master, error) {
 			})
 		if id != storeID || !Is(err, NotFound) {
 			return m, err
+		}
+		if created && !retry.Sleep(ctx, creationPause) {
+			return nil, errs.Wrap(errs.Unavailable, operation, "", ctx.Err())
 		}
 		if err := s.makeStores(ctx, &ring); err != nil {
 			return nil, err

@@ -10,6 +10,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // bucketKeyFor is how long new objects use the same bucket key. So the amount of data that one bucket key seals stays
@@ -36,7 +37,10 @@ func (s *Service) BucketKey(ctx context.Context, bucket storage.BucketID, master
 	}
 	id = bucketKeyID(mid, s.cfg.Now())
 	k, err := s.bucketKey(ctx, bucket, id)
-	for errs.Is(err, errs.NotFound) && !Is(err, NotFound) {
+	for created := false; errs.Is(err, errs.NotFound) && !Is(err, NotFound); created = true {
+		if created && !retry.Sleep(ctx, creationPause) {
+			return nil, "", "", errs.Wrap(errs.Unavailable, operation, "", ctx.Err())
+		}
 		if err = s.makeBucketKey(ctx, bucket, id, mid); err != nil {
 			return nil, "", "", err
 		}
