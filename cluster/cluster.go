@@ -89,6 +89,9 @@ type Node struct {
 	DownSinceMS int64  // group time of the system group, unix ms; 0 unless down
 	Version     string // of its software, for display only
 	Leaving     bool   // being removed: gets no new data, and is dropped from the store once it is empty
+
+	Incarnation string     // identifies the process that last had a session; empty if there was none
+	Exclusion   *Exclusion // nil unless the node is kept down
 }
 
 // Drive is one directory on one file system, the unit that fails.

@@ -26,6 +26,7 @@ func layers() map[string]string {
 		"storage/erasure":              "1b",
 		"storage/pins":                 "1b",
 		"cluster/seal":                 "1a",
+		"cluster/links":                "1a",
 		"cluster/pki":                  "1b",
 		"storage/placement":            "1b",
 		"s3api/policy":                 "1b",

@@ -1,0 +1,203 @@
+package links
+
+import (
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+)
+
+// Nodes is a set of nodes. It has no false values.
+type Nodes map[cluster.NodeID]bool
+
+// Facts is the input of Decide.
+type Facts struct {
+	Topology *cluster.Topology
+	Leader   cluster.NodeID      // of the system group
+	Faults   []cluster.LinkFault // between different nodes that run
+	Silent   Nodes               // about to be recorded as down
+	Running  Nodes               // known to run, even if they are down
+	Held     Nodes               // excluded, and not free of faults for long enough
+}
+
+// Decision is the next step.
+type Decision struct {
+	Excluded Nodes // all nodes that are excluded after it
+	HandOver bool  // the leader's links seem to be why other nodes are down, so another node must decide
+}
+
+// Decide returns a small set of nodes in one zone without which no faulty link is left, if the store can spare them.
+// A step either readmits or excludes, because readmitted nodes need a moment until their drives are up.
+func Decide(f Facts) (d Decision) {
+	present := Excluded(f.Topology)
+	var best Nodes
+	for _, zone := range f.zones() {
+		switch cover := f.cover(zone); {
+		case cover == nil:
+		case !f.canSpare(cover, present):
+			d.HandOver = d.HandOver || cover[f.Leader] && f.canSpare(cover, f.Running)
+		case best == nil || slices.Compare(f.cost(cover), f.cost(best)) <= 0:
+			best = cover
+		}
+	}
+	d.HandOver = d.HandOver && best == nil
+	d.Excluded = Nodes{}
+	maps.Copy(d.Excluded, best)
+	for _, id := range slices.Sorted(maps.Keys(f.Held)) {
+		if d.Excluded[id] = true; !best[id] && !f.canSpare(d.Excluded, present) {
+			delete(d.Excluded, id)
+		}
+	}
+	for id := range present {
+		if !d.Excluded[id] {
+			maps.DeleteFunc(d.Excluded, func(id cluster.NodeID, _ bool) bool { return !present[id] })
+			break
+		}
+	}
+	return d
+}
+
+// Excluded returns the nodes that are recorded as excluded.
+func Excluded(t *cluster.Topology) Nodes {
+	all := Nodes{}
+	for id, n := range t.Nodes {
+		if n.Exclusion != nil {
+			all[id] = true
+		}
+	}
+	return all
+}
+
+// zones returns, in order, the only zones that can have an end of every faulty link.
+func (f *Facts) zones() []cluster.Zone {
+	if len(f.Faults) == 0 {
+		return nil
+	}
+	a, b := f.Topology.Nodes[f.Faults[0].From].Zone, f.Topology.Nodes[f.Faults[0].To].Zone
+	return slices.Compact([]cluster.Zone{min(a, b), max(a, b)})
+}
+
+// cover returns nodes of a zone that include an end of every faulty link, or nil if there are none.
+func (f *Facts) cover(zone cluster.Zone) Nodes {
+	cover := Nodes{}
+	for _, l := range f.Faults {
+		switch from, to := f.Topology.Nodes[l.From].Zone == zone, f.Topology.Nodes[l.To].Zone == zone; {
+		case from && to:
+		case from:
+			cover[l.From] = true
+		case to:
+			cover[l.To] = true
+		default:
+			return nil
+		}
+	}
+	// Within the zone, either end will do. Take the node with the most faults first.
+	for {
+		faults := map[cluster.NodeID]int{}
+		for _, l := range f.Faults {
+			if !cover[l.From] && !cover[l.To] {
+				faults[l.From]++
+				faults[l.To]++
+			}
+		}
+		if len(faults) == 0 {
+			return cover
+		}
+		cover[slices.MinFunc(slices.Sorted(maps.Keys(faults)), func(a, b cluster.NodeID) int {
+			if faults[a] != faults[b] {
+				return faults[b] - faults[a]
+			}
+			return slices.Compare(f.cost(Nodes{a: true}), f.cost(Nodes{b: true}))
+		})] = true
+	}
+}
+
+// cost orders the sets that could be excluded, most important figure first.
+func (f *Facts) cost(set Nodes) []int {
+	var up, added, drives, leaders int
+	for id := range set {
+		n := f.Topology.Nodes[id]
+		if n.State == cluster.NodeActive {
+			up++
+		}
+		if n.Exclusion == nil {
+			added++
+		}
+		if id == f.Leader {
+			leaders++
+		}
+	}
+	for _, d := range f.Topology.Drives {
+		if set[d.Node] && d.State != cluster.DriveRemoved && d.HoldsShards() {
+			drives++
+		}
+	}
+	return []int{min(added, 1), len(set), up, drives, leaders}
+}
+
+// canSpare reports whether the store works without a set of nodes. The nodes of returning count as up if they run.
+func (f *Facts) canSpare(set, returning Nodes) bool {
+	t := f.Topology
+	returns := func(id cluster.NodeID) bool { return returning[id] && f.Running[id] }
+	zones, others := map[cluster.Zone]bool{}, 0
+	for id, n := range t.Nodes {
+		if set[id] {
+			zones[n.Zone] = true
+		} else if n.State == cluster.NodeActive && !f.Silent[id] || returns(id) {
+			others++
+		}
+	}
+	if len(zones) > 1 || others < 2 {
+		return false
+	}
+	remains := func(id storage.DriveID) bool {
+		d := t.Drives[id]
+		if t.Nodes[d.Node].State != cluster.NodeActive || f.Silent[d.Node] {
+			return !set[d.Node] && returns(d.Node)
+		}
+		return !set[d.Node] && d.State == cluster.DriveActive
+	}
+	for _, g := range t.Groups {
+		if !HasMajority(g, remains) {
+			return false
+		}
+	}
+	// Failures in the same zone are part of one outage, unless there is no other zone.
+	severalZones := len(t.Zones()) > 1
+	sameOutage := func(n cluster.Node) bool { return zones[n.Zone] && (severalZones || n.Exclusion != nil) }
+	for _, pg := range t.PGs {
+		var inside, left, failed int
+		for _, id := range pg.Drives {
+			switch d := t.Drives[id]; {
+			case set[d.Node]:
+				inside++
+			case remains(id):
+				left++
+			case d.State != cluster.DriveRemoved && !sameOutage(t.Nodes[d.Node]):
+				failed++
+			}
+		}
+		if inside > 0 && left < shardsNeeded(&pg, left, failed) {
+			return false
+		}
+	}
+	return true
+}
+
+// shardsNeeded returns how many drives of a group an exclusion must leave.
+func shardsNeeded(pg *cluster.PG, left, failed int) int {
+	switch k := int(pg.Scheme.K); {
+	case failed > 0 && !pg.Closed:
+		return k + 1 // otherwise, the exclusion would allow writes without redundancy
+	case failed > 0 && left+failed >= k, left > 0 && !pg.Closed && pg.Class == storage.Standard:
+		return k
+	}
+	return 0 // the group is not meant to survive the loss of these nodes
+}
+
+// HasMajority reports whether most voters of a group are on the selected drives.
+func HasMajority(g cluster.Group, selected func(storage.DriveID) bool) bool {
+	voters := count(g.Replicas, func(r cluster.Replica) bool { return r.Voter })
+	return 2*count(g.Replicas, func(r cluster.Replica) bool { return r.Voter && !r.Lost && selected(r.Drive) }) > voters
+}

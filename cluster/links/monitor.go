@@ -1,0 +1,145 @@
+package links
+
+import (
+	"slices"
+	"time"
+
+	"cairn/cluster"
+)
+
+const (
+	// Tick is the time between two calls of Monitor.Observe.
+	Tick = time.Second
+
+	busyBytes    = 128 << 10        // in each tick
+	pingAfter    = 4                // ticks without a byte
+	probesMax    = 4                // in progress
+	suspectFor   = 3 * time.Second  // after a sign of trouble in the real traffic
+	busyRest     = 5 * time.Second  // between probes that get through a busy link
+	historyFor   = 30 * time.Second // for which results count
+	confirmAfter = 3                // probes, or outages of a link that flaps
+	lossWindow   = 5                // probes, of which confirmAfter must fail
+	// outageFor is how long a failed probe shows an outage. The first good probe after it may take much longer.
+	outageFor = 5 * Tick / 2
+)
+
+// Finding is what a node reports about its connections to a peer.
+type Finding struct {
+	State     cluster.LinkState // a confirmed fault, or LinkWorks
+	Suspected bool              // the latest probe has failed
+	Reached   bool              // the latest probes have passed
+	Bytes     int64             // the least that the latest ticks have carried; 0 if that is little
+}
+
+// Monitor judges the connections to one process. The zero value is ready. It is not safe for concurrent use.
+type Monitor struct {
+	bytes       [3]int64 // of the latest ticks
+	quiet       int      // ticks without a byte
+	busy        bool
+	suspectedAt time.Time
+	probing     int
+	results     []result // ordered by began
+}
+
+type result struct {
+	began, ended time.Time
+	state        cluster.LinkState
+	busy         bool
+}
+
+func (r result) outage() bool { return r.state != cluster.LinkWorks && r.state != cluster.LinkLossy }
+
+// failed excuses the probes on a busy link.
+func (r result) failed() bool { return r.state != cluster.LinkWorks && !r.busy }
+
+// Observe takes the traffic of one tick. suspect and busy are the leader's Advice. It reports whether to begin a probe,
+// whose result must be passed to Record, or to send a small message because the link is idle.
+func (m *Monitor) Observe(now time.Time, t cluster.LinkTraffic, suspect, busy bool) (probe, ping bool) {
+	m.bytes = [3]int64{t.Bytes, m.bytes[0], m.bytes[1]}
+	m.busy = busy || slices.Min(m.bytes[:]) >= busyBytes
+	m.results = slices.DeleteFunc(m.results, func(r result) bool { return now.Sub(r.ended) > historyFor })
+	if m.quiet++; t.Bytes > 0 {
+		m.quiet = 0
+	}
+	if suspect || t.Broken || t.Retransmits > 1 {
+		m.suspectedAt = now
+	}
+	probe = now.Sub(m.suspectedAt) < suspectFor || slices.ContainsFunc(m.results, result.failed)
+	if last := m.latest(1); m.busy && len(last) > 0 {
+		probe = last[0].outage() || probe && m.probing == 0 && now.Sub(last[0].ended) >= busyRest
+	}
+	if probe && m.probing < probesMax {
+		m.probing++
+		return true, false
+	}
+	return false, m.quiet > 0 && m.quiet%pingAfter == 0
+}
+
+// Record takes the result of a probe.
+func (m *Monitor) Record(began, now time.Time, state cluster.LinkState) {
+	m.probing--
+	m.results = append(m.results, result{began, now, state, m.busy})
+	slices.SortStableFunc(m.results, func(a, b result) int { return a.began.Compare(b.began) })
+}
+
+// Finding returns the present judgment.
+func (m *Monitor) Finding(now time.Time) Finding {
+	f := Finding{
+		State: m.state(now), Suspected: count(m.latest(1), result.failed) > 0 || count(m.latest(2), result.outage) == 2,
+		Reached: countState(m.latest(confirmAfter), cluster.LinkWorks) == confirmAfter,
+	}
+	if least := slices.Min(m.bytes[:]); least >= busyBytes/32 {
+		f.Bytes = least
+	}
+	return f
+}
+
+func (m *Monitor) state(now time.Time) cluster.LinkState {
+	if state := m.outage(now); state != cluster.LinkWorks {
+		return state
+	}
+	if last := m.latest(lossWindow); count(last, result.failed) >= confirmAfter && countState(last, cluster.LinkLossy) > 0 {
+		return cluster.LinkLossy
+	}
+	outages := 0
+	for i, r := range m.results {
+		if r.outage() && !r.busy && (i == 0 || !m.results[i-1].outage()) {
+			outages++
+		}
+	}
+	if outages >= confirmAfter {
+		return cluster.LinkFlapping
+	}
+	return cluster.LinkWorks
+}
+
+// outage returns the way in which all of the latest probes have failed, or LinkWorks.
+func (m *Monitor) outage(now time.Time) cluster.LinkState {
+	n := confirmAfter
+	if count(m.latest(n), result.failed) < n {
+		n *= 2 // a full link can lose a few in a row
+	}
+	last := m.latest(n)
+	if count(last, result.outage) < n || now.Sub(last[n-1].ended) > outageFor {
+		return cluster.LinkWorks
+	}
+	if state := last[n-1].state; countState(last, state) >= n-1 {
+		return state
+	}
+	return cluster.LinkWorks
+}
+
+func (m *Monitor) latest(n int) []result { return m.results[max(0, len(m.results)-n):] }
+
+func countState(results []result, state cluster.LinkState) int {
+	return count(results, func(r result) bool { return r.state == state })
+}
+
+func count[T comparable](all []T, is func(T) bool) (n int) {
+	for _, v := range all {
+		if is(v) {
+			n++
+		}
+	}
+	return n
+}

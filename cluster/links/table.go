@@ -1,0 +1,153 @@
+package links
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+)
+
+const (
+	reportFor = 3 * time.Second // for which a report counts
+	// settleTime lets all nodes probe the suspects. Without their reports, the first accuser would seem to be the culprit.
+	settleTime = 2 * time.Second
+	// startGrace and settleTime together outlast the reports about the time before a node came up.
+	startGrace = 3 * time.Second
+
+	holdTime      = 10 * time.Second // without a fault, after which a node returns from its first exclusion
+	holdDoublings = 3                // one for each further exclusion
+)
+
+// Report contains a node's findings by peer.
+type Report map[cluster.NodeID]Finding
+
+// Table contains the reports that a leader has received in its term. It is not safe for concurrent use.
+type Table struct {
+	reports   map[cluster.NodeID]Report
+	heardAt   map[cluster.NodeID]time.Time
+	startedAt map[cluster.NodeID]time.Time
+	faultAt   map[cluster.NodeID]time.Time // of excluded nodes
+	wantedAt  time.Time                    // since when each review has asked for an exclusion or a new leader
+
+	// As of the latest review.
+	suspects Nodes
+	bytes    map[[2]cluster.Zone]int64
+}
+
+// NewTable returns an empty table.
+func NewTable() *Table {
+	return &Table{
+		reports: map[cluster.NodeID]Report{}, heardAt: map[cluster.NodeID]time.Time{},
+		startedAt: map[cluster.NodeID]time.Time{}, faultAt: map[cluster.NodeID]time.Time{},
+	}
+}
+
+// Add replaces the report of a member.
+func (tb *Table) Add(now time.Time, from cluster.NodeID, r Report) {
+	tb.reports[from], tb.heardAt[from] = r, now
+}
+
+// Started notes that a member has come up.
+func (tb *Table) Started(now time.Time, id cluster.NodeID) { tb.startedAt[id] = now }
+
+// Advice tells a node what only the reports of all nodes show.
+type Advice struct {
+	Suspects []string // nodes whose links must be probed from both ends
+	Busy     []string // other zones with which the node's zone exchanges much data
+}
+
+// Advice returns the advice for the nodes of a zone.
+func (tb *Table) Advice(zone cluster.Zone) (a Advice) {
+	for id := range tb.suspects {
+		a.Suspects = append(a.Suspects, string(id))
+	}
+	for pair, bytes := range tb.bytes {
+		if pair[0] == zone && pair[1] != zone && bytes >= busyBytes {
+			a.Busy = append(a.Busy, string(pair[1]))
+		}
+	}
+	return a
+}
+
+// Review returns the step to take now, and the faults that explain it. Call it several times a second.
+func (tb *Table) Review(now time.Time, t *cluster.Topology, leader cluster.NodeID, silent Nodes) (Decision, []cluster.LinkFault) {
+	maps.DeleteFunc(tb.reports, func(id cluster.NodeID, _ Report) bool { return now.Sub(tb.heardAt[id]) >= reportFor })
+	f := Facts{Topology: t, Leader: leader, Silent: silent, Running: tb.running()}
+	present := Excluded(t)
+	f.Faults = tb.collect(now, t, f.Running, present)
+	f.Held = tb.held(now, t, f.Faults, present)
+	d := Decide(f)
+	if len(d.Excluded) <= len(present) && !d.HandOver {
+		tb.wantedAt = time.Time{}
+	} else if tb.wantedAt = cmp.Or(tb.wantedAt, now); now.Sub(tb.wantedAt) < settleTime {
+		d.HandOver = false
+		maps.DeleteFunc(d.Excluded, func(id cluster.NodeID, _ bool) bool { return !present[id] })
+	}
+	return d, f.Faults
+}
+
+func (tb *Table) running() Nodes {
+	running := Nodes{}
+	for from, report := range tb.reports {
+		running[from] = true
+		for to, found := range report {
+			if found.Reached {
+				running[to] = true
+			}
+		}
+	}
+	return running
+}
+
+// collect returns the faults that no stopped node explains, in order, and updates the advice.
+func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded Nodes) (faults []cluster.LinkFault) {
+	member := func(id cluster.NodeID) bool { n, ok := t.Nodes[id]; return ok && n.State != cluster.NodeRemoved }
+	steady := func(id cluster.NodeID) bool { return running[id] && now.Sub(tb.startedAt[id]) >= startGrace }
+	tb.suspects, tb.bytes = maps.Clone(excluded), map[[2]cluster.Zone]int64{}
+	for from, report := range tb.reports {
+		for to, found := range report {
+			if from == to || !member(from) || !member(to) {
+				continue
+			}
+			a, b := t.Nodes[from].Zone, t.Nodes[to].Zone
+			tb.bytes[[2]cluster.Zone{a, b}] += found.Bytes
+			tb.bytes[[2]cluster.Zone{b, a}] += found.Bytes
+			if !ProvesRunning(found.State) && !(steady(from) && steady(to)) {
+				continue
+			}
+			if found.State != cluster.LinkWorks {
+				faults = append(faults, cluster.LinkFault{From: from, To: to, State: found.State})
+			}
+			if (found.Suspected || found.State != cluster.LinkWorks) && !excluded[from] && !excluded[to] {
+				tb.suspects[from], tb.suspects[to] = true, true
+			}
+		}
+	}
+	slices.SortFunc(faults, func(a, b cluster.LinkFault) int {
+		return cmp.Or(cmp.Compare(a.State, b.State), cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To))
+	})
+	return faults
+}
+
+// ProvesRunning reports whether a state is a fault that a stopped or frozen peer cannot explain.
+func ProvesRunning(s cluster.LinkState) bool {
+	return s == cluster.LinkStalled || s == cluster.LinkLossy || s == cluster.LinkFlapping
+}
+
+// held returns the excluded nodes that have had a fault recently. A new leader assumes that all have.
+func (tb *Table) held(now time.Time, t *cluster.Topology, faults []cluster.LinkFault, excluded Nodes) Nodes {
+	maps.DeleteFunc(tb.faultAt, func(id cluster.NodeID, _ time.Time) bool { return !excluded[id] })
+	held := Nodes{}
+	for id := range excluded {
+		faulty := slices.ContainsFunc(faults, func(f cluster.LinkFault) bool { return f.Touches(id) && excluded[f.From] != excluded[f.To] })
+		if faulty || tb.faultAt[id].IsZero() {
+			tb.faultAt[id] = now
+		}
+		if now.Sub(tb.faultAt[id]) < holdTime<<min(max(t.Nodes[id].Exclusion.Count-1, 0), holdDoublings) {
+			held[id] = true
+		}
+	}
+	return held
+}

@@ -1,0 +1,68 @@
+package links
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+)
+
+// leader is node a1 of three.
+type leader struct {
+	*Table
+	top *cluster.Topology
+	now time.Time
+}
+
+type reports map[cluster.NodeID]Report
+
+func newLeader() *leader { return &leader{NewTable(), store("a1", "b1", "c1"), time.Unix(1e9, 0)} }
+
+// expect repeats reports for a while, after which exactly the nodes of want must be excluded.
+func (l *leader) expect(t *testing.T, span time.Duration, all reports, want ...cluster.NodeID) {
+	t.Helper()
+	for end := l.now.Add(span); l.now.Before(end); l.now = l.now.Add(Tick) {
+		for from, r := range all {
+			l.Add(l.now, from, r)
+		}
+		if d, _ := l.Review(l.now, l.top, "a1", nil); !maps.Equal(d.Excluded, Excluded(l.top)) {
+			record(l.top, d.Excluded)
+		}
+	}
+	if got := Excluded(l.top); !maps.Equal(got, setOf(want...)) {
+		t.Fatalf("%v are excluded, want %v", got, want)
+	}
+}
+
+func TestNodeThatAccusesEveryoneIsExcludedForAGrowingTime(t *testing.T) {
+	l, bad := newLeader(), Finding{State: cluster.LinkBlocked}
+	for count := 1; count <= 3; count++ {
+		accusing := reports{"a1": nil, "b1": {"a1": bad, "c1": bad, "b1": bad, "unknown": bad}, "c1": nil}
+		l.expect(t, settleTime, accusing)
+		l.expect(t, time.Minute, accusing, "b1")
+		l.top.Nodes["b1"].Exclusion.Count = count
+		quiet := reports{"a1": nil, "b1": nil, "c1": nil}
+		l.expect(t, holdTime<<(count-1)-Tick, quiet, "b1")
+		l.expect(t, Tick, quiet)
+	}
+}
+
+func TestReportsAboutAStoppedNodeExcludeNothing(t *testing.T) {
+	l, bad := newLeader(), Report{"c1": {State: cluster.LinkBlocked}}
+	l.expect(t, time.Minute, reports{"a1": bad, "b1": bad})
+	l.Started(l.now, "c1")
+	l.expect(t, outageFor+2*Tick, reports{"a1": bad, "b1": bad, "c1": nil})
+}
+
+func TestZonesShareTheirLink(t *testing.T) {
+	l := newLeader()
+	l.expect(t, Tick, reports{"a1": {"b1": {Bytes: busyBytes / 2}}, "b1": {"a1": {Bytes: busyBytes / 2}}})
+	if got := l.Advice("a").Busy; !slices.Equal(got, []string{"b"}) {
+		t.Errorf("the links from zone a to %v are busy, want b", got)
+	}
+	if l.expect(t, reportFor, nil); len(l.Advice("a").Busy) > 0 {
+		t.Error("the link is still busy, want its reports to expire")
+	}
+}
