@@ -8,6 +8,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"cairn/cluster"
 )
 
 // conn is a connection between two places. It has two ends. If it simulates rules for a real connection, the other end
@@ -49,8 +51,9 @@ func (c *conn) apply() {
 		c.reset(syscall.ECONNRESET)
 		return
 	}
-	c.there.apply()
-	c.back.apply()
+	firewall := c.there.link.now().firewall
+	c.there.apply(firewall)
+	c.back.apply(firewall)
 }
 
 func (c *conn) isClosed() bool {
@@ -111,6 +114,14 @@ func (e *end) Close() error {
 		e.conn.forget()
 	})
 	return e.wrap("close", err)
+}
+
+// Traffic returns what an operating system would count. ok is false once the connection is closed.
+func (e *end) Traffic() (t cluster.LinkTraffic, ok bool) {
+	t, ok = e.out.traffic()
+	in, _ := e.in.traffic()
+	t.Bytes += in.Bytes
+	return t, ok
 }
 
 func (e *end) LocalAddr() net.Addr  { return e.local }

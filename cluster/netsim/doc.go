@@ -14,6 +14,8 @@
 //     round trip), by twice that if the retransmission is lost as well, and so on
 //   - black hole: data arrives when the black hole is gone. Until then, the sender notices nothing,
 //     and a dial waits for its ctx
+//   - firewall: a black hole for the connections that one side dials
+//   - MTU: a black hole that begins with the first large write of each connection
 //   - partition: a dial is refused and open connections are reset, as if by a router.
 //
 // A Sim starts no goroutine, except two for each wrapped real connection, which end with it, and

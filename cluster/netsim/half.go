@@ -2,12 +2,15 @@ package netsim
 
 import (
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
 	"syscall"
 	"time"
+
+	"cairn/cluster"
 )
 
 // Limits of the simulation.
@@ -44,8 +47,8 @@ func (l *link) set(c conditions) {
 	l.free = time.Time{}
 }
 
-// due returns when n bytes that are sent now arrive.
-func (l *link) due(now time.Time, n int) time.Time {
+// due returns when n bytes that are sent now arrive, and whether a packet is lost on the way.
+func (l *link) due(now time.Time, n int) (at time.Time, lost bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cond.bandwidth > 0 {
@@ -59,7 +62,8 @@ func (l *link) due(now time.Time, n int) time.Time {
 	if l.cond.jitter > 0 {
 		now = now.Add(time.Duration(l.rnd.Int64N(int64(l.cond.jitter) + 1)))
 	}
-	return now.Add(l.lossLocked(n))
+	stall := l.lossLocked(n)
+	return now.Add(stall), stall > 0
 }
 
 // lossLocked returns the delay that lost packets cause for n bytes sent together. If the packets after the lost one
@@ -96,6 +100,8 @@ type half struct {
 		deaf     bool      // the reader closed
 		broken   error     // reset: reads and writes fail with it at once
 		wake     chan struct{}
+		mtu      int
+		traffic  cluster.LinkTraffic
 	}
 }
 
@@ -128,7 +134,10 @@ func (h *half) wakeLocked() {
 }
 
 func (h *half) pushLocked(data []byte, end error) {
-	due := h.link.due(time.Now(), len(data))
+	due, lost := h.link.due(time.Now(), len(data))
+	if lost {
+		h.mu.traffic.Retransmits++
+	}
 	if due.Before(h.mu.last) {
 		due = h.mu.last
 	}
@@ -191,7 +200,7 @@ func (h *half) read(p []byte, d *deadline) (n int, err error) {
 		}
 		var timer *time.Timer
 		var arrives <-chan time.Time
-		if len(h.mu.segments) > 0 && !h.mu.held {
+		if len(h.mu.segments) > 0 && !h.stuckLocked() {
 			timer = time.NewTimer(time.Until(h.mu.segments[0].due))
 			arrives = timer.C
 		}
@@ -208,6 +217,21 @@ func (h *half) read(p []byte, d *deadline) (n int, err error) {
 	}
 }
 
+// stuckLocked reports whether there is a next segment, which cannot arrive until the rules change.
+func (h *half) stuckLocked() bool {
+	return len(h.mu.segments) > 0 && (h.mu.held || h.mu.mtu > 0 && len(h.mu.segments[0].data) > h.mu.mtu)
+}
+
+// traffic returns the counters of the half, and whether its writer can still use it.
+func (h *half) traffic() (t cluster.LinkTraffic, open bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if t = h.mu.traffic; h.stuckLocked() { // TCP repeats the segment, and doubles its timeout each time
+		t.Retransmits += int64(bits.Len64(uint64(max(0, time.Since(h.mu.segments[0].due)/LossStall))))
+	}
+	return t, !h.mu.ended && h.mu.broken == nil
+}
+
 // takeLocked moves data that has arrived into p.
 func (h *half) takeLocked(p []byte) (n int, err error) {
 	if h.mu.held {
@@ -216,7 +240,7 @@ func (h *half) takeLocked(p []byte) (n int, err error) {
 	now := time.Now()
 	for len(h.mu.segments) > 0 && n < len(p) {
 		s := &h.mu.segments[0]
-		if s.due.After(now) {
+		if s.due.After(now) || h.stuckLocked() {
 			break
 		}
 		if s.end != nil { // stays in the queue, so that every further read sees it
@@ -228,6 +252,7 @@ func (h *half) takeLocked(p []byte) (n int, err error) {
 		k := copy(p[n:], s.data)
 		n += k
 		h.mu.bytes -= k
+		h.mu.traffic.Bytes += int64(k)
 		if s.data = s.data[k:]; len(s.data) == 0 {
 			h.mu.segments[0] = segment{}
 			h.mu.segments = h.mu.segments[1:]
@@ -271,8 +296,9 @@ func (h *half) reset(err error) {
 }
 
 // apply applies the changed conditions of the link.
-func (h *half) apply() {
+func (h *half) apply(firewall bool) {
 	c := h.link.now()
+	c.blackHole = c.blackHole || firewall
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.mu.held && !c.blackHole { // data that was dropped is sent again
@@ -286,7 +312,7 @@ func (h *half) apply() {
 			h.mu.last = again
 		}
 	}
-	h.mu.held = c.blackHole
+	h.mu.held, h.mu.mtu = c.blackHole, c.mtu
 	h.wakeLocked()
 }
 

@@ -37,6 +37,8 @@ type Rule struct {
 	Bandwidth int64    `json:"bandwidth_bytes_per_s,omitempty"` // of all connections from one node to another together; 0: no limit
 	Partition bool     `json:"partition,omitempty"`             // connections are refused and reset
 	BlackHole bool     `json:"black_hole,omitempty"`            // data is dropped silently
+	Firewall  bool     `json:"firewall,omitempty"`              // a black hole only for the connections that From opens to To
+	MTU       int      `json:"mtu,omitempty"`                   // a larger write does not arrive, nor does anything after it; 0: no limit
 }
 
 // Rules contains all current rules. If several rules apply to the same traffic, their latencies, jitters and loss
@@ -93,6 +95,9 @@ func (r Rules) Validate() error {
 		if rule.Latency < 0 || rule.Jitter < 0 || rule.Bandwidth < 0 {
 			bad("latency, jitter and bandwidth cannot be negative")
 		}
+		if rule.MTU < 0 {
+			bad("mtu cannot be negative")
+		}
 		if !(rule.Loss >= 0 && rule.Loss <= 1) {
 			bad("loss is %v: want 0 to 1", rule.Loss)
 		}
@@ -131,6 +136,8 @@ type conditions struct {
 	bandwidth       int64 // bytes per second; 0: no limit
 	partition       bool
 	blackHole       bool
+	firewall        bool
+	mtu             int
 }
 
 // between returns the conditions for bytes from one place to another.
@@ -154,6 +161,10 @@ func (r Rules) between(from, to Place) (c conditions) {
 			c.bandwidth = rule.Bandwidth
 		}
 		c.blackHole = c.blackHole || rule.BlackHole
+		c.firewall = c.firewall || rule.Firewall && ahead
+		if rule.MTU > 0 && (c.mtu == 0 || rule.MTU < c.mtu) {
+			c.mtu = rule.MTU
+		}
 	}
 	return c
 }

@@ -109,7 +109,7 @@ func (s *Sim) reach(ctx context.Context, from, to Place, addr string) error {
 		if t.partition || b.partition {
 			return fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 		}
-		if !t.blackHole && !b.blackHole {
+		if !t.blackHole && !b.blackHole && !t.firewall {
 			if wait := t.latency + b.latency; wait > 0 && !retry.Sleep(ctx, wait) {
 				return fail(ctx.Err())
 			}

@@ -83,6 +83,7 @@ type Client struct {
 	wg    sync.WaitGroup
 
 	buffers sync.Pool // for lanes
+	sockets socketTable
 
 	mu struct {
 		sync.Mutex

@@ -177,6 +177,15 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
+	l, err := co.handshake(ctx, raw, addr)
+	if err == nil {
+		co.c.sockets.add(co.key.node, addr, raw)
+	}
+	return l, err
+}
+
+// handshake verifies the peer on a raw connection, which it closes after an error.
+func (co *conn) handshake(ctx context.Context, raw net.Conn, addr string) (*link, error) {
 	w := &wire{Conn: raw, co: co}
 	w.quiet.Store(1)
 	w.read.Store(co.c.clock())
@@ -206,6 +215,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 }
 
 func (co *conn) fail(err error) {
+	co.c.sockets.noteFailure(co.key.node)
 	co.lastErr.Store(&err)
 	if !co.failed.Swap(true) {
 		co.c.cfg.Logger.Info("node unreachable", "node", string(co.key.node), "class", co.key.class.String(), "reason", err.Error())

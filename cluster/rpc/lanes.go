@@ -44,6 +44,7 @@ func (c *Client) Lane(ctx context.Context, node cluster.NodeID, service string, 
 	co := &conn{c: c, key: connKey{node, Payloads}}
 	made, err := co.dialAny(ctx, addrs[:min(len(addrs), addressesMax)])
 	if err != nil {
+		c.sockets.noteFailure(node)
 		return nil, errs.Wrap(errs.Unavailable, "rpc.lane", string(node), err)
 	}
 	l, err := laneOver(made.wire.Conn, made.conn, true, c.cfg.WideGCM)
@@ -142,6 +143,7 @@ func (w *laneWatch) ask() {
 			time.Sleep(w.c.cfg.PingTimeout / 10) // this process may have been suspended in the meantime: let data that has arrived be read
 		}
 		if w.lane.heard.Load() == heard {
+			w.c.sockets.noteFailure(w.lane.Peer.Node)
 			w.lane.Close()
 		}
 	})
@@ -151,7 +153,7 @@ func (w *laneWatch) ask() {
 // HandleLanes adds services for lanes. Call it only before Serve. Without services, the server rejects lanes.
 func (s *Server) HandleLanes(ls LaneServices) {
 	if s.lanes.services == nil {
-		s.lanes.services = LaneServices{}
+		s.lanes.services = LaneServices{probeService: serveProbe}
 	}
 	maps.Copy(s.lanes.services, ls)
 }

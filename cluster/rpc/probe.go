@@ -1,0 +1,158 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"cairn/cluster"
+)
+
+const (
+	probeService = "echo"
+	probeBytes   = 10 << 10 // more than a jumbo frame
+	// Of probeExchanges small messages, probeLosses must be sent again on a lossy link.
+	probeExchanges = 16
+	probeLosses    = 3
+
+	probeStall    = 1500 * time.Millisecond // without progress while packets are lost; a lost SYN is repeated after 1 s
+	probePatience = 4 * time.Second         // without progress otherwise
+	probeCheck    = 250 * time.Millisecond
+)
+
+// serveProbe is the service that probes call.
+func serveProbe(l *Lane) {
+	for range 1 + probeExchanges {
+		l.Until(time.Now().Add(4 * probePatience))
+		head, err := l.Next()
+		if err != nil || errors.Join(l.Write(head), l.Flush()) != nil {
+			return
+		}
+	}
+}
+
+// Probe tests the network to a node with a new connection, large packets in both directions, and a series of small
+// ones. It returns LinkWorks unless it finds a fault of the network: a node that rejects this one is reachable.
+func (c *Client) Probe(ctx context.Context, node cluster.NodeID) cluster.LinkState {
+	addrs := c.cfg.Addresses(node)
+	if len(addrs) == 0 {
+		return cluster.LinkWorks
+	}
+	raw, state := c.dialProbe(ctx, c.sockets.lastAddress(node, addrs))
+	if raw == nil {
+		return state
+	}
+	defer raw.Close()
+	p := &probe{Conn: raw}
+	done := make(chan cluster.LinkState, 1)
+	go func() { done <- p.run(ctx, &conn{c: c, key: connKey{node, Payloads}}) }() // ends with the connection
+	return p.watch(ctx, done)
+}
+
+func (c *Client) dialProbe(ctx context.Context, addr string) (net.Conn, cluster.LinkState) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, probeStall)
+	defer cancel()
+	raw, err := c.cfg.Dial(ctx, addr)
+	switch {
+	case err == nil:
+		return raw, cluster.LinkWorks
+	case time.Since(began) > probeStall+probeCheck, errors.Is(err, syscall.EMFILE):
+		return nil, cluster.LinkWorks // this process is overloaded
+	}
+	return nil, cluster.LinkBlocked
+}
+
+// probe is the raw connection of one Probe.
+type probe struct {
+	net.Conn
+	received atomic.Int64
+	cut      atomic.Bool // the other end has closed or reset it
+	large    atomic.Bool // large packets have passed
+}
+
+func (p *probe) Read(b []byte) (int, error) {
+	n, err := p.Conn.Read(b)
+	p.received.Add(int64(n))
+	p.cut.Store(errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET))
+	return n, err
+}
+
+func (p *probe) Write(b []byte) (int, error) {
+	n, err := p.Conn.Write(b)
+	p.cut.Store(errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET))
+	return n, err
+}
+
+func (p *probe) run(ctx context.Context, co *conn) cluster.LinkState {
+	made, err := co.handshake(ctx, p, p.RemoteAddr().String())
+	if err != nil {
+		if p.cut.Load() && p.received.Load() == 0 {
+			return cluster.LinkBlocked // by a proxy, or a firewall that accepts connections first
+		}
+		return cluster.LinkWorks
+	}
+	l, err := laneOver(made.wire.Conn, made.conn, true, nil)
+	if err != nil {
+		return cluster.LinkWorks
+	}
+	l.buffers = &co.c.buffers
+	defer l.Rest()
+	exchange := func(size int) bool {
+		if errors.Join(l.Write(make([]byte, size)), l.Flush()) != nil {
+			return false
+		}
+		_, err := l.Next()
+		return err == nil
+	}
+	if l.Write([]byte(probeService)) != nil || !exchange(probeBytes) {
+		return cluster.LinkWorks // the node is stopping, or its release has no such service
+	}
+	p.large.Store(true)
+	for i, losses := 0, 0; i < probeExchanges; i++ {
+		before, _ := socketTraffic(p.Conn)
+		if !exchange(1) {
+			break
+		}
+		if after, _ := socketTraffic(p.Conn); after.Retransmits > before.Retransmits {
+			if losses++; losses == probeLosses {
+				return cluster.LinkLossy
+			}
+		}
+	}
+	return cluster.LinkWorks
+}
+
+// watch returns the result of run, unless the probe stops making progress. It counts ticks rather than time, because
+// a pause of this process says nothing about the link.
+func (p *probe) watch(ctx context.Context, done <-chan cluster.LinkState) cluster.LinkState {
+	ticker := time.NewTicker(probeCheck)
+	defer ticker.Stop()
+	last, _ := socketTraffic(p.Conn)
+	for idle := time.Duration(0); ; {
+		select {
+		case state := <-done:
+			return state
+		case <-ctx.Done():
+			return cluster.LinkWorks
+		case <-ticker.C:
+		}
+		now, _ := socketTraffic(p.Conn)
+		now.Bytes += p.received.Load()
+		switch idle += probeCheck; {
+		case now.Bytes != last.Bytes:
+			last, idle = now, 0
+		case idle >= probeStall && now.Retransmits > last.Retransmits+1:
+			if p.large.Load() {
+				return cluster.LinkBlocked
+			}
+			return cluster.LinkStalled
+		case idle >= probePatience:
+			return cluster.LinkUnresponsive
+		}
+	}
+}

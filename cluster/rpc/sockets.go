@@ -1,0 +1,103 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+
+	"cairn/cluster"
+	"cairn/proto/nodepb"
+)
+
+// socketTable contains the open raw connections to each node, for Client.LinkTraffic.
+type socketTable struct {
+	mu    sync.Mutex
+	nodes map[cluster.NodeID]*peerSockets
+}
+
+type peerSockets struct {
+	open    []*socket
+	address string // of the newest connection
+	unread  cluster.LinkTraffic
+}
+
+type socket struct {
+	conn    net.Conn
+	counted cluster.LinkTraffic
+}
+
+// TrafficCounter is a connection that counts by itself, such as one of package netsim.
+type TrafficCounter interface {
+	Traffic() (totals cluster.LinkTraffic, open bool)
+}
+
+// socketTraffic returns the totals of a raw connection. ok is false if it is closed, or if the system does not count.
+func socketTraffic(conn net.Conn) (t cluster.LinkTraffic, ok bool) {
+	if counter, ok := conn.(TrafficCounter); ok {
+		return counter.Traffic()
+	}
+	return kernelTraffic(conn)
+}
+
+func (st *socketTable) add(node cluster.NodeID, addr string, conn net.Conn) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.updateLocked(node)
+	p.open, p.address = append(p.open, &socket{conn: conn}), addr
+}
+
+// updateLocked reads the counters of a node's connections, and forgets the closed ones.
+func (st *socketTable) updateLocked(node cluster.NodeID) *peerSockets {
+	if st.nodes == nil {
+		st.nodes = map[cluster.NodeID]*peerSockets{}
+	}
+	if st.nodes[node] == nil {
+		st.nodes[node] = &peerSockets{}
+	}
+	p := st.nodes[node]
+	p.open = slices.DeleteFunc(p.open, func(s *socket) bool {
+		now, ok := socketTraffic(s.conn)
+		if ok {
+			p.unread.Bytes += now.Bytes - s.counted.Bytes
+			p.unread.Retransmits += max(0, now.Retransmits-s.counted.Retransmits) // the kernel's counter wraps
+			s.counted = now
+		}
+		return !ok
+	})
+	return p
+}
+
+// LinkTraffic returns the traffic with a node since the last call, without probes. Only Linux counts bytes and packets.
+func (c *Client) LinkTraffic(node cluster.NodeID) (t cluster.LinkTraffic) {
+	c.sockets.mu.Lock()
+	p := c.sockets.updateLocked(node)
+	t, p.unread = p.unread, cluster.LinkTraffic{}
+	c.sockets.mu.Unlock()
+	t.Broken = t.Broken || slices.ContainsFunc(c.all(node), func(co *conn) bool { return co.failed.Load() })
+	return t
+}
+
+// noteFailure makes the next LinkTraffic report a broken connection, even if another one has replaced it.
+func (st *socketTable) noteFailure(node cluster.NodeID) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.updateLocked(node).unread.Broken = true
+}
+
+// Ping sends a small message to a node, so that LinkTraffic shows whether an idle link still works.
+func (c *Client) Ping(ctx context.Context, node cluster.NodeID) {
+	if conn, err := c.Conn(node, Meta); err == nil {
+		_ = conn.Invoke(ctx, methodPing, &nodepb.PingRequest{}, &nodepb.PingResponse{})
+	}
+}
+
+// lastAddress returns the one of addrs at which a node has last responded, or otherwise the first.
+func (st *socketTable) lastAddress(node cluster.NodeID, addrs []string) string {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if p := st.nodes[node]; p != nil && slices.Contains(addrs, p.address) {
+		return p.address
+	}
+	return addrs[0]
+}
