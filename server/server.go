@@ -370,7 +370,7 @@ func (s *Server) s3Config() s3api.Config {
 		Accounts: finder.Account, AccountExists: finder.AccountExists, Principal: s.core.Identities.Principal, PolicyNow: s.core.Identities.PolicyNow, Credentials: finder, Query: queryAPI, JSON: jsonAPI, Refusals: &s.refusals, Audit: s.core.Audit,
 		AccountName: finder.AccountName, ObjectOwnership: s.cfg.ObjectOwnership, StandardSHA256: s.core.StandardCrypto(),
 		EncryptBuckets: s.cfg.DefaultEncryption == config.EncryptAES256, CustomerKeysOverHTTP: s.cfg.CustomerKeysOverHTTP,
-		Admit:        s.core.AwaitTopology,
+		Admit:        s.core.AdmitClient,
 		Expiry:       s.core.Expiry,
 		Tracer:       &s.core.Tracer,
 		Destinations: s.core.Events,

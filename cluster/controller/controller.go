@@ -17,6 +17,8 @@ type Controller struct {
 	*lease
 	*localDrives
 	*hardwareReporter
+	*linkWatcher
+	*excluder
 	*sessions
 	*placer
 	*replicaManager
@@ -55,6 +57,7 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, hardwareReporter: hardware, sessions: sessions,
+		linkWatcher: sessions.links, excluder: sessions.excluder,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
@@ -104,6 +107,9 @@ func (c *Controller) Start(ctx context.Context) error {
 	}
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
 	c.loops.Go(func() { c.sessions.livenessLoop(c.cfg.Runner.Service(run, "silent nodes")) })
+	if c.cfg.Cluster.Network != nil {
+		c.loops.Go(func() { c.linkWatcher.linkLoop(c.cfg.Runner.Service(run, "network links")) })
+	}
 	return nil
 }
 

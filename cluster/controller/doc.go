@@ -18,6 +18,8 @@
 //	  hardwareReporter drives_hardware.go  records their disks, and the machine
 //	  reconciler      drives_reconcile.go  follows the system group, and records the drives in it
 //	Sessions
+//	  linkWatcher     links.go             watches and probes the links to other nodes
+//	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions

@@ -90,6 +90,13 @@ func (l *lease) connected() bool {
 	return !l.granted.IsZero() && isBefore(time.Now(), l.granted.Add(l.cfg.Cluster.SessionTimeout))
 }
 
+// isEstablished reports whether this node's session is renewed on time, and so old that others could have one too.
+func (l *lease) isEstablished() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Since(l.granted) < l.cfg.Cluster.SessionTimeout/2 && time.Since(l.since) > l.cfg.Cluster.LeaderGrace
+}
+
 // topologyAgeMax is for how long a topology is recent enough to commit writes by it. With the time that a commit takes
 // it is less than longDownAfter.
 const topologyAgeMax = longDownAfter / 2

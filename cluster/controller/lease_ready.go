@@ -56,9 +56,11 @@ func (l *lease) notReadyNode() string {
 	l.mu.Lock()
 	refusal := l.refusal
 	l.mu.Unlock()
-	switch {
+	switch exclusion := l.view.Topology().Nodes[l.cfg.Node].Exclusion; {
 	case refusal != "":
 		return refusal
+	case exclusion != nil:
+		return exclusionText(exclusion)
 	case !l.connected():
 		return "no contact with the leader of the system group: it has no quorum, or is unreachable"
 	case !l.isReady():

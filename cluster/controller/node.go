@@ -49,6 +49,7 @@ type Cluster struct {
 	Caller   func(context.Context) (cluster.NodeID, error)
 	Proposer Proposer
 	Replicas Replicas
+	Network  Network // nil: this node reports nothing about its links
 	// Store is a drive of any node, nil if there is no way to it. Optional: without it no placement group is known to hold
 	// nothing.
 	Store func(storage.DriveID) storage.ShardStore

@@ -12,6 +12,7 @@ import (
 	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
 	"cairn/storage/worker"
@@ -21,26 +22,32 @@ import (
 // agree on the store's format in their sessions.
 type sessions struct {
 	*env
-	view   *clusterView
-	lease  *lease
-	drives *localDrives
+	view     *clusterView
+	lease    *lease
+	drives   *localDrives
+	links    *linkWatcher
+	excluder *excluder
 
 	table       sessionTable
-	incarnation []byte        // 16 random bytes that identify this process
-	foundDrives [][]byte      // IDs of the drives that the start has found
-	rejected    chan error    // see Rejected
-	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
-	ended       bool          // a goodbye was said; guarded by call
-	forked      atomic.Bool   // see NoteRefusal
+	incarnation []byte            // 16 random bytes that identify this process
+	foundDrives [][]byte          // IDs of the drives that the start has found
+	rejected    chan error        // see Rejected
+	call        chan struct{}     // full during a call for a session (not a mutex, because fake time stops while one is awaited)
+	ended       bool              // a goodbye was said; guarded by call
+	forked      atomic.Bool       // see NoteRefusal
+	usageSent   *placement.Spaces // that the present leader has received; guarded by call
 
 	clones map[cluster.NodeID]clone // guarded by mu
 }
 
 func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incarnation []byte) *sessions {
-	return &sessions{
+	ss := &sessions{
 		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
+		links:    &linkWatcher{env: e, view: view, peers: map[cluster.NodeID]*watchedPeer{}},
 		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
 	}
+	ss.excluder = &excluder{env: e, view: view, lease: l, grants: &ss.table, notify: ss.notifyAll}
+	return ss
 }
 
 // Readers returns the nodes that may be reading objects that were found before the call: nodes that are up, and nodes
@@ -97,18 +104,30 @@ func (ss *sessions) renew(ctx context.Context) bool {
 			worker.Fail(ctx, errors.New("the leader of the system group is unknown"))
 			return false
 		}
-		sent := time.Now()
-		req := ss.addUsageToRequest(&nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), JoinedMs: ss.view.joinedMS.Load()})
+		sent, usage := time.Now(), ss.view.Spaces()
+		req := ss.addUsageToRequest(usage, &nodepb.SessionRequest{Hello: ss.hello(), Topology: ss.view.Topology().Version, Config: ss.lease.configToReport(), JoinedMs: ss.view.joinedMS.Load()})
 		if req.JoinedMs == 0 {
 			req.DriveIds = ss.foundDrives
 		}
+		req.Links, ss.usageSent = ss.links.findings(), nil
 		resp, err := ss.requestSession(ctx, to, req)
 		if err != nil {
 			worker.Fail(ctx, err)
 			ss.sessionFailed(ctx, to, err)
 			return false
 		}
+		if resp.Granted || resp.Excluded != "" {
+			ss.view.peers.setLeader(to) // the replicas here forget a leader that cannot call them
+			ss.links.takeAdvice(resp)
+		}
+		if resp.Excluded != "" {
+			ss.excluder.sessionWithheld(resp)
+			return true
+		}
 		if resp.Granted {
+			if sameTerm(req.Spaces, resp.Spaces) {
+				ss.usageSent = usage
+			}
 			ss.sessionGranted(sent, resp)
 			return true
 		}
@@ -172,6 +191,7 @@ func (ss *sessions) knownClocks() map[string]int64 {
 
 func (ss *sessions) sessionGranted(sent time.Time, resp *nodepb.SessionResponse) {
 	ss.lease.extend(sent, resp)
+	ss.excluder.sessionResumed()
 	ss.view.joinedMS.CompareAndSwap(0, resp.JoinedMs)
 	ss.drives.sealFormat(cluster.Format(resp.Seal))
 	ss.logOnce("session", slog.LevelInfo, "")
@@ -252,9 +272,9 @@ func (ss *sessions) awaitConfigAt(ctx context.Context, to cluster.NodeID, config
 	return err
 }
 
-// addUsageToRequest adds the usage of the local drives to a session request.
-func (ss *sessions) addUsageToRequest(req *nodepb.SessionRequest) *nodepb.SessionRequest {
-	if shown := ss.view.Spaces(); shown != nil {
+// addUsageToRequest adds the usage of the local drives to a session request, unless the leader has it.
+func (ss *sessions) addUsageToRequest(shown *placement.Spaces, req *nodepb.SessionRequest) *nodepb.SessionRequest {
+	if shown != nil && shown != ss.usageSent {
 		for id := range *ss.drives.stores.Load() {
 			if s, ok := (*shown)[id]; ok {
 				req.Drives = append(req.Drives, spaceRow(id, s))

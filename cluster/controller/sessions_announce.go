@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -68,6 +69,11 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	ss.logOnce("announce "+string(to), slog.LevelInfo, "")
 	for _, r := range resp.Out {
 		ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
+	}
+	if resp.InSession && !ss.lease.connected() {
+		ss.mu.Lock()
+		ss.excluder.outsideAt = time.Now()
+		ss.mu.Unlock()
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
 	ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)

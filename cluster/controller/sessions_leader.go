@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"cairn/cluster"
+	"cairn/cluster/links"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
@@ -30,7 +31,10 @@ type sessionTable struct {
 	nodes map[cluster.NodeID]*session
 	acked map[cluster.NodeID]uint64 // the oldest configuration that a node can still use
 
-	format formatUpgrade
+	awaited  uint64                       // the newest configuration that awaitConfig has waited for
+	calledAt map[cluster.NodeID]time.Time // the last request for a session, granted or not
+	links    *links.Table
+	format   formatUpgrade
 }
 
 type session struct {
@@ -47,6 +51,7 @@ func (s *sessionTable) beginTerm(term uint64) {
 	if s.term != term || s.since.IsZero() {
 		s.term, s.since = term, time.Now()
 		s.nodes, s.acked = map[cluster.NodeID]*session{}, map[cluster.NodeID]uint64{}
+		s.awaited, s.calledAt, s.links = 0, map[cluster.NodeID]time.Time{}, links.NewTable()
 		s.format = formatUpgrade{blocker: "the node that leads the system group does not know the versions of the other nodes yet"}
 	}
 }
@@ -64,6 +69,9 @@ func (s *sessionTable) shift(by time.Duration) {
 	s.since = s.since.Add(by)
 	for _, n := range s.nodes {
 		n.renewedAt = n.renewedAt.Add(by)
+	}
+	for id, at := range s.calledAt {
+		s.calledAt[id] = at.Add(by)
 	}
 }
 
@@ -103,6 +111,9 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 		return nil, err
 	}
 	id := cluster.NodeID(h.Node)
+	ss.table.mu.Lock()
+	ss.table.calledAt[id] = time.Now()
+	ss.table.mu.Unlock()
 	if req.Goodbye {
 		return elsewhere, ss.recordNodesDown(ctx, []*metapb.NodeRef{{Node: h.Node, Incarnation: h.Incarnation}})
 	}
@@ -115,17 +126,27 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 	if err := ss.checkSession(ctx, row, h); err != nil {
 		return nil, err
 	}
-	if row.State != uint32(cluster.NodeActive) || !bytes.Equal(row.Incarnation, h.Incarnation) || !slices.Equal(row.Addresses, h.Addresses) || row.Version != h.Version {
+	advice := ss.table.exchangeFindings(row, req)
+	returns := row.State != uint32(cluster.NodeActive) && len(row.ExcludedFor) == 0
+	if returns || !bytes.Equal(row.Incarnation, h.Incarnation) || !slices.Equal(row.Addresses, h.Addresses) || row.Version != h.Version {
+		ss.table.mu.Lock()
+		ss.table.links.Started(time.Now(), id)
+		ss.table.mu.Unlock()
 		_, err := ss.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_NodeStarted{NodeStarted: &metapb.NodeStartedOp{
 			Node: h.Node, Zone: row.Zone, Incarnation: h.Incarnation, Addresses: h.Addresses, Version: h.Version, IfIncarnation: row.Incarnation,
 		}}})
 		if err != nil {
 			return nil, err
 		}
-		ss.log.Info("node is up", "node", h.Node, "zone", row.Zone, "addresses", h.Addresses)
+		if len(row.ExcludedFor) == 0 {
+			ss.log.Info("node is up", "node", h.Node, "zone", row.Zone, "addresses", h.Addresses)
+		}
 		if row, st, err = ss.nodeRow(ctx, h.Node); err != nil {
 			return nil, err
 		}
+	}
+	if e := sysstate.NodeFromRow(row).Exclusion; e != nil {
+		return &nodepb.SessionResponse{Excluded: exclusionText(e), Topology: st.Version, Suspects: advice.Suspects, BusyZones: advice.Busy}, nil
 	}
 	ss.table.mu.Lock()
 	defer ss.table.mu.Unlock()
@@ -135,6 +156,8 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 	ss.table.grantLocked(id, h.Incarnation, asked)
 	ss.table.acked[id] = max(ss.table.acked[id], req.Config)
 	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: ss.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: ss.knownClocks(), JoinedMs: row.JoinedMs}
+	resp.Config = max(resp.Config, ss.table.awaited) // awaitConfig may have passed this node since st was read
+	resp.Suspects, resp.BusyZones = advice.Suspects, advice.Busy
 	ss.view.exchangeUsage(term, req, resp)
 	return ss.table.grantFormat(req, resp), nil
 }
@@ -213,6 +236,7 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 		id := cluster.NodeID(n.Id)
 		ss.table.mu.Lock()
 		// Leases granted from now on name config or a later one.
+		ss.table.awaited = max(ss.table.awaited, config)
 		end := ss.table.since
 		if s := ss.table.nodes[id]; s != nil && s.leaseRequestedAt.After(end) {
 			end = s.leaseRequestedAt
@@ -277,8 +301,8 @@ func (ss *sessions) readNodes() (nodes []*metapb.SysNode, err error) {
 	return nodes, err
 }
 
-// livenessLoop decides which nodes are up, while this node leads the system group. It does nothing else, because any
-// wait here delays the detection of unreachable nodes.
+// livenessLoop decides which nodes are up, while this node leads the system group. It waits for nothing else, because
+// any wait here delays the detection of unreachable nodes.
 func (ss *sessions) livenessLoop(ctx context.Context) {
 	every := ss.cfg.Cluster.SessionTimeout / 12
 	ticker := pulse.NewTicker(every)
@@ -300,11 +324,14 @@ func (ss *sessions) livenessLoop(ctx context.Context) {
 		} else {
 			ss.table.resign()
 		}
+		if ss.excluder.isOutside() {
+			ss.excluder.handOverAll(ctx)
+		}
 		last = time.Now() // the wait above does not count as such a gap
 	}
 }
 
-// expireSessions records nodes that have not renewed their sessions as down.
+// expireSessions records nodes that have not renewed their sessions as down, unless this node is the cause.
 func (ss *sessions) expireSessions(ctx context.Context) {
 	nodes, err := ss.readNodes()
 	if err != nil {
@@ -327,7 +354,11 @@ func (ss *sessions) expireSessions(ctx context.Context) {
 		}
 	}
 	ss.table.mu.Unlock()
-	if len(silent) == 0 {
+	unreachable := len(silent) > 0 && ss.excluder.isUnreachableLeader()
+	if ss.excluder.reviewLinks(ctx, silent) || unreachable {
+		ss.excluder.handOverAll(ctx)
+	}
+	if len(silent) == 0 || unreachable {
 		return
 	}
 	if err := ss.recordNodesDown(ctx, silent); err != nil && ctx.Err() == nil {

@@ -56,6 +56,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	}
 	s.view.peers.addDirect(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
+	resp.InSession = s.lease.isEstablished()
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})

@@ -124,6 +124,9 @@ func (l *spaceLog) changesSince(seen uint64) (rows []*nodepb.DriveSpace, upTo ui
 	return rows, l.term<<32 | from
 }
 
+// sameTerm reports whether two numbers of changesSince come from the same leader.
+func sameTerm(a, b uint64) bool { return a>>32 == b>>32 }
+
 // isSlowDrive reports whether a drive, here or elsewhere, is known to be slow.
 func (cv *clusterView) isSlowDrive(id storage.DriveID) bool {
 	spaces := cv.Spaces()

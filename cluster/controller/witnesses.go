@@ -131,8 +131,9 @@ func (ws *witnesses) callWitness(ctx context.Context, id cluster.NodeID, latest,
 	if err != nil {
 		return false
 	}
+	hello := &nodepb.Hello{StoreId: ws.sessions.drives.StoreID(), Node: string(ws.cfg.Node)} // all that a witness reads
 	// A process without a session may be a clone. Its checkpoints would make the original appear to be rolled back.
-	req := &nodepb.WitnessRequest{Hello: ws.sessions.hello(), Latest: checkpointsToWire(latest), AskOnly: !ws.lease.connected()}
+	req := &nodepb.WitnessRequest{Hello: hello, Latest: checkpointsToWire(latest), AskOnly: !ws.lease.connected()}
 	req.Compared = checkpointsToWire(ws.cfg.Groups.CompareCheckpoints(before)) // usually saves the second call
 	for range 2 {
 		resp, err := nodepb.NewMemberClient(conn).Witness(ctx, req)

@@ -42,7 +42,7 @@ func growth(cmd *metapb.SysCommand) (g cluster.Growth, known bool) {
 		*metapb.SysCommand_PutPgs, *metapb.SysCommand_UpdatePg, *metapb.SysCommand_PutGroup, *metapb.SysCommand_NewGroup, *metapb.SysCommand_PutRanges, *metapb.SysCommand_SetReplicas, *metapb.SysCommand_ReplicaLost,
 		*metapb.SysCommand_LeaveDrive, *metapb.SysCommand_RemoveDrive, *metapb.SysCommand_ClosePgs, *metapb.SysCommand_RemovePgs, *metapb.SysCommand_FirstNode, *metapb.SysCommand_ReleaseUnnamed:
 		return cluster.GrowthNone, true
-	case *metapb.SysCommand_AddNode, *metapb.SysCommand_NodeStarted, *metapb.SysCommand_NodesDown, *metapb.SysCommand_LeaveNode, *metapb.SysCommand_RemoveNode, *metapb.SysCommand_PutCa, *metapb.SysCommand_RaiseFormat,
+	case *metapb.SysCommand_AddNode, *metapb.SysCommand_NodeStarted, *metapb.SysCommand_NodesDown, *metapb.SysCommand_ExcludeNodes, *metapb.SysCommand_LeaveNode, *metapb.SysCommand_RemoveNode, *metapb.SysCommand_PutCa, *metapb.SysCommand_RaiseFormat,
 		*metapb.SysCommand_RotateCa, *metapb.SysCommand_StepCa, *metapb.SysCommand_PauseMoves, *metapb.SysCommand_OutdoEpochs, *metapb.SysCommand_AdoptPgs, *metapb.SysCommand_Relinked,
 		*metapb.SysCommand_SetProtection, *metapb.SysCommand_SetZone, *metapb.SysCommand_SetHardware, *metapb.SysCommand_ReadmitImage:
 		return cluster.GrowthNone, true

@@ -33,6 +33,8 @@ func (t *tx) runNodes() error {
 		return t.nodeStarted(op.NodeStarted)
 	case *metapb.SysCommand_NodesDown:
 		return t.nodesDown(op.NodesDown.GetNodes())
+	case *metapb.SysCommand_ExcludeNodes:
+		return t.excludeNodes(op.ExcludeNodes)
 	case *metapb.SysCommand_LeaveNode:
 		return t.leaveNode(op.LeaveNode)
 	case *metapb.SysCommand_RemoveNode:
@@ -208,7 +210,9 @@ func (t *tx) nodeStarted(op *metapb.NodeStartedOp) error {
 	if n.State == uint32(cluster.NodeActive) && bytes.Equal(n.Incarnation, op.Incarnation) && slices.Equal(n.Addresses, op.Addresses) && n.Version == op.Version {
 		return nil
 	}
-	n.State, n.DownSinceMs = uint32(cluster.NodeActive), 0
+	if len(n.ExcludedFor) == 0 { // an excluded node stays down, but a new address may be what ends its exclusion
+		n.State, n.DownSinceMs = uint32(cluster.NodeActive), 0
+	}
 	n.Incarnation, n.Addresses, n.Version = op.Incarnation, op.Addresses, op.Version
 	t.moved = true
 	return put(t.b, nodeKey(n.Id), n)
@@ -295,6 +299,7 @@ func (t *tx) removeNode(op *metapb.RemoveNodeOp) error {
 		return err
 	}
 	n.State, n.DownSinceMs, n.Addresses, n.Incarnation, n.JoinKey = uint32(cluster.NodeRemoved), 0, nil, nil, nil
+	n.ExcludedFor = nil
 	t.moved = true
 	return put(t.b, nodeKey(id), n)
 }
@@ -441,6 +446,7 @@ func NodeFromRow(n *metapb.SysNode) cluster.Node {
 	return cluster.Node{
 		ID: cluster.NodeID(n.Id), Zone: cluster.Zone(n.Zone), Addresses: n.Addresses,
 		State: cluster.NodeState(n.State), DownSinceMS: n.DownSinceMs, Version: n.Version, Leaving: n.Leaving,
+		Incarnation: string(n.Incarnation), Exclusion: exclusionFromRow(n),
 	}
 }
 

@@ -23,6 +23,8 @@ func nodeCommand(c *metapb.SysCommand, op any) {
 		c.Op = &metapb.SysCommand_NodeStarted{NodeStarted: op}
 	case *metapb.NodesDownOp:
 		c.Op = &metapb.SysCommand_NodesDown{NodesDown: op}
+	case *metapb.ExcludeNodesOp:
+		c.Op = &metapb.SysCommand_ExcludeNodes{ExcludeNodes: op}
 	case *metapb.LeaveNodeOp:
 		c.Op = &metapb.SysCommand_LeaveNode{LeaveNode: op}
 	case *metapb.RemoveNodeOp:

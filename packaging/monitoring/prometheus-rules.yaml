@@ -147,6 +147,20 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} is unreachable"
           action: "Restart it, or repair its network connection. If it is permanently lost, run 'cairn cluster leave {{ $labels.subject }}'"
+      - alert: CairnNodeExcluded
+        expr: max by (job, subject) (cairn_condition{condition="node-excluded"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} is excluded because of its network"
+          action: "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. The node returns automatically"
+      - alert: CairnLinkFailing
+        expr: max by (job, subject) (cairn_condition{condition="link-failing"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Not all nodes can reach node {{ $labels.subject }}"
+          action: "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. Writes can fail until they work"
       - alert: CairnLeaveStuck
         expr: max by (job, subject) (cairn_condition{condition="leave-stuck"}) > 0
         for: 10m

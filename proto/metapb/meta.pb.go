@@ -948,7 +948,7 @@ func (x NotificationRule_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use NotificationRule_Kind.Descriptor instead.
 func (NotificationRule_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156, 0}
 }
 
 type IdentityChange_Change int32
@@ -997,7 +997,7 @@ func (x IdentityChange_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use IdentityChange_Change.Descriptor instead.
 func (IdentityChange_Change) EnumDescriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{218, 0}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{221, 0}
 }
 
 // ChunkRef names one chunk of an object or part and where it lies.
@@ -12611,17 +12611,21 @@ func (x *SysReplica) GetLost() bool {
 
 // SysNode is one process of the cluster. A store that no node ever joined has none.
 type SysNode struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Zone          string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
-	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"` // host:port, best first
-	State         uint32                 `protobuf:"varint,4,opt,name=state,proto3" json:"state,omitempty"`        // cluster.NodeState
-	DownSinceMs   int64                  `protobuf:"varint,5,opt,name=down_since_ms,json=downSinceMs,proto3" json:"down_since_ms,omitempty"`
-	Version       string                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`         // of its software, for people
-	Incarnation   []byte                 `protobuf:"bytes,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // 16 bytes that the process acting under the name drew at its start; empty before the first
-	JoinedMs      int64                  `protobuf:"varint,8,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"`
-	Leaving       bool                   `protobuf:"varint,9,opt,name=leaving,proto3" json:"leaving,omitempty"`                // gets nothing new; removed once nothing lies there
-	JoinKey       []byte                 `protobuf:"bytes,10,opt,name=join_key,json=joinKey,proto3" json:"join_key,omitempty"` // of the key it joined with: a repeated join is known by it
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Zone        string                 `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
+	Addresses   []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"` // host:port, best first
+	State       uint32                 `protobuf:"varint,4,opt,name=state,proto3" json:"state,omitempty"`        // cluster.NodeState
+	DownSinceMs int64                  `protobuf:"varint,5,opt,name=down_since_ms,json=downSinceMs,proto3" json:"down_since_ms,omitempty"`
+	Version     string                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`         // of its software, for people
+	Incarnation []byte                 `protobuf:"bytes,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // 16 bytes that the process acting under the name drew at its start; empty before the first
+	JoinedMs    int64                  `protobuf:"varint,8,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"`
+	Leaving     bool                   `protobuf:"varint,9,opt,name=leaving,proto3" json:"leaving,omitempty"`                // gets nothing new; removed once nothing lies there
+	JoinKey     []byte                 `protobuf:"bytes,10,opt,name=join_key,json=joinKey,proto3" json:"join_key,omitempty"` // of the key it joined with: a repeated join is known by it
+	// From format 5 on.
+	ExcludedFor   []*SysLinkFault `protobuf:"bytes,11,rep,name=excluded_for,json=excludedFor,proto3" json:"excluded_for,omitempty"` // not empty: the node is down, and gets no session
+	Exclusions    uint32          `protobuf:"varint,12,opt,name=exclusions,proto3" json:"exclusions,omitempty"`                     // in short succession
+	ReadmittedMs  int64           `protobuf:"varint,13,opt,name=readmitted_ms,json=readmittedMs,proto3" json:"readmitted_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12726,6 +12730,87 @@ func (x *SysNode) GetJoinKey() []byte {
 	return nil
 }
 
+func (x *SysNode) GetExcludedFor() []*SysLinkFault {
+	if x != nil {
+		return x.ExcludedFor
+	}
+	return nil
+}
+
+func (x *SysNode) GetExclusions() uint32 {
+	if x != nil {
+		return x.Exclusions
+	}
+	return 0
+}
+
+func (x *SysNode) GetReadmittedMs() int64 {
+	if x != nil {
+		return x.ReadmittedMs
+	}
+	return 0
+}
+
+type SysLinkFault struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	From          string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	State         uint32                 `protobuf:"varint,3,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SysLinkFault) Reset() {
+	*x = SysLinkFault{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SysLinkFault) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SysLinkFault) ProtoMessage() {}
+
+func (x *SysLinkFault) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SysLinkFault.ProtoReflect.Descriptor instead.
+func (*SysLinkFault) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+}
+
+func (x *SysLinkFault) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *SysLinkFault) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *SysLinkFault) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
 // SysToken lets one node join.
 type SysToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -12739,7 +12824,7 @@ type SysToken struct {
 
 func (x *SysToken) Reset() {
 	*x = SysToken{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12751,7 +12836,7 @@ func (x *SysToken) String() string {
 func (*SysToken) ProtoMessage() {}
 
 func (x *SysToken) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[136]
+	mi := &file_proto_metapb_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12764,7 +12849,7 @@ func (x *SysToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysToken.ProtoReflect.Descriptor instead.
 func (*SysToken) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{136}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SysToken) GetId() []byte {
@@ -12814,7 +12899,7 @@ type SysCA struct {
 
 func (x *SysCA) Reset() {
 	*x = SysCA{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12826,7 +12911,7 @@ func (x *SysCA) String() string {
 func (*SysCA) ProtoMessage() {}
 
 func (x *SysCA) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[137]
+	mi := &file_proto_metapb_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12839,7 +12924,7 @@ func (x *SysCA) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCA.ProtoReflect.Descriptor instead.
 func (*SysCA) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{137}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SysCA) GetFormat() uint32 {
@@ -12920,7 +13005,7 @@ type SysTopology struct {
 
 func (x *SysTopology) Reset() {
 	*x = SysTopology{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -12932,7 +13017,7 @@ func (x *SysTopology) String() string {
 func (*SysTopology) ProtoMessage() {}
 
 func (x *SysTopology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[138]
+	mi := &file_proto_metapb_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -12945,7 +13030,7 @@ func (x *SysTopology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTopology.ProtoReflect.Descriptor instead.
 func (*SysTopology) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{138}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SysTopology) GetStore() *SysStore {
@@ -13024,7 +13109,7 @@ type SysBucket struct {
 
 func (x *SysBucket) Reset() {
 	*x = SysBucket{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13036,7 +13121,7 @@ func (x *SysBucket) String() string {
 func (*SysBucket) ProtoMessage() {}
 
 func (x *SysBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[139]
+	mi := &file_proto_metapb_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13049,7 +13134,7 @@ func (x *SysBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysBucket.ProtoReflect.Descriptor instead.
 func (*SysBucket) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{139}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *SysBucket) GetFormat() uint32 {
@@ -13246,7 +13331,7 @@ type ReplicationConfig struct {
 
 func (x *ReplicationConfig) Reset() {
 	*x = ReplicationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13258,7 +13343,7 @@ func (x *ReplicationConfig) String() string {
 func (*ReplicationConfig) ProtoMessage() {}
 
 func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[140]
+	mi := &file_proto_metapb_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13271,7 +13356,7 @@ func (x *ReplicationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationConfig.ProtoReflect.Descriptor instead.
 func (*ReplicationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{140}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ReplicationConfig) GetRole() string {
@@ -13327,7 +13412,7 @@ type ReplicationRule struct {
 
 func (x *ReplicationRule) Reset() {
 	*x = ReplicationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13339,7 +13424,7 @@ func (x *ReplicationRule) String() string {
 func (*ReplicationRule) ProtoMessage() {}
 
 func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[141]
+	mi := &file_proto_metapb_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13352,7 +13437,7 @@ func (x *ReplicationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicationRule.ProtoReflect.Descriptor instead.
 func (*ReplicationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{141}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ReplicationRule) GetId() string {
@@ -13529,7 +13614,7 @@ type BucketHome struct {
 
 func (x *BucketHome) Reset() {
 	*x = BucketHome{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13541,7 +13626,7 @@ func (x *BucketHome) String() string {
 func (*BucketHome) ProtoMessage() {}
 
 func (x *BucketHome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[142]
+	mi := &file_proto_metapb_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13554,7 +13639,7 @@ func (x *BucketHome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketHome.ProtoReflect.Descriptor instead.
 func (*BucketHome) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{142}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *BucketHome) GetNumber() uint64 {
@@ -13596,7 +13681,7 @@ type SysGone struct {
 
 func (x *SysGone) Reset() {
 	*x = SysGone{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13608,7 +13693,7 @@ func (x *SysGone) String() string {
 func (*SysGone) ProtoMessage() {}
 
 func (x *SysGone) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[143]
+	mi := &file_proto_metapb_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13621,7 +13706,7 @@ func (x *SysGone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysGone.ProtoReflect.Descriptor instead.
 func (*SysGone) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{143}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *SysGone) GetFormat() uint32 {
@@ -13649,7 +13734,7 @@ type BucketSetting struct {
 
 func (x *BucketSetting) Reset() {
 	*x = BucketSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13661,7 +13746,7 @@ func (x *BucketSetting) String() string {
 func (*BucketSetting) ProtoMessage() {}
 
 func (x *BucketSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[144]
+	mi := &file_proto_metapb_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13674,7 +13759,7 @@ func (x *BucketSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketSetting.ProtoReflect.Descriptor instead.
 func (*BucketSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{144}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *BucketSetting) GetName() string {
@@ -13712,7 +13797,7 @@ type SysTarget struct {
 
 func (x *SysTarget) Reset() {
 	*x = SysTarget{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13724,7 +13809,7 @@ func (x *SysTarget) String() string {
 func (*SysTarget) ProtoMessage() {}
 
 func (x *SysTarget) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[145]
+	mi := &file_proto_metapb_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13737,7 +13822,7 @@ func (x *SysTarget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysTarget.ProtoReflect.Descriptor instead.
 func (*SysTarget) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{145}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *SysTarget) GetFormat() uint32 {
@@ -13835,7 +13920,7 @@ type SealedKV struct {
 
 func (x *SealedKV) Reset() {
 	*x = SealedKV{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13847,7 +13932,7 @@ func (x *SealedKV) String() string {
 func (*SealedKV) ProtoMessage() {}
 
 func (x *SealedKV) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[146]
+	mi := &file_proto_metapb_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13860,7 +13945,7 @@ func (x *SealedKV) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealedKV.ProtoReflect.Descriptor instead.
 func (*SealedKV) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{146}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *SealedKV) GetName() string {
@@ -13892,7 +13977,7 @@ type TieringConfig struct {
 
 func (x *TieringConfig) Reset() {
 	*x = TieringConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13904,7 +13989,7 @@ func (x *TieringConfig) String() string {
 func (*TieringConfig) ProtoMessage() {}
 
 func (x *TieringConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[147]
+	mi := &file_proto_metapb_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13917,7 +14002,7 @@ func (x *TieringConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TieringConfig.ProtoReflect.Descriptor instead.
 func (*TieringConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{147}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *TieringConfig) GetId() string {
@@ -13973,7 +14058,7 @@ type LifecycleConfig struct {
 
 func (x *LifecycleConfig) Reset() {
 	*x = LifecycleConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -13985,7 +14070,7 @@ func (x *LifecycleConfig) String() string {
 func (*LifecycleConfig) ProtoMessage() {}
 
 func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[148]
+	mi := &file_proto_metapb_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -13998,7 +14083,7 @@ func (x *LifecycleConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleConfig.ProtoReflect.Descriptor instead.
 func (*LifecycleConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{148}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *LifecycleConfig) GetRules() []*LifecycleRule {
@@ -14031,7 +14116,7 @@ type LifecycleRule struct {
 
 func (x *LifecycleRule) Reset() {
 	*x = LifecycleRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14043,7 +14128,7 @@ func (x *LifecycleRule) String() string {
 func (*LifecycleRule) ProtoMessage() {}
 
 func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[149]
+	mi := &file_proto_metapb_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14056,7 +14141,7 @@ func (x *LifecycleRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleRule.ProtoReflect.Descriptor instead.
 func (*LifecycleRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{149}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *LifecycleRule) GetId() string {
@@ -14134,7 +14219,7 @@ type LifecycleFilter struct {
 
 func (x *LifecycleFilter) Reset() {
 	*x = LifecycleFilter{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14146,7 +14231,7 @@ func (x *LifecycleFilter) String() string {
 func (*LifecycleFilter) ProtoMessage() {}
 
 func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[150]
+	mi := &file_proto_metapb_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14159,7 +14244,7 @@ func (x *LifecycleFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleFilter.ProtoReflect.Descriptor instead.
 func (*LifecycleFilter) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{150}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *LifecycleFilter) GetPrefix() string {
@@ -14237,7 +14322,7 @@ type LifecycleTransition struct {
 
 func (x *LifecycleTransition) Reset() {
 	*x = LifecycleTransition{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14249,7 +14334,7 @@ func (x *LifecycleTransition) String() string {
 func (*LifecycleTransition) ProtoMessage() {}
 
 func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[151]
+	mi := &file_proto_metapb_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14262,7 +14347,7 @@ func (x *LifecycleTransition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleTransition.ProtoReflect.Descriptor instead.
 func (*LifecycleTransition) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{151}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *LifecycleTransition) GetDays() uint32 {
@@ -14304,7 +14389,7 @@ type LifecycleExpiration struct {
 
 func (x *LifecycleExpiration) Reset() {
 	*x = LifecycleExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14316,7 +14401,7 @@ func (x *LifecycleExpiration) String() string {
 func (*LifecycleExpiration) ProtoMessage() {}
 
 func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[152]
+	mi := &file_proto_metapb_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14329,7 +14414,7 @@ func (x *LifecycleExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{152}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
 }
 
 func (x *LifecycleExpiration) GetDays() uint32 {
@@ -14363,7 +14448,7 @@ type LifecycleNoncurrentExpiration struct {
 
 func (x *LifecycleNoncurrentExpiration) Reset() {
 	*x = LifecycleNoncurrentExpiration{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14375,7 +14460,7 @@ func (x *LifecycleNoncurrentExpiration) String() string {
 func (*LifecycleNoncurrentExpiration) ProtoMessage() {}
 
 func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[153]
+	mi := &file_proto_metapb_meta_proto_msgTypes[154]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14388,7 +14473,7 @@ func (x *LifecycleNoncurrentExpiration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LifecycleNoncurrentExpiration.ProtoReflect.Descriptor instead.
 func (*LifecycleNoncurrentExpiration) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{153}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
 }
 
 func (x *LifecycleNoncurrentExpiration) GetDays() uint32 {
@@ -14416,7 +14501,7 @@ type NotificationConfig struct {
 
 func (x *NotificationConfig) Reset() {
 	*x = NotificationConfig{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14428,7 +14513,7 @@ func (x *NotificationConfig) String() string {
 func (*NotificationConfig) ProtoMessage() {}
 
 func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[154]
+	mi := &file_proto_metapb_meta_proto_msgTypes[155]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14441,7 +14526,7 @@ func (x *NotificationConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationConfig.ProtoReflect.Descriptor instead.
 func (*NotificationConfig) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{154}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
 }
 
 func (x *NotificationConfig) GetRules() []*NotificationRule {
@@ -14473,7 +14558,7 @@ type NotificationRule struct {
 
 func (x *NotificationRule) Reset() {
 	*x = NotificationRule{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14485,7 +14570,7 @@ func (x *NotificationRule) String() string {
 func (*NotificationRule) ProtoMessage() {}
 
 func (x *NotificationRule) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[155]
+	mi := &file_proto_metapb_meta_proto_msgTypes[156]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14498,7 +14583,7 @@ func (x *NotificationRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotificationRule.ProtoReflect.Descriptor instead.
 func (*NotificationRule) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{155}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
 }
 
 func (x *NotificationRule) GetId() string {
@@ -14563,7 +14648,7 @@ type PublicAccessBlock struct {
 
 func (x *PublicAccessBlock) Reset() {
 	*x = PublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14575,7 +14660,7 @@ func (x *PublicAccessBlock) String() string {
 func (*PublicAccessBlock) ProtoMessage() {}
 
 func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[156]
+	mi := &file_proto_metapb_meta_proto_msgTypes[157]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14588,7 +14673,7 @@ func (x *PublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*PublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{156}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
 }
 
 func (x *PublicAccessBlock) GetBlockPublicAcls() bool {
@@ -14631,7 +14716,7 @@ type BucketLock struct {
 
 func (x *BucketLock) Reset() {
 	*x = BucketLock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14643,7 +14728,7 @@ func (x *BucketLock) String() string {
 func (*BucketLock) ProtoMessage() {}
 
 func (x *BucketLock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[157]
+	mi := &file_proto_metapb_meta_proto_msgTypes[158]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14656,7 +14741,7 @@ func (x *BucketLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketLock.ProtoReflect.Descriptor instead.
 func (*BucketLock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{157}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
 }
 
 func (x *BucketLock) GetMode() string {
@@ -14702,7 +14787,7 @@ type SysStore struct {
 
 func (x *SysStore) Reset() {
 	*x = SysStore{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14714,7 +14799,7 @@ func (x *SysStore) String() string {
 func (*SysStore) ProtoMessage() {}
 
 func (x *SysStore) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[158]
+	mi := &file_proto_metapb_meta_proto_msgTypes[159]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14727,7 +14812,7 @@ func (x *SysStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysStore.ProtoReflect.Descriptor instead.
 func (*SysStore) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{158}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
 }
 
 func (x *SysStore) GetFormat() uint32 {
@@ -14845,7 +14930,7 @@ type SysLevel struct {
 
 func (x *SysLevel) Reset() {
 	*x = SysLevel{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14857,7 +14942,7 @@ func (x *SysLevel) String() string {
 func (*SysLevel) ProtoMessage() {}
 
 func (x *SysLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[159]
+	mi := &file_proto_metapb_meta_proto_msgTypes[160]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14870,7 +14955,7 @@ func (x *SysLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysLevel.ProtoReflect.Descriptor instead.
 func (*SysLevel) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{159}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
 }
 
 func (x *SysLevel) GetStorageClass() string {
@@ -14944,7 +15029,7 @@ type SysLayout struct {
 
 func (x *SysLayout) Reset() {
 	*x = SysLayout{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -14956,7 +15041,7 @@ func (x *SysLayout) String() string {
 func (*SysLayout) ProtoMessage() {}
 
 func (x *SysLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[160]
+	mi := &file_proto_metapb_meta_proto_msgTypes[161]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -14969,7 +15054,7 @@ func (x *SysLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysLayout.ProtoReflect.Descriptor instead.
 func (*SysLayout) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{160}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
 }
 
 func (x *SysLayout) GetHosts() []*SysShared {
@@ -15024,7 +15109,7 @@ type SysShared struct {
 
 func (x *SysShared) Reset() {
 	*x = SysShared{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15036,7 +15121,7 @@ func (x *SysShared) String() string {
 func (*SysShared) ProtoMessage() {}
 
 func (x *SysShared) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[161]
+	mi := &file_proto_metapb_meta_proto_msgTypes[162]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15049,7 +15134,7 @@ func (x *SysShared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysShared.ProtoReflect.Descriptor instead.
 func (*SysShared) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{161}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
 }
 
 func (x *SysShared) GetMember() []byte {
@@ -15077,7 +15162,7 @@ type SysIdentity struct {
 
 func (x *SysIdentity) Reset() {
 	*x = SysIdentity{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15089,7 +15174,7 @@ func (x *SysIdentity) String() string {
 func (*SysIdentity) ProtoMessage() {}
 
 func (x *SysIdentity) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[162]
+	mi := &file_proto_metapb_meta_proto_msgTypes[163]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15102,7 +15187,7 @@ func (x *SysIdentity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysIdentity.ProtoReflect.Descriptor instead.
 func (*SysIdentity) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{162}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
 }
 
 func (x *SysIdentity) GetGeneration() uint64 {
@@ -15144,6 +15229,7 @@ type SysCommand struct {
 	//	*SysCommand_AddNode
 	//	*SysCommand_NodeStarted
 	//	*SysCommand_NodesDown
+	//	*SysCommand_ExcludeNodes
 	//	*SysCommand_LeaveNode
 	//	*SysCommand_RemoveNode
 	//	*SysCommand_PutToken
@@ -15178,7 +15264,7 @@ type SysCommand struct {
 
 func (x *SysCommand) Reset() {
 	*x = SysCommand{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15190,7 +15276,7 @@ func (x *SysCommand) String() string {
 func (*SysCommand) ProtoMessage() {}
 
 func (x *SysCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[163]
+	mi := &file_proto_metapb_meta_proto_msgTypes[164]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15203,7 +15289,7 @@ func (x *SysCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysCommand.ProtoReflect.Descriptor instead.
 func (*SysCommand) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{163}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
 }
 
 func (x *SysCommand) GetVersion() uint32 {
@@ -15391,6 +15477,15 @@ func (x *SysCommand) GetNodesDown() *NodesDownOp {
 	if x != nil {
 		if x, ok := x.Op.(*SysCommand_NodesDown); ok {
 			return x.NodesDown
+		}
+	}
+	return nil
+}
+
+func (x *SysCommand) GetExcludeNodes() *ExcludeNodesOp {
+	if x != nil {
+		if x, ok := x.Op.(*SysCommand_ExcludeNodes); ok {
+			return x.ExcludeNodes
 		}
 	}
 	return nil
@@ -15715,6 +15810,10 @@ type SysCommand_NodesDown struct {
 	NodesDown *NodesDownOp `protobuf:"bytes,42,opt,name=nodes_down,json=nodesDown,proto3,oneof"`
 }
 
+type SysCommand_ExcludeNodes struct {
+	ExcludeNodes *ExcludeNodesOp `protobuf:"bytes,190,opt,name=exclude_nodes,json=excludeNodes,proto3,oneof"`
+}
+
 type SysCommand_LeaveNode struct {
 	LeaveNode *LeaveNodeOp `protobuf:"bytes,43,opt,name=leave_node,json=leaveNode,proto3,oneof"`
 }
@@ -15859,6 +15958,8 @@ func (*SysCommand_NodeStarted) isSysCommand_Op() {}
 
 func (*SysCommand_NodesDown) isSysCommand_Op() {}
 
+func (*SysCommand_ExcludeNodes) isSysCommand_Op() {}
+
 func (*SysCommand_LeaveNode) isSysCommand_Op() {}
 
 func (*SysCommand_RemoveNode) isSysCommand_Op() {}
@@ -15929,7 +16030,7 @@ type InitStoreOp struct {
 
 func (x *InitStoreOp) Reset() {
 	*x = InitStoreOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -15941,7 +16042,7 @@ func (x *InitStoreOp) String() string {
 func (*InitStoreOp) ProtoMessage() {}
 
 func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[164]
+	mi := &file_proto_metapb_meta_proto_msgTypes[165]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -15954,7 +16055,7 @@ func (x *InitStoreOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitStoreOp.ProtoReflect.Descriptor instead.
 func (*InitStoreOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{164}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
 }
 
 func (x *InitStoreOp) GetStoreId() string {
@@ -16022,7 +16123,7 @@ type PutDriveOp struct {
 
 func (x *PutDriveOp) Reset() {
 	*x = PutDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16034,7 +16135,7 @@ func (x *PutDriveOp) String() string {
 func (*PutDriveOp) ProtoMessage() {}
 
 func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[165]
+	mi := &file_proto_metapb_meta_proto_msgTypes[166]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16047,7 +16148,7 @@ func (x *PutDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDriveOp.ProtoReflect.Descriptor instead.
 func (*PutDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{165}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
 }
 
 func (x *PutDriveOp) GetDrive() *SysDrive {
@@ -16067,7 +16168,7 @@ type SetDriveStateOp struct {
 
 func (x *SetDriveStateOp) Reset() {
 	*x = SetDriveStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16079,7 +16180,7 @@ func (x *SetDriveStateOp) String() string {
 func (*SetDriveStateOp) ProtoMessage() {}
 
 func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[166]
+	mi := &file_proto_metapb_meta_proto_msgTypes[167]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16092,7 +16193,7 @@ func (x *SetDriveStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDriveStateOp.ProtoReflect.Descriptor instead.
 func (*SetDriveStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{166}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
 }
 
 func (x *SetDriveStateOp) GetDrive() []byte {
@@ -16119,7 +16220,7 @@ type ReplaceDriveOp struct {
 
 func (x *ReplaceDriveOp) Reset() {
 	*x = ReplaceDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16131,7 +16232,7 @@ func (x *ReplaceDriveOp) String() string {
 func (*ReplaceDriveOp) ProtoMessage() {}
 
 func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[167]
+	mi := &file_proto_metapb_meta_proto_msgTypes[168]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16144,7 +16245,7 @@ func (x *ReplaceDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveOp.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{167}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
 }
 
 func (x *ReplaceDriveOp) GetOld() []byte {
@@ -16175,7 +16276,7 @@ type ReturnDriveOp struct {
 
 func (x *ReturnDriveOp) Reset() {
 	*x = ReturnDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16187,7 +16288,7 @@ func (x *ReturnDriveOp) String() string {
 func (*ReturnDriveOp) ProtoMessage() {}
 
 func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[168]
+	mi := &file_proto_metapb_meta_proto_msgTypes[169]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16200,7 +16301,7 @@ func (x *ReturnDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReturnDriveOp.ProtoReflect.Descriptor instead.
 func (*ReturnDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{168}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
 }
 
 func (x *ReturnDriveOp) GetDrive() []byte {
@@ -16238,7 +16339,7 @@ type ReadmitImageOp struct {
 
 func (x *ReadmitImageOp) Reset() {
 	*x = ReadmitImageOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16250,7 +16351,7 @@ func (x *ReadmitImageOp) String() string {
 func (*ReadmitImageOp) ProtoMessage() {}
 
 func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[169]
+	mi := &file_proto_metapb_meta_proto_msgTypes[170]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16263,7 +16364,7 @@ func (x *ReadmitImageOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadmitImageOp.ProtoReflect.Descriptor instead.
 func (*ReadmitImageOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{169}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
 }
 
 func (x *ReadmitImageOp) GetDrive() []byte {
@@ -16304,7 +16405,7 @@ type LeaveDriveOp struct {
 
 func (x *LeaveDriveOp) Reset() {
 	*x = LeaveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16316,7 +16417,7 @@ func (x *LeaveDriveOp) String() string {
 func (*LeaveDriveOp) ProtoMessage() {}
 
 func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[170]
+	mi := &file_proto_metapb_meta_proto_msgTypes[171]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16329,7 +16430,7 @@ func (x *LeaveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveDriveOp.ProtoReflect.Descriptor instead.
 func (*LeaveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{170}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
 }
 
 func (x *LeaveDriveOp) GetDrive() []byte {
@@ -16358,7 +16459,7 @@ type RemoveDriveOp struct {
 
 func (x *RemoveDriveOp) Reset() {
 	*x = RemoveDriveOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16370,7 +16471,7 @@ func (x *RemoveDriveOp) String() string {
 func (*RemoveDriveOp) ProtoMessage() {}
 
 func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[171]
+	mi := &file_proto_metapb_meta_proto_msgTypes[172]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16383,7 +16484,7 @@ func (x *RemoveDriveOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveDriveOp.ProtoReflect.Descriptor instead.
 func (*RemoveDriveOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{171}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
 }
 
 func (x *RemoveDriveOp) GetDrive() []byte {
@@ -16417,7 +16518,7 @@ type ClosePGsOp struct {
 
 func (x *ClosePGsOp) Reset() {
 	*x = ClosePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16429,7 +16530,7 @@ func (x *ClosePGsOp) String() string {
 func (*ClosePGsOp) ProtoMessage() {}
 
 func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[172]
+	mi := &file_proto_metapb_meta_proto_msgTypes[173]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16442,7 +16543,7 @@ func (x *ClosePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosePGsOp.ProtoReflect.Descriptor instead.
 func (*ClosePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{172}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
 }
 
 func (x *ClosePGsOp) GetPgs() []uint32 {
@@ -16468,7 +16569,7 @@ type RemovePGsOp struct {
 
 func (x *RemovePGsOp) Reset() {
 	*x = RemovePGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16480,7 +16581,7 @@ func (x *RemovePGsOp) String() string {
 func (*RemovePGsOp) ProtoMessage() {}
 
 func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[173]
+	mi := &file_proto_metapb_meta_proto_msgTypes[174]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16493,7 +16594,7 @@ func (x *RemovePGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovePGsOp.ProtoReflect.Descriptor instead.
 func (*RemovePGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{173}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
 }
 
 func (x *RemovePGsOp) GetPgs() []*PGAt {
@@ -16513,7 +16614,7 @@ type PGAt struct {
 
 func (x *PGAt) Reset() {
 	*x = PGAt{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16525,7 +16626,7 @@ func (x *PGAt) String() string {
 func (*PGAt) ProtoMessage() {}
 
 func (x *PGAt) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[174]
+	mi := &file_proto_metapb_meta_proto_msgTypes[175]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16538,7 +16639,7 @@ func (x *PGAt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PGAt.ProtoReflect.Descriptor instead.
 func (*PGAt) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{174}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
 }
 
 func (x *PGAt) GetId() uint32 {
@@ -16569,7 +16670,7 @@ type FirstNodeOp struct {
 
 func (x *FirstNodeOp) Reset() {
 	*x = FirstNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16581,7 +16682,7 @@ func (x *FirstNodeOp) String() string {
 func (*FirstNodeOp) ProtoMessage() {}
 
 func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[175]
+	mi := &file_proto_metapb_meta_proto_msgTypes[176]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16594,7 +16695,7 @@ func (x *FirstNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FirstNodeOp.ProtoReflect.Descriptor instead.
 func (*FirstNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{175}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
 }
 
 func (x *FirstNodeOp) GetNode() *SysNode {
@@ -16630,7 +16731,7 @@ type RotateCAOp struct {
 
 func (x *RotateCAOp) Reset() {
 	*x = RotateCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16642,7 +16743,7 @@ func (x *RotateCAOp) String() string {
 func (*RotateCAOp) ProtoMessage() {}
 
 func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[176]
+	mi := &file_proto_metapb_meta_proto_msgTypes[177]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16655,7 +16756,7 @@ func (x *RotateCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAOp.ProtoReflect.Descriptor instead.
 func (*RotateCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{176}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
 }
 
 func (x *RotateCAOp) GetNext() *SysCA {
@@ -16686,7 +16787,7 @@ type StepCAOp struct {
 
 func (x *StepCAOp) Reset() {
 	*x = StepCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16698,7 +16799,7 @@ func (x *StepCAOp) String() string {
 func (*StepCAOp) ProtoMessage() {}
 
 func (x *StepCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[177]
+	mi := &file_proto_metapb_meta_proto_msgTypes[178]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16711,7 +16812,7 @@ func (x *StepCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepCAOp.ProtoReflect.Descriptor instead.
 func (*StepCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{177}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
 }
 
 func (x *StepCAOp) GetCertificate() []byte {
@@ -16763,7 +16864,7 @@ type SetZoneOp struct {
 
 func (x *SetZoneOp) Reset() {
 	*x = SetZoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16775,7 +16876,7 @@ func (x *SetZoneOp) String() string {
 func (*SetZoneOp) ProtoMessage() {}
 
 func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[178]
+	mi := &file_proto_metapb_meta_proto_msgTypes[179]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16788,7 +16889,7 @@ func (x *SetZoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetZoneOp.ProtoReflect.Descriptor instead.
 func (*SetZoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{178}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
 }
 
 func (x *SetZoneOp) GetNode() string {
@@ -16833,7 +16934,7 @@ type SetHardwareOp struct {
 
 func (x *SetHardwareOp) Reset() {
 	*x = SetHardwareOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16845,7 +16946,7 @@ func (x *SetHardwareOp) String() string {
 func (*SetHardwareOp) ProtoMessage() {}
 
 func (x *SetHardwareOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[179]
+	mi := &file_proto_metapb_meta_proto_msgTypes[180]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16858,7 +16959,7 @@ func (x *SetHardwareOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHardwareOp.ProtoReflect.Descriptor instead.
 func (*SetHardwareOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{179}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
 }
 
 func (x *SetHardwareOp) GetNode() string {
@@ -16899,7 +17000,7 @@ type DriveDisks struct {
 
 func (x *DriveDisks) Reset() {
 	*x = DriveDisks{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16911,7 +17012,7 @@ func (x *DriveDisks) String() string {
 func (*DriveDisks) ProtoMessage() {}
 
 func (x *DriveDisks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[180]
+	mi := &file_proto_metapb_meta_proto_msgTypes[181]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16924,7 +17025,7 @@ func (x *DriveDisks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveDisks.ProtoReflect.Descriptor instead.
 func (*DriveDisks) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{180}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
 }
 
 func (x *DriveDisks) GetDrive() []byte {
@@ -16952,7 +17053,7 @@ type SetProtectionOp struct {
 
 func (x *SetProtectionOp) Reset() {
 	*x = SetProtectionOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -16964,7 +17065,7 @@ func (x *SetProtectionOp) String() string {
 func (*SetProtectionOp) ProtoMessage() {}
 
 func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[181]
+	mi := &file_proto_metapb_meta_proto_msgTypes[182]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -16977,7 +17078,7 @@ func (x *SetProtectionOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetProtectionOp.ProtoReflect.Descriptor instead.
 func (*SetProtectionOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{181}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
 }
 
 func (x *SetProtectionOp) GetProtection() []*SysLevel {
@@ -17003,7 +17104,7 @@ type PauseMovesOp struct {
 
 func (x *PauseMovesOp) Reset() {
 	*x = PauseMovesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17015,7 +17116,7 @@ func (x *PauseMovesOp) String() string {
 func (*PauseMovesOp) ProtoMessage() {}
 
 func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[182]
+	mi := &file_proto_metapb_meta_proto_msgTypes[183]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17028,7 +17129,7 @@ func (x *PauseMovesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseMovesOp.ProtoReflect.Descriptor instead.
 func (*PauseMovesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{182}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
 }
 
 func (x *PauseMovesOp) GetPaused() bool {
@@ -17047,7 +17148,7 @@ type PutPGsOp struct {
 
 func (x *PutPGsOp) Reset() {
 	*x = PutPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17059,7 +17160,7 @@ func (x *PutPGsOp) String() string {
 func (*PutPGsOp) ProtoMessage() {}
 
 func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[183]
+	mi := &file_proto_metapb_meta_proto_msgTypes[184]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17072,7 +17173,7 @@ func (x *PutPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPGsOp.ProtoReflect.Descriptor instead.
 func (*PutPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{183}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
 }
 
 func (x *PutPGsOp) GetPgs() []*SysPG {
@@ -17093,7 +17194,7 @@ type UpdatePGOp struct {
 
 func (x *UpdatePGOp) Reset() {
 	*x = UpdatePGOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17105,7 +17206,7 @@ func (x *UpdatePGOp) String() string {
 func (*UpdatePGOp) ProtoMessage() {}
 
 func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[184]
+	mi := &file_proto_metapb_meta_proto_msgTypes[185]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17118,7 +17219,7 @@ func (x *UpdatePGOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatePGOp.ProtoReflect.Descriptor instead.
 func (*UpdatePGOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{184}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
 }
 
 func (x *UpdatePGOp) GetPg() *SysPG {
@@ -17153,7 +17254,7 @@ type LostOne struct {
 
 func (x *LostOne) Reset() {
 	*x = LostOne{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17165,7 +17266,7 @@ func (x *LostOne) String() string {
 func (*LostOne) ProtoMessage() {}
 
 func (x *LostOne) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[185]
+	mi := &file_proto_metapb_meta_proto_msgTypes[186]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17178,7 +17279,7 @@ func (x *LostOne) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostOne.ProtoReflect.Descriptor instead.
 func (*LostOne) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{185}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
 }
 
 func (x *LostOne) GetNode() string {
@@ -17204,7 +17305,7 @@ type PutGroupOp struct {
 
 func (x *PutGroupOp) Reset() {
 	*x = PutGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17216,7 +17317,7 @@ func (x *PutGroupOp) String() string {
 func (*PutGroupOp) ProtoMessage() {}
 
 func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[186]
+	mi := &file_proto_metapb_meta_proto_msgTypes[187]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17229,7 +17330,7 @@ func (x *PutGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutGroupOp.ProtoReflect.Descriptor instead.
 func (*PutGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{186}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
 }
 
 func (x *PutGroupOp) GetGroup() *SysGroup {
@@ -17248,7 +17349,7 @@ type CreateBucketOp struct {
 
 func (x *CreateBucketOp) Reset() {
 	*x = CreateBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17260,7 +17361,7 @@ func (x *CreateBucketOp) String() string {
 func (*CreateBucketOp) ProtoMessage() {}
 
 func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[187]
+	mi := &file_proto_metapb_meta_proto_msgTypes[188]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17273,7 +17374,7 @@ func (x *CreateBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucketOp.ProtoReflect.Descriptor instead.
 func (*CreateBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{187}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
 }
 
 func (x *CreateBucketOp) GetBucket() *SysBucket {
@@ -17295,7 +17396,7 @@ type SetBucketStateOp struct {
 
 func (x *SetBucketStateOp) Reset() {
 	*x = SetBucketStateOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17307,7 +17408,7 @@ func (x *SetBucketStateOp) String() string {
 func (*SetBucketStateOp) ProtoMessage() {}
 
 func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[188]
+	mi := &file_proto_metapb_meta_proto_msgTypes[189]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17320,7 +17421,7 @@ func (x *SetBucketStateOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketStateOp.ProtoReflect.Descriptor instead.
 func (*SetBucketStateOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{188}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
 }
 
 func (x *SetBucketStateOp) GetBucket() uint64 {
@@ -17361,7 +17462,7 @@ type RemoveBucketOp struct {
 
 func (x *RemoveBucketOp) Reset() {
 	*x = RemoveBucketOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17373,7 +17474,7 @@ func (x *RemoveBucketOp) String() string {
 func (*RemoveBucketOp) ProtoMessage() {}
 
 func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[189]
+	mi := &file_proto_metapb_meta_proto_msgTypes[190]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17386,7 +17487,7 @@ func (x *RemoveBucketOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveBucketOp.ProtoReflect.Descriptor instead.
 func (*RemoveBucketOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{189}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
 }
 
 func (x *RemoveBucketOp) GetBucket() uint64 {
@@ -17431,7 +17532,7 @@ type SetBucketConfigOp struct {
 
 func (x *SetBucketConfigOp) Reset() {
 	*x = SetBucketConfigOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17443,7 +17544,7 @@ func (x *SetBucketConfigOp) String() string {
 func (*SetBucketConfigOp) ProtoMessage() {}
 
 func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[190]
+	mi := &file_proto_metapb_meta_proto_msgTypes[191]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17456,7 +17557,7 @@ func (x *SetBucketConfigOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBucketConfigOp.ProtoReflect.Descriptor instead.
 func (*SetBucketConfigOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{190}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
 }
 
 func (x *SetBucketConfigOp) GetBucket() uint64 {
@@ -17587,7 +17688,7 @@ type SetImport struct {
 
 func (x *SetImport) Reset() {
 	*x = SetImport{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17599,7 +17700,7 @@ func (x *SetImport) String() string {
 func (*SetImport) ProtoMessage() {}
 
 func (x *SetImport) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[191]
+	mi := &file_proto_metapb_meta_proto_msgTypes[192]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17612,7 +17713,7 @@ func (x *SetImport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImport.ProtoReflect.Descriptor instead.
 func (*SetImport) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{191}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
 }
 
 func (x *SetImport) GetImport() *BucketImport {
@@ -17633,7 +17734,7 @@ type ChangeTags struct {
 
 func (x *ChangeTags) Reset() {
 	*x = ChangeTags{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17645,7 +17746,7 @@ func (x *ChangeTags) String() string {
 func (*ChangeTags) ProtoMessage() {}
 
 func (x *ChangeTags) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[192]
+	mi := &file_proto_metapb_meta_proto_msgTypes[193]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17658,7 +17759,7 @@ func (x *ChangeTags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeTags.ProtoReflect.Descriptor instead.
 func (*ChangeTags) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{192}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
 }
 
 func (x *ChangeTags) GetPut() []*KV {
@@ -17687,7 +17788,7 @@ type SetSetting struct {
 
 func (x *SetSetting) Reset() {
 	*x = SetSetting{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17699,7 +17800,7 @@ func (x *SetSetting) String() string {
 func (*SetSetting) ProtoMessage() {}
 
 func (x *SetSetting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[193]
+	mi := &file_proto_metapb_meta_proto_msgTypes[194]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17712,7 +17813,7 @@ func (x *SetSetting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSetting.ProtoReflect.Descriptor instead.
 func (*SetSetting) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{193}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
 }
 
 func (x *SetSetting) GetName() string {
@@ -17746,7 +17847,7 @@ type SetNotification struct {
 
 func (x *SetNotification) Reset() {
 	*x = SetNotification{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17758,7 +17859,7 @@ func (x *SetNotification) String() string {
 func (*SetNotification) ProtoMessage() {}
 
 func (x *SetNotification) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[194]
+	mi := &file_proto_metapb_meta_proto_msgTypes[195]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17771,7 +17872,7 @@ func (x *SetNotification) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNotification.ProtoReflect.Descriptor instead.
 func (*SetNotification) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{194}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
 }
 
 func (x *SetNotification) GetConfig() *NotificationConfig {
@@ -17793,7 +17894,7 @@ type SetTiering struct {
 
 func (x *SetTiering) Reset() {
 	*x = SetTiering{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17805,7 +17906,7 @@ func (x *SetTiering) String() string {
 func (*SetTiering) ProtoMessage() {}
 
 func (x *SetTiering) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[195]
+	mi := &file_proto_metapb_meta_proto_msgTypes[196]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17818,7 +17919,7 @@ func (x *SetTiering) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetTiering.ProtoReflect.Descriptor instead.
 func (*SetTiering) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{195}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
 }
 
 func (x *SetTiering) GetPut() *TieringConfig {
@@ -17844,7 +17945,7 @@ type SetLifecycle struct {
 
 func (x *SetLifecycle) Reset() {
 	*x = SetLifecycle{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17856,7 +17957,7 @@ func (x *SetLifecycle) String() string {
 func (*SetLifecycle) ProtoMessage() {}
 
 func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[196]
+	mi := &file_proto_metapb_meta_proto_msgTypes[197]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17869,7 +17970,7 @@ func (x *SetLifecycle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLifecycle.ProtoReflect.Descriptor instead.
 func (*SetLifecycle) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{196}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
 }
 
 func (x *SetLifecycle) GetConfig() *LifecycleConfig {
@@ -17888,7 +17989,7 @@ type SetPublicAccessBlock struct {
 
 func (x *SetPublicAccessBlock) Reset() {
 	*x = SetPublicAccessBlock{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17900,7 +18001,7 @@ func (x *SetPublicAccessBlock) String() string {
 func (*SetPublicAccessBlock) ProtoMessage() {}
 
 func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[197]
+	mi := &file_proto_metapb_meta_proto_msgTypes[198]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17913,7 +18014,7 @@ func (x *SetPublicAccessBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetPublicAccessBlock.ProtoReflect.Descriptor instead.
 func (*SetPublicAccessBlock) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{197}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
 }
 
 func (x *SetPublicAccessBlock) GetBlock() *PublicAccessBlock {
@@ -17934,7 +18035,7 @@ type SetOwnershipControls struct {
 
 func (x *SetOwnershipControls) Reset() {
 	*x = SetOwnershipControls{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17946,7 +18047,7 @@ func (x *SetOwnershipControls) String() string {
 func (*SetOwnershipControls) ProtoMessage() {}
 
 func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[198]
+	mi := &file_proto_metapb_meta_proto_msgTypes[199]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -17959,7 +18060,7 @@ func (x *SetOwnershipControls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOwnershipControls.ProtoReflect.Descriptor instead.
 func (*SetOwnershipControls) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{198}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
 }
 
 func (x *SetOwnershipControls) GetDeleted() bool {
@@ -17986,7 +18087,7 @@ type BucketRowsDoneOp struct {
 
 func (x *BucketRowsDoneOp) Reset() {
 	*x = BucketRowsDoneOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -17998,7 +18099,7 @@ func (x *BucketRowsDoneOp) String() string {
 func (*BucketRowsDoneOp) ProtoMessage() {}
 
 func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[199]
+	mi := &file_proto_metapb_meta_proto_msgTypes[200]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18011,7 +18112,7 @@ func (x *BucketRowsDoneOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BucketRowsDoneOp.ProtoReflect.Descriptor instead.
 func (*BucketRowsDoneOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{199}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
 }
 
 func (x *BucketRowsDoneOp) GetBucket() uint64 {
@@ -18038,7 +18139,7 @@ type DriveStartedOp struct {
 
 func (x *DriveStartedOp) Reset() {
 	*x = DriveStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18050,7 +18151,7 @@ func (x *DriveStartedOp) String() string {
 func (*DriveStartedOp) ProtoMessage() {}
 
 func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[200]
+	mi := &file_proto_metapb_meta_proto_msgTypes[201]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18063,7 +18164,7 @@ func (x *DriveStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveStartedOp.ProtoReflect.Descriptor instead.
 func (*DriveStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{200}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
 }
 
 func (x *DriveStartedOp) GetDrive() []byte {
@@ -18090,7 +18191,7 @@ type AddNodeOp struct {
 
 func (x *AddNodeOp) Reset() {
 	*x = AddNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18102,7 +18203,7 @@ func (x *AddNodeOp) String() string {
 func (*AddNodeOp) ProtoMessage() {}
 
 func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[201]
+	mi := &file_proto_metapb_meta_proto_msgTypes[202]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18115,7 +18216,7 @@ func (x *AddNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeOp.ProtoReflect.Descriptor instead.
 func (*AddNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{201}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
 }
 
 func (x *AddNodeOp) GetNode() *SysNode {
@@ -18146,7 +18247,7 @@ type NodeStartedOp struct {
 
 func (x *NodeStartedOp) Reset() {
 	*x = NodeStartedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18158,7 +18259,7 @@ func (x *NodeStartedOp) String() string {
 func (*NodeStartedOp) ProtoMessage() {}
 
 func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[202]
+	mi := &file_proto_metapb_meta_proto_msgTypes[203]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18171,7 +18272,7 @@ func (x *NodeStartedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStartedOp.ProtoReflect.Descriptor instead.
 func (*NodeStartedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{202}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
 }
 
 func (x *NodeStartedOp) GetNode() string {
@@ -18225,7 +18326,7 @@ type NodesDownOp struct {
 
 func (x *NodesDownOp) Reset() {
 	*x = NodesDownOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18237,7 +18338,7 @@ func (x *NodesDownOp) String() string {
 func (*NodesDownOp) ProtoMessage() {}
 
 func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[203]
+	mi := &file_proto_metapb_meta_proto_msgTypes[204]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18250,7 +18351,7 @@ func (x *NodesDownOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesDownOp.ProtoReflect.Descriptor instead.
 func (*NodesDownOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{203}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
 }
 
 func (x *NodesDownOp) GetNodes() []*NodeRef {
@@ -18270,7 +18371,7 @@ type NodeRef struct {
 
 func (x *NodeRef) Reset() {
 	*x = NodeRef{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18282,7 +18383,7 @@ func (x *NodeRef) String() string {
 func (*NodeRef) ProtoMessage() {}
 
 func (x *NodeRef) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[204]
+	mi := &file_proto_metapb_meta_proto_msgTypes[205]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18295,7 +18396,7 @@ func (x *NodeRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRef.ProtoReflect.Descriptor instead.
 func (*NodeRef) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{204}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{205}
 }
 
 func (x *NodeRef) GetNode() string {
@@ -18312,6 +18413,111 @@ func (x *NodeRef) GetIncarnation() []byte {
 	return nil
 }
 
+// ExcludeNodesOp names all nodes that are excluded from now on. Conflict if the topology has another version. From format 5 on.
+type ExcludeNodesOp struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Nodes         []*ExcludedNode        `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	IfVersion     uint64                 `protobuf:"varint,2,opt,name=if_version,json=ifVersion,proto3" json:"if_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExcludeNodesOp) Reset() {
+	*x = ExcludeNodesOp{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExcludeNodesOp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExcludeNodesOp) ProtoMessage() {}
+
+func (x *ExcludeNodesOp) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExcludeNodesOp.ProtoReflect.Descriptor instead.
+func (*ExcludeNodesOp) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{206}
+}
+
+func (x *ExcludeNodesOp) GetNodes() []*ExcludedNode {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *ExcludeNodesOp) GetIfVersion() uint64 {
+	if x != nil {
+		return x.IfVersion
+	}
+	return 0
+}
+
+type ExcludedNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Faults        []*SysLinkFault        `protobuf:"bytes,2,rep,name=faults,proto3" json:"faults,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExcludedNode) Reset() {
+	*x = ExcludedNode{}
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExcludedNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExcludedNode) ProtoMessage() {}
+
+func (x *ExcludedNode) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExcludedNode.ProtoReflect.Descriptor instead.
+func (*ExcludedNode) Descriptor() ([]byte, []int) {
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{207}
+}
+
+func (x *ExcludedNode) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ExcludedNode) GetFaults() []*SysLinkFault {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
+}
+
 type LeaveNodeOp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -18322,7 +18528,7 @@ type LeaveNodeOp struct {
 
 func (x *LeaveNodeOp) Reset() {
 	*x = LeaveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[205]
+	mi := &file_proto_metapb_meta_proto_msgTypes[208]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18334,7 +18540,7 @@ func (x *LeaveNodeOp) String() string {
 func (*LeaveNodeOp) ProtoMessage() {}
 
 func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[205]
+	mi := &file_proto_metapb_meta_proto_msgTypes[208]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18347,7 +18553,7 @@ func (x *LeaveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveNodeOp.ProtoReflect.Descriptor instead.
 func (*LeaveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{205}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{208}
 }
 
 func (x *LeaveNodeOp) GetNode() string {
@@ -18376,7 +18582,7 @@ type RemoveNodeOp struct {
 
 func (x *RemoveNodeOp) Reset() {
 	*x = RemoveNodeOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	mi := &file_proto_metapb_meta_proto_msgTypes[209]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18388,7 +18594,7 @@ func (x *RemoveNodeOp) String() string {
 func (*RemoveNodeOp) ProtoMessage() {}
 
 func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[206]
+	mi := &file_proto_metapb_meta_proto_msgTypes[209]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18401,7 +18607,7 @@ func (x *RemoveNodeOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeOp.ProtoReflect.Descriptor instead.
 func (*RemoveNodeOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{206}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{209}
 }
 
 func (x *RemoveNodeOp) GetNode() string {
@@ -18435,7 +18641,7 @@ type PutTokenOp struct {
 
 func (x *PutTokenOp) Reset() {
 	*x = PutTokenOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	mi := &file_proto_metapb_meta_proto_msgTypes[210]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18447,7 +18653,7 @@ func (x *PutTokenOp) String() string {
 func (*PutTokenOp) ProtoMessage() {}
 
 func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[207]
+	mi := &file_proto_metapb_meta_proto_msgTypes[210]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18460,7 +18666,7 @@ func (x *PutTokenOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTokenOp.ProtoReflect.Descriptor instead.
 func (*PutTokenOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{207}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{210}
 }
 
 func (x *PutTokenOp) GetId() []byte {
@@ -18487,7 +18693,7 @@ type PutCAOp struct {
 
 func (x *PutCAOp) Reset() {
 	*x = PutCAOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[208]
+	mi := &file_proto_metapb_meta_proto_msgTypes[211]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18499,7 +18705,7 @@ func (x *PutCAOp) String() string {
 func (*PutCAOp) ProtoMessage() {}
 
 func (x *PutCAOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[208]
+	mi := &file_proto_metapb_meta_proto_msgTypes[211]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18512,7 +18718,7 @@ func (x *PutCAOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutCAOp.ProtoReflect.Descriptor instead.
 func (*PutCAOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{208}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{211}
 }
 
 func (x *PutCAOp) GetSealed() []byte {
@@ -18544,7 +18750,7 @@ type SetReplicasOp struct {
 
 func (x *SetReplicasOp) Reset() {
 	*x = SetReplicasOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[209]
+	mi := &file_proto_metapb_meta_proto_msgTypes[212]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18556,7 +18762,7 @@ func (x *SetReplicasOp) String() string {
 func (*SetReplicasOp) ProtoMessage() {}
 
 func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[209]
+	mi := &file_proto_metapb_meta_proto_msgTypes[212]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18569,7 +18775,7 @@ func (x *SetReplicasOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReplicasOp.ProtoReflect.Descriptor instead.
 func (*SetReplicasOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{209}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{212}
 }
 
 func (x *SetReplicasOp) GetGroup() uint64 {
@@ -18624,7 +18830,7 @@ type OutdoEpochsOp struct {
 
 func (x *OutdoEpochsOp) Reset() {
 	*x = OutdoEpochsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[210]
+	mi := &file_proto_metapb_meta_proto_msgTypes[213]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18636,7 +18842,7 @@ func (x *OutdoEpochsOp) String() string {
 func (*OutdoEpochsOp) ProtoMessage() {}
 
 func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[210]
+	mi := &file_proto_metapb_meta_proto_msgTypes[213]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18649,7 +18855,7 @@ func (x *OutdoEpochsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdoEpochsOp.ProtoReflect.Descriptor instead.
 func (*OutdoEpochsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{210}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{213}
 }
 
 func (x *OutdoEpochsOp) GetPgs() []*PGAt {
@@ -18670,7 +18876,7 @@ type AdoptPGsOp struct {
 
 func (x *AdoptPGsOp) Reset() {
 	*x = AdoptPGsOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[211]
+	mi := &file_proto_metapb_meta_proto_msgTypes[214]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18682,7 +18888,7 @@ func (x *AdoptPGsOp) String() string {
 func (*AdoptPGsOp) ProtoMessage() {}
 
 func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[211]
+	mi := &file_proto_metapb_meta_proto_msgTypes[214]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18695,7 +18901,7 @@ func (x *AdoptPGsOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptPGsOp.ProtoReflect.Descriptor instead.
 func (*AdoptPGsOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{211}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{214}
 }
 
 func (x *AdoptPGsOp) GetPgs() []*SysPG {
@@ -18714,7 +18920,7 @@ type RelinkedOp struct {
 
 func (x *RelinkedOp) Reset() {
 	*x = RelinkedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[212]
+	mi := &file_proto_metapb_meta_proto_msgTypes[215]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18726,7 +18932,7 @@ func (x *RelinkedOp) String() string {
 func (*RelinkedOp) ProtoMessage() {}
 
 func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[212]
+	mi := &file_proto_metapb_meta_proto_msgTypes[215]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18739,7 +18945,7 @@ func (x *RelinkedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelinkedOp.ProtoReflect.Descriptor instead.
 func (*RelinkedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{212}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{215}
 }
 
 func (x *RelinkedOp) GetIfRelinkMs() int64 {
@@ -18759,7 +18965,7 @@ type ReplicaLostOp struct {
 
 func (x *ReplicaLostOp) Reset() {
 	*x = ReplicaLostOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[213]
+	mi := &file_proto_metapb_meta_proto_msgTypes[216]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18771,7 +18977,7 @@ func (x *ReplicaLostOp) String() string {
 func (*ReplicaLostOp) ProtoMessage() {}
 
 func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[213]
+	mi := &file_proto_metapb_meta_proto_msgTypes[216]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18784,7 +18990,7 @@ func (x *ReplicaLostOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaLostOp.ProtoReflect.Descriptor instead.
 func (*ReplicaLostOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{213}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{216}
 }
 
 func (x *ReplicaLostOp) GetGroup() uint64 {
@@ -18811,7 +19017,7 @@ type PutTargetOp struct {
 
 func (x *PutTargetOp) Reset() {
 	*x = PutTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[214]
+	mi := &file_proto_metapb_meta_proto_msgTypes[217]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18823,7 +19029,7 @@ func (x *PutTargetOp) String() string {
 func (*PutTargetOp) ProtoMessage() {}
 
 func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[214]
+	mi := &file_proto_metapb_meta_proto_msgTypes[217]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18836,7 +19042,7 @@ func (x *PutTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTargetOp.ProtoReflect.Descriptor instead.
 func (*PutTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{214}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{217}
 }
 
 func (x *PutTargetOp) GetTarget() *SysTarget {
@@ -18863,7 +19069,7 @@ type RemoveTargetOp struct {
 
 func (x *RemoveTargetOp) Reset() {
 	*x = RemoveTargetOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[215]
+	mi := &file_proto_metapb_meta_proto_msgTypes[218]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18875,7 +19081,7 @@ func (x *RemoveTargetOp) String() string {
 func (*RemoveTargetOp) ProtoMessage() {}
 
 func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[215]
+	mi := &file_proto_metapb_meta_proto_msgTypes[218]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18888,7 +19094,7 @@ func (x *RemoveTargetOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTargetOp.ProtoReflect.Descriptor instead.
 func (*RemoveTargetOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{215}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{218}
 }
 
 func (x *RemoveTargetOp) GetName() string {
@@ -18917,7 +19123,7 @@ type RaiseFormatOp struct {
 
 func (x *RaiseFormatOp) Reset() {
 	*x = RaiseFormatOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[216]
+	mi := &file_proto_metapb_meta_proto_msgTypes[219]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18929,7 +19135,7 @@ func (x *RaiseFormatOp) String() string {
 func (*RaiseFormatOp) ProtoMessage() {}
 
 func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[216]
+	mi := &file_proto_metapb_meta_proto_msgTypes[219]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18942,7 +19148,7 @@ func (x *RaiseFormatOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFormatOp.ProtoReflect.Descriptor instead.
 func (*RaiseFormatOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{216}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{219}
 }
 
 func (x *RaiseFormatOp) GetFormat() uint32 {
@@ -18970,7 +19176,7 @@ type ChangeIdentitiesOp struct {
 
 func (x *ChangeIdentitiesOp) Reset() {
 	*x = ChangeIdentitiesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[217]
+	mi := &file_proto_metapb_meta_proto_msgTypes[220]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -18982,7 +19188,7 @@ func (x *ChangeIdentitiesOp) String() string {
 func (*ChangeIdentitiesOp) ProtoMessage() {}
 
 func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[217]
+	mi := &file_proto_metapb_meta_proto_msgTypes[220]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -18995,7 +19201,7 @@ func (x *ChangeIdentitiesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeIdentitiesOp.ProtoReflect.Descriptor instead.
 func (*ChangeIdentitiesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{217}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{220}
 }
 
 func (x *ChangeIdentitiesOp) GetChanges() []*IdentityChange {
@@ -19025,7 +19231,7 @@ type IdentityChange struct {
 
 func (x *IdentityChange) Reset() {
 	*x = IdentityChange{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[218]
+	mi := &file_proto_metapb_meta_proto_msgTypes[221]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19037,7 +19243,7 @@ func (x *IdentityChange) String() string {
 func (*IdentityChange) ProtoMessage() {}
 
 func (x *IdentityChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[218]
+	mi := &file_proto_metapb_meta_proto_msgTypes[221]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19050,7 +19256,7 @@ func (x *IdentityChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdentityChange.ProtoReflect.Descriptor instead.
 func (*IdentityChange) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{218}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{221}
 }
 
 func (x *IdentityChange) GetKey() string {
@@ -19097,7 +19303,7 @@ type ReleaseUnnamedOp struct {
 
 func (x *ReleaseUnnamedOp) Reset() {
 	*x = ReleaseUnnamedOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[219]
+	mi := &file_proto_metapb_meta_proto_msgTypes[222]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19109,7 +19315,7 @@ func (x *ReleaseUnnamedOp) String() string {
 func (*ReleaseUnnamedOp) ProtoMessage() {}
 
 func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[219]
+	mi := &file_proto_metapb_meta_proto_msgTypes[222]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19122,7 +19328,7 @@ func (x *ReleaseUnnamedOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseUnnamedOp.ProtoReflect.Descriptor instead.
 func (*ReleaseUnnamedOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{219}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{222}
 }
 
 type NewGroupOp struct {
@@ -19133,7 +19339,7 @@ type NewGroupOp struct {
 
 func (x *NewGroupOp) Reset() {
 	*x = NewGroupOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[220]
+	mi := &file_proto_metapb_meta_proto_msgTypes[223]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19145,7 +19351,7 @@ func (x *NewGroupOp) String() string {
 func (*NewGroupOp) ProtoMessage() {}
 
 func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[220]
+	mi := &file_proto_metapb_meta_proto_msgTypes[223]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19158,7 +19364,7 @@ func (x *NewGroupOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewGroupOp.ProtoReflect.Descriptor instead.
 func (*NewGroupOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{220}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{223}
 }
 
 type PutRangesOp struct {
@@ -19170,7 +19376,7 @@ type PutRangesOp struct {
 
 func (x *PutRangesOp) Reset() {
 	*x = PutRangesOp{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[221]
+	mi := &file_proto_metapb_meta_proto_msgTypes[224]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19182,7 +19388,7 @@ func (x *PutRangesOp) String() string {
 func (*PutRangesOp) ProtoMessage() {}
 
 func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[221]
+	mi := &file_proto_metapb_meta_proto_msgTypes[224]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19195,7 +19401,7 @@ func (x *PutRangesOp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRangesOp.ProtoReflect.Descriptor instead.
 func (*PutRangesOp) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{221}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{224}
 }
 
 func (x *PutRangesOp) GetRanges() []*SysGroup {
@@ -19223,7 +19429,7 @@ type SysResult struct {
 
 func (x *SysResult) Reset() {
 	*x = SysResult{}
-	mi := &file_proto_metapb_meta_proto_msgTypes[222]
+	mi := &file_proto_metapb_meta_proto_msgTypes[225]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -19235,7 +19441,7 @@ func (x *SysResult) String() string {
 func (*SysResult) ProtoMessage() {}
 
 func (x *SysResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_metapb_meta_proto_msgTypes[222]
+	mi := &file_proto_metapb_meta_proto_msgTypes[225]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -19248,7 +19454,7 @@ func (x *SysResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SysResult.ProtoReflect.Descriptor instead.
 func (*SysResult) Descriptor() ([]byte, []int) {
-	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{222}
+	return file_proto_metapb_meta_proto_rawDescGZIP(), []int{225}
 }
 
 func (x *SysResult) GetKind() uint32 {
@@ -20447,7 +20653,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05drive\x18\x02 \x01(\fR\x05drive\x12\x14\n" +
 	"\x05voter\x18\x03 \x01(\bR\x05voter\x12\x12\n" +
-	"\x04lost\x18\x14 \x01(\bR\x04lost\"\x93\x02\n" +
+	"\x04lost\x18\x14 \x01(\bR\x04lost\"\x98\x03\n" +
 	"\aSysNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12\x1c\n" +
@@ -20459,7 +20665,16 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\tjoined_ms\x18\b \x01(\x03R\bjoinedMs\x12\x18\n" +
 	"\aleaving\x18\t \x01(\bR\aleaving\x12\x19\n" +
 	"\bjoin_key\x18\n" +
-	" \x01(\fR\ajoinKey\"k\n" +
+	" \x01(\fR\ajoinKey\x12>\n" +
+	"\fexcluded_for\x18\v \x03(\v2\x1b.cairn.meta.v1.SysLinkFaultR\vexcludedFor\x12\x1e\n" +
+	"\n" +
+	"exclusions\x18\f \x01(\rR\n" +
+	"exclusions\x12#\n" +
+	"\rreadmitted_ms\x18\r \x01(\x03R\freadmittedMs\"H\n" +
+	"\fSysLinkFault\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\rR\x05state\"k\n" +
 	"\bSysToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1d\n" +
 	"\n" +
@@ -20710,7 +20925,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xaf\x17\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xf6\x17\n" +
 	"\n" +
 	"SysCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
@@ -20737,7 +20952,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\badd_node\x18( \x01(\v2\x18.cairn.meta.v1.AddNodeOpH\x00R\aaddNode\x12A\n" +
 	"\fnode_started\x18) \x01(\v2\x1c.cairn.meta.v1.NodeStartedOpH\x00R\vnodeStarted\x12;\n" +
 	"\n" +
-	"nodes_down\x18* \x01(\v2\x1a.cairn.meta.v1.NodesDownOpH\x00R\tnodesDown\x12;\n" +
+	"nodes_down\x18* \x01(\v2\x1a.cairn.meta.v1.NodesDownOpH\x00R\tnodesDown\x12E\n" +
+	"\rexclude_nodes\x18\xbe\x01 \x01(\v2\x1d.cairn.meta.v1.ExcludeNodesOpH\x00R\fexcludeNodes\x12;\n" +
 	"\n" +
 	"leave_node\x18+ \x01(\v2\x1a.cairn.meta.v1.LeaveNodeOpH\x00R\tleaveNode\x12>\n" +
 	"\vremove_node\x18, \x01(\v2\x1b.cairn.meta.v1.RemoveNodeOpH\x00R\n" +
@@ -20946,7 +21162,14 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\x16.cairn.meta.v1.NodeRefR\x05nodes\"?\n" +
 	"\aNodeRef\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\fR\vincarnation\";\n" +
+	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"b\n" +
+	"\x0eExcludeNodesOp\x121\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x1b.cairn.meta.v1.ExcludedNodeR\x05nodes\x12\x1d\n" +
+	"\n" +
+	"if_version\x18\x02 \x01(\x04R\tifVersion\"W\n" +
+	"\fExcludedNode\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x123\n" +
+	"\x06faults\x18\x02 \x03(\v2\x1b.cairn.meta.v1.SysLinkFaultR\x06faults\";\n" +
 	"\vLeaveNodeOp\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aleaving\x18\x02 \x01(\bR\aleaving\"Q\n" +
@@ -21088,7 +21311,7 @@ func file_proto_metapb_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_metapb_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 18)
-var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 223)
+var file_proto_metapb_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 226)
 var file_proto_metapb_meta_proto_goTypes = []any{
 	(Compression)(0),                      // 0: cairn.meta.v1.Compression
 	(ChecksumAlgorithm)(0),                // 1: cairn.meta.v1.ChecksumAlgorithm
@@ -21244,93 +21467,96 @@ var file_proto_metapb_meta_proto_goTypes = []any{
 	(*SysGroup)(nil),                      // 151: cairn.meta.v1.SysGroup
 	(*SysReplica)(nil),                    // 152: cairn.meta.v1.SysReplica
 	(*SysNode)(nil),                       // 153: cairn.meta.v1.SysNode
-	(*SysToken)(nil),                      // 154: cairn.meta.v1.SysToken
-	(*SysCA)(nil),                         // 155: cairn.meta.v1.SysCA
-	(*SysTopology)(nil),                   // 156: cairn.meta.v1.SysTopology
-	(*SysBucket)(nil),                     // 157: cairn.meta.v1.SysBucket
-	(*ReplicationConfig)(nil),             // 158: cairn.meta.v1.ReplicationConfig
-	(*ReplicationRule)(nil),               // 159: cairn.meta.v1.ReplicationRule
-	(*BucketHome)(nil),                    // 160: cairn.meta.v1.BucketHome
-	(*SysGone)(nil),                       // 161: cairn.meta.v1.SysGone
-	(*BucketSetting)(nil),                 // 162: cairn.meta.v1.BucketSetting
-	(*SysTarget)(nil),                     // 163: cairn.meta.v1.SysTarget
-	(*SealedKV)(nil),                      // 164: cairn.meta.v1.SealedKV
-	(*TieringConfig)(nil),                 // 165: cairn.meta.v1.TieringConfig
-	(*LifecycleConfig)(nil),               // 166: cairn.meta.v1.LifecycleConfig
-	(*LifecycleRule)(nil),                 // 167: cairn.meta.v1.LifecycleRule
-	(*LifecycleFilter)(nil),               // 168: cairn.meta.v1.LifecycleFilter
-	(*LifecycleTransition)(nil),           // 169: cairn.meta.v1.LifecycleTransition
-	(*LifecycleExpiration)(nil),           // 170: cairn.meta.v1.LifecycleExpiration
-	(*LifecycleNoncurrentExpiration)(nil), // 171: cairn.meta.v1.LifecycleNoncurrentExpiration
-	(*NotificationConfig)(nil),            // 172: cairn.meta.v1.NotificationConfig
-	(*NotificationRule)(nil),              // 173: cairn.meta.v1.NotificationRule
-	(*PublicAccessBlock)(nil),             // 174: cairn.meta.v1.PublicAccessBlock
-	(*BucketLock)(nil),                    // 175: cairn.meta.v1.BucketLock
-	(*SysStore)(nil),                      // 176: cairn.meta.v1.SysStore
-	(*SysLevel)(nil),                      // 177: cairn.meta.v1.SysLevel
-	(*SysLayout)(nil),                     // 178: cairn.meta.v1.SysLayout
-	(*SysShared)(nil),                     // 179: cairn.meta.v1.SysShared
-	(*SysIdentity)(nil),                   // 180: cairn.meta.v1.SysIdentity
-	(*SysCommand)(nil),                    // 181: cairn.meta.v1.SysCommand
-	(*InitStoreOp)(nil),                   // 182: cairn.meta.v1.InitStoreOp
-	(*PutDriveOp)(nil),                    // 183: cairn.meta.v1.PutDriveOp
-	(*SetDriveStateOp)(nil),               // 184: cairn.meta.v1.SetDriveStateOp
-	(*ReplaceDriveOp)(nil),                // 185: cairn.meta.v1.ReplaceDriveOp
-	(*ReturnDriveOp)(nil),                 // 186: cairn.meta.v1.ReturnDriveOp
-	(*ReadmitImageOp)(nil),                // 187: cairn.meta.v1.ReadmitImageOp
-	(*LeaveDriveOp)(nil),                  // 188: cairn.meta.v1.LeaveDriveOp
-	(*RemoveDriveOp)(nil),                 // 189: cairn.meta.v1.RemoveDriveOp
-	(*ClosePGsOp)(nil),                    // 190: cairn.meta.v1.ClosePGsOp
-	(*RemovePGsOp)(nil),                   // 191: cairn.meta.v1.RemovePGsOp
-	(*PGAt)(nil),                          // 192: cairn.meta.v1.PGAt
-	(*FirstNodeOp)(nil),                   // 193: cairn.meta.v1.FirstNodeOp
-	(*RotateCAOp)(nil),                    // 194: cairn.meta.v1.RotateCAOp
-	(*StepCAOp)(nil),                      // 195: cairn.meta.v1.StepCAOp
-	(*SetZoneOp)(nil),                     // 196: cairn.meta.v1.SetZoneOp
-	(*SetHardwareOp)(nil),                 // 197: cairn.meta.v1.SetHardwareOp
-	(*DriveDisks)(nil),                    // 198: cairn.meta.v1.DriveDisks
-	(*SetProtectionOp)(nil),               // 199: cairn.meta.v1.SetProtectionOp
-	(*PauseMovesOp)(nil),                  // 200: cairn.meta.v1.PauseMovesOp
-	(*PutPGsOp)(nil),                      // 201: cairn.meta.v1.PutPGsOp
-	(*UpdatePGOp)(nil),                    // 202: cairn.meta.v1.UpdatePGOp
-	(*LostOne)(nil),                       // 203: cairn.meta.v1.LostOne
-	(*PutGroupOp)(nil),                    // 204: cairn.meta.v1.PutGroupOp
-	(*CreateBucketOp)(nil),                // 205: cairn.meta.v1.CreateBucketOp
-	(*SetBucketStateOp)(nil),              // 206: cairn.meta.v1.SetBucketStateOp
-	(*RemoveBucketOp)(nil),                // 207: cairn.meta.v1.RemoveBucketOp
-	(*SetBucketConfigOp)(nil),             // 208: cairn.meta.v1.SetBucketConfigOp
-	(*SetImport)(nil),                     // 209: cairn.meta.v1.SetImport
-	(*ChangeTags)(nil),                    // 210: cairn.meta.v1.ChangeTags
-	(*SetSetting)(nil),                    // 211: cairn.meta.v1.SetSetting
-	(*SetNotification)(nil),               // 212: cairn.meta.v1.SetNotification
-	(*SetTiering)(nil),                    // 213: cairn.meta.v1.SetTiering
-	(*SetLifecycle)(nil),                  // 214: cairn.meta.v1.SetLifecycle
-	(*SetPublicAccessBlock)(nil),          // 215: cairn.meta.v1.SetPublicAccessBlock
-	(*SetOwnershipControls)(nil),          // 216: cairn.meta.v1.SetOwnershipControls
-	(*BucketRowsDoneOp)(nil),              // 217: cairn.meta.v1.BucketRowsDoneOp
-	(*DriveStartedOp)(nil),                // 218: cairn.meta.v1.DriveStartedOp
-	(*AddNodeOp)(nil),                     // 219: cairn.meta.v1.AddNodeOp
-	(*NodeStartedOp)(nil),                 // 220: cairn.meta.v1.NodeStartedOp
-	(*NodesDownOp)(nil),                   // 221: cairn.meta.v1.NodesDownOp
-	(*NodeRef)(nil),                       // 222: cairn.meta.v1.NodeRef
-	(*LeaveNodeOp)(nil),                   // 223: cairn.meta.v1.LeaveNodeOp
-	(*RemoveNodeOp)(nil),                  // 224: cairn.meta.v1.RemoveNodeOp
-	(*PutTokenOp)(nil),                    // 225: cairn.meta.v1.PutTokenOp
-	(*PutCAOp)(nil),                       // 226: cairn.meta.v1.PutCAOp
-	(*SetReplicasOp)(nil),                 // 227: cairn.meta.v1.SetReplicasOp
-	(*OutdoEpochsOp)(nil),                 // 228: cairn.meta.v1.OutdoEpochsOp
-	(*AdoptPGsOp)(nil),                    // 229: cairn.meta.v1.AdoptPGsOp
-	(*RelinkedOp)(nil),                    // 230: cairn.meta.v1.RelinkedOp
-	(*ReplicaLostOp)(nil),                 // 231: cairn.meta.v1.ReplicaLostOp
-	(*PutTargetOp)(nil),                   // 232: cairn.meta.v1.PutTargetOp
-	(*RemoveTargetOp)(nil),                // 233: cairn.meta.v1.RemoveTargetOp
-	(*RaiseFormatOp)(nil),                 // 234: cairn.meta.v1.RaiseFormatOp
-	(*ChangeIdentitiesOp)(nil),            // 235: cairn.meta.v1.ChangeIdentitiesOp
-	(*IdentityChange)(nil),                // 236: cairn.meta.v1.IdentityChange
-	(*ReleaseUnnamedOp)(nil),              // 237: cairn.meta.v1.ReleaseUnnamedOp
-	(*NewGroupOp)(nil),                    // 238: cairn.meta.v1.NewGroupOp
-	(*PutRangesOp)(nil),                   // 239: cairn.meta.v1.PutRangesOp
-	(*SysResult)(nil),                     // 240: cairn.meta.v1.SysResult
+	(*SysLinkFault)(nil),                  // 154: cairn.meta.v1.SysLinkFault
+	(*SysToken)(nil),                      // 155: cairn.meta.v1.SysToken
+	(*SysCA)(nil),                         // 156: cairn.meta.v1.SysCA
+	(*SysTopology)(nil),                   // 157: cairn.meta.v1.SysTopology
+	(*SysBucket)(nil),                     // 158: cairn.meta.v1.SysBucket
+	(*ReplicationConfig)(nil),             // 159: cairn.meta.v1.ReplicationConfig
+	(*ReplicationRule)(nil),               // 160: cairn.meta.v1.ReplicationRule
+	(*BucketHome)(nil),                    // 161: cairn.meta.v1.BucketHome
+	(*SysGone)(nil),                       // 162: cairn.meta.v1.SysGone
+	(*BucketSetting)(nil),                 // 163: cairn.meta.v1.BucketSetting
+	(*SysTarget)(nil),                     // 164: cairn.meta.v1.SysTarget
+	(*SealedKV)(nil),                      // 165: cairn.meta.v1.SealedKV
+	(*TieringConfig)(nil),                 // 166: cairn.meta.v1.TieringConfig
+	(*LifecycleConfig)(nil),               // 167: cairn.meta.v1.LifecycleConfig
+	(*LifecycleRule)(nil),                 // 168: cairn.meta.v1.LifecycleRule
+	(*LifecycleFilter)(nil),               // 169: cairn.meta.v1.LifecycleFilter
+	(*LifecycleTransition)(nil),           // 170: cairn.meta.v1.LifecycleTransition
+	(*LifecycleExpiration)(nil),           // 171: cairn.meta.v1.LifecycleExpiration
+	(*LifecycleNoncurrentExpiration)(nil), // 172: cairn.meta.v1.LifecycleNoncurrentExpiration
+	(*NotificationConfig)(nil),            // 173: cairn.meta.v1.NotificationConfig
+	(*NotificationRule)(nil),              // 174: cairn.meta.v1.NotificationRule
+	(*PublicAccessBlock)(nil),             // 175: cairn.meta.v1.PublicAccessBlock
+	(*BucketLock)(nil),                    // 176: cairn.meta.v1.BucketLock
+	(*SysStore)(nil),                      // 177: cairn.meta.v1.SysStore
+	(*SysLevel)(nil),                      // 178: cairn.meta.v1.SysLevel
+	(*SysLayout)(nil),                     // 179: cairn.meta.v1.SysLayout
+	(*SysShared)(nil),                     // 180: cairn.meta.v1.SysShared
+	(*SysIdentity)(nil),                   // 181: cairn.meta.v1.SysIdentity
+	(*SysCommand)(nil),                    // 182: cairn.meta.v1.SysCommand
+	(*InitStoreOp)(nil),                   // 183: cairn.meta.v1.InitStoreOp
+	(*PutDriveOp)(nil),                    // 184: cairn.meta.v1.PutDriveOp
+	(*SetDriveStateOp)(nil),               // 185: cairn.meta.v1.SetDriveStateOp
+	(*ReplaceDriveOp)(nil),                // 186: cairn.meta.v1.ReplaceDriveOp
+	(*ReturnDriveOp)(nil),                 // 187: cairn.meta.v1.ReturnDriveOp
+	(*ReadmitImageOp)(nil),                // 188: cairn.meta.v1.ReadmitImageOp
+	(*LeaveDriveOp)(nil),                  // 189: cairn.meta.v1.LeaveDriveOp
+	(*RemoveDriveOp)(nil),                 // 190: cairn.meta.v1.RemoveDriveOp
+	(*ClosePGsOp)(nil),                    // 191: cairn.meta.v1.ClosePGsOp
+	(*RemovePGsOp)(nil),                   // 192: cairn.meta.v1.RemovePGsOp
+	(*PGAt)(nil),                          // 193: cairn.meta.v1.PGAt
+	(*FirstNodeOp)(nil),                   // 194: cairn.meta.v1.FirstNodeOp
+	(*RotateCAOp)(nil),                    // 195: cairn.meta.v1.RotateCAOp
+	(*StepCAOp)(nil),                      // 196: cairn.meta.v1.StepCAOp
+	(*SetZoneOp)(nil),                     // 197: cairn.meta.v1.SetZoneOp
+	(*SetHardwareOp)(nil),                 // 198: cairn.meta.v1.SetHardwareOp
+	(*DriveDisks)(nil),                    // 199: cairn.meta.v1.DriveDisks
+	(*SetProtectionOp)(nil),               // 200: cairn.meta.v1.SetProtectionOp
+	(*PauseMovesOp)(nil),                  // 201: cairn.meta.v1.PauseMovesOp
+	(*PutPGsOp)(nil),                      // 202: cairn.meta.v1.PutPGsOp
+	(*UpdatePGOp)(nil),                    // 203: cairn.meta.v1.UpdatePGOp
+	(*LostOne)(nil),                       // 204: cairn.meta.v1.LostOne
+	(*PutGroupOp)(nil),                    // 205: cairn.meta.v1.PutGroupOp
+	(*CreateBucketOp)(nil),                // 206: cairn.meta.v1.CreateBucketOp
+	(*SetBucketStateOp)(nil),              // 207: cairn.meta.v1.SetBucketStateOp
+	(*RemoveBucketOp)(nil),                // 208: cairn.meta.v1.RemoveBucketOp
+	(*SetBucketConfigOp)(nil),             // 209: cairn.meta.v1.SetBucketConfigOp
+	(*SetImport)(nil),                     // 210: cairn.meta.v1.SetImport
+	(*ChangeTags)(nil),                    // 211: cairn.meta.v1.ChangeTags
+	(*SetSetting)(nil),                    // 212: cairn.meta.v1.SetSetting
+	(*SetNotification)(nil),               // 213: cairn.meta.v1.SetNotification
+	(*SetTiering)(nil),                    // 214: cairn.meta.v1.SetTiering
+	(*SetLifecycle)(nil),                  // 215: cairn.meta.v1.SetLifecycle
+	(*SetPublicAccessBlock)(nil),          // 216: cairn.meta.v1.SetPublicAccessBlock
+	(*SetOwnershipControls)(nil),          // 217: cairn.meta.v1.SetOwnershipControls
+	(*BucketRowsDoneOp)(nil),              // 218: cairn.meta.v1.BucketRowsDoneOp
+	(*DriveStartedOp)(nil),                // 219: cairn.meta.v1.DriveStartedOp
+	(*AddNodeOp)(nil),                     // 220: cairn.meta.v1.AddNodeOp
+	(*NodeStartedOp)(nil),                 // 221: cairn.meta.v1.NodeStartedOp
+	(*NodesDownOp)(nil),                   // 222: cairn.meta.v1.NodesDownOp
+	(*NodeRef)(nil),                       // 223: cairn.meta.v1.NodeRef
+	(*ExcludeNodesOp)(nil),                // 224: cairn.meta.v1.ExcludeNodesOp
+	(*ExcludedNode)(nil),                  // 225: cairn.meta.v1.ExcludedNode
+	(*LeaveNodeOp)(nil),                   // 226: cairn.meta.v1.LeaveNodeOp
+	(*RemoveNodeOp)(nil),                  // 227: cairn.meta.v1.RemoveNodeOp
+	(*PutTokenOp)(nil),                    // 228: cairn.meta.v1.PutTokenOp
+	(*PutCAOp)(nil),                       // 229: cairn.meta.v1.PutCAOp
+	(*SetReplicasOp)(nil),                 // 230: cairn.meta.v1.SetReplicasOp
+	(*OutdoEpochsOp)(nil),                 // 231: cairn.meta.v1.OutdoEpochsOp
+	(*AdoptPGsOp)(nil),                    // 232: cairn.meta.v1.AdoptPGsOp
+	(*RelinkedOp)(nil),                    // 233: cairn.meta.v1.RelinkedOp
+	(*ReplicaLostOp)(nil),                 // 234: cairn.meta.v1.ReplicaLostOp
+	(*PutTargetOp)(nil),                   // 235: cairn.meta.v1.PutTargetOp
+	(*RemoveTargetOp)(nil),                // 236: cairn.meta.v1.RemoveTargetOp
+	(*RaiseFormatOp)(nil),                 // 237: cairn.meta.v1.RaiseFormatOp
+	(*ChangeIdentitiesOp)(nil),            // 238: cairn.meta.v1.ChangeIdentitiesOp
+	(*IdentityChange)(nil),                // 239: cairn.meta.v1.IdentityChange
+	(*ReleaseUnnamedOp)(nil),              // 240: cairn.meta.v1.ReleaseUnnamedOp
+	(*NewGroupOp)(nil),                    // 241: cairn.meta.v1.NewGroupOp
+	(*PutRangesOp)(nil),                   // 242: cairn.meta.v1.PutRangesOp
+	(*SysResult)(nil),                     // 243: cairn.meta.v1.SysResult
 }
 var file_proto_metapb_meta_proto_depIdxs = []int32{
 	0,   // 0: cairn.meta.v1.ChunkRef.compression:type_name -> cairn.meta.v1.Compression
@@ -21366,23 +21592,23 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	51,  // 30: cairn.meta.v1.HistoryPage.bucket:type_name -> cairn.meta.v1.BucketRow
 	11,  // 31: cairn.meta.v1.Origin.proof:type_name -> cairn.meta.v1.Origin.Proof
 	12,  // 32: cairn.meta.v1.BucketImport.state:type_name -> cairn.meta.v1.BucketImport.State
-	159, // 33: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
+	160, // 33: cairn.meta.v1.BucketImport.write_back:type_name -> cairn.meta.v1.ReplicationRule
 	2,   // 34: cairn.meta.v1.VersionSync.status:type_name -> cairn.meta.v1.ReplicationStatus
 	41,  // 35: cairn.meta.v1.VersionSync.expiry:type_name -> cairn.meta.v1.ExpiryCondition
 	13,  // 36: cairn.meta.v1.Tiering.tier:type_name -> cairn.meta.v1.Tiering.Tier
 	26,  // 37: cairn.meta.v1.UploadRow.attributes:type_name -> cairn.meta.v1.Attributes
-	175, // 38: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
+	176, // 38: cairn.meta.v1.UploadRow.default_lock:type_name -> cairn.meta.v1.BucketLock
 	23,  // 39: cairn.meta.v1.PartRow.checksums:type_name -> cairn.meta.v1.Checksum
 	19,  // 40: cairn.meta.v1.PartRow.data:type_name -> cairn.meta.v1.Data
 	48,  // 41: cairn.meta.v1.ManifestRow.parts:type_name -> cairn.meta.v1.ManifestPart
 	23,  // 42: cairn.meta.v1.CompletedUploadRow.checksums:type_name -> cairn.meta.v1.Checksum
 	3,   // 43: cairn.meta.v1.BucketRow.versioning:type_name -> cairn.meta.v1.Versioning
 	52,  // 44: cairn.meta.v1.BucketRow.events:type_name -> cairn.meta.v1.BucketEvents
-	158, // 45: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	160, // 46: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
+	159, // 45: cairn.meta.v1.BucketRow.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	161, // 46: cairn.meta.v1.BucketRow.home:type_name -> cairn.meta.v1.BucketHome
 	39,  // 47: cairn.meta.v1.BucketRow.import:type_name -> cairn.meta.v1.BucketImport
 	32,  // 48: cairn.meta.v1.BucketRow.history:type_name -> cairn.meta.v1.BucketHistory
-	172, // 49: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
+	173, // 49: cairn.meta.v1.BucketEvents.config:type_name -> cairn.meta.v1.NotificationConfig
 	53,  // 50: cairn.meta.v1.BucketEvents.after:type_name -> cairn.meta.v1.EventsWait
 	18,  // 51: cairn.meta.v1.GarbageRow.chunks:type_name -> cairn.meta.v1.ChunkRef
 	60,  // 52: cairn.meta.v1.RangeDescriptor.start:type_name -> cairn.meta.v1.PosPB
@@ -21517,152 +21743,156 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	60,  // 181: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
 	60,  // 182: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
 	152, // 183: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	176, // 184: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	153, // 185: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	148, // 186: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	150, // 187: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	151, // 188: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	155, // 189: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 190: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 191: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	175, // 192: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 193: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	174, // 194: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	166, // 195: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	165, // 196: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	172, // 197: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	162, // 198: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 199: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	53,  // 200: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	158, // 201: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	160, // 202: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	39,  // 203: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	32,  // 204: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
-	159, // 205: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	168, // 206: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	53,  // 207: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 208: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	164, // 209: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 210: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	168, // 211: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	167, // 212: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	168, // 213: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	169, // 214: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	169, // 215: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	170, // 216: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	171, // 217: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 218: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	173, // 219: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 220: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	177, // 221: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	178, // 222: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
-	179, // 223: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
-	179, // 224: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
-	182, // 225: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	183, // 226: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	184, // 227: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	185, // 228: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	201, // 229: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	202, // 230: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	204, // 231: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	205, // 232: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	206, // 233: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	207, // 234: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	208, // 235: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	217, // 236: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	218, // 237: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	238, // 238: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	239, // 239: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	219, // 240: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	220, // 241: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	221, // 242: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	223, // 243: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	224, // 244: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	225, // 245: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	226, // 246: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	227, // 247: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	231, // 248: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	232, // 249: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	233, // 250: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	234, // 251: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	186, // 252: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	188, // 253: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	189, // 254: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	190, // 255: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	191, // 256: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	193, // 257: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	194, // 258: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	195, // 259: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	200, // 260: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	237, // 261: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	235, // 262: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	228, // 263: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	229, // 264: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	230, // 265: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	199, // 266: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	196, // 267: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	187, // 268: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	197, // 269: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
-	148, // 270: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	150, // 271: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	151, // 272: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	153, // 273: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	177, // 274: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	148, // 275: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	148, // 276: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	192, // 277: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	153, // 278: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	163, // 279: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	155, // 280: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	163, // 281: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	149, // 282: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
-	198, // 283: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
-	177, // 284: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	177, // 285: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	150, // 286: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	150, // 287: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	203, // 288: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	151, // 289: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	157, // 290: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 291: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 292: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	53,  // 293: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 294: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	175, // 295: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 296: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	215, // 297: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	216, // 298: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	214, // 299: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	213, // 300: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	212, // 301: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	211, // 302: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	108, // 303: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	210, // 304: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	158, // 305: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	160, // 306: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	209, // 307: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	32,  // 308: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
-	39,  // 309: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 310: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	172, // 311: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	165, // 312: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	166, // 313: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	174, // 314: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	153, // 315: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	222, // 316: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	152, // 317: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	192, // 318: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	150, // 319: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	163, // 320: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	236, // 321: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 322: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	151, // 323: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	157, // 324: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	325, // [325:325] is the sub-list for method output_type
-	325, // [325:325] is the sub-list for method input_type
-	325, // [325:325] is the sub-list for extension type_name
-	325, // [325:325] is the sub-list for extension extendee
-	0,   // [0:325] is the sub-list for field type_name
+	154, // 184: cairn.meta.v1.SysNode.excluded_for:type_name -> cairn.meta.v1.SysLinkFault
+	177, // 185: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	153, // 186: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	148, // 187: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	150, // 188: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	151, // 189: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	156, // 190: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 191: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 192: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	176, // 193: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 194: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	175, // 195: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	167, // 196: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	166, // 197: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	173, // 198: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	163, // 199: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 200: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	53,  // 201: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	159, // 202: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	161, // 203: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	39,  // 204: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	32,  // 205: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
+	160, // 206: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	169, // 207: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	53,  // 208: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 209: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	165, // 210: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 211: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	169, // 212: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	168, // 213: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	169, // 214: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	170, // 215: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	170, // 216: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	171, // 217: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	172, // 218: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 219: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	174, // 220: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 221: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	178, // 222: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	179, // 223: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
+	180, // 224: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
+	180, // 225: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
+	183, // 226: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	184, // 227: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	185, // 228: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	186, // 229: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	202, // 230: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	203, // 231: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	205, // 232: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	206, // 233: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	207, // 234: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	208, // 235: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	209, // 236: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	218, // 237: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	219, // 238: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	241, // 239: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	242, // 240: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	220, // 241: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	221, // 242: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	222, // 243: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	224, // 244: cairn.meta.v1.SysCommand.exclude_nodes:type_name -> cairn.meta.v1.ExcludeNodesOp
+	226, // 245: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	227, // 246: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	228, // 247: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	229, // 248: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	230, // 249: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	234, // 250: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	235, // 251: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	236, // 252: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	237, // 253: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	187, // 254: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	189, // 255: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	190, // 256: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	191, // 257: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	192, // 258: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	194, // 259: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	195, // 260: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	196, // 261: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	201, // 262: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	240, // 263: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	238, // 264: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	231, // 265: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	232, // 266: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	233, // 267: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	200, // 268: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	197, // 269: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	188, // 270: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	198, // 271: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
+	148, // 272: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	150, // 273: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	151, // 274: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	153, // 275: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	178, // 276: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	148, // 277: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	148, // 278: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	193, // 279: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	153, // 280: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	164, // 281: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	156, // 282: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	164, // 283: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	149, // 284: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
+	199, // 285: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
+	178, // 286: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	178, // 287: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	150, // 288: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 289: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	204, // 290: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	151, // 291: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	158, // 292: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 293: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 294: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	53,  // 295: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 296: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	176, // 297: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 298: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	216, // 299: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	217, // 300: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	215, // 301: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	214, // 302: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	213, // 303: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	212, // 304: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	108, // 305: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	211, // 306: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	159, // 307: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	161, // 308: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	210, // 309: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	32,  // 310: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
+	39,  // 311: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 312: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	173, // 313: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	166, // 314: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	167, // 315: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	175, // 316: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	153, // 317: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	223, // 318: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	225, // 319: cairn.meta.v1.ExcludeNodesOp.nodes:type_name -> cairn.meta.v1.ExcludedNode
+	154, // 320: cairn.meta.v1.ExcludedNode.faults:type_name -> cairn.meta.v1.SysLinkFault
+	152, // 321: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	193, // 322: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	150, // 323: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	164, // 324: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	239, // 325: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 326: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	151, // 327: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	158, // 328: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	329, // [329:329] is the sub-list for method output_type
+	329, // [329:329] is the sub-list for method input_type
+	329, // [329:329] is the sub-list for extension type_name
+	329, // [329:329] is the sub-list for extension extendee
+	0,   // [0:329] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }
@@ -21722,8 +21952,8 @@ func file_proto_metapb_meta_proto_init() {
 		(*UpdateVersionOp_Restore)(nil),
 		(*UpdateVersionOp_Acl)(nil),
 	}
-	file_proto_metapb_meta_proto_msgTypes[141].OneofWrappers = []any{}
-	file_proto_metapb_meta_proto_msgTypes[163].OneofWrappers = []any{
+	file_proto_metapb_meta_proto_msgTypes[142].OneofWrappers = []any{}
+	file_proto_metapb_meta_proto_msgTypes[164].OneofWrappers = []any{
 		(*SysCommand_InitStore)(nil),
 		(*SysCommand_PutDrive)(nil),
 		(*SysCommand_SetDriveState)(nil),
@@ -21742,6 +21972,7 @@ func file_proto_metapb_meta_proto_init() {
 		(*SysCommand_AddNode)(nil),
 		(*SysCommand_NodeStarted)(nil),
 		(*SysCommand_NodesDown)(nil),
+		(*SysCommand_ExcludeNodes)(nil),
 		(*SysCommand_LeaveNode)(nil),
 		(*SysCommand_RemoveNode)(nil),
 		(*SysCommand_PutToken)(nil),
@@ -21776,7 +22007,7 @@ func file_proto_metapb_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_metapb_meta_proto_rawDesc), len(file_proto_metapb_meta_proto_rawDesc)),
 			NumEnums:      18,
-			NumMessages:   223,
+			NumMessages:   226,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

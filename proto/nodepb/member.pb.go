@@ -246,6 +246,7 @@ type AnnounceResponse struct {
 	SystemLeader  string                 `protobuf:"bytes,4,opt,name=system_leader,json=systemLeader,proto3" json:"system_leader,omitempty"` // node, as far as known
 	Out           []*HelloReplica        `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`                                      // of the caller's replicas, those that never act again: their groups were recovered without them
 	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                            // why the caller must never act as its node again: it is a clone
+	InSession     bool                   `protobuf:"varint,70,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`        // the responding node has had a session for a while
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +323,13 @@ func (x *AnnounceResponse) GetRejected() string {
 	return ""
 }
 
+func (x *AnnounceResponse) GetInSession() bool {
+	if x != nil {
+		return x.InSession
+	}
+	return false
+}
+
 type SessionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -329,10 +337,11 @@ type SessionRequest struct {
 	Topology      uint64                 `protobuf:"varint,3,opt,name=topology,proto3" json:"topology,omitempty"`                  // version it works with
 	Goodbye       bool                   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`                    // the node is about to stop: it is recorded as down at once
 	Finalize      bool                   `protobuf:"varint,20,opt,name=finalize,proto3" json:"finalize,omitempty"`                 // an operator wants the newest format final now
-	Drives        []*DriveSpace          `protobuf:"bytes,21,rep,name=drives,proto3" json:"drives,omitempty"`                      // of the node, as they are now
+	Drives        []*DriveSpace          `protobuf:"bytes,21,rep,name=drives,proto3" json:"drives,omitempty"`                      // of the node; omitted if this leader has them already
 	Spaces        uint64                 `protobuf:"varint,22,opt,name=spaces,proto3" json:"spaces,omitempty"`                     // that of the last answer with drives
 	JoinedMs      int64                  `protobuf:"varint,40,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"` // as the node learned it with its first session; 0: not known
 	DriveIds      [][]byte               `protobuf:"bytes,41,rep,name=drive_ids,json=driveIds,proto3" json:"drive_ids,omitempty"`  // without joined_ms: the drives that the machine had at its start
+	Links         []*LinkFinding         `protobuf:"bytes,70,rep,name=links,proto3" json:"links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +439,90 @@ func (x *SessionRequest) GetDriveIds() [][]byte {
 	return nil
 }
 
+func (x *SessionRequest) GetLinks() []*LinkFinding {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+// LinkFinding is a links.Finding.
+type LinkFinding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Peer          string                 `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
+	State         uint32                 `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`
+	Suspected     bool                   `protobuf:"varint,3,opt,name=suspected,proto3" json:"suspected,omitempty"`
+	Reached       bool                   `protobuf:"varint,4,opt,name=reached,proto3" json:"reached,omitempty"`
+	Bytes         int64                  `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkFinding) Reset() {
+	*x = LinkFinding{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkFinding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkFinding) ProtoMessage() {}
+
+func (x *LinkFinding) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkFinding.ProtoReflect.Descriptor instead.
+func (*LinkFinding) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LinkFinding) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *LinkFinding) GetState() uint32 {
+	if x != nil {
+		return x.State
+	}
+	return 0
+}
+
+func (x *LinkFinding) GetSuspected() bool {
+	if x != nil {
+		return x.Suspected
+	}
+	return false
+}
+
+func (x *LinkFinding) GetReached() bool {
+	if x != nil {
+		return x.Reached
+	}
+	return false
+}
+
+func (x *LinkFinding) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type SessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Granted       bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
@@ -445,13 +538,16 @@ type SessionResponse struct {
 	JoinedMs      int64                  `protobuf:"varint,40,opt,name=joined_ms,json=joinedMs,proto3" json:"joined_ms,omitempty"`                                                                          // when the machine that has the node's name now joined the cluster
 	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                                                                                           // why the caller must never act as its node again: another machine has joined under the name
 	ClocksMs      map[string]int64       `protobuf:"bytes,6,rep,name=clocks_ms,json=clocksMs,proto3" json:"clocks_ms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // what the leader's wall clock shows now, unix ms, and what those of other nodes must
+	Excluded      string                 `protobuf:"bytes,70,opt,name=excluded,proto3" json:"excluded,omitempty"`                                                                                           // why the node gets no session for now
+	Suspects      []string               `protobuf:"bytes,71,rep,name=suspects,proto3" json:"suspects,omitempty"`                                                                                           // this and the next are a links.Advice
+	BusyZones     []string               `protobuf:"bytes,72,rep,name=busy_zones,json=busyZones,proto3" json:"busy_zones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +559,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +572,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SessionResponse) GetGranted() bool {
@@ -570,6 +666,27 @@ func (x *SessionResponse) GetClocksMs() map[string]int64 {
 	return nil
 }
 
+func (x *SessionResponse) GetExcluded() string {
+	if x != nil {
+		return x.Excluded
+	}
+	return ""
+}
+
+func (x *SessionResponse) GetSuspects() []string {
+	if x != nil {
+		return x.Suspects
+	}
+	return nil
+}
+
+func (x *SessionResponse) GetBusyZones() []string {
+	if x != nil {
+		return x.BusyZones
+	}
+	return nil
+}
+
 // DriveSpace is how full a drive is, and how quick.
 type DriveSpace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -586,7 +703,7 @@ type DriveSpace struct {
 
 func (x *DriveSpace) Reset() {
 	*x = DriveSpace{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +715,7 @@ func (x *DriveSpace) String() string {
 func (*DriveSpace) ProtoMessage() {}
 
 func (x *DriveSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +728,7 @@ func (x *DriveSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveSpace.ProtoReflect.Descriptor instead.
 func (*DriveSpace) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DriveSpace) GetId() []byte {
@@ -672,7 +789,7 @@ type TopologyRequest struct {
 
 func (x *TopologyRequest) Reset() {
 	*x = TopologyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +801,7 @@ func (x *TopologyRequest) String() string {
 func (*TopologyRequest) ProtoMessage() {}
 
 func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +814,7 @@ func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequest.ProtoReflect.Descriptor instead.
 func (*TopologyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TopologyRequest) GetLocal() bool {
@@ -716,7 +833,7 @@ type TopologyResponse struct {
 
 func (x *TopologyResponse) Reset() {
 	*x = TopologyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +845,7 @@ func (x *TopologyResponse) String() string {
 func (*TopologyResponse) ProtoMessage() {}
 
 func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +858,7 @@ func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyResponse.ProtoReflect.Descriptor instead.
 func (*TopologyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopologyResponse) GetTopology() []byte {
@@ -760,7 +877,7 @@ type AwaitConfigRequest struct {
 
 func (x *AwaitConfigRequest) Reset() {
 	*x = AwaitConfigRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +889,7 @@ func (x *AwaitConfigRequest) String() string {
 func (*AwaitConfigRequest) ProtoMessage() {}
 
 func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +902,7 @@ func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigRequest.ProtoReflect.Descriptor instead.
 func (*AwaitConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AwaitConfigRequest) GetConfig() uint64 {
@@ -803,7 +920,7 @@ type AwaitConfigResponse struct {
 
 func (x *AwaitConfigResponse) Reset() {
 	*x = AwaitConfigResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +932,7 @@ func (x *AwaitConfigResponse) String() string {
 func (*AwaitConfigResponse) ProtoMessage() {}
 
 func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +945,7 @@ func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigResponse.ProtoReflect.Descriptor instead.
 func (*AwaitConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
 }
 
 type NotifyRequest struct {
@@ -841,7 +958,7 @@ type NotifyRequest struct {
 
 func (x *NotifyRequest) Reset() {
 	*x = NotifyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +970,7 @@ func (x *NotifyRequest) String() string {
 func (*NotifyRequest) ProtoMessage() {}
 
 func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +983,7 @@ func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRequest.ProtoReflect.Descriptor instead.
 func (*NotifyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NotifyRequest) GetConfig() uint64 {
@@ -891,7 +1008,7 @@ type NotifyResponse struct {
 
 func (x *NotifyResponse) Reset() {
 	*x = NotifyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1020,7 @@ func (x *NotifyResponse) String() string {
 func (*NotifyResponse) ProtoMessage() {}
 
 func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1033,7 @@ func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyResponse.ProtoReflect.Descriptor instead.
 func (*NotifyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
 }
 
 type ReplaceDriveRequest struct {
@@ -931,7 +1048,7 @@ type ReplaceDriveRequest struct {
 
 func (x *ReplaceDriveRequest) Reset() {
 	*x = ReplaceDriveRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1060,7 @@ func (x *ReplaceDriveRequest) String() string {
 func (*ReplaceDriveRequest) ProtoMessage() {}
 
 func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1073,7 @@ func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplaceDriveRequest) GetHello() *Hello {
@@ -996,7 +1113,7 @@ type ReplaceDriveResponse struct {
 
 func (x *ReplaceDriveResponse) Reset() {
 	*x = ReplaceDriveResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1008,7 +1125,7 @@ func (x *ReplaceDriveResponse) String() string {
 func (*ReplaceDriveResponse) ProtoMessage() {}
 
 func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1021,7 +1138,7 @@ func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplaceDriveResponse) GetTold() string {
@@ -1045,7 +1162,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1174,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1187,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Checkpoint) GetDrive() []byte {
@@ -1120,7 +1237,7 @@ type WitnessRequest struct {
 
 func (x *WitnessRequest) Reset() {
 	*x = WitnessRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1249,7 @@ func (x *WitnessRequest) String() string {
 func (*WitnessRequest) ProtoMessage() {}
 
 func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1262,7 @@ func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
 func (*WitnessRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WitnessRequest) GetHello() *Hello {
@@ -1185,7 +1302,7 @@ type WitnessResponse struct {
 
 func (x *WitnessResponse) Reset() {
 	*x = WitnessResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1314,7 @@ func (x *WitnessResponse) String() string {
 func (*WitnessResponse) ProtoMessage() {}
 
 func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1327,7 @@ func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
 func (*WitnessResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WitnessResponse) GetEarlier() []*Checkpoint {
@@ -1241,14 +1358,16 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\"p\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
-	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\"\x87\x02\n" +
+	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\"\xa6\x02\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
 	"\x05known\x18\x03 \x03(\v2\x11.cairn.node.HelloR\x05known\x12#\n" +
 	"\rsystem_leader\x18\x04 \x01(\tR\fsystemLeader\x12*\n" +
 	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\x12\x1a\n" +
-	"\brejected\x18) \x01(\tR\brejected\"\xa5\x02\n" +
+	"\brejected\x18) \x01(\tR\brejected\x12\x1d\n" +
+	"\n" +
+	"in_session\x18F \x01(\bR\tinSession\"\xd4\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1258,7 +1377,14 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x06drives\x18\x15 \x03(\v2\x16.cairn.node.DriveSpaceR\x06drives\x12\x16\n" +
 	"\x06spaces\x18\x16 \x01(\x04R\x06spaces\x12\x1b\n" +
 	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\x12\x1b\n" +
-	"\tdrive_ids\x18) \x03(\fR\bdriveIds\"\xf4\x03\n" +
+	"\tdrive_ids\x18) \x03(\fR\bdriveIds\x12-\n" +
+	"\x05links\x18F \x03(\v2\x17.cairn.node.LinkFindingR\x05links\"\x85\x01\n" +
+	"\vLinkFinding\x12\x12\n" +
+	"\x04peer\x18\x01 \x01(\tR\x04peer\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\rR\x05state\x12\x1c\n" +
+	"\tsuspected\x18\x03 \x01(\bR\tsuspected\x12\x18\n" +
+	"\areached\x18\x04 \x01(\bR\areached\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xcb\x04\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12#\n" +
 	"\rsystem_leader\x18\x02 \x01(\tR\fsystemLeader\x12\x16\n" +
@@ -1272,7 +1398,11 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x06spaces\x18\x18 \x01(\x04R\x06spaces\x12\x1b\n" +
 	"\tjoined_ms\x18( \x01(\x03R\bjoinedMs\x12\x1a\n" +
 	"\brejected\x18) \x01(\tR\brejected\x12F\n" +
-	"\tclocks_ms\x18\x06 \x03(\v2).cairn.node.SessionResponse.ClocksMsEntryR\bclocksMs\x1a;\n" +
+	"\tclocks_ms\x18\x06 \x03(\v2).cairn.node.SessionResponse.ClocksMsEntryR\bclocksMs\x12\x1a\n" +
+	"\bexcluded\x18F \x01(\tR\bexcluded\x12\x1a\n" +
+	"\bsuspects\x18G \x03(\tR\bsuspects\x12\x1d\n" +
+	"\n" +
+	"busy_zones\x18H \x03(\tR\tbusyZones\x1a;\n" +
 	"\rClocksMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa5\x01\n" +
@@ -1338,27 +1468,28 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Hello)(nil),                // 0: cairn.node.Hello
 	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
 	(*AnnounceRequest)(nil),      // 2: cairn.node.AnnounceRequest
 	(*AnnounceResponse)(nil),     // 3: cairn.node.AnnounceResponse
 	(*SessionRequest)(nil),       // 4: cairn.node.SessionRequest
-	(*SessionResponse)(nil),      // 5: cairn.node.SessionResponse
-	(*DriveSpace)(nil),           // 6: cairn.node.DriveSpace
-	(*TopologyRequest)(nil),      // 7: cairn.node.TopologyRequest
-	(*TopologyResponse)(nil),     // 8: cairn.node.TopologyResponse
-	(*AwaitConfigRequest)(nil),   // 9: cairn.node.AwaitConfigRequest
-	(*AwaitConfigResponse)(nil),  // 10: cairn.node.AwaitConfigResponse
-	(*NotifyRequest)(nil),        // 11: cairn.node.NotifyRequest
-	(*NotifyResponse)(nil),       // 12: cairn.node.NotifyResponse
-	(*ReplaceDriveRequest)(nil),  // 13: cairn.node.ReplaceDriveRequest
-	(*ReplaceDriveResponse)(nil), // 14: cairn.node.ReplaceDriveResponse
-	(*Checkpoint)(nil),           // 15: cairn.node.Checkpoint
-	(*WitnessRequest)(nil),       // 16: cairn.node.WitnessRequest
-	(*WitnessResponse)(nil),      // 17: cairn.node.WitnessResponse
-	nil,                          // 18: cairn.node.SessionResponse.ClocksMsEntry
+	(*LinkFinding)(nil),          // 5: cairn.node.LinkFinding
+	(*SessionResponse)(nil),      // 6: cairn.node.SessionResponse
+	(*DriveSpace)(nil),           // 7: cairn.node.DriveSpace
+	(*TopologyRequest)(nil),      // 8: cairn.node.TopologyRequest
+	(*TopologyResponse)(nil),     // 9: cairn.node.TopologyResponse
+	(*AwaitConfigRequest)(nil),   // 10: cairn.node.AwaitConfigRequest
+	(*AwaitConfigResponse)(nil),  // 11: cairn.node.AwaitConfigResponse
+	(*NotifyRequest)(nil),        // 12: cairn.node.NotifyRequest
+	(*NotifyResponse)(nil),       // 13: cairn.node.NotifyResponse
+	(*ReplaceDriveRequest)(nil),  // 14: cairn.node.ReplaceDriveRequest
+	(*ReplaceDriveResponse)(nil), // 15: cairn.node.ReplaceDriveResponse
+	(*Checkpoint)(nil),           // 16: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),       // 17: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),      // 18: cairn.node.WitnessResponse
+	nil,                          // 19: cairn.node.SessionResponse.ClocksMsEntry
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
@@ -1368,33 +1499,34 @@ var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 4: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
 	1,  // 5: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
 	0,  // 6: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	6,  // 7: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	6,  // 8: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	18, // 9: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 10: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 11: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	15, // 12: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	15, // 13: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	15, // 14: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	2,  // 15: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	4,  // 16: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	7,  // 17: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	9,  // 18: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	11, // 19: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	13, // 20: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	16, // 21: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	3,  // 22: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	5,  // 23: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	8,  // 24: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	10, // 25: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	12, // 26: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	14, // 27: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	17, // 28: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	22, // [22:29] is the sub-list for method output_type
-	15, // [15:22] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	7,  // 7: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	5,  // 8: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	7,  // 9: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	19, // 10: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 11: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 12: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	16, // 13: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	16, // 14: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	16, // 15: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	2,  // 16: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	4,  // 17: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	8,  // 18: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	10, // 19: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	12, // 20: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	14, // 21: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	17, // 22: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	3,  // 23: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	6,  // 24: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	9,  // 25: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	11, // 26: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	13, // 27: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	15, // 28: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	18, // 29: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	23, // [23:30] is the sub-list for method output_type
+	16, // [16:23] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1408,7 +1540,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
@@ -94,6 +95,9 @@ func (c *Core) measureLink(ctx context.Context, t doctor.Task) (status.NodeDiagn
 	client, err := c.node.bulkStatusClient(t.Peer)
 	if err != nil {
 		return status.NodeDiagnosis{}, err
+	}
+	if fault := doctor.FindFault(func() cluster.LinkState { return c.node.client.Probe(ctx, cluster.NodeID(t.Peer)) }); fault != "" {
+		return status.NodeDiagnosis{Links: []status.LinkDiagnosis{{To: t.Peer, Error: "the network fails", Fault: fault}}}, nil
 	}
 	link, err := doctor.MeasureLink(t, c.env.Now, func(payload []byte) (time.Time, error) {
 		resp, err := client.ProbeLink(ctx, &nodepb.ProbeLinkRequest{Payload: payload})

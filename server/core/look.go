@@ -51,6 +51,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 		l.Problems = c.troublesHere(l.Keys)
 		l.Reencode = c.liftHere()
 		l.Encrypting = c.encryptingHere()
+		l.Links = c.Controller.LinkFaults()
 		l.Audit = c.Audit.Here()
 		l.Workers = c.localWorkers()
 		l.SetAside = c.Aside.List()

@@ -503,6 +503,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 		Addresses:       func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
 		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
 	})
+	cfg.Cluster.Network = n.client
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },

@@ -52,6 +52,14 @@ func (c *Core) AwaitTopology(ctx context.Context) error {
 	return nil
 }
 
+// AdmitClient is AwaitTopology for S3 requests. An excluded node rejects them at once, so that clients try another one.
+func (c *Core) AdmitClient(ctx context.Context) error {
+	if c.Controller.Excluded() {
+		return errs.New(errs.Unavailable, "", "", "this node is excluded because its network fails: use another node")
+	}
+	return c.AwaitTopology(ctx)
+}
+
 // readiness is what a topology says about whether the store can serve requests.
 type readiness struct {
 	version uint64

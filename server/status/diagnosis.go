@@ -70,6 +70,7 @@ type DriveDiagnosis struct {
 type LinkDiagnosis struct {
 	To               string  `json:"to"`
 	Error            string  `json:"error,omitempty"`
+	Fault            string  `json:"fault,omitempty"` // symptom and likely cause, if the network fails
 	RoundTripSeconds float64 `json:"round_trip_seconds,omitempty"`
 	Rate             int64   `json:"bytes_per_second,omitempty"`
 	ClockSeconds     float64 `json:"clock_seconds,omitempty"` // how far the other node's clock is ahead

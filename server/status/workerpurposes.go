@@ -34,6 +34,7 @@ func WorkerPurposes() map[string]string {
 		"checkpoints":           "detects drives that were rolled back",
 		"clock":                 "records the proven time",
 		"session":               "keeps in contact with the leader",
+		"network links":         "detects faulty links to other nodes",
 		"silent nodes":          "detects unreachable nodes",
 		"format":                "raises the data format after an upgrade",
 		"node certificate":      "renews the node's certificate",

@@ -139,12 +139,18 @@ func keysUnsaved(v *View) (all []found) {
 func down(n *status.Node) bool { return n.State != "active" || n.Silent }
 
 func nodesAway(v *View) (all []found) {
+	excluded := func(node string) bool {
+		return slices.ContainsFunc(v.Status.Troubles, func(t status.Trouble) bool { return t.Node == node && t.Name == "node-excluded" })
+	}
 	// While the metadata has no leader, or this node has no contact with it, no node can be removed, and one node that
 	// responds again may be all that is missing.
 	lone := v.Status.Unsure != "" || slices.ContainsFunc(v.Status.Groups, func(g status.Group) bool { return g.Leader == "" })
 	for i := range v.Status.Nodes {
 		n := &v.Status.Nodes[i]
 		if !down(n) || n.Leaving { // leave-stuck reports what the removal of a node is waiting for
+			continue
+		}
+		if excluded(n.Name) || excluded(v.Status.Node) && n.State == status.Unknown { // its own links hide the others
 			continue
 		}
 		f := found{subject: n.Name, since: n.DownSince}

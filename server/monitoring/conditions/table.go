@@ -174,6 +174,18 @@ func ofNodes() []Row {
 		Rules: []Rule{{Alert: "CairnNodeAway", For: "2m"}},
 		find:  nodesAway,
 	}, {
+		Name: "node-excluded", Severity: status.Warning, After: time.Minute,
+		When:  "a node runs, but counts as down because its links to other nodes fail",
+		Title: "Node %s is excluded because of its network",
+		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. The node returns automatically",
+		find:  reported("node-excluded"),
+	}, {
+		Name: "link-failing", Severity: status.Warning, After: time.Minute,
+		When:  "a link between two nodes fails, and neither is excluded",
+		Title: "Not all nodes can reach node %s",
+		Do:    "'cairn status' names the links and the likely cause, and 'cairn doctor' tests them. Writes can fail until they work",
+		find:  reported("link-failing"),
+	}, {
 		Name: "leave-stuck", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "the removal of a node or drive needs an operator",
 		Title: "%s cannot be removed yet",

@@ -5,6 +5,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,6 +44,7 @@ func (c Cluster) Diagnose(ctx context.Context, q status.DoctorQuery, progress fu
 		}
 	}
 	wg.Wait()
+	probed := make([]int, len(nodes))
 	// One link at a time, because they share network cards and switches.
 	for i, n := range nodes {
 		if n.Name == "" {
@@ -50,10 +52,14 @@ func (c Cluster) Diagnose(ctx context.Context, q status.DoctorQuery, progress fu
 		}
 		for step := 1; step < len(nodes) && n.Error == "" && ctx.Err() == nil; step++ {
 			peer := (i + step) % len(nodes)
+			task := Task{Peer: c.Nodes[peer]}
 			if nodes[peer].Error != "" {
+				// The network may be why it was not examined. A few nodes are enough to show that.
+				if probed[peer]++; probed[peer] <= loadedLinks {
+					n.Links = append(n.Links, slices.DeleteFunc(c.do(ctx, n.Name, task).Links, func(l status.LinkDiagnosis) bool { return l.Fault == "" })...)
+				}
 				continue
 			}
-			task := Task{Peer: c.Nodes[peer]}
 			if len(n.Links) < loadedLinks || q.Node != "" {
 				task.Bytes = q.Bytes
 			}

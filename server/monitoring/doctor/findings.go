@@ -179,7 +179,9 @@ func (f *findings) checkLinks(n *status.NodeDiagnosis, nodes []status.NodeDiagno
 		if own := slices.Index(others, l.Rate); own >= 0 {
 			others = slices.Delete(others, own, own+1)
 		}
-		if l.Error != "" {
+		if l.Fault != "" {
+			f.add(status.Warning, "network", n.Name, "The network fails from %s to %s. %s.", n.Name, l.To, l.Fault)
+		} else if l.Error != "" {
 			f.add(status.Warning, "network", n.Name, "The link to %s was not measured: %s. Check the firewall and --cluster-advertise.", l.To, l.Error)
 		} else if l.RoundTripSeconds > roundTripMax {
 			f.add(status.Notice, "network-speed", n.Name, "A round trip to %s takes %.0f ms, which delays requests. Connect distant sites with replication.", l.To, 1000*l.RoundTripSeconds)

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -16,6 +17,14 @@ const (
 	messageBytes = 512 << 10
 	linkTimeMax  = time.Second // no further message is sent after it
 )
+
+// FindFault returns advice if two probes of a link fail in a row, and otherwise "".
+func FindFault(probe func() cluster.LinkState) string {
+	if probe() == cluster.LinkWorks {
+		return ""
+	}
+	return probe().Advice()
+}
 
 // MeasureLink does a Task with a Peer. probe sends a payload to the peer and returns its clock. now is the own clock.
 func MeasureLink(t Task, now func() time.Time, probe func(payload []byte) (time.Time, error)) (status.LinkDiagnosis, error) {

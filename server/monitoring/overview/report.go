@@ -33,6 +33,7 @@ type NodeReport struct {
 	Moves    *MovesReport         `json:"moves,omitempty"` // of the node that leads the system group
 
 	Problems     []status.Trouble     `json:"troubles,omitempty"`
+	Links        []cluster.LinkFault  `json:"links,omitempty"`
 	Certificates []status.Certificate `json:"certificates,omitempty"`
 	Encrypting   []status.Encrypting  `json:"encrypting,omitempty"`
 	SetAside     []status.SetAside    `json:"set_aside,omitempty"`

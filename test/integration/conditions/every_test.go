@@ -30,6 +30,8 @@ func unadvised() map[string]string {
 		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"file-not-applied":     "TestStatusShowsAFileThatWasNotApplied follows its advice",
 		"metadata-behind":      "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
+		"node-excluded":        "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
+		"link-failing":         "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",

@@ -1,0 +1,100 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/cluster"
+	"cairn/cluster/links"
+	"cairn/cluster/multiraft"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// Raft only needs a leader to call its followers. Requests also need the other direction, so a leader that other nodes
+// cannot call must hand over by itself.
+
+const handOversMax = 16 // groups at the same time
+
+// isUnreachableLeader reports whether most voters of the system group have stopped calling this node. If it can still
+// commit, they run, and recording them as down would stop the healthy part of the cluster.
+func (ex *excluder) isUnreachableLeader() bool {
+	t := ex.view.Topology()
+	ex.grants.mu.Lock()
+	defer ex.grants.mu.Unlock()
+	return links.HasMajority(t.Groups[cluster.SystemGroup], func(id storage.DriveID) bool {
+		node := t.Drives[id].Node
+		// Sessions that broke together expire one after the other, so half the timeout counts.
+		return node != ex.cfg.Node && time.Since(ex.grants.calledAt[node]) > ex.cfg.Cluster.SessionTimeout/2
+	})
+}
+
+// isOutside reports whether the cluster works without this node: it is excluded, or only others have sessions.
+func (ex *excluder) isOutside() bool {
+	ex.mu.Lock()
+	defer ex.mu.Unlock()
+	return time.Since(ex.outsideAt) < ex.cfg.Cluster.SessionTimeout
+}
+
+// handOverAll begins to hand over the groups that are led here, unless that is in progress.
+func (ex *excluder) handOverAll(ctx context.Context) {
+	if !ex.handingOver.CompareAndSwap(false, true) {
+		return
+	}
+	ex.loops.Go(func() {
+		defer ex.handingOver.Store(false)
+		var groups errgroup.Group
+		groups.SetLimit(handOversMax)
+		for _, st := range ex.cfg.Groups.Status() {
+			if st.Local {
+				groups.Go(func() error { ex.handOver(ctx, st); return nil })
+			}
+		}
+		_ = groups.Wait()
+	})
+}
+
+func (ex *excluder) handOver(ctx context.Context, st multiraft.GroupStatus) {
+	t := ex.view.Topology()
+	for _, to := range successors(t, st.Group, ex.cfg.Node) {
+		bounded, cancel := context.WithTimeout(ctx, callTimeout)
+		err := ex.cfg.Groups.TransferLeader(bounded, st.Group, to.ID)
+		cancel()
+		if err == nil {
+			node := t.Drives[to.Drive].Node
+			ex.log.Warn("group handed over, because other nodes cannot reach this one", "group", st.Group, "node", node)
+			if st.Group == cluster.SystemGroup {
+				ex.view.peers.setLeader(node) // it may be unable to tell this node
+			}
+		}
+		if err == nil || errs.Is(err, errs.NotLeader) || ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// successors returns the voters to which a node can hand a group, best first. There are none if the group needs it.
+func successors(t *cluster.Topology, g cluster.GroupID, self cluster.NodeID) []cluster.Replica {
+	eligible := func(id storage.DriveID) bool {
+		node := t.Drives[id].Node
+		return node != self && t.Nodes[node].Exclusion == nil
+	}
+	if !links.HasMajority(t.Groups[g], eligible) {
+		return nil
+	}
+	rank := func(r cluster.Replica) int {
+		switch d := t.Drives[r.Drive]; {
+		case d.State != cluster.DriveActive:
+			return 2
+		case d.Zone == t.Nodes[self].Zone: // probably behind the same firewall
+			return 1
+		}
+		return 0
+	}
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !r.Voter || r.Lost || !eligible(r.Drive) })
+	slices.SortStableFunc(voters, func(a, b cluster.Replica) int { return rank(a) - rank(b) })
+	return voters
+}

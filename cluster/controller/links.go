@@ -1,0 +1,120 @@
+package controller
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/links"
+	"cairn/proto/nodepb"
+	"cairn/storage/pulse"
+	"cairn/storage/worker"
+)
+
+// Network measures the links to other nodes: *rpc.Client.
+type Network interface {
+	LinkTraffic(cluster.NodeID) cluster.LinkTraffic
+	Probe(context.Context, cluster.NodeID) cluster.LinkState
+	Ping(context.Context, cluster.NodeID)
+}
+
+// linkWatcher runs a links.Monitor for each other node.
+type linkWatcher struct {
+	*env
+	view *clusterView
+
+	peersMu   sync.Mutex
+	peers     map[cluster.NodeID]*watchedPeer
+	advice    links.Advice
+	advisedAt time.Time
+}
+
+type watchedPeer struct {
+	links.Monitor
+	incarnation string // findings about an earlier process do not count
+}
+
+func (lw *linkWatcher) linkLoop(ctx context.Context) {
+	ticker := pulse.NewTicker(links.Tick)
+	defer ticker.Stop()
+	for ; ; worker.Report(ctx, nil) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			lw.observe(ctx)
+		}
+	}
+}
+
+func (lw *linkWatcher) observe(ctx context.Context) {
+	network, t, now := lw.cfg.Cluster.Network, lw.view.Topology(), time.Now()
+	lw.peersMu.Lock()
+	defer lw.peersMu.Unlock()
+	if now.Sub(lw.advisedAt) > 2*lw.cfg.Cluster.SessionTimeout {
+		lw.advice = links.Advice{}
+	}
+	maps.DeleteFunc(lw.peers, func(id cluster.NodeID, p *watchedPeer) bool { return t.Nodes[id].Incarnation != p.incarnation })
+	for id, n := range t.Nodes {
+		if id == lw.cfg.Node || n.Incarnation == "" { // it was removed, or has never run
+			continue
+		}
+		p := lw.peers[id]
+		if p == nil {
+			p = &watchedPeer{incarnation: n.Incarnation}
+			lw.peers[id] = p
+		}
+		suspect := n.State == cluster.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) || slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
+		switch probe, ping := p.Observe(now, network.LinkTraffic(id), suspect, slices.Contains(lw.advice.Busy, string(n.Zone))); {
+		case probe:
+			lw.loops.Go(func() {
+				state := network.Probe(ctx, id)
+				lw.peersMu.Lock()
+				defer lw.peersMu.Unlock()
+				p.Record(now, time.Now(), state)
+			})
+		case ping:
+			lw.loops.Go(func() { network.Ping(ctx, id) })
+		}
+	}
+}
+
+// findings returns what the leader needs to know. In an idle and healthy cluster, that is nothing.
+func (lw *linkWatcher) findings() (out []*nodepb.LinkFinding) {
+	lw.peersMu.Lock()
+	defer lw.peersMu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(lw.peers)) {
+		f := lw.peers[id].Finding(time.Now())
+		if f.Reached = f.Reached && !lw.view.isNodeUp(id); f != (links.Finding{}) {
+			out = append(out, &nodepb.LinkFinding{Peer: string(id), State: uint32(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes})
+		}
+	}
+	return out
+}
+
+func linkReportFromWire(findings []*nodepb.LinkFinding) links.Report {
+	report := links.Report{}
+	for _, f := range findings[:min(len(findings), peersMax)] {
+		report[cluster.NodeID(f.Peer)] = links.Finding{State: cluster.LinkState(f.State), Suspected: f.Suspected, Reached: f.Reached, Bytes: f.Bytes}
+	}
+	return report
+}
+
+func (lw *linkWatcher) takeAdvice(resp *nodepb.SessionResponse) {
+	lw.peersMu.Lock()
+	defer lw.peersMu.Unlock()
+	lw.advice, lw.advisedAt = links.Advice{Suspects: resp.Suspects, Busy: resp.BusyZones}, time.Now()
+}
+
+// LinkFaults returns the links from this node that fail now, including those to stopped nodes.
+func (lw *linkWatcher) LinkFaults() (out []cluster.LinkFault) {
+	for _, f := range lw.findings() {
+		if state := cluster.LinkState(f.State); state != cluster.LinkWorks {
+			out = append(out, cluster.LinkFault{From: lw.cfg.Node, To: cluster.NodeID(f.Peer), State: state})
+		}
+	}
+	return out
+}

@@ -1,0 +1,35 @@
+package overview
+
+import (
+	"maps"
+	"slices"
+
+	"cairn/cluster"
+	"cairn/cluster/links"
+	"cairn/server/status"
+)
+
+// LinkTroubles returns the excluded nodes, and the faulty links that neither they nor stopped nodes explain.
+func LinkTroubles(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (all []status.Trouble) {
+	var faults []cluster.LinkFault
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		faults = append(faults, reports[id].Links...)
+	}
+	for _, n := range t.SortedNodes() {
+		if n.Exclusion != nil {
+			text := cluster.DescribeLinkFaults(n.Exclusion.Faults) + ". The node returns automatically when its links work again"
+			all = append(all, status.Trouble{Name: "node-excluded", Node: string(n.ID), Text: text})
+			continue
+		}
+		responds := reports[n.ID] != nil && reports[n.ID].Lost == ""
+		incoming := slices.DeleteFunc(slices.Clone(faults), func(f cluster.LinkFault) bool {
+			// A node with a session knows which others have one.
+			runs := responds || links.ProvesRunning(f.State) || n.State == cluster.NodeActive && reports[f.From] != nil && reports[f.From].NotReady == ""
+			return f.To != n.ID || !runs || t.Nodes[f.From].Exclusion != nil
+		})
+		if len(incoming) > 0 {
+			all = append(all, status.Trouble{Name: "link-failing", Node: string(n.ID), Text: cluster.DescribeLinkFaults(incoming) + ". Until then, writes can fail"})
+		}
+	}
+	return all
+}
