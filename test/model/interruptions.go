@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/netsim"
+	"cairn/cluster/rpc"
 	"cairn/storage/vfsx"
 )
 
@@ -55,12 +57,16 @@ func nodeFaults() map[string]nodeFault {
 		"kill":      {false, func(v victim) { v.kill((*vfsx.Mem).KillClone) }},
 		"power-cut": {false, func(v victim) { v.kill(afterPowerCut) }},
 		// Depending on the moment, a client disconnects in its body, or loses the response.
-		"disconnect": {false, func(v victim) { v.reset(v.site, "zone:clients") }},
-		"reset":      {true, func(v victim) { v.reset(v.node, v.site) }},
-		"isolation":  {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, BlackHole: true}) }},
-		"no-output":  {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, BlackHole: true, OneWay: true}) }},
-		"no-input":   {true, func(v victim) { v.add(netsim.Rule{From: v.site, To: v.node, BlackHole: true, OneWay: true}) }},
-		"one-link":   {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.peer, BlackHole: true}) }},
+		"disconnect":   {false, func(v victim) { v.reset(v.site, "zone:clients") }},
+		"reset":        {true, func(v victim) { v.reset(v.node, v.site) }},
+		"isolation":    {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, BlackHole: true}) }},
+		"no-output":    {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, BlackHole: true, OneWay: true}) }},
+		"no-input":     {true, func(v victim) { v.add(netsim.Rule{From: v.site, To: v.node, BlackHole: true, OneWay: true}) }},
+		"one-link":     {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.peer, BlackHole: true}) }},
+		"no-calls-in":  {true, func(v victim) { v.add(netsim.Rule{From: v.site, To: v.node, Firewall: true}) }},
+		"no-calls-out": {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, Firewall: true}) }},
+		"mtu":          {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, MTU: 1400}) }},
+		"loss":         {true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, Loss: 0.25}) }},
 		"slow-links": {true, func(v victim) {
 			v.add(netsim.Rule{From: v.node, To: v.site, Latency: delay, Jitter: delay, Loss: 0.002})
 		}},
@@ -164,8 +170,12 @@ func (c watchedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// firewalledListener closes new connections while its firewall is on. The machine can still connect to others, which no
-// network rule can express.
+// Traffic passes on the counters of the simulated connection.
+func (c watchedConn) Traffic() (cluster.LinkTraffic, bool) {
+	return c.Conn.(rpc.TrafficCounter).Traffic()
+}
+
+// firewalledListener accepts and closes new connections while its firewall is on, as a proxy would.
 type firewalledListener struct {
 	net.Listener
 	on *atomic.Bool

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
 )
@@ -20,7 +21,7 @@ func disturbNode(c *call) error {
 	if len(s.running()) < 2 || s.cutOff || s.damage.permanent {
 		return errSkip
 	}
-	begin, _ := s.prepareFault(nodeFaults()[oneOf(c, "slow-links", "slow-links", "no-output", "no-input", "one-link")], c.choose(len(s.machines)))
+	begin, _ := s.prepareFault(nodeFaults()[oneOf(c, "slow-links", "slow-links", "no-output", "no-input", "one-link", "no-calls-in", "no-calls-out", "mtu", "loss")], c.choose(len(s.machines)))
 	begin()
 	s.cutOff, c.rules = true, c.sim.Rules().Rules
 	s.affect(s.drives()...)
@@ -54,15 +55,13 @@ func failZone(c *call) error {
 		return err
 	}
 	name := oneOf(c, "power-cut", "isolation", "no-output", "no-input", "one-link", "slow-links", "firewall")
+	if s.format < int(cluster.Format5) && (name == "one-link" || name == "firewall") {
+		name = "isolation" // older formats cannot exclude a node
+	}
 	begin, end := s.prepareFault(nodeFaults()[name], c.choose(len(s.machines)))
 	begin()
 	time.Sleep(takeoverTime)
-	var failures []error
-	for _, m := range s.machines {
-		if err := m.probe(bucket, m.name, shardedBytes); err != nil {
-			failures = append(failures, err)
-		}
-	}
+	_, failures := s.probeAll(bucket)
 	if c.count(ZoneOutage); len(failures) > 1 {
 		c.refute(ZoneOutage, "the fault %s of one node stops %d nodes: %v", name, len(failures), failures)
 	}
