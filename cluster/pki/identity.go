@@ -277,6 +277,9 @@ func verify(certs []*x509.Certificate, ca *x509.Certificate, storeID string, now
 	pool.AddCert(ca)
 	at := later(later(leaf.NotBefore, ca.NotBefore), earlier(leaf.NotAfter, now))
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}); err != nil {
+		if len(certs) > 1 && numberOf(certs[1]) > numberOf(ca) {
+			err = LaterAuthorityError{err}
+		}
 		return Peer{}, &errs.Error{Kind: errs.Foreign, Op: op, Subject: string(node), Err: err,
 			Detail: "the certificate names this store but is not signed by its CA: let the node join with a token of this store"}
 	}
@@ -284,6 +287,18 @@ func verify(certs []*x509.Certificate, ca *x509.Certificate, storeID string, now
 	// CA did sign it. A node that has lost its metadata may have no better time than that of a clock that was years
 	// behind. If it rejected the others for that, it could never learn the time from them.
 	return Peer{Node: node, Expired: now.After(leaf.NotAfter.Add(skew)), Authority: authorityOf(ca)}, nil
+}
+
+// LaterAuthorityError is the cause of a failed verification if the certificate claims to be from a later CA of this
+// store. Nothing proves that claim.
+type LaterAuthorityError struct{ error }
+
+// Claim returns the store and the node that certificates name, without any verification, or empty strings.
+func Claim(certs []*x509.Certificate) (storeID string, node cluster.NodeID) {
+	if len(certs) > 0 {
+		storeID, node, _ = names(certs[0])
+	}
+	return storeID, node
 }
 
 // names returns the store and the node that a node's certificate names.

@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 )
@@ -112,7 +113,7 @@ func toError(err error) *nodepb.Error {
 		e = errs.New(errs.Unavailable, "raftrpc.receive", "", err.Error())
 	}
 	valid := func(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
-	return &nodepb.Error{Kind: uint32(e.Kind), Op: valid(e.Op), Subject: valid(e.Subject), Detail: valid(e.Detail)}
+	return &nodepb.Error{Kind: uint32(e.Kind), Op: valid(e.Op), Subject: valid(e.Subject), Detail: valid(e.Detail), Meeting: rpc.MeetingOf(err)}
 }
 
 func fromError(e *nodepb.Error) error {
@@ -120,7 +121,7 @@ func fromError(e *nodepb.Error) error {
 	if k == errs.Gone {
 		k = errs.Unavailable // Gone has a meaning of its own at the sender
 	}
-	return errs.New(k, e.Op, e.Subject, e.Detail)
+	return rpc.WithMeeting(errs.New(k, e.Op, e.Subject, e.Detail), e.Meeting)
 }
 
 func fromVote(e multiraft.Envelope, req *raft.RequestVoteRequest) *nodepb.RaftVote {

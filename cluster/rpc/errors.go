@@ -64,7 +64,7 @@ func ToStatus(err error) error {
 		detail = err.Error() // another error wraps e
 	}
 	s := status.New(codeOf(e.Kind), e.Kind.String())
-	with, derr := s.WithDetails(&nodepb.Error{Kind: uint32(e.Kind), Op: cut(e.Op), Subject: cut(e.Subject), Detail: cut(detail)})
+	with, derr := s.WithDetails(&nodepb.Error{Kind: uint32(e.Kind), Op: cut(e.Op), Subject: cut(e.Subject), Detail: cut(detail), Meeting: MeetingOf(err)})
 	if derr != nil {
 		return s.Err()
 	}
@@ -87,7 +87,7 @@ func FromStatus(ctx context.Context, method string, err error) error {
 	}
 	for _, d := range s.Details() {
 		if e, ok := d.(*nodepb.Error); ok {
-			return &errs.Error{Kind: errs.Kind(e.Kind), Op: e.Op, Subject: e.Subject, Detail: e.Detail}
+			return WithMeeting(errs.New(errs.Kind(e.Kind), e.Op, e.Subject, e.Detail), e.Meeting)
 		}
 	}
 	if cerr := ctx.Err(); cerr != nil {

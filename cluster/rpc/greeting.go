@@ -240,7 +240,7 @@ func (c *caller) exchange(ctx context.Context, raw net.Conn) (net.Conn, Peer, ti
 		return nil, Peer{}, 0, errs.Wrap(errs.Unavailable, "rpc.greet", string(c.want), err)
 	}
 	if r := g.Refusal; r != nil {
-		return nil, Peer{}, 0, &errs.Error{Kind: errs.Kind(r.Kind), Op: r.Op, Subject: r.Subject, Detail: r.Detail}
+		return nil, Peer{}, 0, &Refusal{c.want, cluster.Era(g.Era), g.Removed, errs.New(errs.Kind(r.Kind), r.Op, r.Subject, r.Detail)}
 	}
 	v, err := agree(g, max(VersionMin, c.least))
 	if err != nil {

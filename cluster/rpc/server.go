@@ -57,7 +57,8 @@ type ServerConfig struct {
 	// Admit returns why a node may not call, or nil. Foreign: it is not a member (any more). Admit is called for every
 	// connection and every call, so it must be quick. nil: all nodes of the store are admitted.
 	Admit    func(cluster.NodeID) error
-	Software string // for display only
+	Era      func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
+	Software string             // for display only
 	Logger   *slog.Logger
 	Now      func() time.Time // used to check certificates; default time.Now
 	WideGCM  *widegcm.Guard   // encrypts lanes; nil: the standard library does
@@ -280,7 +281,7 @@ func (s *Server) greet(raw net.Conn) (net.Conn, Peer, error) {
 	}
 	p, err := s.judge(g, conn, id)
 	if err != nil {
-		return nil, Peer{}, s.refuse(conn, err)
+		return nil, Peer{}, s.refuse(conn, s.refusalOf(g, err))
 	}
 	if c, ok := raw.(*countedConn); ok {
 		if id != nil && !p.Joining && !p.Expired {
@@ -369,6 +370,9 @@ func (s *Server) refuse(conn net.Conn, reason error) error {
 	var e *errs.Error
 	if !errors.As(reason, &e) {
 		e = errs.New(errs.Other, "rpc.greet", "", reason.Error())
+	}
+	if r, ok := errors.AsType[*Refusal](reason); ok {
+		g.Era, g.Removed = uint64(r.Era), r.Removed
 	}
 	g.Refusal = &nodepb.Error{Kind: uint32(e.Kind), Op: cut(e.Op), Subject: cut(e.Subject), Detail: cut(text(e))}
 	_ = conn.SetDeadline(time.Now().Add(refusalDrainTimeout))

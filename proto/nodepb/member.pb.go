@@ -186,17 +186,103 @@ func (x *HelloReplica) GetId() string {
 	return ""
 }
 
+// MetadataCopy is a lineage.Copy.
+type MetadataCopy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Replicas      []string               `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Bans          []string               `protobuf:"bytes,3,rep,name=bans,proto3" json:"bans,omitempty"`
+	Restored      uint64                 `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"`
+	Recoveries    []uint64               `protobuf:"fixed64,5,rep,packed,name=recoveries,proto3" json:"recoveries,omitempty"`
+	Serves        bool                   `protobuf:"varint,6,opt,name=serves,proto3" json:"serves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetadataCopy) Reset() {
+	*x = MetadataCopy{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetadataCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetadataCopy) ProtoMessage() {}
+
+func (x *MetadataCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetadataCopy.ProtoReflect.Descriptor instead.
+func (*MetadataCopy) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MetadataCopy) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *MetadataCopy) GetReplicas() []string {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *MetadataCopy) GetBans() []string {
+	if x != nil {
+		return x.Bans
+	}
+	return nil
+}
+
+func (x *MetadataCopy) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+func (x *MetadataCopy) GetRecoveries() []uint64 {
+	if x != nil {
+		return x.Recoveries
+	}
+	return nil
+}
+
+func (x *MetadataCopy) GetServes() bool {
+	if x != nil {
+		return x.Serves
+	}
+	return false
+}
+
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[2]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -208,7 +294,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[2]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -221,7 +307,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{2}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AnnounceRequest) GetHello() *Hello {
@@ -238,6 +324,13 @@ func (x *AnnounceRequest) GetReplicas() []*HelloReplica {
 	return nil
 }
 
+func (x *AnnounceRequest) GetCopies() []*MetadataCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
 type AnnounceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -247,13 +340,14 @@ type AnnounceResponse struct {
 	Out           []*HelloReplica        `protobuf:"bytes,40,rep,name=out,proto3" json:"out,omitempty"`                                      // of the caller's replicas, those that never act again: their groups were recovered without them
 	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                            // why the caller must never act as its node again: it is a clone
 	InSession     bool                   `protobuf:"varint,70,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`        // the responding node has had a session for a while
+	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`                                // from 0.5.0 on; they replace out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +359,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +372,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AnnounceResponse) GetHello() *Hello {
@@ -330,6 +424,13 @@ func (x *AnnounceResponse) GetInSession() bool {
 	return false
 }
 
+func (x *AnnounceResponse) GetCopies() []*MetadataCopy {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
 type SessionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -348,7 +449,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -360,7 +461,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -373,7 +474,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SessionRequest) GetHello() *Hello {
@@ -460,7 +561,7 @@ type LinkFinding struct {
 
 func (x *LinkFinding) Reset() {
 	*x = LinkFinding{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +573,7 @@ func (x *LinkFinding) String() string {
 func (*LinkFinding) ProtoMessage() {}
 
 func (x *LinkFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +586,7 @@ func (x *LinkFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkFinding.ProtoReflect.Descriptor instead.
 func (*LinkFinding) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LinkFinding) GetPeer() string {
@@ -547,7 +648,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -559,7 +660,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -572,7 +673,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionResponse) GetGranted() bool {
@@ -703,7 +804,7 @@ type DriveSpace struct {
 
 func (x *DriveSpace) Reset() {
 	*x = DriveSpace{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +816,7 @@ func (x *DriveSpace) String() string {
 func (*DriveSpace) ProtoMessage() {}
 
 func (x *DriveSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +829,7 @@ func (x *DriveSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveSpace.ProtoReflect.Descriptor instead.
 func (*DriveSpace) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DriveSpace) GetId() []byte {
@@ -789,7 +890,7 @@ type TopologyRequest struct {
 
 func (x *TopologyRequest) Reset() {
 	*x = TopologyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +902,7 @@ func (x *TopologyRequest) String() string {
 func (*TopologyRequest) ProtoMessage() {}
 
 func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +915,7 @@ func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequest.ProtoReflect.Descriptor instead.
 func (*TopologyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopologyRequest) GetLocal() bool {
@@ -833,7 +934,7 @@ type TopologyResponse struct {
 
 func (x *TopologyResponse) Reset() {
 	*x = TopologyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +946,7 @@ func (x *TopologyResponse) String() string {
 func (*TopologyResponse) ProtoMessage() {}
 
 func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +959,7 @@ func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyResponse.ProtoReflect.Descriptor instead.
 func (*TopologyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopologyResponse) GetTopology() []byte {
@@ -877,7 +978,7 @@ type AwaitConfigRequest struct {
 
 func (x *AwaitConfigRequest) Reset() {
 	*x = AwaitConfigRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +990,7 @@ func (x *AwaitConfigRequest) String() string {
 func (*AwaitConfigRequest) ProtoMessage() {}
 
 func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +1003,7 @@ func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigRequest.ProtoReflect.Descriptor instead.
 func (*AwaitConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AwaitConfigRequest) GetConfig() uint64 {
@@ -920,7 +1021,7 @@ type AwaitConfigResponse struct {
 
 func (x *AwaitConfigResponse) Reset() {
 	*x = AwaitConfigResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1033,7 @@ func (x *AwaitConfigResponse) String() string {
 func (*AwaitConfigResponse) ProtoMessage() {}
 
 func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1046,7 @@ func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigResponse.ProtoReflect.Descriptor instead.
 func (*AwaitConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
 }
 
 type NotifyRequest struct {
@@ -958,7 +1059,7 @@ type NotifyRequest struct {
 
 func (x *NotifyRequest) Reset() {
 	*x = NotifyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1071,7 @@ func (x *NotifyRequest) String() string {
 func (*NotifyRequest) ProtoMessage() {}
 
 func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1084,7 @@ func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRequest.ProtoReflect.Descriptor instead.
 func (*NotifyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NotifyRequest) GetConfig() uint64 {
@@ -1008,7 +1109,7 @@ type NotifyResponse struct {
 
 func (x *NotifyResponse) Reset() {
 	*x = NotifyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1121,7 @@ func (x *NotifyResponse) String() string {
 func (*NotifyResponse) ProtoMessage() {}
 
 func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1134,7 @@ func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyResponse.ProtoReflect.Descriptor instead.
 func (*NotifyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
 }
 
 type ReplaceDriveRequest struct {
@@ -1048,7 +1149,7 @@ type ReplaceDriveRequest struct {
 
 func (x *ReplaceDriveRequest) Reset() {
 	*x = ReplaceDriveRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1161,7 @@ func (x *ReplaceDriveRequest) String() string {
 func (*ReplaceDriveRequest) ProtoMessage() {}
 
 func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1174,7 @@ func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplaceDriveRequest) GetHello() *Hello {
@@ -1113,7 +1214,7 @@ type ReplaceDriveResponse struct {
 
 func (x *ReplaceDriveResponse) Reset() {
 	*x = ReplaceDriveResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1226,7 @@ func (x *ReplaceDriveResponse) String() string {
 func (*ReplaceDriveResponse) ProtoMessage() {}
 
 func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1239,7 @@ func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplaceDriveResponse) GetTold() string {
@@ -1162,7 +1263,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1275,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1288,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Checkpoint) GetDrive() []byte {
@@ -1237,7 +1338,7 @@ type WitnessRequest struct {
 
 func (x *WitnessRequest) Reset() {
 	*x = WitnessRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1350,7 @@ func (x *WitnessRequest) String() string {
 func (*WitnessRequest) ProtoMessage() {}
 
 func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1363,7 @@ func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
 func (*WitnessRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WitnessRequest) GetHello() *Hello {
@@ -1302,7 +1403,7 @@ type WitnessResponse struct {
 
 func (x *WitnessResponse) Reset() {
 	*x = WitnessResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1415,7 @@ func (x *WitnessResponse) String() string {
 func (*WitnessResponse) ProtoMessage() {}
 
 func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1428,7 @@ func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
 func (*WitnessResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WitnessResponse) GetEarlier() []*Checkpoint {
@@ -1355,10 +1456,20 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btried_ms\x18\x16 \x01(\x03R\atriedMs\"4\n" +
 	"\fHelloReplica\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"p\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xa8\x01\n" +
+	"\fMetadataCopy\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
+	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x12\n" +
+	"\x04bans\x18\x03 \x03(\tR\x04bans\x12\x1a\n" +
+	"\brestored\x18\x04 \x01(\x04R\brestored\x12\x1e\n" +
+	"\n" +
+	"recoveries\x18\x05 \x03(\x06R\n" +
+	"recoveries\x12\x16\n" +
+	"\x06serves\x18\x06 \x01(\bR\x06serves\"\xa2\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
-	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\"\xa6\x02\n" +
+	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
+	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\"\xd8\x02\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
@@ -1367,7 +1478,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x03out\x18( \x03(\v2\x18.cairn.node.HelloReplicaR\x03out\x12\x1a\n" +
 	"\brejected\x18) \x01(\tR\brejected\x12\x1d\n" +
 	"\n" +
-	"in_session\x18F \x01(\bR\tinSession\"\xd4\x02\n" +
+	"in_session\x18F \x01(\bR\tinSession\x120\n" +
+	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\"\xd4\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1468,65 +1580,68 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Hello)(nil),                // 0: cairn.node.Hello
 	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
-	(*AnnounceRequest)(nil),      // 2: cairn.node.AnnounceRequest
-	(*AnnounceResponse)(nil),     // 3: cairn.node.AnnounceResponse
-	(*SessionRequest)(nil),       // 4: cairn.node.SessionRequest
-	(*LinkFinding)(nil),          // 5: cairn.node.LinkFinding
-	(*SessionResponse)(nil),      // 6: cairn.node.SessionResponse
-	(*DriveSpace)(nil),           // 7: cairn.node.DriveSpace
-	(*TopologyRequest)(nil),      // 8: cairn.node.TopologyRequest
-	(*TopologyResponse)(nil),     // 9: cairn.node.TopologyResponse
-	(*AwaitConfigRequest)(nil),   // 10: cairn.node.AwaitConfigRequest
-	(*AwaitConfigResponse)(nil),  // 11: cairn.node.AwaitConfigResponse
-	(*NotifyRequest)(nil),        // 12: cairn.node.NotifyRequest
-	(*NotifyResponse)(nil),       // 13: cairn.node.NotifyResponse
-	(*ReplaceDriveRequest)(nil),  // 14: cairn.node.ReplaceDriveRequest
-	(*ReplaceDriveResponse)(nil), // 15: cairn.node.ReplaceDriveResponse
-	(*Checkpoint)(nil),           // 16: cairn.node.Checkpoint
-	(*WitnessRequest)(nil),       // 17: cairn.node.WitnessRequest
-	(*WitnessResponse)(nil),      // 18: cairn.node.WitnessResponse
-	nil,                          // 19: cairn.node.SessionResponse.ClocksMsEntry
+	(*MetadataCopy)(nil),         // 2: cairn.node.MetadataCopy
+	(*AnnounceRequest)(nil),      // 3: cairn.node.AnnounceRequest
+	(*AnnounceResponse)(nil),     // 4: cairn.node.AnnounceResponse
+	(*SessionRequest)(nil),       // 5: cairn.node.SessionRequest
+	(*LinkFinding)(nil),          // 6: cairn.node.LinkFinding
+	(*SessionResponse)(nil),      // 7: cairn.node.SessionResponse
+	(*DriveSpace)(nil),           // 8: cairn.node.DriveSpace
+	(*TopologyRequest)(nil),      // 9: cairn.node.TopologyRequest
+	(*TopologyResponse)(nil),     // 10: cairn.node.TopologyResponse
+	(*AwaitConfigRequest)(nil),   // 11: cairn.node.AwaitConfigRequest
+	(*AwaitConfigResponse)(nil),  // 12: cairn.node.AwaitConfigResponse
+	(*NotifyRequest)(nil),        // 13: cairn.node.NotifyRequest
+	(*NotifyResponse)(nil),       // 14: cairn.node.NotifyResponse
+	(*ReplaceDriveRequest)(nil),  // 15: cairn.node.ReplaceDriveRequest
+	(*ReplaceDriveResponse)(nil), // 16: cairn.node.ReplaceDriveResponse
+	(*Checkpoint)(nil),           // 17: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),       // 18: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),      // 19: cairn.node.WitnessResponse
+	nil,                          // 20: cairn.node.SessionResponse.ClocksMsEntry
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
 	1,  // 1: cairn.node.AnnounceRequest.replicas:type_name -> cairn.node.HelloReplica
-	0,  // 2: cairn.node.AnnounceResponse.hello:type_name -> cairn.node.Hello
-	1,  // 3: cairn.node.AnnounceResponse.replicas:type_name -> cairn.node.HelloReplica
-	0,  // 4: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
-	1,  // 5: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
-	0,  // 6: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	7,  // 7: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	5,  // 8: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
-	7,  // 9: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	19, // 10: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 11: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 12: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	16, // 13: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	16, // 14: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	16, // 15: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	2,  // 16: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	4,  // 17: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	8,  // 18: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	10, // 19: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	12, // 20: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	14, // 21: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	17, // 22: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	3,  // 23: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	6,  // 24: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	9,  // 25: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	11, // 26: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	13, // 27: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	15, // 28: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	18, // 29: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	23, // [23:30] is the sub-list for method output_type
-	16, // [16:23] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	2,  // 2: cairn.node.AnnounceRequest.copies:type_name -> cairn.node.MetadataCopy
+	0,  // 3: cairn.node.AnnounceResponse.hello:type_name -> cairn.node.Hello
+	1,  // 4: cairn.node.AnnounceResponse.replicas:type_name -> cairn.node.HelloReplica
+	0,  // 5: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
+	1,  // 6: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
+	2,  // 7: cairn.node.AnnounceResponse.copies:type_name -> cairn.node.MetadataCopy
+	0,  // 8: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
+	8,  // 9: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	6,  // 10: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	8,  // 11: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	20, // 12: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 13: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 14: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	17, // 15: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	17, // 16: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	17, // 17: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	3,  // 18: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	5,  // 19: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	9,  // 20: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	11, // 21: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	13, // 22: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	15, // 23: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	18, // 24: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	4,  // 25: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	7,  // 26: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	10, // 27: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	12, // 28: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	14, // 29: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	16, // 30: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	19, // 31: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1540,7 +1655,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

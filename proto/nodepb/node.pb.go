@@ -31,6 +31,7 @@ type Error struct {
 	Op            string                 `protobuf:"bytes,2,opt,name=op,proto3" json:"op,omitempty"`
 	Subject       string                 `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
 	Detail        string                 `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"` // with the texts of the causes
+	Meeting       *Meeting               `protobuf:"bytes,60,opt,name=meeting,proto3" json:"meeting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -93,17 +94,175 @@ func (x *Error) GetDetail() string {
 	return ""
 }
 
+func (x *Error) GetMeeting() *Meeting {
+	if x != nil {
+		return x.Meeting
+	}
+	return nil
+}
+
+// Meeting is a cluster.Meeting. Releases before 0.5.0 read and send it as the subject of its Error.
+type Meeting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mine          *DriveStart            `protobuf:"bytes,1,opt,name=mine,proto3" json:"mine,omitempty"`
+	Yours         *DriveStart            `protobuf:"bytes,2,opt,name=yours,proto3" json:"yours,omitempty"`
+	Checkpoint    uint64                 `protobuf:"varint,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
+	Twice         bool                   `protobuf:"varint,4,opt,name=twice,proto3" json:"twice,omitempty"`
+	Banned        bool                   `protobuf:"varint,5,opt,name=banned,proto3" json:"banned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Meeting) Reset() {
+	*x = Meeting{}
+	mi := &file_proto_nodepb_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Meeting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Meeting) ProtoMessage() {}
+
+func (x *Meeting) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Meeting.ProtoReflect.Descriptor instead.
+func (*Meeting) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Meeting) GetMine() *DriveStart {
+	if x != nil {
+		return x.Mine
+	}
+	return nil
+}
+
+func (x *Meeting) GetYours() *DriveStart {
+	if x != nil {
+		return x.Yours
+	}
+	return nil
+}
+
+func (x *Meeting) GetCheckpoint() uint64 {
+	if x != nil {
+		return x.Checkpoint
+	}
+	return 0
+}
+
+func (x *Meeting) GetTwice() bool {
+	if x != nil {
+		return x.Twice
+	}
+	return false
+}
+
+func (x *Meeting) GetBanned() bool {
+	if x != nil {
+		return x.Banned
+	}
+	return false
+}
+
+type DriveStart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           uint64                 `protobuf:"fixed64,1,opt,name=log,proto3" json:"log,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Mark          uint64                 `protobuf:"fixed64,3,opt,name=mark,proto3" json:"mark,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DriveStart) Reset() {
+	*x = DriveStart{}
+	mi := &file_proto_nodepb_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DriveStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DriveStart) ProtoMessage() {}
+
+func (x *DriveStart) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DriveStart.ProtoReflect.Descriptor instead.
+func (*DriveStart) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DriveStart) GetLog() uint64 {
+	if x != nil {
+		return x.Log
+	}
+	return 0
+}
+
+func (x *DriveStart) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *DriveStart) GetMark() uint64 {
+	if x != nil {
+		return x.Mark
+	}
+	return 0
+}
+
 var File_proto_nodepb_node_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_node_proto_rawDesc = "" +
 	"\n" +
 	"\x17proto/nodepb/node.proto\x12\n" +
-	"cairn.node\"]\n" +
+	"cairn.node\"\x8c\x01\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x16\n" +
-	"\x06detail\x18\x04 \x01(\tR\x06detailB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\x06detail\x18\x04 \x01(\tR\x06detail\x12-\n" +
+	"\ameeting\x18< \x01(\v2\x13.cairn.node.MeetingR\ameeting\"\xb1\x01\n" +
+	"\aMeeting\x12*\n" +
+	"\x04mine\x18\x01 \x01(\v2\x16.cairn.node.DriveStartR\x04mine\x12,\n" +
+	"\x05yours\x18\x02 \x01(\v2\x16.cairn.node.DriveStartR\x05yours\x12\x1e\n" +
+	"\n" +
+	"checkpoint\x18\x03 \x01(\x04R\n" +
+	"checkpoint\x12\x14\n" +
+	"\x05twice\x18\x04 \x01(\bR\x05twice\x12\x16\n" +
+	"\x06banned\x18\x05 \x01(\bR\x06banned\"H\n" +
+	"\n" +
+	"DriveStart\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\x06R\x03log\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x12\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04markB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_node_proto_rawDescOnce sync.Once
@@ -117,16 +276,21 @@ func file_proto_nodepb_node_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_node_proto_rawDescData
 }
 
-var file_proto_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_proto_nodepb_node_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_proto_nodepb_node_proto_goTypes = []any{
-	(*Error)(nil), // 0: cairn.node.Error
+	(*Error)(nil),      // 0: cairn.node.Error
+	(*Meeting)(nil),    // 1: cairn.node.Meeting
+	(*DriveStart)(nil), // 2: cairn.node.DriveStart
 }
 var file_proto_nodepb_node_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	1, // 0: cairn.node.Error.meeting:type_name -> cairn.node.Meeting
+	2, // 1: cairn.node.Meeting.mine:type_name -> cairn.node.DriveStart
+	2, // 2: cairn.node.Meeting.yours:type_name -> cairn.node.DriveStart
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_node_proto_init() }
@@ -140,7 +304,7 @@ func file_proto_nodepb_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_node_proto_rawDesc), len(file_proto_nodepb_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -35,6 +35,8 @@ type Greeting struct {
 	Software      string                 `protobuf:"bytes,7,opt,name=software,proto3" json:"software,omitempty"`                        // for people
 	Joining       bool                   `protobuf:"varint,8,opt,name=joining,proto3" json:"joining,omitempty"`                         // from the caller: it is no member yet and has no certificate
 	Refusal       *Error                 `protobuf:"bytes,9,opt,name=refusal,proto3" json:"refusal,omitempty"`                          // from the called: why it closes the connection now
+	Era           uint64                 `protobuf:"varint,60,opt,name=era,proto3" json:"era,omitempty"`                                // with refusal, to a caller that names the store: the cluster.Era of the called
+	Removed       bool                   `protobuf:"varint,61,opt,name=removed,proto3" json:"removed,omitempty"`                        // likewise: the caller is recorded as removed
 	TimeMs        int64                  `protobuf:"varint,10,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`            // the sender's clock, unix ms
 	Renewing      bool                   `protobuf:"varint,11,opt,name=renewing,proto3" json:"renewing,omitempty"`                      // from the caller: its certificate, or the other's, may have expired
 	unknownFields protoimpl.UnknownFields
@@ -134,6 +136,20 @@ func (x *Greeting) GetRefusal() *Error {
 	return nil
 }
 
+func (x *Greeting) GetEra() uint64 {
+	if x != nil {
+		return x.Era
+	}
+	return 0
+}
+
+func (x *Greeting) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
 func (x *Greeting) GetTimeMs() int64 {
 	if x != nil {
 		return x.TimeMs
@@ -225,7 +241,7 @@ var File_proto_nodepb_rpc_proto protoreflect.FileDescriptor
 const file_proto_nodepb_rpc_proto_rawDesc = "" +
 	"\n" +
 	"\x16proto/nodepb/rpc.proto\x12\n" +
-	"cairn.node\x1a\x17proto/nodepb/node.proto\"\xbf\x02\n" +
+	"cairn.node\x1a\x17proto/nodepb/node.proto\"\xeb\x02\n" +
 	"\bGreeting\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1f\n" +
 	"\vversion_min\x18\x02 \x01(\rR\n" +
@@ -236,7 +252,9 @@ const file_proto_nodepb_rpc_proto_rawDesc = "" +
 	"\x05class\x18\x06 \x01(\rR\x05class\x12\x1a\n" +
 	"\bsoftware\x18\a \x01(\tR\bsoftware\x12\x18\n" +
 	"\ajoining\x18\b \x01(\bR\ajoining\x12+\n" +
-	"\arefusal\x18\t \x01(\v2\x11.cairn.node.ErrorR\arefusal\x12\x17\n" +
+	"\arefusal\x18\t \x01(\v2\x11.cairn.node.ErrorR\arefusal\x12\x10\n" +
+	"\x03era\x18< \x01(\x04R\x03era\x12\x18\n" +
+	"\aremoved\x18= \x01(\bR\aremoved\x12\x17\n" +
 	"\atime_ms\x18\n" +
 	" \x01(\x03R\x06timeMs\x12\x1a\n" +
 	"\brenewing\x18\v \x01(\bR\brenewing\"\r\n" +
