@@ -120,7 +120,7 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 	if c.cfg.Format >= cluster.Format4 {
 		in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
 	}
-	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, c.cfg.allowsPairs(c.cfg.Format))
+	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, allowsPairs(c.cfg.Format))
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
 		for _, d := range voters {
 			id, err := c.newReplicaID(g)

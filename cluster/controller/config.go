@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/cluster/multiraft"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -53,6 +54,11 @@ type Groups interface {
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
+	Copies(serves bool) map[cluster.GroupID]lineage.Copy
+	Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
+	SetTopology(t *cluster.Topology)
+	HoldWrites(why string)
+	WritesHeld() string
 	Checkpoint(ctx context.Context)
 	Checkpoints() []multiraft.Checkpoint
 	Witness(latest, compared []multiraft.Checkpoint, record bool) (earlier []multiraft.Checkpoint)

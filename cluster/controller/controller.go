@@ -19,6 +19,7 @@ type Controller struct {
 	*hardwareReporter
 	*linkWatcher
 	*excluder
+	*histories
 	*sessions
 	*placer
 	*replicaManager
@@ -57,7 +58,7 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, hardwareReporter: hardware, sessions: sessions,
-		linkWatcher: sessions.links, excluder: sessions.excluder,
+		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
@@ -105,6 +106,7 @@ func (c *Controller) Start(ctx context.Context) error {
 		c.lease.markReady()
 		return nil
 	}
+	c.loops.Go(func() { c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.sessions.announceToAll) })
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
 	c.loops.Go(func() { c.sessions.livenessLoop(c.cfg.Runner.Service(run, "silent nodes")) })
 	if c.cfg.Cluster.Network != nil {

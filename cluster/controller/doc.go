@@ -20,6 +20,7 @@
 //	Sessions
 //	  linkWatcher     links.go             watches and probes the links to other nodes
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
+//	  histories       histories.go         holds writes or stops the node if others have continued without it
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions

@@ -94,6 +94,7 @@ type slot struct {
 	fail          error                          // why that one failed
 	gone          bool                           // since then the directory was seen without it
 	fails         int                            // how many drives have failed here since the start of the process
+	oldImage      bool                           // the directory has a drive with fewer starts than drives.json knows
 	problem       string                         // why there is no drive, for people; empty if all is well
 	last          storage.DriveID                // recorded in the slot last
 	released      bool                           // that one was retired: the directory is left alone

@@ -192,7 +192,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	}
 	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
 	s.epochs = map[storage.PGID]storage.Epoch{}
-	s.fail, s.gone, s.problem, s.released = nil, false, "", false
+	s.fail, s.gone, s.problem, s.released, s.oldImage = nil, false, "", false, false
 	s.start, s.late, s.pending = startCommand(ident), false, nil
 	if s.checkStartedAt.Load() != 0 {
 		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now

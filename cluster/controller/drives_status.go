@@ -8,6 +8,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/drive"
+	"cairn/storage/errs"
 	"cairn/storage/placement"
 )
 
@@ -26,6 +27,7 @@ type DriveStatus struct {
 	Slow    time.Time // since when it is much slower than its peers; zero: it is as quick now
 
 	Detected   cluster.Label // the medium that the system reports, whatever the label is
+	OldImage   bool          // it is rejected as an old image or a copy, and not readmitted yet
 	RolledBack time.Time     // when it was readmitted as an old image; zero: never, or long ago
 	CatchingUp bool          // since then, it lacks shards, or the metadata lacks replicas
 }
@@ -37,8 +39,9 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 	for i, s := range ld.slots {
 		ld.mu.Lock()
 		d, id, trouble, starts, left, medium := s.drv, s.id, s.problem, s.ident.Starts, s.released, s.medium
+		image := d == nil && (s.oldImage || !s.gone && hasKind(s.fail, errs.Foreign))
 		ld.mu.Unlock()
-		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium}
+		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium, OldImage: image}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
 			st.Speed = s.speedOf(id)

@@ -87,6 +87,10 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 		vfsx.LogResourceShortage(w.cfg.FS, w.log, f.Err)
 		return // this says nothing about the directory: the next check does
 	}
+	recorded := reg.find(f.Identity.DriveID)
+	w.mu.Lock()
+	s.oldImage = recorded != nil && recorded.isUsed() && f.Identity.Starts < recorded.Starts
+	w.mu.Unlock()
 	if f.Err != nil || f.State != drive.Empty {
 		s.emptyChecks = 0
 	}

@@ -450,9 +450,6 @@ func (r *driveRecord) holdReason(found drive.Identity) string {
 	return ""
 }
 
-// IsOldImageFault reports whether a DriveStatus.Fault, which may be from another node, is that of a rejected old image.
-func IsOldImageFault(fault string) bool { return strings.Contains(fault, "an old image") }
-
 // checkQuorum finds out whether the store has to wait for drives, because without them it finds no leader. here are
 // those that it can use.
 func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 
 	"cairn/cluster"
@@ -54,7 +55,7 @@ func (l *lease) NotReady() string {
 // notReadyNode implements NotReady for a node of a cluster.
 func (l *lease) notReadyNode() string {
 	l.mu.Lock()
-	refusal := l.refusal
+	refusal := cmp.Or(l.cfg.Groups.WritesHeld(), l.refusal)
 	l.mu.Unlock()
 	switch exclusion := l.view.Topology().Nodes[l.cfg.Node].Exclusion; {
 	case refusal != "":

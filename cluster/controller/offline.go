@@ -66,6 +66,9 @@ func (s *OfflineStore) open() error {
 		return errs.Newf(errs.InvalidArgument, "recover", s.cfg.DataDir, "there is no store here: specify the server's data directory and drives")
 	}
 	s.reg, s.usableDrives = state.registry, state.usableDrives()
+	if err := vfsx.MakeDir(s.cfg.FS, s.cfg.DataDir); err != nil { // a new system disk has none
+		return errs.Wrap(errs.AccessDenied, "recover", s.cfg.DataDir, err)
+	}
 	if err := s.lock(s.cfg.DataDir); err != nil {
 		return err
 	}

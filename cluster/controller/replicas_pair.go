@@ -13,12 +13,12 @@ import (
 const copiesName = "copies.json"
 
 // allowsPairs reports whether groups with two voters can continue with one, in a store of this format.
-func (c *Config) allowsPairs(f cluster.Format) bool { return c.Cluster == nil && f >= cluster.Format3 }
+func allowsPairs(f cluster.Format) bool { return f >= cluster.Format3 }
 
 // allowPairs has groups with two voters continue with one, once files name a format that keeps earlier releases from
 // opening the store. It is called by the start and then by the group loop.
 func (rm *replicaManager) allowPairs(named cluster.Format) {
-	if rm.paired || !rm.cfg.allowsPairs(named) {
+	if rm.paired || !allowsPairs(named) {
 		return
 	}
 	// After a rollback, the previous release would trust the file, and continue with a drive that is outdated by then.

@@ -492,6 +492,10 @@ func (r *restore) createGroups(host *multiraft.Host) error {
 			return err
 		}
 	}
+	// The drives decide, not the backup: the replicas that it replaces may have a lineage.
+	if slices.ContainsFunc(r.found, func(f SlotState) bool { return f.Identity.Format >= int(cluster.Format5) }) {
+		return host.RecordRestore(r.era)
+	}
 	return nil
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"cairn/cluster"
@@ -29,15 +29,16 @@ type sessions struct {
 	excluder *excluder
 
 	table       sessionTable
-	incarnation []byte            // 16 random bytes that identify this process
-	foundDrives [][]byte          // IDs of the drives that the start has found
-	rejected    chan error        // see Rejected
-	call        chan struct{}     // full during a call for a session (not a mutex, because fake time stops while one is awaited)
-	ended       bool              // a goodbye was said; guarded by call
-	forked      atomic.Bool       // see NoteRefusal
+	incarnation []byte        // 16 random bytes that identify this process
+	foundDrives [][]byte      // IDs of the drives that the start has found
+	rejected    chan error    // see Rejected
+	call        chan struct{} // full during a call for a session (not a mutex, because fake time stops while one is awaited)
+	ended       bool          // a goodbye was said; guarded by call
+	histories   *histories
 	usageSent   *placement.Spaces // that the present leader has received; guarded by call
 
-	clones map[cluster.NodeID]clone // guarded by mu
+	clones      map[cluster.NodeID]clone // guarded by mu
+	cloneChecks sync.Map                 // cluster.NodeID -> true, while cloneRejection asks that node
 }
 
 func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incarnation []byte) *sessions {
@@ -45,6 +46,7 @@ func newSessions(e *env, view *clusterView, l *lease, drives *localDrives, incar
 		env: e, view: view, lease: l, drives: drives, incarnation: incarnation,
 		links:    &linkWatcher{env: e, view: view, peers: map[cluster.NodeID]*watchedPeer{}},
 		rejected: make(chan error, 1), call: make(chan struct{}, 1), clones: map[cluster.NodeID]clone{},
+		histories: &histories{env: e, view: view, lease: l, refusals: map[cluster.NodeID]refusal{}},
 	}
 	ss.excluder = &excluder{env: e, view: view, lease: l, grants: &ss.table, notify: ss.notifyAll}
 	return ss
@@ -94,8 +96,8 @@ func (ss *sessions) renew(ctx context.Context) bool {
 	if ss.ended {
 		return true // a goodbye is not taken back
 	}
-	if ss.forked.Load() {
-		ss.handleRejection(forkedReason)
+	if why := ss.histories.stopReason(); why != "" {
+		ss.handleRejection(why)
 		return true
 	}
 	to := ss.view.systemLeader()

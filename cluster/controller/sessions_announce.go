@@ -34,11 +34,15 @@ func (ss *sessions) localReplicas() (out []*nodepb.HelloReplica) {
 
 // announce sends the addresses and replicas of this node to all reachable nodes, and receives theirs.
 func (ss *sessions) announce(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ss.announceToAll(ctx, ss.view.OtherNodes(), callTimeout)
+}
+
+func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas()}
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.lease.isReady()))}
 	var wg sync.WaitGroup
-	for _, id := range ss.view.OtherNodes() {
+	for _, id := range nodes {
 		wg.Go(func() {
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
@@ -67,8 +71,10 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		return
 	}
 	ss.logOnce("announce "+string(to), slog.LevelInfo, "")
-	for _, r := range resp.Out {
-		ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
+	if formatSupportOf(h).newest < cluster.Format5 { // it sends no copies, and never yields to a second history
+		for _, r := range resp.Out {
+			ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
+		}
 	}
 	if resp.InSession && !ss.lease.connected() {
 		ss.mu.Lock()
@@ -76,10 +82,13 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		ss.mu.Unlock()
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
-	ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
+	// Both nodes must decide on the same facts, even if this one has become ready since.
+	if ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes)) {
+		ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
+	}
 }
 
-// bannedAmong returns the banned replicas among those of another node.
+// bannedAmong returns the banned replicas among those of another node, for releases before 0.5.0.
 func (ss *sessions) bannedAmong(replicas []*nodepb.HelloReplica) (out []*nodepb.HelloReplica) {
 	for i, r := range replicas {
 		if i < replicasMax && slices.Contains(ss.cfg.Groups.Out(cluster.GroupID(r.Group)), cluster.ReplicaID(r.Id)) {

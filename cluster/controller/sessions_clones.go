@@ -3,7 +3,6 @@ package controller
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -53,6 +52,11 @@ func (ss *sessions) cloneRejection(ctx context.Context, h *nodepb.Hello) string 
 	if err != nil || bytes.Equal(row.Incarnation, h.Incarnation) {
 		return ""
 	}
+	// The question is an announcement, too. Two nodes that doubt each other would ask back and forth without end.
+	if _, asking := ss.cloneChecks.LoadOrStore(id, true); asking {
+		return ""
+	}
+	defer ss.cloneChecks.Delete(id)
 	if running := ss.incarnationAt(ctx, id); running == nil || !bytes.Equal(running, row.Incarnation) {
 		return ""
 	}
@@ -98,29 +102,6 @@ func hasOnlyRemovedDrives(t *cluster.Topology, req *nodepb.SessionRequest) bool 
 	return len(req.DriveIds) > 0 && slices.ContainsFunc(t.SortedDrives(), func(d cluster.Drive) bool { return string(d.Node) == req.Hello.Node })
 }
 
-// Other releases read these texts, so they must not change.
-const (
-	removalOpFormat = "member in era %d" // the operation in the refusal of a removed node
-	forkedReason    = "This machine was removed from the cluster, which was recovered without it"
-)
-
-// NoteRefusal takes the error of a connection to another node. A removed node can lead the system group only if the
-// cluster was recovered without it. It would then grant its own sessions, and serve a second store. Only a later era
-// counts: both sides may have removed each other, and a node that lags may not know that the name has joined again.
-func (ss *sessions) NoteRefusal(err error) {
-	refusal, ok := errors.AsType[*errs.Error](err)
-	if !ok || refusal.Kind != errs.Foreign {
-		return
-	}
-	var theirs cluster.Era
-	if _, err := fmt.Sscanf(refusal.Op, removalOpFormat, &theirs); err != nil {
-		return
-	}
-	if own := ss.view.Topology().Version; own != 0 && theirs > cluster.EraOf(own) && ss.view.LeadsSystem() {
-		ss.forked.Store(true)
-	}
-}
-
 // Rejected delivers the reason if the cluster rejects this machine. The process must then stop: its certificate still
 // lets it act in the name of the rightful one.
 func (ss *sessions) Rejected() <-chan error { return ss.rejected }
@@ -162,6 +143,9 @@ func checkNotRejected(cfg *Config) error {
 }
 
 func rejectedText(cfg *Config, why string) string {
+	if why == twoHistoriesReason {
+		return fmt.Sprintf("%s. The other one continues, and these drives keep the writes that it lacks. To continue with them instead, shut the other machine down permanently, delete %s, and restart this one. Otherwise, see \"Two histories\" in docs/recovery.md", why, filepath.Join(cfg.DataDir, rejectedName))
+	}
 	if why == forkedReason {
 		return why + ". The other machines have all later changes. Keep its drives until 'cairn status' there says that the data is healthy. You can then empty them and the data directory, and let it join again"
 	}

@@ -57,6 +57,9 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	s.view.peers.addDirect(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
 	resp.InSession = s.lease.isEstablished()
+	serves := s.lease.isReady()
+	resp.Copies = copiesToWire(s.cfg.Groups.Copies(serves))
+	s.sessions.histories.meet(req.Hello.Node, req.Copies, serves)
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})

@@ -148,6 +148,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 		state.intent = nil
 	}
 	c.dropIntent(state)
+	c.cfg.Groups.HoldWrites(startHoldReason) // until historyLoop has asked
 	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
 	c.clusterView.startZone.Store(&id.Zone)

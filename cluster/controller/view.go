@@ -14,6 +14,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/worker"
 )
 
@@ -144,6 +145,7 @@ func (cv *clusterView) setTopology(t *cluster.Topology) {
 	}
 	cv.topology.Store(t)
 	cv.applyBans(t)
+	cv.cfg.Groups.SetTopology(t)
 	cv.mu.Lock()
 	cv.trackOutages(t)
 	subs := slices.Collect(maps.Values(cv.subs))
@@ -222,7 +224,7 @@ func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 // replicaView returns the part of a view that all groups have in common.
 func (cv *clusterView) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
 	v := &plan.View{
-		Avoid: map[storage.DriveID]bool{}, Drives: plan.RemainingDrives(t), Want: cv.cfg.Voters, Pairs: cv.cfg.allowsPairs(t.Format),
+		Avoid: map[storage.DriveID]bool{}, Drives: plan.RemainingDrives(t), Want: cv.cfg.Voters, Pairs: allowsPairs(t.Format) && placement.HasPairs(t),
 		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable, Layout: t.Protection.Layout,
 	}
 	v.ByNode, v.Primary = cv.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)

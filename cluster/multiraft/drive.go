@@ -124,7 +124,7 @@ func (ds *driveStore) begin() error {
 		err = ds.beginStart(log)
 	}
 	if err == nil {
-		err = ds.loadOuts()
+		err = ds.compareCopies()
 	}
 	if err == nil {
 		ds.meetHere()

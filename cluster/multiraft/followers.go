@@ -25,6 +25,7 @@ type follower struct {
 	answered   atomic.Pointer[time.Time]  // when it last responded in this term
 	missing    atomic.Bool                // a message could not be delivered since then
 	idle       atomic.Pointer[idleAppend] // see repeatsIdleAppend
+	mirror     mirrorState
 }
 
 // follower returns the record of a member, which is only meaningful while this replica leads.
@@ -37,7 +38,10 @@ func (r *replica) follower(id cluster.ReplicaID) *follower {
 }
 
 // notePeer records that a peer has everything up to index.
-func (r *replica) notePeer(id cluster.ReplicaID, index uint64) { raise(&r.follower(id).match, index) }
+func (r *replica) notePeer(id cluster.ReplicaID, index uint64) {
+	raise(&r.follower(id).match, index)
+	r.acked.signal()
+}
 
 // peerHas returns the index up to which a peer is known to have the log, or 0 if that is not known.
 func (r *replica) peerHas(id cluster.ReplicaID) uint64 { return r.follower(id).match.Load() }

@@ -68,5 +68,5 @@ func (r *replica) forked(e *Envelope, req *raft.AppendEntriesRequest) bool {
 // banForked bans a replica whose history is not that of its group.
 func (r *replica) banForked() {
 	r.h.cfg.Logger.Error("replica has changes that its group lacks, because a rolled-back drive has voted: stopping it and keeping its metadata", "group", r.g.id, "replica", r.id)
-	r.toldOut()
+	r.h.PutOut(r.g.id, []cluster.ReplicaID{r.id})
 }

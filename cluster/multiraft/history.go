@@ -167,7 +167,7 @@ func (r *replica) exclude(ban bool) {
 	why := errs.New(errs.Foreign, "multiraft.start", string(r.id), "its drive was put back from a snapshot, and another drive has later changes")
 	if ban {
 		why = errs.New(errs.Foreign, "multiraft.start", string(r.id), "it has changes that its group lacks, because a drive was put back from a snapshot")
-		r.h.outs.add(outRow{Group: r.g.id, Out: []cluster.ReplicaID{r.id}})
+		r.h.outs.add(r.g.id, []cluster.ReplicaID{r.id})
 	}
 	if r.raft == nil {
 		r.abandon(why)

@@ -40,6 +40,10 @@ type Host struct {
 	rejoined     atomic.Bool // see Rejoining
 	closed       atomic.Bool
 
+	topology    atomic.Pointer[cluster.Topology] // see SetTopology; never nil
+	twoMachines atomic.Bool                      // by topology; see mirror.go
+	hold        atomic.Pointer[string]           // see HoldWrites; never nil
+
 	closing chan struct{} // closed as soon as Close has begun
 
 	admin lock // serializes changes to the drives and replicas of this process; held while waiting
@@ -68,6 +72,8 @@ func New(cfg Config) (*Host, error) {
 	}
 	h.fileCache = pebble.NewFileCache(1, h.cfg.OpenTablesMax)
 	h.compactions = raftlog.NewCompactions(cfg.CompactionsMax)
+	h.SetTopology(&cluster.Topology{})
+	h.HoldWrites("")
 	h.pairs.wake = make(chan struct{}, 1)
 	h.mu.drives = map[storage.DriveID]*driveStore{}
 	h.mu.opening = map[storage.DriveID]chan struct{}{}

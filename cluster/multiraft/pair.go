@@ -12,7 +12,7 @@ import (
 	"cairn/cluster"
 )
 
-// A single-node store with two drives has two voters in each group, one on each drive: a pair. Raft commits with both,
+// A store on one node with two drives has two voters in each group, one on each drive: a pair. Raft commits with both,
 // so either has everything that was acknowledged, but neither is a majority without the other. Nevertheless, a pair
 // continues if one drive fails while the process runs: the remaining replica gets the votes and acknowledgements that
 // it needs from a stand-in, until the group has demoted the missing replica to a non-voter. That replica keeps its
@@ -68,9 +68,9 @@ func (p *pairs) poke() {
 }
 
 // ContinueAlone allows pairs to continue with one drive. The caller must have added all drives that exist: from now on,
-// a missing drive counts as failed. With a Remote, and when repeated, ContinueAlone does nothing.
+// a missing drive counts as failed. When repeated, ContinueAlone does nothing.
 func (h *Host) ContinueAlone() {
-	if h.cfg.Remote != nil || h.pairs.allowed.Swap(true) {
+	if h.pairs.allowed.Swap(true) {
 		return
 	}
 	again := h.examinePairs()
@@ -134,6 +134,9 @@ func (h *Host) examinePair(g *group) Waiting {
 		p.awaited = time.Time{}
 		r.checkCurrent()
 		return Waiting{}
+	}
+	if h.cfg.Remote != nil && len(p.current) == 0 {
+		return Waiting{} // the other voters may run elsewhere
 	}
 	voters := r.voters()
 	if len(voters) != 2 || !slices.Contains(voters, r.id) || r.markerPoint().Index == 0 {
@@ -298,7 +301,7 @@ func (r *replica) isCurrent() bool {
 // changeVoters wraps a change after which id is a voter of the group that r leads (joins), or no longer is. Before the
 // change begins, any replica without which the group will then be able to commit stops being current.
 func (r *replica) changeVoters(id cluster.ReplicaID, joins bool, start func() raft.Future) func() raft.Future {
-	if _, voter := r.memberOf(id); r.h.cfg.Remote != nil || voter == joins {
+	if _, voter := r.memberOf(id); voter == joins {
 		return start
 	}
 	return func() raft.Future {
@@ -306,7 +309,9 @@ func (r *replica) changeVoters(id cluster.ReplicaID, joins bool, start func() ra
 		r.h.pairs.mu.Lock()
 		// Two of three can commit without the third. Changes may overlap, so two that join count as three.
 		three := joins && len(r.voters())+p.changing >= 2
-		p.current = slices.DeleteFunc(p.current, func(v *replica) bool { return three || v.id == id })
+		// A voter in another process cannot be seen to stop, so it must never get a stand-in.
+		remote := joins && r.h.cfg.Remote != nil && r.h.replica(id) == nil
+		p.current = slices.DeleteFunc(p.current, func(v *replica) bool { return three || remote || v.id == id })
 		p.acted, p.changes, p.changing = true, p.changes+1, p.changing+1
 		r.h.pairs.mu.Unlock()
 		return decidedFuture{start(), r}

@@ -28,6 +28,9 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkNotHeld(); err != nil {
+		return nil, err
+	}
 	if len(data) > h.cfg.CommandBytesMax {
 		return nil, errs.Newf(errs.InvalidArgument, "multiraft.propose", "", "a command of %d bytes", len(data))
 	}
@@ -67,13 +70,13 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 	}()
 	select {
 	case f := <-done:
-		return r.outcome(f)
+		return r.outcome(ctx, f)
 	case <-ctx.Done():
 		return nil, &errs.Error{Kind: errs.OutcomeUnknown, Op: "multiraft.propose", Subject: string(r.id), Err: ctx.Err()}
 	case <-r.cutCh:
 		select {
 		case f := <-done: // applied just before
-			return r.outcome(f)
+			return r.outcome(ctx, f)
 		default:
 			return nil, &errs.Error{Kind: errs.OutcomeUnknown, Op: "multiraft.propose", Subject: string(r.id), Detail: "the leader stopped", Err: r.why}
 		}
@@ -86,12 +89,15 @@ func (r *replica) release(size int64) {
 	r.h.inBytes.Add(-size)
 }
 
-func (r *replica) outcome(f raft.ApplyFuture) ([]byte, error) {
+func (r *replica) outcome(ctx context.Context, f raft.ApplyFuture) ([]byte, error) {
 	err := f.Error()
 	switch {
 	case err == nil:
 		switch res := f.Response().(type) {
 		case []byte:
+			if err := r.awaitMirror(ctx, f.Index()); err != nil {
+				return nil, err
+			}
 			return res, nil
 		case error:
 			err = res

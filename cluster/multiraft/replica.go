@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/cluster/raftlog"
 	"cairn/storage/errs"
 )
@@ -97,6 +98,8 @@ type replica struct {
 	sm   StateMachine
 	raft *raft.Raft // set before other goroutines see the replica
 
+	lineage atomic.Pointer[lineage.Lineage] // never nil
+
 	consumer  chan raft.RPC
 	heartbeat func(raft.RPC)
 	started   time.Time
@@ -109,6 +112,7 @@ type replica struct {
 	why     error         // reason for the cut; valid once cutCh is closed
 	stopped chan struct{} // raft and all goroutines have ended
 	changed broadcast     // raft's state, term or peers changed
+	acked   broadcast     // a follower has stored entries
 
 	promise   promise
 	moved     atomic.Uint64 // newest term whose leader asked this replica to start an election in the next one
@@ -202,6 +206,11 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 	if r.view, err = ds.log.View(string(r.id)); err != nil {
 		return nil, err
 	}
+	l, err := ds.readLineage(gid, r.id)
+	if err != nil {
+		return nil, err
+	}
+	r.lineage.Store(&l)
 	if err := r.load(rec); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -123,11 +124,12 @@ func (s *sink) Close() error {
 
 // streamHeader is the beginning of a stream of a group's rows.
 type streamHeader struct {
-	Format int               `json:"format"`
-	Group  cluster.GroupID   `json:"group"`
-	Point  point             `json:"point"`
-	Config configuration     `json:"config"`
-	Spans  []cluster.KeySpan `json:"spans"`
+	Format  int               `json:"format"`
+	Group   cluster.GroupID   `json:"group"`
+	Point   point             `json:"point"`
+	Config  configuration     `json:"config"`
+	Spans   []cluster.KeySpan `json:"spans"`
+	Lineage lineage.Lineage   `json:"lineage,omitzero"`
 }
 
 func (h streamHeader) marker() marker { return marker{rowFormat, h.Point, h.Config} }
@@ -232,7 +234,7 @@ func newStateReader(r *replica) (_ *stateReader, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.header = streamHeader{Format: rowFormat, Group: r.g.id, Point: ap, Config: m.Config}
+	s.header = streamHeader{Format: rowFormat, Group: r.g.id, Point: ap, Config: m.Config, Lineage: *r.lineage.Load()}
 	if m.Point.Index > ap.Index {
 		s.header.Point = m.Point // there were only barriers and no-ops in between
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -45,11 +46,7 @@ import (
 // checkpoints.go does that.
 
 // Start identifies one start of a drive.
-type Start struct {
-	Log   uint64 // random ID of the drive's log, generated with the log; 0: not named, or not known
-	Count uint64 // number of this start since the log was created
-	Mark  uint64 // random, for this start
-}
+type Start = cluster.DriveStart
 
 const (
 	marksMax     = 256 // marks of its latest starts that a drive keeps
@@ -118,7 +115,7 @@ func (ds *driveStore) beginStart(log string) error {
 	s.own.Count++
 	s.own.Marks = append(s.own.Marks, rand.Uint64())
 	s.own.Marks = s.own.Marks[max(0, len(s.own.Marks)-marksMax):]
-	s.self = Start{id, s.own.Count, s.own.Marks[len(s.own.Marks)-1]}
+	s.self = Start{Log: id, Count: s.own.Count, Mark: s.own.Marks[len(s.own.Marks)-1]}
 	if err := ds.loadCheckpoints(); err != nil {
 		return err
 	}
@@ -258,39 +255,38 @@ func (ds *driveStore) tellRefused() {
 
 // ---- meetings ----
 
-// meeting is the response to a message that was not meant for the receiver's current start, or not from the start that
-// the receiver remembers.
-type meeting struct {
-	mine  Start // current start of the receiver
-	yours Start // the start that the receiver remembers of the sender; zero if it accepts the message's
-	twice bool  // that start still runs
+// Releases before 0.5.0 know a cluster.Meeting only by these texts, so they must not change.
+const (
+	opMeeting      = "multiraft.meeting"
+	meetingSubject = "%x %x %x %x %x %x %t %x"
+	bannedSubject  = "out"
+)
 
-	checkpoint uint64 // the highest that the receiver has witnessed in yours
-}
-
-const opMeeting = "multiraft.meeting"
-
-// err returns the meeting in the form in which it is sent over the network.
-func (m meeting) err() error {
-	text := fmt.Sprintf("%x %x %x %x %x %x %t %x", m.mine.Log, m.mine.Count, m.mine.Mark, m.yours.Log, m.yours.Count, m.yours.Mark, m.twice, m.checkpoint)
-	return errs.New(errs.Foreign, opMeeting, text, "the message is of another start of a drive")
+// meetingError completes a meeting with its text.
+func meetingError(m cluster.Meeting) error {
+	text := fmt.Sprintf(meetingSubject, m.Mine.Log, m.Mine.Count, m.Mine.Mark, m.Yours.Log, m.Yours.Count, m.Yours.Mark, m.Twice, m.Checkpoint)
+	m.Err = errs.New(errs.Foreign, opMeeting, text, "the message is of another start of a drive")
+	return &m
 }
 
 // IsMeeting reports whether an error is a response to the sending replica, and not an error of the network in between:
 // the same message would get it again.
 func IsMeeting(err error) bool {
-	var e *errs.Error
-	return errors.As(err, &e) && e.Kind == errs.Foreign && e.Op == opMeeting
+	_, ok := meetingOf(err)
+	return ok
 }
 
-func meetingOf(err error) (m meeting, ok bool) {
-	if !IsMeeting(err) {
+func meetingOf(err error) (m cluster.Meeting, ok bool) {
+	if typed, ok := errors.AsType[*cluster.Meeting](err); ok {
+		return *typed, true
+	}
+	e, ok := errors.AsType[*errs.Error](err)
+	if !ok || e.Kind != errs.Foreign || e.Op != opMeeting {
 		return m, false
 	}
-	var e *errs.Error
-	errors.As(err, &e)
-	n, _ := fmt.Sscanf(e.Subject, "%x %x %x %x %x %x %t %x", &m.mine.Log, &m.mine.Count, &m.mine.Mark, &m.yours.Log, &m.yours.Count, &m.yours.Mark, &m.twice, &m.checkpoint)
-	return m, n >= 7 // earlier releases send no checkpoint
+	m.Banned = e.Subject == bannedSubject
+	n, _ := fmt.Sscanf(e.Subject, meetingSubject, &m.Mine.Log, &m.Mine.Count, &m.Mine.Mark, &m.Yours.Log, &m.Yours.Count, &m.Yours.Mark, &m.Twice, &m.Checkpoint)
+	return m, m.Banned || n >= 7 // releases before 0.4.0 send no checkpoint
 }
 
 // hears returns an error for a message that is not between the current starts of both sides.
@@ -312,10 +308,10 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 	if !ds.compareCheckpoint(Checkpoint{Start: e.For, Number: e.ForCheckpoint}) {
 		return errGone(opMeeting, r.id)
 	}
-	m := meeting{mine: ds.starts.self}
+	m := cluster.Meeting{Mine: ds.starts.self}
 	known, last := ds.remembers(e.By.Log), ds.lastKnownBeside(e.By)
 	if known != e.By && (last.Start == Start{} || e.By.Count > last.Start.Count && e.Before == last.Start) {
-		if m.twice = last.Start.Log != 0 && r.runs(ctx, e.From, last.Start); !m.twice {
+		if m.Twice = last.Start.Log != 0 && r.runs(ctx, e.From, last.Start); !m.Twice {
 			if err := ds.remember(ctx, known, e.By); err != nil {
 				return err
 			}
@@ -323,11 +319,11 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 		}
 	}
 	if known != e.By {
-		m.yours, m.checkpoint = last.Start, last.Number
-	} else if e.For == m.mine {
+		m.Yours, m.Checkpoint = last.Start, last.Number
+	} else if e.For == m.Mine {
 		return nil
 	}
-	return m.err()
+	return meetingError(m)
 }
 
 // runs asks a replica whether a given start of its drive still runs.
@@ -341,41 +337,42 @@ func (r *replica) runs(ctx context.Context, id cluster.ReplicaID, s Start) bool 
 	e.For = s
 	_, err := w.to.ConfirmTerm(ctx, e)
 	m, met := meetingOf(err)
-	return err == nil || met && m.mine == s
+	return err == nil || met && m.Mine == s
 }
 
 // learns evaluates what an error says about the receiver's start and about what the receiver remembers. It corrects the
 // message's envelope and reports whether to send the message again.
 func (r *replica) learns(ctx context.Context, e *Envelope, err error, try int) bool {
-	if saysOut(err) && !r.isCut.Load() {
-		r.toldOut()
+	m, ok := meetingOf(err)
+	if m.Banned {
+		_, stop := lineage.Decide(lineage.Copy{Replicas: []cluster.ReplicaID{r.id}, Bans: r.h.Out(r.g.id)}, lineage.Copy{Bans: []cluster.ReplicaID{r.id}})
+		r.h.PutOut(r.g.id, stop)
 		return false
 	}
-	m, ok := meetingOf(err)
 	if !ok || try >= meetingTries || r.isCut.Load() {
 		return false
 	}
 	ds := r.ds
-	why := ds.contradicts(m.yours)
-	if m.twice {
+	why := ds.contradicts(m.Yours)
+	if m.Twice {
 		why = "it is a copy: the drive it was copied from is running"
 	}
 	if why != "" {
 		ds.refuse(why)
 		return false
 	}
-	if !ds.compareCheckpoint(Checkpoint{Start: m.yours, Number: m.checkpoint}) {
+	if !ds.compareCheckpoint(Checkpoint{Start: m.Yours, Number: m.Checkpoint}) {
 		return false
 	}
-	e.Before = m.yours
-	r.places.put(e.To, m.mine.Log)
-	known, last := ds.remembers(m.mine.Log), ds.lastKnownBeside(m.mine)
-	if known != m.mine && last.Start != (Start{}) && (e.For != last.Start || e.ForCheckpoint < last.Number) {
+	e.Before = m.Yours
+	r.places.put(e.To, m.Mine.Log)
+	known, last := ds.remembers(m.Mine.Log), ds.lastKnownBeside(m.Mine)
+	if known != m.Mine && last.Start != (Start{}) && (e.For != last.Start || e.ForCheckpoint < last.Number) {
 		e.For, e.ForCheckpoint = last.Start, last.Number // the receiver must see it before its current start is accepted
 		return true
 	}
-	e.For, e.ForCheckpoint = m.mine, 0
-	return known == m.mine || ds.remember(ctx, known, m.mine) == nil
+	e.For, e.ForCheckpoint = m.Mine, 0
+	return known == m.Mine || ds.remember(ctx, known, m.Mine) == nil
 }
 
 // places records on which drives, identified by their logs, the peers of a replica are. The zero value is ready to use.

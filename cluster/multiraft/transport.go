@@ -409,7 +409,7 @@ func (t *trans) send(ctx context.Context, id raft.ServerID, req *raft.AppendEntr
 	}
 	if a.Success && to != &r.instead {
 		if !IsHeartbeat(req) {
-			raise(&f.match, req.PrevLogEntry+uint64(len(req.Entries)))
+			r.notePeer(e.To, req.PrevLogEntry+uint64(len(req.Entries)))
 			f.noteIdleAppend(e, req)
 		}
 		if l := r.lead.Load(); ends && l != nil && l.term == req.Term {

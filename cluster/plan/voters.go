@@ -199,7 +199,7 @@ func (v *View) plan() Move {
 // ideal returns the drives that a new group would get.
 func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
 	drives = placement.VoterDrives(v.Layout, drives)
-	if v.ByNode {
+	if v.ByNode && !v.Pairs {
 		return placement.NodeVoters(drives, v.Want, v.Primary)
 	}
 	return ChooseVoters(drives, v.Want, v.Pairs)
@@ -500,12 +500,11 @@ func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
 }
 
 // IdealReplicas returns the replicas, without IDs, that the controller would give a range if a store had only these
-// drives and all of them worked. A topology without nodes is that of a single-node store. Existing groups may use other
-// drives that survive the same failures.
+// drives and all of them worked. Existing groups may use other drives that survive the same failures.
 func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []cluster.Replica) {
 	v := View{
 		Drives: slices.Clone(drives), Usable: func(storage.DriveID) bool { return true },
-		Pairs:  len(t.Nodes) == 0 && !manyNodes(drives) && t.Format >= cluster.Format3,
+		Pairs:  !manyNodes(drives) && t.Format >= cluster.Format3,
 		ByNode: manyNodes(drives) && VotersByNode(t, drives), Primary: Primary(t, drives), Layout: t.Protection.Layout,
 	}
 	for i := range v.Drives {

@@ -104,14 +104,8 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		return nil, err
 	}
 	// Listen before joining: a port that is in use should not cost a token.
-	listen := c.env.Listen
-	if listen == nil {
-		listen = func(ctx context.Context, addr string) (net.Listener, error) {
-			return (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
-		}
-	}
-	if n.listener, err = listen(ctx, c.cfg.ClusterListen); err != nil {
-		return nil, fmt.Errorf("the cluster address %s cannot be used: %w; choose another with --cluster-listen", c.cfg.ClusterListen, err)
+	if err := n.listen(ctx); err != nil {
+		return nil, err
 	}
 	defer func() {
 		if err != nil {
@@ -139,6 +133,20 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		return nil, err
 	}
 	return n, nil
+}
+
+func (n *node) listen(ctx context.Context) (err error) {
+	c := n.c
+	listen := c.env.Listen
+	if listen == nil {
+		listen = func(ctx context.Context, addr string) (net.Listener, error) {
+			return (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
+		}
+	}
+	if n.listener, err = listen(ctx, c.cfg.ClusterListen); err != nil {
+		return fmt.Errorf("the cluster address %s cannot be used: %w; choose another with --cluster-listen", c.cfg.ClusterListen, err)
+	}
+	return nil
 }
 
 // simulate puts the network simulator between this node and the others, if that is configured.
@@ -232,11 +240,27 @@ func (n *node) begin(ctx context.Context, tune *Tuning) error {
 		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
 			"a node of a cluster responds at %s. The single-node store in this directory can create its own cluster if you leave %s out of --join. It cannot join another one: to join, choose an empty data directory and empty drives for node %s", addr, addr, n.self)
 	}
+	if err := n.checkNotFounded(ctx, sole); err != nil {
+		return err
+	}
 	n.storeID = sole
 	if err := n.makeAuthority(); err != nil {
 		return err
 	}
 	return n.adopt(ctx, tune)
+}
+
+// checkNotFounded returns an error if nodes of a single-node store call this address: it has become a cluster before.
+func (n *node) checkNotFounded(ctx context.Context, storeID string) error {
+	caller, err := rpc.AwaitCaller(ctx, n.listener, storeID, n.c.cfg.ClusterPlaintext, n.now())
+	if err != nil {
+		return err
+	}
+	if caller != "" {
+		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
+			"this store is already a cluster, whose node %s is running, and this machine was put back to an earlier time. Restore its latest state. Otherwise, run 'cairn status' on %s, keep these drives, and join with empty ones", caller, caller)
+	}
+	return n.listen(ctx)
 }
 
 // adopt makes the single-node store the first node of the cluster. It opens the store without a connection to any other
@@ -507,6 +531,7 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },
+		Era:   func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }
 	n.raft, err = raftrpc.New(raftrpc.Config{

@@ -42,3 +42,11 @@ func TestANodeThatDeniesAccessCannotBeNamedAsLost(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanWithoutAnyMetadataIsNotHealthy(t *testing.T) {
+	r := &assessment{t: &cluster.Topology{}, self: "a", nodes: map[cluster.NodeID]metarpc.Standing{"a": {}}}
+	plan := r.plan()
+	if _, err := r.nextGroup(plan, nil, true); len(plan.Groups) != 1 || err == nil {
+		t.Errorf("the plan is %+v, and a recovery returns %v, want the system group as lost", plan, err)
+	}
+}

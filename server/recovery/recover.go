@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/controller"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -94,6 +93,9 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	return c.withRejected(ctx, r, r.plan()), nil
 }
 
+// oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
+const oldImageFault = "an old image"
+
 // withRejected adds the drives that are present, but rejected as old images. They are closed, so only the status of
 // their nodes tells them from missing ones.
 func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan status.RecoverPlan) status.RecoverPlan {
@@ -103,7 +105,7 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	for _, d := range c.Drives(ctx, r.t) {
-		if id, err := storage.ParseDriveID(d.ID); err == nil && controller.IsOldImageFault(d.Fault) {
+		if id, err := storage.ParseDriveID(d.ID); err == nil && (d.OldImage || r.t.Format < cluster.Format5 && strings.Contains(d.Fault, oldImageFault)) {
 			plan.Rejected = append(plan.Rejected, r.driveName(id))
 		}
 	}
@@ -180,7 +182,7 @@ type replicaState struct {
 
 // groups returns the groups that are recorded or that any node has, except ranges that were merged into others.
 func (r *assessment) groups() []cluster.GroupID {
-	all := map[cluster.GroupID]bool{}
+	all := map[cluster.GroupID]bool{cluster.SystemGroup: true} // even if nothing is left to name it
 	for id := range r.t.Groups {
 		all[id] = true
 	}

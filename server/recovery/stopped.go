@@ -34,6 +34,7 @@ func RecoverStopped(
 	defer cancel()
 	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
 	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+		host.SetTopology(s.Topology)
 		return host.Overrule(ctx, g, id, out, commands...)
 	}
 	from.renew = func(ctx context.Context) error {

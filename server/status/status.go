@@ -125,12 +125,13 @@ type Drive struct {
 	Node          string     `json:"node"`
 	Zone          string     `json:"zone"`
 	Path          string     `json:"path"`
-	Label         string     `json:"label,omitempty"`    // given or detected
-	Detected      string     `json:"detected,omitempty"` // "ssd" or "hdd", if the system reports the medium
-	State         string     `json:"state"`              // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
-	Trouble       string     `json:"trouble,omitempty"`  // what is wrong and what to do next
-	Fault         string     `json:"fault,omitempty"`    // the same if the drive does not work; empty if it works, even if it is slow or damages data
-	Retired       bool       `json:"retired,omitempty"`  // the drive in this directory was retired: nothing is wrong
+	Label         string     `json:"label,omitempty"`     // given or detected
+	Detected      string     `json:"detected,omitempty"`  // "ssd" or "hdd", if the system reports the medium
+	State         string     `json:"state"`               // "active", "down" or "removed", as the system group recorded it; "none" if the directory has no drive; Joining or Unknown
+	Trouble       string     `json:"trouble,omitempty"`   // what is wrong and what to do next
+	OldImage      bool       `json:"old_image,omitempty"` // it is present, but was rejected as an old image or a copy
+	Fault         string     `json:"fault,omitempty"`     // the same if the drive does not work; empty if it works, even if it is slow or damages data
+	Retired       bool       `json:"retired,omitempty"`   // the drive in this directory was retired: nothing is wrong
 	DownSince     *time.Time `json:"down_since,omitempty"`
 	Seen          *time.Time `json:"seen,omitempty"`        // time of the following figures, if the drive does not report them now
 	Unknown       bool       `json:"unknown,omitempty"`     // the figures are unknown, so 0 has no meaning

@@ -31,6 +31,7 @@ func WorkerPurposes() map[string]string {
 		"disks":                 "detects failing disks",
 		"drive speed":           "detects slow drives",
 		"data directory":        "checks the data directory's free space",
+		"recoveries":            "detects recoveries without this node",
 		"checkpoints":           "detects drives that were rolled back",
 		"clock":                 "records the proven time",
 		"session":               "keeps in contact with the leader",

@@ -29,14 +29,13 @@ func TestRewriteClassFollowsGroupAndObject(t *testing.T) {
 	}
 }
 
-func TestTwoVotersOnOneNodeSurviveADriveOnlyOutsideACluster(t *testing.T) {
-	voters := drivesIn(2)
-	voters[1].Node = voters[0].Node
-	if got := VotersNeeded(voters, HasPairs(&cluster.Topology{})); got != 1 {
-		t.Errorf("a single-node store needs %d voters, want 1", got)
-	}
-	pairs := HasPairs(&cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{voters[0].Node: {}}})
-	if got := VotersNeeded(voters, pairs); got != 2 {
-		t.Errorf("a cluster needs %d voters, want 2", got)
+func TestTwoVotersContinueWithOneIfAllDrivesAreOnOneNode(t *testing.T) {
+	voters := []cluster.Drive{{Node: "a"}, {Node: "a"}}
+	top := &cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{"a": {}}, Drives: map[storage.DriveID]cluster.Drive{{1}: voters[0], {2}: voters[1]}}
+	for state, want := range map[cluster.DriveState]int{cluster.DriveRemoved: 1, cluster.DriveDown: 2} {
+		top.Drives[storage.DriveID{3}] = cluster.Drive{Node: "b", State: state}
+		if got := VotersNeeded(voters, HasPairs(top)); got != want {
+			t.Errorf("with a drive on another node that is %s, the group needs %d voters, want %d", state, got, want)
+		}
 	}
 }

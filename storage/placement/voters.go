@@ -113,9 +113,9 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 	return []storage.DriveID{set[0].ID, set[1].ID}
 }
 
-// HasPairs reports whether a group with two voters on one node continues with either. That is so only in a single-node
-// store. A cluster needs both, even if they are on the same node.
-func HasPairs(t *cluster.Topology) bool { return len(t.Nodes) == 0 }
+// HasPairs reports whether a group gets two voters on two drives, and continues with either. That is so if all drives
+// are on one node, in a cluster or not.
+func HasPairs(t *cluster.Topology) bool { return t.NodesWithDrives() <= 1 }
 
 // VotersNeeded returns how many of its voters a group needs.
 func VotersNeeded(voters []cluster.Drive, pairs bool) int {

@@ -34,7 +34,7 @@ func TestPlanPredictsSpaceAndProtection(t *testing.T) {
 		{"1TB 2TB 4TB 10TB", "3+1 2+1 1+1", oneDrive, 7},
 		{"1TB 4TB 4TB 4TB 4TB 4TB", "4+2 3+2", twoDrives, 13},
 		{"4TB 4TB 4TB 4TB 4TB 4TB 12TB 12TB 12TB 12TB", "6+2 2+2", twoDrives, 48},
-		{"a=4TB b=4TB", "1+1", "Machine b can fail. If a fails, run 'cairn recover' on b; the last changes may be lost.", 4},
+		{"a=4TB b=4TB", "1+1", "Machine b can fail. If a fails, run 'cairn recover' on b.", 4},
 		{"a=4TB,4TB b=4TB,4TB w=witness", "2+2", machineOrTwo, 8},
 		{"a=4TB b=4TB c=4TB", "2+1", machine, 8},
 		{"a=4TB,4TB b=8TB c=8TB", "2+1", machine, 16},

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"syscall"
 
+	"cairn/cluster"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -85,6 +86,8 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		if !planned {
 			told = "done: the store continues with the old images. Start the server, then run 'cairn verify'"
 		}
+	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(cluster.SystemGroup) && len(plan.Groups[0].Left) == 0:
+		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
 	case !planned:

@@ -101,7 +101,7 @@ func untold() map[string]string {
 		"does not replicate, because it has no versioning": sites, "merge both by repeating": sites, "To merge it, create it here": sites, "After the return, run": upgrade,
 		"the store is not ready for an import": upgrade, "an import needs the name of the site": "TestRepeatedStartContinuesTheImport in test/integration/imports follows it",
 		"see 'cairn protect auto --plan'": "the command changes nothing", "'cairn protect' lists the levels": "the command changes nothing",
-		"limits need the new data format": upgrade, "the label meta needs format 4": upgrade, "the last changes may be lost": "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
+		"limits need the new data format": upgrade, "the label meta needs format 4": upgrade, "fails, run 'cairn recover' on": "TestTwoMachinesRecoverFromTheLossOfOne in test/integration/cores follows it",
 		"Its only voter is on":                       "the command is that of the state 'majority of the nodes lost'",
 		"a zone cannot be changed while node":        "the command is that of the condition node-away",
 		"the stores have not been compared yet":      "it needs two stores: TestDocsMigrationCommandsWork runs the command in such a state",

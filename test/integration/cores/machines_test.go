@@ -194,6 +194,9 @@ func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
 			remove(second, primary)
 
 			testkit.Must(t, primary.Start(t.Context()))
+			if putInline(t, primary) == nil {
+				t.Error("the former primary has acknowledged a write, want none")
+			}
 			time.Sleep(15 * time.Second)
 			if len(coreAt(second).Controller.Rejected()) > 0 {
 				t.Fatal("the recovered machine was rejected, want it to continue")
@@ -230,7 +233,7 @@ func TestTwoMachinesRecoverFromTheLossOfOne(t *testing.T) {
 				all := startMachines(t, machines(t, c.ownZones, c.drives...))
 				defer end(t, all)
 				primary, second := all.Nodes[c.primary], all.Nodes[1-c.primary]
-				sentence := fmt.Sprintf("Machine %s can fail. If %s fails, run 'cairn recover' on %s; the last changes may be lost.", second.Name, primary.Name, second.Name)
+				sentence := fmt.Sprintf("Machine %s can fail. If %s fails, run 'cairn recover' on %s.", second.Name, primary.Name, second.Name)
 				awaitProtection(t, primary, sentence)
 				var w written
 				split := func(at *core.Core) error {

@@ -1,0 +1,169 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/lineage"
+	"cairn/cluster/pki"
+	"cairn/cluster/rpc"
+	"cairn/proto/nodepb"
+	"cairn/storage/errs"
+	"cairn/storage/pulse"
+	"cairn/storage/retry"
+	"cairn/storage/worker"
+)
+
+// A node with a majority of its own cannot tell from its drives that the store was recovered without it. So each
+// announcement carries the copies of the metadata in both directions (package lineage). A node commits nothing before
+// its first announcement, and the system group's leader repeats it to the nodes that it regards as down.
+
+const (
+	firstAnnounceTimeout = 2 * time.Second // includes the handshakes; a node that is silent for longer counts as down
+	refusalLifetime      = 5 * time.Second // a connection that is refused is tried again each second
+)
+
+// Releases before 0.5.0 read the first two texts, and rejected.txt contains the last two, so they must not change.
+const (
+	removalOpFormat    = "member in era %d" // the operation in the refusal of a removed node
+	forkedReason       = "This machine was removed from the cluster, which was recovered without it"
+	twoHistoriesReason = "The store has two histories, because this machine and another one were each recovered without the other"
+)
+
+// histories is what a node knows about other histories of its store.
+type histories struct {
+	*env
+	view  *clusterView
+	lease *lease
+
+	holdMu    sync.Mutex                 // guards the rest
+	announced bool                       // the first announcement has ended
+	stop      string                     // why the process must stop
+	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
+	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
+}
+
+type refusal struct {
+	*rpc.Refusal
+	at time.Time
+}
+
+// historyLoop looks for nodes that have continued without this one.
+func (h *histories) historyLoop(ctx context.Context, announce func(context.Context, []cluster.NodeID, time.Duration)) {
+	announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
+	h.updateHold(func() { h.announced = ctx.Err() == nil })
+	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
+		if down := slices.DeleteFunc(h.view.OtherNodes(), h.view.isNodeUp); len(down) > 0 && h.view.LeadsSystem() {
+			announce(ctx, down, callTimeout)
+		}
+		h.updateHold(func() {
+			maps.DeleteFunc(h.refusals, func(_ cluster.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })
+		})
+	}
+}
+
+// updateHold changes what is known, and then decides whether this node may commit.
+func (h *histories) updateHold(change func()) {
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	change()
+	t, why := h.view.Topology(), ""
+	own := cluster.EraOf(t.Version)
+	for id, r := range h.refusals {
+		switch {
+		case t.Version == 0:
+		case r.Era > own && r.Removed && h.view.LeadsSystem():
+			h.stop = forkedReason
+		case r.Era > own:
+			why = fmt.Sprintf("node %s has metadata from a later recovery, and rejects this node: %v", id, r.Err)
+		case own > 0 && r.Removed && t.Nodes[id].State != cluster.NodeRemoved && h.view.LeadsSystem():
+			why = fmt.Sprintf("the store has two histories: node %s has removed this node, which was recovered without it. Shut one of them down permanently", id)
+		}
+	}
+	switch {
+	case h.stop != "":
+		why = h.stop
+	case !h.announced:
+		why = startHoldReason
+	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
+		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed, empty it, and let it join again"
+	}
+	h.cfg.Groups.HoldWrites(why)
+}
+
+const startHoldReason = "this node is asking the others whether they were recovered without it"
+
+// stopReason returns why the process must stop, or "".
+func (h *histories) stopReason() string {
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	return h.stop
+}
+
+// NoteRefusal takes the error of a connection to another node. Nodes that refuse each other cannot compare their
+// copies, so their eras decide. Only a later era stops this node: both sides may have removed each other, and a node
+// that lags may not know that the name has joined again.
+func (h *histories) NoteRefusal(err error) {
+	if _, later := errors.AsType[pki.LaterAuthorityError](err); later {
+		h.updateHold(func() { h.laterCA = time.Now() })
+	}
+	r, ok := errors.AsType[*rpc.Refusal](err)
+	if !ok {
+		return
+	}
+	if !r.Removed && r.Err.Kind == errs.Foreign { // a release before 0.5.0 sends only the text
+		_, err := fmt.Sscanf(r.Err.Op, removalOpFormat, &r.Era)
+		r.Removed = err == nil
+	}
+	h.updateHold(func() { h.refusals[r.Node] = refusal{r, time.Now()} })
+}
+
+// meet compares the copies here with those of another node, and reports whether that belongs to this node's history or
+// to a later one.
+func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool) bool {
+	verdict := h.cfg.Groups.Meet(copiesFromWire(theirs), serves)
+	switch verdict {
+	case lineage.Ancestor:
+		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)
+	case lineage.Wins:
+		h.logErrorOnce("history "+node, fmt.Sprintf("node %s has a second history of the store, and stops: see \"Two histories\" in docs/recovery.md", node))
+	case lineage.Loses:
+		h.updateHold(func() { h.stop = twoHistoriesReason })
+	}
+	return verdict == lineage.Same || verdict == lineage.Ancestor
+}
+
+func copiesToWire(all map[cluster.GroupID]lineage.Copy) (out []*nodepb.MetadataCopy) {
+	for g, c := range all {
+		out = append(out, &nodepb.MetadataCopy{
+			Group: uint64(g), Replicas: convertAll[string](c.Replicas), Bans: convertAll[string](c.Bans),
+			Restored: uint64(c.Lineage.Restored), Recoveries: c.Lineage.Recoveries, Serves: c.Serves,
+		})
+	}
+	return out
+}
+
+func copiesFromWire(all []*nodepb.MetadataCopy) map[cluster.GroupID]lineage.Copy {
+	out := map[cluster.GroupID]lineage.Copy{}
+	for _, c := range all[:min(len(all), replicasMax)] {
+		out[cluster.GroupID(c.Group)] = lineage.Copy{
+			Replicas: convertAll[cluster.ReplicaID](c.Replicas), Bans: convertAll[cluster.ReplicaID](c.Bans),
+			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries}, Serves: c.Serves,
+		}
+	}
+	return out
+}
+
+// convertAll converts at most replicasMax IDs.
+func convertAll[To, From ~string](ids []From) (out []To) {
+	for _, id := range ids[:min(len(ids), replicasMax)] {
+		out = append(out, To(id))
+	}
+	return out
+}

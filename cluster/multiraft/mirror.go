@@ -1,0 +1,86 @@
+package multiraft
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"cairn/cluster"
+	"cairn/storage/errs"
+)
+
+// Of two machines, the primary has a majority of its own, so Raft commits without the other. A recovery there would
+// lose the last writes. So Propose returns a result only when a member on the other machine has the entry, too. It does
+// not wait for one that is recorded as down, or has not caught up since. Status counts neither as a copy.
+
+const (
+	// mirrorPatience is how long writes wait for a member that status already shows as catching up, but that is not
+	// recorded as down. Otherwise, a fault that spares the heartbeats of the secondary would stop the primary forever.
+	mirrorPatience = 5 * time.Second
+	mirrorPoll     = 100 * time.Millisecond // for changes of the topology, and for mirrorPatience
+)
+
+// mirrorState decides whether writes wait for a follower. They do at the beginning of a term.
+type mirrorState struct {
+	mu      sync.Mutex
+	lagging bool
+	until   time.Time // while it lags
+}
+
+// awaited takes the follower's condition. absent means that it is down, or needs a snapshot.
+func (m *mirrorState) awaited(absent, catchingUp bool) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch {
+	case absent:
+		m.lagging, m.until = true, time.Time{}
+	case !catchingUp:
+		m.lagging = false
+	case !m.lagging:
+		m.lagging, m.until = true, time.Now().Add(mirrorPatience)
+	}
+	return !m.lagging || time.Now().Before(m.until)
+}
+
+// lacksMirror reports whether a committed entry must still reach the other machine.
+func (r *replica) lacksMirror(index uint64) (lacks bool) {
+	t := r.h.topology.Load()
+	recorded := t.Groups[r.g.id].Replicas
+	for _, s := range r.configuration().Servers {
+		id := cluster.ReplicaID(s.ID)
+		i := slices.IndexFunc(recorded, func(o cluster.Replica) bool { return o.ID == id })
+		if r.h.replica(id) != nil || i >= 0 && t.Drives[recorded[i].Drive].Node == t.Drives[r.ds.d.ID].Node {
+			continue
+		}
+		f := r.follower(id)
+		down := i >= 0 && (recorded[i].Lost || t.Drives[recorded[i].Drive].State != cluster.DriveActive)
+		lacks = f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id)) || lacks
+		if f.match.Load() >= index {
+			return false
+		}
+	}
+	return lacks
+}
+
+// awaitMirror waits until the result of a committed entry may be returned. Error: OutcomeUnknown.
+func (r *replica) awaitMirror(ctx context.Context, index uint64) error {
+	for r.h.twoMachines.Load() {
+		acked := r.acked.wait()
+		if r.isCut.Load() {
+			return errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the leader stopped")
+		}
+		if !r.lacksMirror(index) {
+			break
+		}
+		if ctx.Err() != nil || r.lead.Load() == nil {
+			return errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the other machine has not confirmed the change")
+		}
+		select {
+		case <-acked:
+		case <-time.After(mirrorPoll):
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}

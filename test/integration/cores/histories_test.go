@@ -1,0 +1,217 @@
+package cores
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/cluster"
+	"cairn/server/config"
+	"cairn/server/status"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/linear"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// onTwoMachines runs a test on a cluster whose primary is a.
+func onTwoMachines(t *testing.T, test func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node)) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, 1, 1))
+		defer end(t, c)
+		awaitSecondary(t, c.Nodes[1])
+		test(t, c, c.Nodes[0], c.Nodes[1])
+	})
+}
+
+func awaitSecondary(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	wait.NoError(t, 2*time.Minute, func() error {
+		time.Sleep(time.Second)
+		if s := coreAt(n).Status(t.Context()); !s.Ready || s.Protection == nil || !strings.HasPrefix(s.Protection.Text, "Machine "+string(n.Name)+" can fail") {
+			return fmt.Errorf("status says %+v and has %+v, want %s to be the secondary", s.Protection, s.Groups, n.Name)
+		}
+		return nil
+	})
+}
+
+// recoverAt carries out the plan that a node shows.
+func recoverAt(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	time.Sleep(5 * time.Second)
+	plan, err := coreAt(n).Recovery.Plan(t.Context())
+	if err == nil {
+		_, err = coreAt(n).Recovery.Recover(t.Context(), plan.Lost)
+	}
+	if err != nil || len(plan.Groups) == 0 {
+		t.Fatalf("the recovery of %+v returns %v, want groups to continue", plan, err)
+	}
+}
+
+// putInline writes an object that needs neither shards nor a session.
+func putInline(t *testing.T, n *netcluster.Node) error {
+	return n.Process().Gateway().Put(t.Context(), "inline", bodyOf("inline"), linear.Condition{})
+}
+
+func TestWriteWaitsForTheSecondMachine(t *testing.T) {
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		testkit.Must(t, putInline(t, a))
+		c.CutNode(b, true)
+		testkit.Must(t, putInline(t, a))
+		if coreAt(a).Controller.Topology().Nodes[b.Name].State == cluster.NodeActive {
+			t.Error("a write was acknowledged without the second machine, want that only after it is recorded as down")
+		}
+	})
+}
+
+func TestFailoversBackAndForthKeepOneHistory(t *testing.T) {
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		for range 3 {
+			w.add(t, a)
+			a.Kill()
+			recoverAt(t, b)
+			w.add(t, b)
+			testkit.Must(t, a.Start(t.Context()))
+			w.add(t, a)
+			w.check(t, a)
+			w.check(t, b)
+			awaitSecondary(t, a)
+			a, b = b, a
+		}
+	})
+}
+
+// The primary has even split a range that the recovery does not know.
+func TestPrimaryThatWasCutOffYieldsToTheRecovery(t *testing.T) {
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		w.add(t, a)
+		c.CutNode(a, false)
+		time.Sleep(5 * time.Second)
+		_, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		testkit.Must(t, err)
+		recoverAt(t, b)
+		w.add(t, b)
+		c.Heal()
+		w.check(t, a)
+		awaitSecondary(t, a)
+		b.Kill()
+		recoverAt(t, a)
+		w.check(t, a)
+	})
+}
+
+func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		putBack := snapshotOf(t, b, func(string) bool { return true })
+		awaitSecondary(t, b)
+		a.Kill()
+		recoverAt(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		awaitSecondary(t, a)
+		putBack()
+		recoverAt(t, a)
+		var onlyOnA written
+		onlyOnA.add(t, a)
+		a.Kill()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		awaitReady(t, b)
+
+		testkit.Must(t, a.Start(t.Context()))
+		if err := putInline(t, a); err == nil || len(coreAt(a).Controller.Rejected()) == 0 {
+			t.Fatalf("a write to the second history returns %v, want an error, and that its machine stops", err)
+		}
+		testkit.Must(t, putInline(t, b))
+		a.Kill()
+		b.Kill()
+		if err := a.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "two histories") {
+			t.Fatalf("its next start returns %v, want the reason", err)
+		}
+		testkit.Must(t, a.FS().Remove(path.Join(a.Dir, "rejected.txt")))
+		testkit.Must(t, a.Start(t.Context()))
+		onlyOnA.check(t, a)
+	})
+}
+
+func TestRemovedPrimaryWithAnOldCertificateAcknowledgesNothing(t *testing.T) {
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		recoverAt(t, b)
+		wait.NoError(t, time.Minute, func() error {
+			_, err := coreAt(b).Leave(t.Context(), status.RemovalTarget{Node: string(a.Name)}, true, true)
+			return err
+		})
+		wait.Until(t, 30*time.Minute, "the node is removed", func() bool {
+			return coreAt(b).Controller.Topology().Nodes[a.Name].State == cluster.NodeRemoved
+		})
+		old := identityOf(t, b).Pin()
+		rotate(t, c)
+		awaitNewAuthority(t, &netcluster.Cluster{Nodes: c.Nodes[1:]}, old)
+		testkit.Must(t, a.Start(t.Context()))
+		if err := putInline(t, a); err == nil || !strings.Contains(coreAt(a).Controller.NotReady(), "later cluster CA") {
+			t.Errorf("a write to the former primary returns %v, want an error, and the reason in its status", err)
+		}
+	})
+}
+
+func TestClusterOfOneNodeSurvivesEitherOfTwoDrives(t *testing.T) {
+	tier.Integration(t)
+	for _, lost := range []string{"disk0", "disk1"} {
+		for _, running := range []bool{true, false} {
+			bubble.Test(t, func(t *testing.T) {
+				c := startMachines(t, machines(t, false, 2))
+				defer end(t, c)
+				n := c.Nodes[0]
+				var w written
+				time.Sleep(10 * time.Second)
+				w.add(t, n)
+				if running {
+					time.Sleep(20 * time.Second) // a drive that fails in a write leaves goroutines behind
+					testkit.Must(t, n.FS().Rename(path.Join(n.Dir, lost), "/away"))
+					time.Sleep(3 * time.Second)
+				} else {
+					n.Kill()
+					testkit.Must(t, errors.Join(n.FS().RemoveTree(path.Join(n.Dir, lost)), n.Start(t.Context())))
+					recoverAt(t, n)
+				}
+				w.add(t, n)
+				w.check(t, n)
+			})
+		}
+	}
+}
+
+func TestSnapshotFromBeforeTheClusterFoundsNoSecondOne(t *testing.T) {
+	tier.Integration(t)
+	for _, plaintext := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			c := cores.New(cores.Options{Zones: 2, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf, Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
+			defer end(t, c)
+			n := c.Nodes[0]
+			single, err := harness.Open(t.Context(), harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1})
+			testkit.Must(t, err)
+			testkit.Must(t, single.Close())
+			image := n.FS().KillClone()
+			testkit.Must(t, c.Start(t.Context()))
+			awaitReady(t, c.Nodes...)
+			testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir)))
+			_, err = vfs.Clone(image, n.FS(), n.Dir, n.Dir, vfs.CloneSync)
+			testkit.Must(t, err)
+			if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "is already a cluster") {
+				t.Errorf("the snapshot starts with %v, want a refusal", err)
+			}
+		})
+	}
+}
