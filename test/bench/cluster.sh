@@ -9,7 +9,7 @@
 #
 # Each node has its own network namespace on one bridge (MinIO needs an address for each node), so the script needs root
 # and iproute2. Variables, in addition to those of common.sh:
-#   NODES   "1 3 6"
+#   NODES   "1 3 6". 2 measures a primary that waits for its second machine, with the scheme that cairn chooses
 #   CONC    4 clients for each node
 #   SIZES   "4KiB 64KiB 1MiB 16MiB"; see s3bench for "light"
 #   PLACE   a directory for the drives (default /dev/shm: a tmpfs)
@@ -30,7 +30,7 @@ known_ways="default unencrypted plaintext"
 . test/bench/common.sh
 if [ "$spread" != 0 ]; then labels=default; fi
 for nodes in $counts; do
-  case $nodes in 1 | 3 | 6) ;; *) fail "NODES may name 1, 3 and 6" ;; esac
+  case $nodes in 1 | 2 | 3 | 6) ;; *) fail "NODES may name 1, 2, 3 and 6" ;; esac
 done
 
 net=10.231.77
@@ -149,6 +149,7 @@ formed() {
 import json, sys
 s = json.loads(sys.stdin.read() or "{}")
 coded = any(p["scheme"] == "3+3" and p["healthy"] == p["count"] for p in s.get("placement_groups") or [])
+coded = coded or len(s.get("nodes") or []) == 2 and "cairn recover" in (s.get("protection") or {}).get("text", "")
 sys.exit(not (coded and not s.get("moves") and all(g["voters"] == 5 for g in s["groups"])))'
 }
 

@@ -123,7 +123,7 @@ func (c *nodes) settle(limit time.Duration) {
 			why = fmt.Sprintf("%d drives of %d nodes", len(s.Drives), len(c.all))
 		}
 		for _, g := range s.Groups {
-			if g.Voters != min(5, len(c.all)) {
+			if g.Voters != min(5, (len(c.all)-1)|1) { // an odd number
 				why = fmt.Sprintf("group %d has %d voters", g.ID, g.Voters)
 			}
 		}

@@ -56,15 +56,7 @@ func loadScript(t *testing.T, file string) Script {
 func TestRandomHistoriesHaveOnlyKnownFailures(t *testing.T) {
 	tier.Integration(t)
 	const seeds = 32
-	explore(t, repeatableHistory, 1, func(seed uint64) bool { return seed <= seeds }).requireChecks(t)
-}
-
-// repeatableHistory leaves returning primaries and short Raft logs to TestExplore. With them, a node can repeat a call
-// without a pause in some orders of goroutines, which stops simulated time (docs/known-issues.md).
-func repeatableHistory(seed uint64) Script {
-	s := Generate(seed)
-	delete(s.Limits, "raft-log")
-	return s.withSteps(filter(s.Steps, func(step Step) bool { return step.Operation != "give-up-primary" }))
+	explore(t, Generate, 1, func(seed uint64) bool { return seed <= seeds }).requireChecks(t)
 }
 
 // TestExplore tries seed after seed, and reports what it has found and which operations have never met.

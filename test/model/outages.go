@@ -69,8 +69,8 @@ func failZone(c *call) error {
 	return nil
 }
 
-// giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/operations.md promises
-// that cairn replaces its metadata.
+// giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/recovery.md promises
+// that cairn replaces its metadata, and docs/guarantees.md that no write is lost.
 func giveUpPrimary(c *call) error {
 	s := c.site
 	if len(s.machines) != 2 {
@@ -85,7 +85,10 @@ func giveUpPrimary(c *call) error {
 		return errors.New("no machine is the primary")
 	}
 	primary, other := s.machines[i], s.machines[1-i]
-	time.Sleep(takeoverTime) // writes do not wait for the other machine's replicas
+	const lastKey = "before-the-failure"
+	if _, err := s.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: lastKey, body: content(100)}); err != nil {
+		return err
+	}
 	primary.kill((*vfsx.Mem).KillClone)
 	time.Sleep(takeoverTime)
 	primary.lost, s.snapshot = true, savepoint{}
@@ -99,6 +102,9 @@ func giveUpPrimary(c *call) error {
 	s.primariesGivenUp++
 	if c.count(Forked); !eventually(startTimeout, func() bool { err = primary.seesWriteOf(other, bucket); return err == nil }) {
 		c.violate(Forked, "%s has returned after recovery %d, but %v", primary.name, s.primariesGivenUp, err)
+	}
+	if err := other.readAndDelete(bucket, lastKey, 100); err != nil {
+		c.violate(Forked, "%s has acknowledged a write while %s was healthy, but after the recovery %v", primary.name, other.name, err)
 	}
 	// Only then could the store survive the next failure.
 	if !eventually(repairTimeout, func() bool { st, err = s.status(); return err == nil && other.leadsAll(st) }) {
