@@ -112,6 +112,9 @@ func explainNoLeader(g *status.Group) string {
 	var away []string
 	for _, r := range g.Replicas {
 		if r.Voter && r.State == "not reached" {
+			if slices.ContainsFunc(g.Replicas, func(o status.Replica) bool { return o.Node == r.Node && o.State != r.State }) {
+				r.Node = "" // its node responds, so the drive is missing
+			}
 			away = append(away, replicaLocation(r.Node, r.Drive))
 		}
 	}
