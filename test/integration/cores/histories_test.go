@@ -25,7 +25,6 @@ import (
 
 // onTwoMachines runs a test on a cluster whose primary is a.
 func onTwoMachines(t *testing.T, test func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node)) {
-	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := startMachines(t, machines(t, false, 1, 1))
 		defer end(t, c)
@@ -64,6 +63,7 @@ func putInline(t *testing.T, n *netcluster.Node) error {
 }
 
 func TestWriteWaitsForTheSecondMachine(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
 		testkit.Must(t, putInline(t, a))
 		c.CutNode(b, true)
@@ -75,6 +75,7 @@ func TestWriteWaitsForTheSecondMachine(t *testing.T) {
 }
 
 func TestFailoversBackAndForthKeepOneHistory(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
 		var w written
 		for range 3 {
@@ -94,6 +95,7 @@ func TestFailoversBackAndForthKeepOneHistory(t *testing.T) {
 
 // The primary has even split a range that the recovery does not know.
 func TestPrimaryThatWasCutOffYieldsToTheRecovery(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
 		var w written
 		w.add(t, a)
@@ -113,6 +115,7 @@ func TestPrimaryThatWasCutOffYieldsToTheRecovery(t *testing.T) {
 }
 
 func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
 		putBack := snapshotOf(t, b, func(string) bool { return true })
 		awaitSecondary(t, b)
@@ -146,6 +149,7 @@ func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
 }
 
 func TestRemovedPrimaryWithAnOldCertificateAcknowledgesNothing(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
 		a.Kill()
 		recoverAt(t, b)
