@@ -24,7 +24,7 @@ type Machine struct {
 // Predict returns what a new store with a level would offer on some machines. It lays out the store as a first start
 // does, and then uses the same calculations as status. It fails if the drives cannot give the level.
 func Predict(machines []Machine, level cluster.Level, media Assignment) (out status.Prediction, err error) {
-	h := &hardware{topology: cluster.Topology{Format: cluster.Format4, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
+	h := &hardware{topology: cluster.Topology{Format: cluster.FormatNewest, Drives: map[storage.DriveID]cluster.Drive{}}, sizes: map[storage.DriveID]int64{}}
 	h.topology.Protection.Store.Mode = cluster.LevelAuto // a new store has a level, which decides where its voters go
 	add := func(m Machine, n int, label string, size int64) storage.DriveID {
 		d := cluster.Drive{Node: cluster.NodeID(m.Name), Zone: m.Zone, Path: fmt.Sprintf("drive-%d", n+1), Label: cluster.Label(label), State: cluster.DriveActive}
