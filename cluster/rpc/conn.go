@@ -47,6 +47,7 @@ type conn struct {
 	dialing atomic.Int64 // start of the current attempt, or 0
 
 	probeDue atomic.Int64 // when rtt is outdated, by Client.clock
+	bytes    atomic.Int64 // see Client.Traffic
 }
 
 var _ grpc.ClientConnInterface = (*conn)(nil)
@@ -452,6 +453,7 @@ func (w *wire) Read(b []byte) (int, error) {
 		w.read.Store(w.co.c.clock())
 		w.reads.Add(1)
 		w.arrival.note()
+		w.co.bytes.Add(int64(n))
 		w.owed.Store(0)
 	}
 	if err != nil && !w.closed.Load() {
@@ -467,6 +469,7 @@ func (w *wire) Write(b []byte) (int, error) {
 	if w.owed.Load() == 0 {
 		w.owed.CompareAndSwap(0, w.co.c.clock())
 	}
+	w.co.bytes.Add(int64(len(b)))
 	return w.Conn.Write(b)
 }
 

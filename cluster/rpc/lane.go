@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,11 +24,12 @@ const (
 	// LanePayloadBytes is the maximum size of the data after a head.
 	LanePayloadBytes = 32 << 20
 
-	laneBuffer = 6 * (LanePieceBytes + 16) // size of one read or write: at least a shard of 3+3
-	laneGlance = 16 << 10                  // size of a read where a head is expected: a small message arrives with it
-	lanePrefix = 8
-	laneStall  = 5 * time.Second // how long the other end may delay a piece
-	laneIdle   = 5 * time.Minute // after which a node that was called closes a lane without messages; callers do so sooner
+	laneBuffer   = 6 * (LanePieceBytes + 16) // size of one read or write: at least a shard of 3+3
+	laneGlance   = 16 << 10                  // size of a read where a head is expected: a small message arrives with it
+	lanePrefix   = 8
+	laneStall    = 5 * time.Second // how long a message may make no progress
+	laneProgress = 4 << 10         // fewer bytes within laneStall are no progress
+	laneIdle     = 5 * time.Minute // after which a node that was called closes a lane without messages; callers do so sooner
 )
 
 // Lane is a connection for payloads between two nodes. A message has a head and payloads, which are sent directly from
@@ -47,6 +49,8 @@ const (
 // handles both.
 type Lane struct {
 	Peer Peer
+	// OnPayload, if not nil, is called by the reading goroutine whenever bytes of a payload arrive. It must not block.
+	OnPayload func(bytes int)
 
 	conn  net.Conn // below TLS
 	admit func() error
@@ -150,10 +154,7 @@ func (l *Lane) sendSign() {
 		var room [lanePrefix + sealBytesMax]byte
 		sealed, err := l.out.seal(room[:lanePrefix], nil, room[:lanePrefix])
 		if err == nil {
-			err = l.conn.SetWriteDeadline(time.Now().Add(laneStall))
-		}
-		if err == nil {
-			_, err = l.conn.Write(sealed)
+			err = l.write(sealed)
 		}
 		l.turn.Unlock()
 		if err != nil {
@@ -314,18 +315,22 @@ func (l *Lane) hurry(n, most int) error {
 		return nil
 	}
 	l.hurried = true
-	until := l.until
-	if until.IsZero() {
-		until = time.Now().Add(laneStall)
+	for {
+		until, had := l.until, l.to-l.from
+		if until.IsZero() {
+			until = time.Now().Add(laneStall)
+		}
+		if err := l.conn.SetReadDeadline(until); err != nil {
+			return err
+		}
+		err := l.fill(n, most)
+		if err == io.EOF {
+			return io.ErrUnexpectedEOF
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) || !l.until.IsZero() || l.to-l.from < had+laneProgress {
+			return err
+		}
 	}
-	if err := l.conn.SetReadDeadline(until); err != nil {
-		return err
-	}
-	err := l.fill(n, most)
-	if err == io.EOF {
-		err = io.ErrUnexpectedEOF
-	}
-	return err
 }
 
 // fill reads until n bytes are available, but no more than most.
@@ -343,6 +348,9 @@ func (l *Lane) fill(n, most int) error {
 		got, err := l.conn.Read(l.buf[l.to:min(len(l.buf), l.from+most)])
 		if got > 0 && l.watch != nil {
 			l.heard.Store(l.watch.clock())
+		}
+		if got > 0 && l.left > 0 && l.OnPayload != nil {
+			l.OnPayload(got)
 		}
 		if l.to += got; err != nil && l.to-l.from < n {
 			if err == io.EOF && l.to > l.from {
@@ -425,12 +433,27 @@ func (l *Lane) send() error {
 	if len(l.writing) == 0 {
 		return nil
 	}
-	if err := l.conn.SetWriteDeadline(time.Now().Add(laneStall)); err != nil {
-		return err
-	}
-	_, err := l.conn.Write(l.writing)
+	err := l.write(l.writing)
 	l.writing = l.writing[:0]
 	return err
+}
+
+// write fails if it makes no progress for laneStall. It tries several times within that period, because the kernel
+// wakes a writer only when a large part of its buffer is free.
+func (l *Lane) write(p []byte) error {
+	const attempts = 10
+	for stalled, written := 0, 0; ; {
+		if err := l.conn.SetWriteDeadline(time.Now().Add(laneStall / attempts)); err != nil {
+			return err
+		}
+		n, err := l.conn.Write(p)
+		if p, stalled, written = p[n:], stalled+1, written+n; written >= laneProgress {
+			stalled, written = 0, 0
+		}
+		if !errors.Is(err, os.ErrDeadlineExceeded) || stalled == attempts {
+			return err
+		}
+	}
 }
 
 // Flush sends the data that was written.
