@@ -138,14 +138,18 @@ func (w *laneWatch) ask() {
 	}
 	heard := w.lane.heard.Load()
 	time.AfterFunc(w.c.cfg.PingTimeout, func() {
-		defer w.asking.Store(false)
-		if w.lane.heard.Load() == heard {
-			time.Sleep(w.c.cfg.PingTimeout / 10) // this process may have been suspended in the meantime: let data that has arrived be read
+		if w.lane.heard.Load() != heard {
+			w.asking.Store(false)
+			return
 		}
-		if w.lane.heard.Load() == heard {
-			w.c.sockets.noteFailure(w.lane.Peer.Node)
-			w.lane.Close()
-		}
+		// This process may have been suspended in the meantime: let data that has arrived be read.
+		time.AfterFunc(w.c.cfg.PingTimeout/10, func() {
+			defer w.asking.Store(false)
+			if w.lane.heard.Load() == heard {
+				w.c.sockets.noteFailure(w.lane.Peer.Node)
+				w.lane.Close()
+			}
+		})
 	})
 	w.lane.giveSign() // may wait for a peer that reads nothing
 }

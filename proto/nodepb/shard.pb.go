@@ -389,9 +389,13 @@ func (x *ShardAck) GetError() *Error {
 	return nil
 }
 
+// ShardAcks also reports how payload arrives on a lane. Nodes before 0.5.0 neither send nor read that.
 type ShardAcks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Acks          []*ShardAck            `protobuf:"bytes,1,rep,name=acks,proto3" json:"acks,omitempty"`
+	Arriving      uint64                 `protobuf:"varint,2,opt,name=arriving,proto3" json:"arriving,omitempty"`                                // number of the first append of a batch that is arriving slowly, or 0
+	ReceivedBytes uint64                 `protobuf:"varint,3,opt,name=received_bytes,json=receivedBytes,proto3" json:"received_bytes,omitempty"` // payload since the previous message
+	ReceiveMicros uint64                 `protobuf:"varint,4,opt,name=receive_micros,json=receiveMicros,proto3" json:"receive_micros,omitempty"` // how long the node has waited for it, after the heads
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -433,6 +437,71 @@ func (x *ShardAcks) GetAcks() []*ShardAck {
 	return nil
 }
 
+func (x *ShardAcks) GetArriving() uint64 {
+	if x != nil {
+		return x.Arriving
+	}
+	return 0
+}
+
+func (x *ShardAcks) GetReceivedBytes() uint64 {
+	if x != nil {
+		return x.ReceivedBytes
+	}
+	return 0
+}
+
+func (x *ShardAcks) GetReceiveMicros() uint64 {
+	if x != nil {
+		return x.ReceiveMicros
+	}
+	return 0
+}
+
+type ShardDigest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sha256        []byte                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardDigest) Reset() {
+	*x = ShardDigest{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardDigest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardDigest) ProtoMessage() {}
+
+func (x *ShardDigest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardDigest.ProtoReflect.Descriptor instead.
+func (*ShardDigest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ShardDigest) GetSha256() []byte {
+	if x != nil {
+		return x.Sha256
+	}
+	return nil
+}
+
 type ShardReadRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
@@ -448,7 +517,7 @@ type ShardReadRequest struct {
 
 func (x *ShardReadRequest) Reset() {
 	*x = ShardReadRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[6]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +529,7 @@ func (x *ShardReadRequest) String() string {
 func (*ShardReadRequest) ProtoMessage() {}
 
 func (x *ShardReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[6]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +542,7 @@ func (x *ShardReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReadRequest.ProtoReflect.Descriptor instead.
 func (*ShardReadRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ShardReadRequest) GetDrive() []byte {
@@ -535,7 +604,7 @@ type ShardReadHead struct {
 
 func (x *ShardReadHead) Reset() {
 	*x = ShardReadHead{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[7]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +616,7 @@ func (x *ShardReadHead) String() string {
 func (*ShardReadHead) ProtoMessage() {}
 
 func (x *ShardReadHead) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[7]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +629,7 @@ func (x *ShardReadHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReadHead.ProtoReflect.Descriptor instead.
 func (*ShardReadHead) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ShardReadHead) GetPayloadBytes() uint32 {
@@ -587,7 +656,7 @@ type ShardRemoval struct {
 
 func (x *ShardRemoval) Reset() {
 	*x = ShardRemoval{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -599,7 +668,7 @@ func (x *ShardRemoval) String() string {
 func (*ShardRemoval) ProtoMessage() {}
 
 func (x *ShardRemoval) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[8]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -612,7 +681,7 @@ func (x *ShardRemoval) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoval.ProtoReflect.Descriptor instead.
 func (*ShardRemoval) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ShardRemoval) GetPg() uint32 {
@@ -639,7 +708,7 @@ type ShardRemoveRequest struct {
 
 func (x *ShardRemoveRequest) Reset() {
 	*x = ShardRemoveRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +720,7 @@ func (x *ShardRemoveRequest) String() string {
 func (*ShardRemoveRequest) ProtoMessage() {}
 
 func (x *ShardRemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[9]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +733,7 @@ func (x *ShardRemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoveRequest.ProtoReflect.Descriptor instead.
 func (*ShardRemoveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ShardRemoveRequest) GetDrive() []byte {
@@ -689,7 +758,7 @@ type ShardRemoveResponse struct {
 
 func (x *ShardRemoveResponse) Reset() {
 	*x = ShardRemoveResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -701,7 +770,7 @@ func (x *ShardRemoveResponse) String() string {
 func (*ShardRemoveResponse) ProtoMessage() {}
 
 func (x *ShardRemoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[10]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -714,7 +783,7 @@ func (x *ShardRemoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardRemoveResponse.ProtoReflect.Descriptor instead.
 func (*ShardRemoveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{11}
 }
 
 type ShardListRequest struct {
@@ -728,7 +797,7 @@ type ShardListRequest struct {
 
 func (x *ShardListRequest) Reset() {
 	*x = ShardListRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -740,7 +809,7 @@ func (x *ShardListRequest) String() string {
 func (*ShardListRequest) ProtoMessage() {}
 
 func (x *ShardListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[11]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -753,7 +822,7 @@ func (x *ShardListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListRequest.ProtoReflect.Descriptor instead.
 func (*ShardListRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShardListRequest) GetDrive() []byte {
@@ -790,7 +859,7 @@ type ShardListPage struct {
 
 func (x *ShardListPage) Reset() {
 	*x = ShardListPage{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -802,7 +871,7 @@ func (x *ShardListPage) String() string {
 func (*ShardListPage) ProtoMessage() {}
 
 func (x *ShardListPage) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[12]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -815,7 +884,7 @@ func (x *ShardListPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardListPage.ProtoReflect.Descriptor instead.
 func (*ShardListPage) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShardListPage) GetChunks() []byte {
@@ -856,7 +925,7 @@ type ShardEpoch struct {
 
 func (x *ShardEpoch) Reset() {
 	*x = ShardEpoch{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +937,7 @@ func (x *ShardEpoch) String() string {
 func (*ShardEpoch) ProtoMessage() {}
 
 func (x *ShardEpoch) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[13]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +950,7 @@ func (x *ShardEpoch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpoch.ProtoReflect.Descriptor instead.
 func (*ShardEpoch) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShardEpoch) GetPg() uint32 {
@@ -908,7 +977,7 @@ type ShardEpochsRequest struct {
 
 func (x *ShardEpochsRequest) Reset() {
 	*x = ShardEpochsRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +989,7 @@ func (x *ShardEpochsRequest) String() string {
 func (*ShardEpochsRequest) ProtoMessage() {}
 
 func (x *ShardEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[14]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1002,7 @@ func (x *ShardEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpochsRequest.ProtoReflect.Descriptor instead.
 func (*ShardEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ShardEpochsRequest) GetDrive() []byte {
@@ -958,7 +1027,7 @@ type ShardEpochsResponse struct {
 
 func (x *ShardEpochsResponse) Reset() {
 	*x = ShardEpochsResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -970,7 +1039,7 @@ func (x *ShardEpochsResponse) String() string {
 func (*ShardEpochsResponse) ProtoMessage() {}
 
 func (x *ShardEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[15]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -983,7 +1052,7 @@ func (x *ShardEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardEpochsResponse.ProtoReflect.Descriptor instead.
 func (*ShardEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{16}
 }
 
 type ShardHeaderRequest struct {
@@ -997,7 +1066,7 @@ type ShardHeaderRequest struct {
 
 func (x *ShardHeaderRequest) Reset() {
 	*x = ShardHeaderRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1078,7 @@ func (x *ShardHeaderRequest) String() string {
 func (*ShardHeaderRequest) ProtoMessage() {}
 
 func (x *ShardHeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[16]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1091,7 @@ func (x *ShardHeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardHeaderRequest.ProtoReflect.Descriptor instead.
 func (*ShardHeaderRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShardHeaderRequest) GetDrive() []byte {
@@ -1055,7 +1124,7 @@ type ShardHeaderResponse struct {
 
 func (x *ShardHeaderResponse) Reset() {
 	*x = ShardHeaderResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1067,7 +1136,7 @@ func (x *ShardHeaderResponse) String() string {
 func (*ShardHeaderResponse) ProtoMessage() {}
 
 func (x *ShardHeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[17]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1080,7 +1149,7 @@ func (x *ShardHeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardHeaderResponse.ProtoReflect.Descriptor instead.
 func (*ShardHeaderResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ShardHeaderResponse) GetHeader() *ShardHeader {
@@ -1099,7 +1168,7 @@ type ShardSizesRequest struct {
 
 func (x *ShardSizesRequest) Reset() {
 	*x = ShardSizesRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1180,7 @@ func (x *ShardSizesRequest) String() string {
 func (*ShardSizesRequest) ProtoMessage() {}
 
 func (x *ShardSizesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[18]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1193,7 @@ func (x *ShardSizesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSizesRequest.ProtoReflect.Descriptor instead.
 func (*ShardSizesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ShardSizesRequest) GetDrive() []byte {
@@ -1145,7 +1214,7 @@ type ShardSizesResponse struct {
 
 func (x *ShardSizesResponse) Reset() {
 	*x = ShardSizesResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1226,7 @@ func (x *ShardSizesResponse) String() string {
 func (*ShardSizesResponse) ProtoMessage() {}
 
 func (x *ShardSizesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[19]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1239,7 @@ func (x *ShardSizesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSizesResponse.ProtoReflect.Descriptor instead.
 func (*ShardSizesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{19}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ShardSizesResponse) GetPgs() []uint32 {
@@ -1195,7 +1264,7 @@ type QuiesceRequest struct {
 
 func (x *QuiesceRequest) Reset() {
 	*x = QuiesceRequest{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1276,7 @@ func (x *QuiesceRequest) String() string {
 func (*QuiesceRequest) ProtoMessage() {}
 
 func (x *QuiesceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[20]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1289,7 @@ func (x *QuiesceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuiesceRequest.ProtoReflect.Descriptor instead.
 func (*QuiesceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{20}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{21}
 }
 
 type QuiesceResponse struct {
@@ -1233,7 +1302,7 @@ type QuiesceResponse struct {
 
 func (x *QuiesceResponse) Reset() {
 	*x = QuiesceResponse{}
-	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1314,7 @@ func (x *QuiesceResponse) String() string {
 func (*QuiesceResponse) ProtoMessage() {}
 
 func (x *QuiesceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_shard_proto_msgTypes[21]
+	mi := &file_proto_nodepb_shard_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1327,7 @@ func (x *QuiesceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuiesceResponse.ProtoReflect.Descriptor instead.
 func (*QuiesceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{21}
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *QuiesceResponse) GetHeld() []byte {
@@ -1310,9 +1379,14 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\aappends\x18\x01 \x03(\v2\x17.cairn.node.ShardAppendR\aappends\"K\n" +
 	"\bShardAck\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12'\n" +
-	"\x05error\x18\x02 \x01(\v2\x11.cairn.node.ErrorR\x05error\"5\n" +
+	"\x05error\x18\x02 \x01(\v2\x11.cairn.node.ErrorR\x05error\"\x9f\x01\n" +
 	"\tShardAcks\x12(\n" +
-	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\"\xc9\x01\n" +
+	"\x04acks\x18\x01 \x03(\v2\x14.cairn.node.ShardAckR\x04acks\x12\x1a\n" +
+	"\barriving\x18\x02 \x01(\x04R\barriving\x12%\n" +
+	"\x0ereceived_bytes\x18\x03 \x01(\x04R\rreceivedBytes\x12%\n" +
+	"\x0ereceive_micros\x18\x04 \x01(\x04R\rreceiveMicros\"%\n" +
+	"\vShardDigest\x12\x16\n" +
+	"\x06sha256\x18\x01 \x01(\fR\x06sha256\"\xc9\x01\n" +
 	"\x10ShardReadRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12#\n" +
 	"\x02id\x18\x02 \x01(\v2\x13.cairn.node.ShardIDR\x02id\x12\x16\n" +
@@ -1365,13 +1439,14 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x0eQuiesceRequest\"G\n" +
 	"\x0fQuiesceResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\fR\x04held\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\fR\vincarnation2\xf7\x02\n" +
+	"\vincarnation\x18\x02 \x01(\fR\vincarnation2\xb8\x03\n" +
 	"\x06Shards\x12I\n" +
 	"\x06Remove\x12\x1e.cairn.node.ShardRemoveRequest\x1a\x1f.cairn.node.ShardRemoveResponse\x12A\n" +
 	"\x04List\x12\x1c.cairn.node.ShardListRequest\x1a\x19.cairn.node.ShardListPage0\x01\x12L\n" +
 	"\tSetEpochs\x12\x1e.cairn.node.ShardEpochsRequest\x1a\x1f.cairn.node.ShardEpochsResponse\x12I\n" +
 	"\x06Header\x12\x1e.cairn.node.ShardHeaderRequest\x1a\x1f.cairn.node.ShardHeaderResponse\x12F\n" +
-	"\x05Sizes\x12\x1d.cairn.node.ShardSizesRequest\x1a\x1e.cairn.node.ShardSizesResponse2M\n" +
+	"\x05Sizes\x12\x1d.cairn.node.ShardSizesRequest\x1a\x1e.cairn.node.ShardSizesResponse\x12?\n" +
+	"\x06Digest\x12\x1c.cairn.node.ShardReadRequest\x1a\x17.cairn.node.ShardDigest2M\n" +
 	"\aGateway\x12B\n" +
 	"\aQuiesce\x12\x1a.cairn.node.QuiesceRequest\x1a\x1b.cairn.node.QuiesceResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
@@ -1387,7 +1462,7 @@ func file_proto_nodepb_shard_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_shard_proto_rawDescData
 }
 
-var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardID)(nil),             // 0: cairn.node.ShardID
 	(*ShardHeader)(nil),         // 1: cairn.node.ShardHeader
@@ -1395,49 +1470,52 @@ var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardAppendBatch)(nil),    // 3: cairn.node.ShardAppendBatch
 	(*ShardAck)(nil),            // 4: cairn.node.ShardAck
 	(*ShardAcks)(nil),           // 5: cairn.node.ShardAcks
-	(*ShardReadRequest)(nil),    // 6: cairn.node.ShardReadRequest
-	(*ShardReadHead)(nil),       // 7: cairn.node.ShardReadHead
-	(*ShardRemoval)(nil),        // 8: cairn.node.ShardRemoval
-	(*ShardRemoveRequest)(nil),  // 9: cairn.node.ShardRemoveRequest
-	(*ShardRemoveResponse)(nil), // 10: cairn.node.ShardRemoveResponse
-	(*ShardListRequest)(nil),    // 11: cairn.node.ShardListRequest
-	(*ShardListPage)(nil),       // 12: cairn.node.ShardListPage
-	(*ShardEpoch)(nil),          // 13: cairn.node.ShardEpoch
-	(*ShardEpochsRequest)(nil),  // 14: cairn.node.ShardEpochsRequest
-	(*ShardEpochsResponse)(nil), // 15: cairn.node.ShardEpochsResponse
-	(*ShardHeaderRequest)(nil),  // 16: cairn.node.ShardHeaderRequest
-	(*ShardHeaderResponse)(nil), // 17: cairn.node.ShardHeaderResponse
-	(*ShardSizesRequest)(nil),   // 18: cairn.node.ShardSizesRequest
-	(*ShardSizesResponse)(nil),  // 19: cairn.node.ShardSizesResponse
-	(*QuiesceRequest)(nil),      // 20: cairn.node.QuiesceRequest
-	(*QuiesceResponse)(nil),     // 21: cairn.node.QuiesceResponse
-	(*Error)(nil),               // 22: cairn.node.Error
+	(*ShardDigest)(nil),         // 6: cairn.node.ShardDigest
+	(*ShardReadRequest)(nil),    // 7: cairn.node.ShardReadRequest
+	(*ShardReadHead)(nil),       // 8: cairn.node.ShardReadHead
+	(*ShardRemoval)(nil),        // 9: cairn.node.ShardRemoval
+	(*ShardRemoveRequest)(nil),  // 10: cairn.node.ShardRemoveRequest
+	(*ShardRemoveResponse)(nil), // 11: cairn.node.ShardRemoveResponse
+	(*ShardListRequest)(nil),    // 12: cairn.node.ShardListRequest
+	(*ShardListPage)(nil),       // 13: cairn.node.ShardListPage
+	(*ShardEpoch)(nil),          // 14: cairn.node.ShardEpoch
+	(*ShardEpochsRequest)(nil),  // 15: cairn.node.ShardEpochsRequest
+	(*ShardEpochsResponse)(nil), // 16: cairn.node.ShardEpochsResponse
+	(*ShardHeaderRequest)(nil),  // 17: cairn.node.ShardHeaderRequest
+	(*ShardHeaderResponse)(nil), // 18: cairn.node.ShardHeaderResponse
+	(*ShardSizesRequest)(nil),   // 19: cairn.node.ShardSizesRequest
+	(*ShardSizesResponse)(nil),  // 20: cairn.node.ShardSizesResponse
+	(*QuiesceRequest)(nil),      // 21: cairn.node.QuiesceRequest
+	(*QuiesceResponse)(nil),     // 22: cairn.node.QuiesceResponse
+	(*Error)(nil),               // 23: cairn.node.Error
 }
 var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.ShardHeader.id:type_name -> cairn.node.ShardID
 	1,  // 1: cairn.node.ShardAppend.header:type_name -> cairn.node.ShardHeader
 	2,  // 2: cairn.node.ShardAppendBatch.appends:type_name -> cairn.node.ShardAppend
-	22, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
+	23, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
 	4,  // 4: cairn.node.ShardAcks.acks:type_name -> cairn.node.ShardAck
 	0,  // 5: cairn.node.ShardReadRequest.id:type_name -> cairn.node.ShardID
-	8,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
-	13, // 7: cairn.node.ShardEpochsRequest.epochs:type_name -> cairn.node.ShardEpoch
+	9,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
+	14, // 7: cairn.node.ShardEpochsRequest.epochs:type_name -> cairn.node.ShardEpoch
 	0,  // 8: cairn.node.ShardHeaderRequest.id:type_name -> cairn.node.ShardID
 	1,  // 9: cairn.node.ShardHeaderResponse.header:type_name -> cairn.node.ShardHeader
-	9,  // 10: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
-	11, // 11: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
-	14, // 12: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
-	16, // 13: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
-	18, // 14: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
-	20, // 15: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
-	10, // 16: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
-	12, // 17: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
-	15, // 18: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
-	17, // 19: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
-	19, // 20: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
-	21, // 21: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
-	16, // [16:22] is the sub-list for method output_type
-	10, // [10:16] is the sub-list for method input_type
+	10, // 10: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
+	12, // 11: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
+	15, // 12: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
+	17, // 13: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
+	19, // 14: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
+	7,  // 15: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
+	21, // 16: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
+	11, // 17: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
+	13, // 18: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
+	16, // 19: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
+	18, // 20: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
+	20, // 21: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
+	6,  // 22: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
+	22, // 23: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1455,7 +1533,7 @@ func file_proto_nodepb_shard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_shard_proto_rawDesc), len(file_proto_nodepb_shard_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -27,6 +27,7 @@ const (
 	Shards_SetEpochs_FullMethodName = "/cairn.node.Shards/SetEpochs"
 	Shards_Header_FullMethodName    = "/cairn.node.Shards/Header"
 	Shards_Sizes_FullMethodName     = "/cairn.node.Shards/Sizes"
+	Shards_Digest_FullMethodName    = "/cairn.node.Shards/Digest"
 )
 
 // ShardsClient is the client API for Shards service.
@@ -43,6 +44,7 @@ type ShardsClient interface {
 	SetEpochs(ctx context.Context, in *ShardEpochsRequest, opts ...grpc.CallOption) (*ShardEpochsResponse, error)
 	Header(ctx context.Context, in *ShardHeaderRequest, opts ...grpc.CallOption) (*ShardHeaderResponse, error)
 	Sizes(ctx context.Context, in *ShardSizesRequest, opts ...grpc.CallOption) (*ShardSizesResponse, error)
+	Digest(ctx context.Context, in *ShardReadRequest, opts ...grpc.CallOption) (*ShardDigest, error)
 }
 
 type shardsClient struct {
@@ -112,6 +114,16 @@ func (c *shardsClient) Sizes(ctx context.Context, in *ShardSizesRequest, opts ..
 	return out, nil
 }
 
+func (c *shardsClient) Digest(ctx context.Context, in *ShardReadRequest, opts ...grpc.CallOption) (*ShardDigest, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardDigest)
+	err := c.cc.Invoke(ctx, Shards_Digest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ShardsServer is the server API for Shards service.
 // All implementations must embed UnimplementedShardsServer
 // for forward compatibility.
@@ -126,6 +138,7 @@ type ShardsServer interface {
 	SetEpochs(context.Context, *ShardEpochsRequest) (*ShardEpochsResponse, error)
 	Header(context.Context, *ShardHeaderRequest) (*ShardHeaderResponse, error)
 	Sizes(context.Context, *ShardSizesRequest) (*ShardSizesResponse, error)
+	Digest(context.Context, *ShardReadRequest) (*ShardDigest, error)
 	mustEmbedUnimplementedShardsServer()
 }
 
@@ -150,6 +163,9 @@ func (UnimplementedShardsServer) Header(context.Context, *ShardHeaderRequest) (*
 }
 func (UnimplementedShardsServer) Sizes(context.Context, *ShardSizesRequest) (*ShardSizesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Sizes not implemented")
+}
+func (UnimplementedShardsServer) Digest(context.Context, *ShardReadRequest) (*ShardDigest, error) {
+	return nil, status.Error(codes.Unimplemented, "method Digest not implemented")
 }
 func (UnimplementedShardsServer) mustEmbedUnimplementedShardsServer() {}
 func (UnimplementedShardsServer) testEmbeddedByValue()                {}
@@ -255,6 +271,24 @@ func _Shards_Sizes_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Shards_Digest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardReadRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ShardsServer).Digest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Shards_Digest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ShardsServer).Digest(ctx, req.(*ShardReadRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Shards_ServiceDesc is the grpc.ServiceDesc for Shards service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -277,6 +311,10 @@ var Shards_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Sizes",
 			Handler:    _Shards_Sizes_Handler,
+		},
+		{
+			MethodName: "Digest",
+			Handler:    _Shards_Digest_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -24,6 +24,9 @@ type buffers struct {
 		freeLow   int64 // the lowest value of freeBytes since the last trim: this much was not needed
 	}
 	freeMax int64
+
+	backlog    func() int64 // see Config.Backlog; may be nil
+	backlogMin int64        // a smaller backlog does not explain a lack of memory
 }
 
 // lane is one budget. Buffers have weights, and a buffer may fill the lane only up to the limit of its weight. So if
@@ -125,7 +128,7 @@ type buffer struct {
 }
 
 func newBuffers(max int64, wait time.Duration) *buffers {
-	p := &buffers{wait: wait, freeMax: max / 4 * 3}
+	p := &buffers{wait: wait, freeMax: max / 4 * 3, backlogMin: max / 64}
 	p.mu.lanes[inbound].max = max / 2
 	p.mu.lanes[outbound].max = max / 2
 	p.mu.lanes[background+inbound].max = max / 8
@@ -158,17 +161,24 @@ func (p *buffers) getWithin(ctx context.Context, d direction, n int, wait time.D
 	p.mu.Unlock()
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	var why error
-	select {
-	case <-w.ready:
-		return p.take(d, n), nil
-	case <-ctx.Done():
-		why = ctx.Err()
-	case <-timer.C:
+	for began := time.Now(); ; timer.Reset(max(wait, quorumPoll)) {
+		select {
+		case <-w.ready:
+			return p.take(d, n), nil
+		case <-ctx.Done():
+		case <-timer.C:
+			if time.Since(began) < queueTimeouts*p.wait && p.backlogged() {
+				continue
+			}
+		}
+		p.cancel(d, w)
+		return nil, &errs.Error{Kind: errs.Busy, Op: "chunkio", Detail: "all buffers are in use", Err: ctx.Err()}
 	}
-	p.cancel(d, w)
-	return nil, &errs.Error{Kind: errs.Busy, Op: "chunkio", Detail: "all buffers are in use", Err: why}
 }
+
+// backlogged reports whether slow links hold much of the memory. Unlike slow clients, they are sure to release it, so
+// requests wait longer for their turn.
+func (p *buffers) backlogged() bool { return p.backlog != nil && p.backlog() >= p.backlogMin }
 
 // cancel removes a waiter from the queue, or returns the memory that it was granted at the same moment.
 func (p *buffers) cancel(d direction, w *waiter) {

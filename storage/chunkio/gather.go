@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // stripeRead reads columns of the shards of one stripe. It begins with the shards that contain the requested bytes, and
@@ -30,6 +32,9 @@ type stripeRead struct {
 	begun    time.Time // when the caller began to wait for it
 	spare    []*buffer // for computed data
 	failures []error   // error of each shard, see verdict
+
+	remote context.Context // for reads from other nodes; created for the first one
+	cancel context.CancelFunc
 }
 
 // wanted is a part of the requested bytes: columns [lo, hi) of a data shard.
@@ -52,6 +57,7 @@ type fetch struct {
 	begun  time.Time
 	run    *run         // the run that delivers the data when it is needed; nil: the fetch has a goroutine
 	phase  atomic.Int32 // see the constants below
+	hedged bool         // another shard is read although this one is not late
 
 	// Used by the reader after it has received the fetch from results.
 	done bool
@@ -82,20 +88,19 @@ func (s *stripeRead) want() {
 	} else {
 		s.wantDataShards(c.layout.ShardLen(s.stripe))
 	}
+	computed := s.computed()
 	for i := range s.wants {
 		w := &s.wants[i]
-		if p := s.r.plane.preference(c, w.index); p == good && !s.computes(w.index) || c.layout.Scheme.K == 1 && p != unreachable {
-			w.fetch = &fetch{s: s, index: w.index, lo: w.lo, hi: w.hi, buf: s.out, mem: w.mem, pad: w.pad, begun: s.begun}
-			if w.fetch.run = s.r.runFor(&s.piece, w); w.fetch.run != nil {
-				w.fetch.phase.Store(over)
-				s.fetches, s.byRuns = append(s.fetches, w.fetch), true
-				continue
-			}
-			s.out.retain()
+		if p := s.r.plane.preference(c, w.index); p == good && computed&(1<<w.index) == 0 || c.layout.Scheme.K == 1 && p != unreachable {
+			w.fetch = &fetch{s: s, index: w.index, lo: w.lo, hi: w.hi, buf: s.out, mem: w.mem, pad: w.pad, begun: s.begun, run: s.r.runFor(&s.piece, w)}
 			s.launch(w.fetch)
 		} else {
 			s.degraded = true
 		}
+	}
+	for rest := c.standIns; rest != 0 && s.entire(); rest &= rest - 1 {
+		i := bits.TrailingZeros64(rest)
+		s.launchSpare(i, s.r.runFor(&s.piece, &wanted{index: i, hi: s.hi}))
 	}
 	if s.degraded {
 		s.launchSpares()
@@ -124,23 +129,21 @@ func (s *stripeRead) wantDataShards(shardLen int) {
 // bestCopy returns the index of the copy to read.
 func (s *stripeRead) bestCopy() int { return max(0, s.bestSource(func(int) bool { return true })) }
 
-// distances is greater than the distance of any drive.
-const distances = 4
-
 // bestSource returns the best shard for which ok returns true, or -1 if none is reachable. If several are equally good,
-// clients read the nearest one. A rebuild reads different ones for each run, so that a repair puts the same load on
-// all drives that can contribute.
+// it returns the nearest one. Among equally near ones, a rebuild reads different ones for each run, so that a repair
+// puts the same load on all drives that can contribute. It makes no difference within its zone.
 func (s *stripeRead) bestSource(ok func(i int) bool) int {
-	best, bestCost := -1, distances*unreachable
+	best, bestCost := -1, costs*unreachable
 	for n := range s.failures {
 		i := (n + int(s.first)) % len(s.failures)
 		if s.skip&(1<<i) != 0 || !ok(i) {
 			continue
 		}
-		cost := distances * s.r.plane.preference(s.chunk, i)
-		if !s.rebuild {
-			cost += min(s.r.plane.cfg.Distance(s.chunk.group.drives[i].id), distances-1)
+		cost := s.r.cost(s.chunk, i)
+		if s.rebuild && cost < otherZone {
+			cost = 0
 		}
+		cost += costs * s.r.plane.preference(s.chunk, i)
 		if cost < bestCost {
 			best, bestCost = i, cost
 		}
@@ -151,10 +154,46 @@ func (s *stripeRead) bestSource(ok func(i int) bool) int {
 	return best
 }
 
-// launch reads columns of a shard in a goroutine, which takes over one reference to the buffer.
+// launch reads columns of a shard in a goroutine, unless a run delivers them.
 func (s *stripeRead) launch(f *fetch) {
 	s.fetches = append(s.fetches, f)
-	go f.start(s.r.ctx)
+	if f.run != nil {
+		f.phase.Store(over)
+		s.byRuns = true
+		return
+	}
+	f.buf.retain()
+	go f.start(s.contextFor(f.index))
+}
+
+// contextFor returns the context for a read of shard i.
+func (s *stripeRead) contextFor(i int) context.Context {
+	if s.r.plane.cfg.Distance(s.chunk.group.drives[i].id) == 0 {
+		return s.r.ctx
+	}
+	if s.remote == nil {
+		s.remote, s.cancel = context.WithCancel(s.r.ctx)
+	}
+	return s.remote
+}
+
+// cancelRemote ends the reads from other nodes, so that those that are no longer needed use no link.
+func (s *stripeRead) cancelRemote() {
+	if s.cancel != nil {
+		s.cancel()
+	}
+}
+
+// link returns the state of the network for shard i. During a move, the shard may come from either drive.
+func (s *stripeRead) link(i int) storage.LinkState {
+	now, before := placement.DriveAt(&s.chunk.group.pg, i)
+	link := s.r.plane.link(now, s.r.lane)
+	if !before.IsZero() {
+		if other := s.r.plane.link(before, s.r.lane); other.Progress.After(link.Progress) {
+			return other
+		}
+	}
+	return link
 }
 
 // stackAhead is the approximate stack size that a read needs. A goroutine's stack grows by copying its contents. With
@@ -258,26 +297,33 @@ func (s *stripeRead) decodable() bool {
 	return have >= int(s.chunk.layout.Scheme.K)
 }
 
-// launchSpares reads as many further shards as are needed to have k, assuming that the pending reads that are not late
-// succeed.
-func (s *stripeRead) launchSpares() {
-	hope := 0
+// expected returns the number of shards for decoding, if the pending reads that are neither late nor hedged succeed.
+func (s *stripeRead) expected() (shards int) {
 	for _, f := range s.fetches {
-		if f.covers() && (f.done && f.err == nil || !f.done && f.phase.Load() != overdue) {
-			hope++
+		if f.covers() && (f.done && f.err == nil || !f.done && !f.hedged && f.phase.Load() != overdue) {
+			shards++
 		}
 	}
-	for ; hope < int(s.chunk.layout.Scheme.K); hope++ {
+	return shards
+}
+
+// launchSpares reads as many further shards as are needed to expect k.
+func (s *stripeRead) launchSpares() {
+	for n := s.expected(); n < int(s.chunk.layout.Scheme.K); n++ {
 		i := s.bestSource(s.notAsked)
 		if i < 0 {
 			return
 		}
-		// Waiting here could deadlock with other degraded reads. A stripe takes at most one such buffer per shard.
-		buf := s.r.plane.buffers.force(s.r.lane, s.hi-s.lo)
-		buf.retain()
-		s.spare = append(s.spare, buf)
-		s.launch(&fetch{s: s, index: i, lo: s.lo, hi: s.hi, buf: buf, mem: buf.b, begun: time.Now()})
+		s.launchSpare(i, nil)
 	}
+}
+
+// launchSpare reads the columns for decoding from shard i, or takes them from a run if that is not nil.
+func (s *stripeRead) launchSpare(i int, from *run) {
+	// Waiting here could deadlock with other degraded reads. A stripe takes at most one such buffer per shard.
+	buf := s.r.plane.buffers.force(s.r.lane, s.hi-s.lo)
+	s.spare = append(s.spare, buf)
+	s.launch(&fetch{s: s, index: i, lo: s.lo, hi: s.hi, buf: buf, mem: buf.b, begun: time.Now(), run: from})
 }
 
 // takeTurns makes each run of a chunk begin with a different shard.
@@ -315,7 +361,7 @@ func (s *stripeRead) next() error {
 		return nil
 	default:
 	}
-	left := s.r.plane.cfg.ShardTimeout - time.Since(s.begun)
+	left := s.timeLeft()
 	if left <= 0 {
 		return s.failed()
 	}
@@ -332,29 +378,16 @@ func (s *stripeRead) next() error {
 	return nil
 }
 
-// untilHedge returns the time until the next fetch is late.
-func (s *stripeRead) untilHedge() time.Duration {
-	cfg := &s.r.plane.cfg
-	until := cfg.ShardTimeout
+// timeLeft returns the time until all pending reads count as failed.
+func (s *stripeRead) timeLeft() time.Duration {
+	p := s.r.plane
+	left := p.cfg.ShardTimeout - time.Since(s.begun)
 	for _, f := range s.fetches {
-		if !f.done && f.phase.Load() == running {
-			until = min(until, f.untilLate())
+		if left <= 0 && !f.done {
+			left = p.untilFailed(p.waitOf(s.chunk.group.drives[f.index], outbound, s.link(f.index), f.begun))
 		}
 	}
-	return max(until, 0)
-}
-
-func (f *fetch) untilLate() time.Duration {
-	return f.s.r.plane.untilLate(f.s.chunk.group, f.index, outbound, f.begun, f.s.r.hedgeAfter())
-}
-
-// hedgeAfter returns the time after which a read is late. For background work it is longer, because drives give clients
-// priority.
-func (r *reader) hedgeAfter() time.Duration {
-	if r.lane >= background {
-		return r.plane.cfg.ShardTimeout / 2
-	}
-	return r.plane.cfg.HedgeAfter
+	return left
 }
 
 func (r *reader) startTimer(d time.Duration) *time.Timer {
@@ -366,18 +399,6 @@ func (r *reader) startTimer(d time.Duration) *time.Timer {
 	return r.timer
 }
 
-// hedge marks the reads that are late, so that other shards are read instead.
-func (s *stripeRead) hedge() {
-	for _, f := range s.fetches {
-		if !f.done && f.untilLate() <= 0 && f.phase.CompareAndSwap(running, overdue) {
-			d := s.chunk.group.drives[f.index]
-			d.slowReads.Add(1)
-			d.shun() // a remote read may end with this request although its drive still hangs
-			s.degraded = true
-		}
-	}
-}
-
 // took processes the result of a fetch.
 func (s *stripeRead) took(f *fetch) {
 	f.done = true
@@ -387,7 +408,8 @@ func (s *stripeRead) took(f *fetch) {
 		return
 	}
 	s.degraded, s.chunk.byShard = true, false
-	s.chunk.replaced, s.chunk.standIns = 0, 0
+	s.chunk.replaced, s.chunk.standIns, s.chunk.far = 0, 0, 0
+	s.chunk.failed |= 1 << f.index
 	s.failures[f.index] = f.err
 	switch kind := errs.KindOf(f.err); {
 	case s.r.ctx.Err() != nil:
@@ -508,6 +530,7 @@ func (s *stripeRead) compute(shards [][]byte, lost uint64) error {
 
 // close releases the buffers. Fetches that are still running keep theirs.
 func (s *stripeRead) close() {
+	s.cancelRemote()
 	if s.out != nil {
 		s.out.release()
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,7 +78,7 @@ func TestReadsThatHang(t *testing.T) {
 			d.set(func(d *fakeDrive) { d.onRead = 2 * time.Hour })
 		}
 		start = time.Now()
-		if _, err := c.read(refs, 0, 1<<20); !errs.Is(err, errs.Unavailable) || time.Since(start) != 5*time.Second {
+		if _, err := c.read(refs, 0, 1<<20); !errs.Is(err, errs.Unavailable) || time.Since(start) != 5300*time.Millisecond { // the replacements get their time, too
 			t.Errorf("got %v after %v", err, time.Since(start))
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -89,6 +90,29 @@ func TestReadsThatHang(t *testing.T) {
 		if n := c.plane.BytesInUse(); n != 0 {
 			t.Errorf("%d bytes in use", n)
 		}
+	})
+}
+
+func TestHedgesAgainstAQueueStayWithinTheirBudget(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const clients = 40
+		c, data := newCluster(t, []int{2, 2, 2}, standard, withClock), mebibytes(1)
+		refs := c.mustWrite(data)
+		c.queue(50*time.Millisecond, c.holder(refs[0], 0).id)
+		var wg sync.WaitGroup
+		for range clients {
+			wg.Go(func() { c.mustRead(refs, data, 0, 1<<20) })
+		}
+		wg.Wait()
+		var extra int64
+		for i := 3; i < 6; i++ {
+			extra += c.holder(refs[0], i).readBytes.Load()
+		}
+		if most := int64(hedgeBurstBytes + clients<<20/hedgeShare); extra == 0 || extra > most {
+			t.Errorf("hedges read %d bytes, want some and at most %d", extra, most)
+		}
+		time.Sleep(time.Minute)
+		c.idle()
 	})
 }
 

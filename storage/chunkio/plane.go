@@ -20,7 +20,14 @@
 // first stripe together, and then one shard after the other, or an entire stripe if some of its
 // data must be computed. Lost, late and corrupt shards are computed from the same columns of the
 // parity. Only verified data is passed on. A client's read of entire stripes also computes data
-// shards of other nodes if this process has parity shards, which saves their transfer.
+// shards if parity shards are nearer: in this process, in this zone, or behind a quicker link.
+//
+// # Deadlines
+//
+// One rule covers networks and drives: a request is late, and later fails, when neither its link nor
+// its drive has made progress for a while (see wait). A late read is replaced. One that is only slow
+// may be hedged, within a budget, and the loser is canceled. While slow links hold the memory,
+// requests wait for it in turn, which stops the reading of clients' bodies.
 //
 // # Slow clients
 //
@@ -104,6 +111,8 @@ type Config struct {
 	// Distance returns how far away a drive is: 0 in this process, 1 in another process of this zone, 2 in another zone.
 	// Reads use the nearest suitable drive. It is called often and must be fast.
 	Distance func(storage.DriveID) int
+	// Backlog returns the bytes that wait for links that are slow, but make progress. nil: there are no links.
+	Backlog func() int64
 	// Spaces returns the known space of the drives, which must not change after it was returned. Writes prefer drives with
 	// free space. If Spaces or its result is nil, nothing is known. It is called often and must be fast.
 	Spaces func() *placement.Spaces
@@ -112,7 +121,7 @@ type Config struct {
 	HardDiskBytesMax int64         // additional memory for writes to hard disks; rebuilding them has another sixth of it
 	BufferWait       time.Duration // how long to wait for buffers before returning Busy; 0 means 5 s
 	HedgeAfter       time.Duration // how long a read waits for a shard before it reads others; 0 means 300 ms
-	ShardTimeout     time.Duration // a shard that takes longer counts as failed; 0 means 5 s
+	ShardTimeout     time.Duration // a shard without progress for this long counts as failed; 0 means 5 s
 	QuorumGrace      time.Duration // how long a write waits for late shards; 0 means 200 ms
 	QuorumWait       time.Duration // how long a write without a quorum waits for drives, or for the record of their outage; 0 means 3 s
 
@@ -143,6 +152,7 @@ type Plane struct {
 	codecs    erasure.Codecs
 	buffers   *buffers
 	lagMax    int64
+	hedges    hedgeBudget
 	latest    atomic.Pointer[view]
 	weighing  sync.Mutex   // guards weigh; calls only try to lock it and never wait
 	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
@@ -179,10 +189,12 @@ func New(cfg Config) *Plane {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
+	buffers := newBuffers(cfg.BufferBytesMax, cfg.BufferWait)
+	buffers.backlog = cfg.Backlog
 	return &Plane{
 		began:     time.Now(),
 		cfg:       cfg,
-		buffers:   newBuffers(cfg.BufferBytesMax, cfg.BufferWait),
+		buffers:   buffers,
 		lagMax:    max(cfg.BufferBytesMax/16, 2*storage.StripeBytes),
 		reporting: make(chan struct{}, reportsMax),
 		staged:    stagedChunks{chunks: map[storage.ChunkID]*stagedChunk{}},

@@ -67,6 +67,7 @@ type reader struct {
 	pieceMax int
 	copying  bool // see Copying
 	scarce   bool // there was no memory for a large piece: do not wait for it again
+	starved  bool // not even after the longer wait for slow links
 	runs     []*run
 	runless  bool  // a run has failed: start no others
 	begun    bool  // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
@@ -90,9 +91,11 @@ type readChunk struct {
 	// entire stripe, and decoding uses its reads, too.
 	byShard bool
 	// replaced are data shards on other nodes that reads of entire stripes compute from the parity shards standIns, which
-	// are in this process. See preferLocal.
+	// are nearer. See preferNearest.
 	replaced, standIns uint64
-	firstStripe        int // where the read has entered the chunk
+	far                uint64 // the part of replaced that is computed for smaller pieces, too
+	failed             uint64 // shards that this read could not get
+	firstStripe        int    // where the read has entered the chunk
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -132,6 +135,8 @@ func (r *reader) copyPiece(dst io.Writer) error {
 		}
 	}
 	defer s.close()
+	s.cancelRemote()
+	r.plane.hedges.earn(pc.to - pc.from)
 	var began time.Time
 	// Otherwise, no memory could be released early.
 	watched := !r.copying && (r.left > 0 || len(r.ahead) > 0 || pc.to-pc.from > slowPiece)
@@ -208,6 +213,9 @@ func (r *reader) startAhead() error {
 		} else if buf, err = r.memoryFor(&pc); err != nil {
 			return err
 		}
+		if pc.from == 0 && r.chunk.replaced != 0 && len(r.ahead) == 0 && r.plane.buffers.backlogged() {
+			r.preferNearest(r.chunk) // the queues have changed during the wait for memory
+		}
 		r.ahead = append(r.ahead, r.start(pc, buf))
 		r.advance(pc.to - pc.from)
 	}
@@ -224,11 +232,13 @@ func (r *reader) memoryFor(pc *piece) (*buffer, error) {
 	if pc.to-pc.from <= tinyPiece {
 		return b.get(r.ctx, r.lane, pc.bufferLen())
 	}
-	if !r.scarce {
+	if !r.scarce || !r.starved && b.backlogged() { // smaller pieces would need more bytes from the links
 		r.scarce = true
 		if buf, err := b.getWithin(r.ctx, r.lane, pc.bufferLen(), largeWait); err == nil || r.ctx.Err() != nil {
+			r.scarce = !b.backlogged()
 			return buf, err
 		}
+		r.starved = b.backlogged()
 	}
 	if pc.to-pc.from > slowPiece {
 		pc.to = pc.from + slowPiece
@@ -268,16 +278,16 @@ func (r *reader) nextPiece() (piece, error) {
 		}
 		c.refs, c.firstStripe = r.refs, int(r.off/int64(c.layout.StripeBytes))
 		r.chunk = c
-		r.preferLocal(c)
+		if r.off%int64(c.layout.StripeBytes) != 0 {
+			r.preferNearest(c)
+		}
 	}
 	l := r.chunk.layout
 	i := int(r.off / int64(l.StripeBytes))
 	from := int(r.off % int64(l.StripeBytes))
 	end := l.StripeLen(i)
 	if from == 0 { // drives may fail or return while a chunk is being read
-		if r.chunk.replaced != 0 && !r.plane.allGood(r.chunk) {
-			r.chunk.replaced, r.chunk.standIns = 0, 0
-		}
+		r.preferNearest(r.chunk)
 		r.chunk.byShard = r.begun && l.Scheme.K > 1 && r.chunk.replaced == 0 && r.plane.allGood(r.chunk)
 	}
 	if r.chunk.byShard {

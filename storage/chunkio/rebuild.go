@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"math/bits"
 	"sync"
 	"sync/atomic"
@@ -163,13 +164,13 @@ func (r *runRebuild) add(stripe, i int, payload []byte) {
 
 // read reads an entire shard and passes it to use. Each read has its own buffer, because a drive that is late may still
 // write to it.
-func (r *runRebuild) read(ctx context.Context, store storage.ShardStore, id storage.ShardID, use func([]byte)) error {
+func (r *runRebuild) read(ctx context.Context, from *drive, store storage.ShardStore, id storage.ShardID, use func([]byte)) error {
 	buf, err := r.readBuffer(ctx, r.chunk.layout.ShardLen(int(id.Stripe)))
 	if err != nil {
 		return err
 	}
 	defer buf.release()
-	ctx, cancel := context.WithTimeout(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), r.plane.cfg.ShardTimeout)
+	ctx, cancel := r.plane.withDeadline(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), from, outbound)
 	defer cancel()
 	err = r.plane.readWithTimeout(ctx, store, id, buf.b, buf)
 	if err == nil {
@@ -192,7 +193,7 @@ func (r *runRebuild) present(ctx context.Context, stripe, i int) bool {
 	if err != nil {
 		return false
 	}
-	if err = r.read(ctx, store, r.id(stripe, i), func([]byte) {}); errs.Is(err, errs.Timeout) {
+	if err = r.verify(ctx, store, r.id(stripe, i), nil); errs.Is(err, errs.Timeout) {
 		r.lateTarget = err
 	}
 	return err == nil
@@ -210,7 +211,7 @@ func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	if store == nil || c.view.topology.Drives[before].State != cluster.DriveActive || p.drive(before).slow.Load() {
 		return false
 	}
-	err := r.read(ctx, storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
+	err := r.read(ctx, p.drive(before), storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
 	if errs.Is(err, errs.Timeout) {
 		r.latePrevious |= 1 << i
 	}
@@ -255,8 +256,6 @@ func (r *runRebuild) appendAll(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.plane.cfg.ShardTimeout)
-	defer cancel()
 	began, results := time.Now(), make([]error, len(r.shards))
 	var wg sync.WaitGroup
 	for n := range r.shards {
@@ -280,6 +279,8 @@ func (r *runRebuild) append(ctx context.Context, s *rebuiltShard, header storage
 	if r.memory.lane == rebuildLane && d.lag.Load() > r.plane.lagMax {
 		return errs.New(errs.Unavailable, "chunkio.rebuild", d.id.Short(), "the drive for the shard does not respond")
 	}
+	ctx, cancel := r.plane.withDeadline(ctx, d, inbound)
+	defer cancel()
 	var ended atomic.Bool // set by the return of the call and by that of the payload, in any order
 	r.memory.retain()
 	err := s.store.Append(ctx, header, s.payload, func() {
@@ -291,20 +292,38 @@ func (r *runRebuild) append(ctx context.Context, s *rebuiltShard, header storage
 	if !ended.Swap(true) {
 		d.lag.Add(bytes)
 	}
+	if err == nil {
+		r.plane.noteProgress(r.chunk.group, int(s.id.Index), inbound)
+	}
 	return err
 }
 
 func (r *runRebuild) readBack(ctx context.Context) error {
 	for _, s := range r.shards {
-		same := false
-		if err := r.read(ctx, s.store, s.id, func(back []byte) { same = bytes.Equal(back, s.payload) }); err != nil {
+		if err := r.verify(ctx, s.store, s.id, s.payload); err != nil {
 			return err
-		}
-		if !same {
-			return errs.Newf(errs.Corrupt, "chunkio.rebuild", s.id.String(), "the written data reads back differently")
 		}
 	}
 	return nil
+}
+
+// verify checks that a shard is intact on its current drive and, unless want is nil, has these bytes. A node in another
+// zone reads the shard itself, and sends only its hash.
+func (r *runRebuild) verify(ctx context.Context, store storage.ShardStore, id storage.ShardID, want []byte) (err error) {
+	d, same := r.chunk.group.drives[id.Index], want == nil
+	remote, hashed := store.(storage.Remote)
+	if hashed = hashed && r.plane.cfg.Distance(d.id) >= otherZone; hashed {
+		var sum [sha256.Size]byte
+		sum, err = remote.Digest(storage.WithReadAhead(ctx, r.ahead(int(id.Stripe))), id, r.chunk.layout.ShardLen(int(id.Stripe)))
+		same = same || sum == sha256.Sum256(want)
+	}
+	if !hashed || errs.Is(err, errs.NotImplemented) {
+		err = r.read(ctx, d, store, id, func(got []byte) { same = want == nil || bytes.Equal(got, want) })
+	}
+	if err == nil && !same {
+		return errs.Newf(errs.Corrupt, "chunkio.rebuild", id.String(), "the written data reads back differently")
+	}
+	return err
 }
 
 // movingShards returns the shards whose positions have moved and are being filled. Their previous drives still have
@@ -345,6 +364,6 @@ func (p *Plane) readWithTimeout(ctx context.Context, store storage.ShardStore, i
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return errs.Wrap(errs.Timeout, "chunkio.read", id.String(), ctx.Err())
+		return errs.Wrap(errs.Timeout, "chunkio.read", id.String(), context.Cause(ctx))
 	}
 }

@@ -22,7 +22,7 @@ type runReader interface {
 	ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func())
 }
 
-// run delivers one data shard of a chunk, stripe after stripe. The reader takes the data when it would wait for it
+// run delivers one shard of a chunk, stripe after stripe. The reader takes the data when it would wait for it
 // anyway, so no goroutine is needed.
 type run struct {
 	chunk  storage.ChunkID
@@ -34,11 +34,15 @@ type run struct {
 }
 
 // runFor returns the run that delivers a wanted part of a piece, which begins at the current offset of the read, or nil
-// if there is none. Runs consist of entire data shards in entire stripes.
+// if there is none. Runs consist of entire shards in entire stripes.
 func (r *reader) runFor(pc *piece, w *wanted) *run {
 	l := pc.chunk.layout
 	stripes, shardLen := int(l.Length/int64(l.StripeBytes)), l.ShardLen(0)
-	if r.runless || r.lane >= background || r.copying || pc.chunk.replaced&(1<<w.index) != 0 || pc.stripe >= stripes || w.lo != 0 || w.hi != min(shardLen, l.StripeBytes-w.index*shardLen) {
+	upTo := min((w.index+1)*shardLen, l.StripeBytes) // the shard is needed for stripes that are read up to this offset
+	if w.index < int(l.Scheme.K) {
+		shardLen = upTo - w.index*shardLen
+	}
+	if r.runless || r.lane >= background || r.copying || pc.chunk.replaced&(1<<w.index) != 0 || pc.stripe >= stripes || w.lo != 0 || w.hi != shardLen {
 		return nil
 	}
 	for at, n := range r.runs {
@@ -58,10 +62,10 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	if !ok || !before.IsZero() && before != now {
 		return nil
 	}
-	behind := r.off + r.left - int64(w.index*shardLen+w.hi) // number of wanted bytes after this shard of the chunk's first stripe
+	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
 	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
-	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating)
+	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating && w.index < int(l.Scheme.K))
 	if next == nil {
 		return nil
 	}
@@ -98,8 +102,8 @@ func (s *stripeRead) take() {
 		if f.begun = time.Now(); errs.Is(err, errs.Timeout) {
 			f.begun = began.Add(-after)
 		}
-		s.out.retain()
+		f.buf.retain()
 		f.phase.Store(running)
-		go f.start(s.r.ctx)
+		go f.start(s.contextFor(f.index))
 	}
 }

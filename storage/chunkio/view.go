@@ -65,7 +65,7 @@ type drive struct {
 	slowReads atomic.Int64    // overdue reads without a result
 	reading   atomic.Int32    // reads in progress, except runs
 	shunned   atomic.Int64    // other drives are preferred until this time (Unix ns), because it failed
-	progress  [2]atomic.Int64 // when a hard disk last completed a write, and any request, in ns since Plane.began
+	progress  [2]atomic.Int64 // when it last completed a write, and any request, in ns since Plane.began
 	strikes   atomic.Int32    // number of times it was avoided since its last successful response
 	room      [2]atomic.Int64 // bytes that clients, and background work, may store there, plus one; 0 if unknown
 	refused   atomic.Int64    // it counts as full until this time (Unix ns), because it rejected data as full

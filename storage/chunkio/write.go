@@ -450,7 +450,7 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 		if ship.quorumAt.IsZero() {
 			ship.quorumAt = time.Now()
 		}
-		if left := w.plane.graceLeft(c.group, pending&^ship.lagging, ship.quorumAt); left > 0 {
+		if left := w.plane.graceLeft(c.group, pending&^ship.lagging, w.lane, ship.quorumAt); left > 0 {
 			return waiting, left
 		}
 		return settled, 0
@@ -461,7 +461,7 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 		}
 		return lost, 0
 	}
-	left := w.plane.timeLeft(c.group, pending, ship.sent)
+	left := w.plane.timeLeft(c.group, pending, w.lane, ship.sent)
 	if left <= 0 {
 		return lost, 0
 	}

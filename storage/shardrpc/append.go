@@ -18,10 +18,11 @@ const takeBack = 250 * time.Millisecond
 // appendCall is one append in progress. finish is called once, when there is a result and the payload is no longer in
 // use.
 type appendCall struct {
-	store   *store
-	header  storage.ShardHeader
-	payload []byte
-	finish  func(error)
+	store    *store
+	header   storage.ShardHeader
+	payload  []byte
+	finish   func(error)
+	transfer *transfer
 
 	// Guarded by the appender's mu.
 	number   uint64
@@ -52,10 +53,8 @@ func (c *appendCall) settle() {
 	if c.owes.Add(-1) > 0 {
 		return
 	}
-	n := int64(len(c.payload))
 	c.payload = nil
-	c.store.peer.appends.leave(n)
-	c.store.appends.leave(n)
+	c.store.appends.leave(c.transfer, c.err)
 	c.finish(c.err)
 }
 
@@ -66,17 +65,12 @@ func (s *store) AppendAsync(h storage.ShardHeader, payload []byte, done func(err
 		done(err)
 		return
 	}
-	n := int64(len(payload))
-	if !s.appends.try(n) {
-		done(busy())
+	t, err := s.appends.try(len(payload))
+	if err != nil {
+		done(err)
 		return
 	}
-	if !s.peer.appends.try(n) {
-		s.appends.leave(n)
-		done(busy())
-		return
-	}
-	s.send(h, payload, done)
+	s.send(t, h, payload, done)
 }
 
 func checkAppend(h *storage.ShardHeader, payload []byte) error {
@@ -87,8 +81,8 @@ func checkAppend(h *storage.ShardHeader, payload []byte) error {
 }
 
 // send starts an append that has passed the gates.
-func (s *store) send(h storage.ShardHeader, payload []byte, finish func(error)) {
-	c := &appendCall{store: s, header: h, payload: payload, finish: finish}
+func (s *store) send(t *transfer, h storage.ShardHeader, payload []byte, finish func(error)) {
+	c := &appendCall{store: s, header: h, payload: payload, finish: finish, transfer: t}
 	c.owes.Store(2)
 	s.peer.appender(len(payload)).enqueue(c)
 }
@@ -118,17 +112,13 @@ func (s *store) Append(ctx context.Context, h storage.ShardHeader, payload []byt
 
 // appendOnce makes one attempt. If mine is false, the payload is still in use, and done is called later.
 func (s *store) appendOnce(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) (err error, mine bool) {
-	n := int64(len(payload))
-	if err := s.appends.enter(ctx, n); err != nil {
-		return err, true
-	}
-	if err := s.peer.appends.enter(ctx, n); err != nil {
-		s.appends.leave(n)
+	t, err := s.appends.enter(ctx, len(payload))
+	if err != nil {
 		return err, true
 	}
 	answer := make(chan error, 1)
 	var left atomic.Bool // set by both the leaving caller and the response; the second one calls done or uses the result
-	s.send(h, payload, func(err error) {
+	s.send(t, h, payload, func(err error) {
 		answer <- err
 		if left.Swap(true) {
 			done()

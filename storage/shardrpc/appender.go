@@ -18,6 +18,7 @@ import (
 type appender struct {
 	peer  *peer
 	lane  bool                     // uses lanes, not gRPC
+	bytes atomic.Int64             // payload of the calls in queue and sent
 	ready atomic.Pointer[rpc.Lane] // the open lane
 	wake  chan struct{}            // the queue has new entries, or the appender is closed
 
@@ -31,6 +32,10 @@ type appender struct {
 	cancel  context.CancelFunc     // ends the stream; nil if there is none
 	watch   *time.Timer            // checks for overdue calls
 	watched bool                   // whether the timer is running
+
+	reached uint64    // the highest number that the node has reported
+	moved   time.Time // when it last reported that number
+	passed  uint64    // reached, at the last check: earlier calls no longer wait for the stream
 }
 
 func (l *appender) init(p *peer, lane bool) {
@@ -64,6 +69,7 @@ func (l *appender) enqueue(c *appendCall) {
 	}
 	if ok {
 		l.queue = append(l.queue, c)
+		l.bytes.Add(c.transfer.bytes)
 		l.watchLocked()
 	}
 	l.mu.Unlock()
@@ -106,6 +112,7 @@ func (l *appender) look() {
 	grace := l.peer.client.cfg.AppendGrace
 	l.mu.Lock()
 	l.watched = false
+	l.extendLocked()
 	var late []*appendCall
 	for len(l.queue) > 0 && now.After(l.queue[0].deadline) {
 		late = append(late, l.queue[0])
@@ -126,8 +133,31 @@ func (l *appender) look() {
 	l.mu.Unlock()
 	for _, c := range late {
 		c.Put(nil)
-		c.outcome(errs.New(errs.Timeout, "shardrpc.append", string(l.peer.node), "the node takes no data"))
+		l.finish(c, errs.New(errs.Timeout, "shardrpc.append", string(l.peer.node), "the node takes no data"))
 	}
+}
+
+// extendLocked moves the deadlines of the calls that have waited for a stream that made progress.
+func (l *appender) extendLocked() {
+	deadline := l.moved.Add(l.peer.client.cfg.AppendTimeout)
+	extend := func(c *appendCall) {
+		if c.number >= l.passed && c.deadline.Before(deadline) {
+			c.deadline = deadline
+		}
+	}
+	for _, c := range l.queue {
+		extend(c)
+	}
+	for _, c := range l.sent {
+		extend(c)
+	}
+	l.passed = l.reached
+}
+
+// finish ends a call that was removed from queue or sent.
+func (l *appender) finish(c *appendCall, err error) {
+	l.bytes.Add(-c.transfer.bytes)
+	c.outcome(err)
 }
 
 // run keeps a stream open while there are calls to send. For a lane, it runs only one stream.
@@ -152,9 +182,10 @@ func (l *appender) run() {
 		}
 		for _, c := range failed {
 			c.Put(nil)
-			c.outcome(err)
+			l.finish(c, err)
 		}
 		for _, c := range left {
+			l.bytes.Add(-c.transfer.bytes)
 			l.peer.byCalls(len(c.payload)).enqueue(c)
 		}
 		if !again {
@@ -235,7 +266,7 @@ func (l *appender) fail(failed map[uint64]*appendCall, err error) {
 		return
 	}
 	for _, c := range failed {
-		c.outcome(err)
+		l.finish(c, err)
 	}
 	time.AfterFunc(takeBack, func() {
 		for _, c := range failed {
@@ -304,7 +335,6 @@ func (l *appender) owes() bool {
 
 // batch returns the next calls to send, or nil if there are none.
 func (l *appender) batch() *outgoing {
-	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 || l.closed {
@@ -315,7 +345,7 @@ func (l *appender) batch() *outgoing {
 		bytes += len(l.queue[n].payload)
 		n++
 	}
-	b := &outgoing{now: now, calls: append([]*appendCall(nil), l.queue[:n]...)}
+	b := &outgoing{timeout: l.peer.client.cfg.AppendTimeout, calls: append([]*appendCall(nil), l.queue[:n]...)}
 	clear(l.queue[:n])
 	if l.queue = l.queue[n:]; len(l.queue) == 0 {
 		l.queue = nil
@@ -335,15 +365,28 @@ func (l *appender) receive(s appendStream) error {
 		}
 		calls := make([]*appendCall, len(m.Acks))
 		l.mu.Lock()
+		arriving, reached := l.sent[m.Arriving], m.Arriving
 		for i, a := range m.Acks {
-			calls[i] = l.sent[a.Number]
+			calls[i], reached = l.sent[a.Number], max(reached, a.Number)
 			delete(l.sent, a.Number)
 		}
+		if reached >= l.reached {
+			l.reached, l.moved = reached, time.Now()
+		}
 		l.mu.Unlock()
+		if arriving != nil {
+			l.peer.out.advance(arriving.transfer)
+		}
+		if l.lane && l != &l.peer.over[0] { // a node that reports nothing counts as fast
+			l.peer.out.measure(int(m.ReceivedBytes), time.Duration(m.ReceiveMicros)*time.Microsecond/time.Duration(l.peer.busyLanes()))
+		}
 		for i, a := range m.Acks {
 			if calls[i] != nil {
 				calls[i].Put(nil) // the node has received the entire payload, even if the transport still holds a reference
-				calls[i].outcome(fromError(a.Error))
+				if l.lane {
+					l.peer.written.add(int(calls[i].transfer.bytes), calls[i].store.behind)
+				}
+				l.finish(calls[i], fromError(a.Error))
 			}
 		}
 	}

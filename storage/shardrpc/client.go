@@ -14,6 +14,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // Config is the configuration of a Client. Conn is required. Zero values are replaced by the defaults given here.
@@ -27,10 +28,12 @@ type Config struct {
 	// Lane opens a connection for payloads to a node. Use the method of rpc.Client. If it is nil or fails, payloads use
 	// Conn, too.
 	Lane func(ctx context.Context, node cluster.NodeID, service string, owes func() bool) (*rpc.Lane, error)
+	// RoundTrip returns the round-trip time to a node without waiting. It may be nil. The result is cached.
+	RoundTrip func(cluster.NodeID) (time.Duration, bool)
 
-	AppendTimeout time.Duration // for one append, from the start of its turn; 0 means 5 s
+	AppendTimeout time.Duration // for one append, without the time in which its stream carries it or earlier ones; 0 means 5 s
 	AppendGrace   time.Duration // after this additional time without a response, the node counts as failed; 0 means 1 s
-	ReadTimeout   time.Duration // for one read including its wait, unless ctx is shorter; 0 means 5 s
+	ReadTimeout   time.Duration // for a read while neither its link nor its drive makes progress, unless ctx is shorter; 0 means 5 s
 	CallTimeout   time.Duration // for any other call, or for each page of List; 0 means 10 s
 	StreamIdle    time.Duration // time after which an unused stream is closed; 0 means 1 min
 
@@ -78,12 +81,25 @@ type peer struct {
 	client         *Client
 	node           cluster.NodeID
 	appends, reads gate
-	small, large   appender     // use gRPC
-	over           [2]appender  // use lanes, for small and for large payloads
-	readers        [2]readLane  // likewise
-	runs           runLanes     // for large reads
-	asked          atomic.Int64 // time of the last call of Reachable, in ns since client.began; 0: never
-	away           atomic.Bool  // the node was not reachable at that time
+	small, large   appender                 // use gRPC
+	over           [1 + largeLanes]appender // use lanes: the first for small payloads, the others for large ones
+	readers        [2]readLane              // for small and for large payloads
+	runs           runLanes                 // for large reads
+	asked          atomic.Int64             // time of the last call of Reachable, in ns since client.began; 0: never
+	away           atomic.Bool              // the node was not reachable at that time
+	rtt, rttAsked  atomic.Int64             // the result of RoundTrip, and its time like asked
+
+	out, in       link // for appends and reads
+	written, read byteCounter
+}
+
+func (p *peer) roundTrip() time.Duration {
+	now, asked := int64(time.Since(p.client.began))+1, p.rttAsked.Load()
+	if ask := p.client.cfg.RoundTrip; ask != nil && (asked == 0 || now-asked > int64(reachableFor)) && p.rttAsked.CompareAndSwap(asked, now) {
+		rtt, _ := ask(p.node)
+		p.rtt.Store(int64(rtt))
+	}
+	return time.Duration(p.rtt.Load())
 }
 
 // reachable reports whether the node may be reachable.
@@ -112,8 +128,11 @@ func (c *Client) peer(n cluster.NodeID) *peer {
 		p.large.init(p, false)
 		for i := range p.over {
 			p.over[i].init(p, true)
-			p.readers[i].peer = p
 		}
+		for i := range p.readers {
+			p.readers[i].peer, p.readers[i].large = p, i == 1
+		}
+		p.out.unlimited, p.in.unlimited = c.cfg.Lane == nil, c.cfg.Lane == nil
 		p.runs.peer = p
 		c.mu.peers[n] = p
 	}
@@ -144,8 +163,10 @@ func (c *Client) Close() {
 	c.mu.Unlock()
 	c.end()
 	for _, p := range peers {
-		for _, a := range []*appender{&p.small, &p.large, &p.over[0], &p.over[1]} {
-			a.close()
+		p.small.close()
+		p.large.close()
+		for i := range p.over {
+			p.over[i].close()
 		}
 		p.runs.drop(true)
 	}
@@ -166,10 +187,7 @@ func (c *Client) Store(node cluster.NodeID, drive storage.DriveID) storage.Shard
 	key := storeKey{node, drive}
 	found, ok := c.stores.Load(key)
 	if !ok {
-		s := &store{peer: c.peer(node), drive: drive}
-		s.appends = &gate{callsMax: c.cfg.DriveCallsMax, bytesMax: c.cfg.DriveBytesMax}
-		s.reads = &gate{callsMax: c.cfg.DriveCallsMax, bytesMax: c.cfg.DriveBytesMax}
-		found, _ = c.stores.LoadOrStore(key, s)
+		found, _ = c.stores.LoadOrStore(key, newStore(c.peer(node), drive))
 	}
 	if s := found.(*store); s.peer.reachable() {
 		return s
@@ -181,21 +199,37 @@ func (c *Client) Store(node cluster.NodeID, drive storage.DriveID) storage.Shard
 type store struct {
 	peer           *peer
 	drive          storage.DriveID
-	appends, reads *gate
+	appends, reads route
 	behind         bool // for background work
+	background     *store
+}
+
+func newStore(p *peer, drive storage.DriveID) *store {
+	cfg := &p.client.cfg
+	s := &store{peer: p, drive: drive, background: new(store),
+		appends: route{newFlow(&p.out), &gate{callsMax: cfg.DriveCallsMax, bytesMax: cfg.DriveBytesMax}, &p.appends},
+		reads:   route{newFlow(&p.in), &gate{callsMax: cfg.DriveCallsMax, bytesMax: cfg.DriveBytesMax}, &p.reads},
+	}
+	b := s.background
+	*b = *s
+	b.behind, b.appends.flow, b.reads.flow = true, newFlow(&p.out), newFlow(&p.in)
+	return s
 }
 
 // Behind implements storage.Yielder. The node of the drive gives priority to clients.
-func (s *store) Behind() storage.ShardStore {
-	b := *s
-	b.behind = true
-	return &b
-}
+func (s *store) Behind() storage.ShardStore { return s.background }
+
+// AppendLink implements storage.Remote.
+func (s *store) AppendLink() storage.LinkState { return s.appends.flow.state(s.peer.roundTrip()) }
+
+// ReadLink implements storage.Remote.
+func (s *store) ReadLink() storage.LinkState { return s.reads.flow.state(s.peer.roundTrip()) }
 
 var (
 	_ storage.ShardStore    = (*store)(nil)
 	_ storage.HeaderReader  = (*store)(nil)
 	_ storage.AsyncAppender = (*store)(nil)
+	_ storage.Remote        = (*store)(nil)
 	_ storage.Sizer         = (*store)(nil)
 	_ storage.Yielder       = (*store)(nil)
 )
@@ -213,7 +247,8 @@ func (s *store) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 	if off < 0 {
 		return errs.Newf(errs.InvalidArgument, "shardrpc.read", id.String(), "offset %d", off)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.peer.client.cfg.ReadTimeout)
+	began, timeout := time.Now(), s.peer.client.cfg.ReadTimeout
+	ctx, cancel := retry.WithProgress(ctx, timeout, func() time.Duration { return s.reads.flow.timeLeft(began, timeout) })
 	defer cancel()
 	for {
 		n := min(len(p), readBytesMax)
@@ -226,19 +261,19 @@ func (s *store) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 	}
 }
 
-func (s *store) readOnce(ctx context.Context, id storage.ShardID, off int, p []byte) error {
-	n := int64(len(p))
-	if err := s.reads.enter(ctx, n); err != nil {
+func (s *store) readRequest(ctx context.Context, id storage.ShardID, off, n int) *nodepb.ShardReadRequest {
+	return &nodepb.ShardReadRequest{Drive: s.drive[:], Id: toID(id), Offset: uint64(off), Bytes: uint32(n), Behind: s.behind, Ahead: uint32(storage.ReadAhead(ctx))}
+}
+
+func (s *store) readOnce(ctx context.Context, id storage.ShardID, off int, p []byte) (err error) {
+	t, err := s.reads.enter(ctx, len(p))
+	if err != nil {
 		return err
 	}
-	defer s.reads.leave(n)
-	if err := s.peer.reads.enter(ctx, n); err != nil {
-		return err
-	}
-	defer s.peer.reads.leave(n)
-	req := &nodepb.ShardReadRequest{Drive: s.drive[:], Id: toID(id), Offset: uint64(off), Bytes: uint32(n), Behind: s.behind, Ahead: uint32(storage.ReadAhead(ctx))}
-	if l := s.peer.readers[laneFor(len(p))].get(); l != nil {
-		if err, answered := l.read(ctx, req, p); answered {
+	defer func() { s.reads.leave(t, err) }()
+	req := s.readRequest(ctx, id, off, len(p))
+	if l := s.peer.readers[laneFor(len(p))].await(ctx); l != nil {
+		if err, answered := l.read(ctx, t, req, p); answered {
 			return callError(err)
 		}
 	}
@@ -336,10 +371,10 @@ func (s *store) Sizes(ctx context.Context) (sizes map[storage.PGID]int64, err er
 func (s *store) call(ctx context.Context, f func(context.Context, nodepb.ShardsClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, s.peer.client.cfg.CallTimeout)
 	defer cancel()
-	if err := s.reads.enter(ctx, 0); err != nil {
+	if err := s.reads.drive.enter(ctx, 0); err != nil {
 		return err
 	}
-	defer s.reads.leave(0)
+	defer s.reads.drive.leave(0)
 	c, err := s.control()
 	if err != nil {
 		return err

@@ -45,9 +45,17 @@
 // response. So a drive that hangs, or a peer that reads nothing, uses only its own share of the
 // memory.
 //
+// # Slow links
+//
+// The receiver of a payload measures how fast it arrives, and reports that to the sender of
+// appends. On a slow link, each drive has a window: its share of what the link carries in
+// windowTime. Other transfers wait here, where they fill no router's queue and can be canceled.
+// There are no runs, because many connections on a full link starve each other.
+//
 // # Peers that do not respond
 //
-// Every call has a deadline. The server knows how long an append may take, and returns Timeout for
+// Every call has a deadline. For appends and reads, it moves while their payload or earlier
+// payload arrives. The server knows how long an append may take then, and returns Timeout for
 // a drive that is too slow. If nothing at all arrives in that time and a while longer, the peer
 // counts as failed. The stream ends, and all calls on it are Unavailable, with an unknown outcome.
 //

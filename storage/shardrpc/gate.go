@@ -10,8 +10,9 @@ import (
 // gate limits the calls and bytes in progress. Waiting calls are served in order. A call that exceeds the limit on its
 // own is admitted when no other call is in progress.
 type gate struct {
-	callsMax int
-	bytesMax int64
+	callsMax  int
+	bytesMax  int64 // guarded by mu if resize is used
+	overshoot bool  // the last call may exceed bytesMax
 
 	mu      sync.Mutex
 	calls   int
@@ -28,7 +29,17 @@ type gateWaiter struct {
 const waitersMax = 1024
 
 func (g *gate) fitsLocked(n int64) bool {
+	if g.overshoot {
+		n = 1
+	}
 	return g.calls == 0 || g.calls < g.callsMax && g.bytes+n <= g.bytesMax
+}
+
+func (g *gate) resize(bytesMax int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.bytesMax = bytesMax
+	g.admitLocked()
 }
 
 // try admits a call if there is capacity now and no other call is waiting.
@@ -112,5 +123,5 @@ func busy() error {
 
 // ended returns the error for a call whose ctx has ended.
 func ended(ctx context.Context) error {
-	return errs.Wrap(errs.Timeout, "shardrpc", "", ctx.Err())
+	return errs.Wrap(errs.Timeout, "shardrpc", "", context.Cause(ctx))
 }

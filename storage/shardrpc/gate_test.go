@@ -157,7 +157,7 @@ func FuzzArrivals(f *testing.F) {
 		calls = append(calls, &appendCall{store: st, header: h, payload: p})
 		calls[i].owes.Store(9)
 	}
-	b, err := (&outgoing{now: time.Now(), calls: calls}).MarshalFrame()
+	b, err := (&outgoing{timeout: time.Second, calls: calls}).MarshalFrame()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func FuzzArrivals(f *testing.F) {
 		if n := len(frame) - prefixBytes; fix && n >= 0 {
 			putPrefix(frame, min(n, int(frame[0])|int(frame[1])<<8))
 		}
-		a := &arrivals{server: s}
+		a := &arrivals{of: newAppends(s, nil)}
 		if a.UnmarshalFrame(mem.BufferSlice{mem.SliceBuffer(frame)}) == nil {
 			for i := range a.list {
 				a.list[i].drop(s)

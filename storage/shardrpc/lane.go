@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
+	"cairn/storage/errs"
 )
 
 // Services of lanes.
@@ -29,6 +30,13 @@ const (
 const (
 	readPrefix = 9           // kind and number
 	laneRetry  = time.Second // between attempts to open a lane
+
+	// By default, Linux lets a TCP connection have about 3 MB in flight. A fast link with a long round trip needs more.
+	largeLanes = 6
+	laneBytes  = 2 << 20               // appends in progress from which the next lane is used ...
+	longTrip   = 15 * time.Millisecond // ... if the round trip is at least this long
+
+	callBytesMax = 512 << 10 // reads in progress above which further large ones wait for a lane that is being opened
 )
 
 // laneFor returns the index of the lane for a payload of n bytes. Small payloads use a separate lane, so that they
@@ -40,16 +48,43 @@ func laneFor(n int) int {
 	return 1
 }
 
-// appender returns the appender for appends of n bytes. It uses lanes after the node has shown that it supports them.
+// appender returns the appender for appends of n bytes. It uses gRPC until a lane is open.
 func (p *peer) appender(n int) *appender {
 	i := laneFor(n)
 	if p.over[i].ready.Load() != nil {
+		if i == 1 {
+			return p.largeLane()
+		}
 		return &p.over[i]
 	}
-	if p.readers[i].get() != nil {
+	if p.client.cfg.Lane != nil {
+		p.readers[i].get() // reads usually follow, and it finds out if there are no lanes
 		p.over[i].warm()
 	}
 	return p.byCalls(n)
+}
+
+// largeLane returns the first lane for large appends that has room, or else the least busy one.
+func (p *peer) largeLane() *appender {
+	best := &p.over[1]
+	for i := 2; i < len(p.over) && best.bytes.Load() >= laneBytes && p.roundTrip() >= longTrip; i++ {
+		if l := &p.over[i]; l.ready.Load() == nil {
+			l.warm()
+		} else if l.bytes.Load() < best.bytes.Load() {
+			best = l
+		}
+	}
+	return best
+}
+
+// busyLanes returns the number of lanes for large appends that share the link now, and at least 1.
+func (p *peer) busyLanes() (n int) {
+	for i := 1; i < len(p.over); i++ {
+		if p.over[i].bytes.Load() > 0 {
+			n++
+		}
+	}
+	return max(n, 1)
 }
 
 // byCalls returns the appender that uses gRPC, for the time without a lane.
@@ -70,11 +105,13 @@ func (l *appender) warm() {
 // readLane opens a lane for reads when it is needed. Until the lane is open, reads use gRPC calls.
 type readLane struct {
 	peer    *peer
+	large   bool
 	current atomic.Pointer[reading]
 	mu      struct {
 		sync.Mutex
 		opening bool
-		next    time.Time // earliest time of the next attempt
+		opened  chan struct{} // closed when the latest attempt has succeeded or failed
+		next    time.Time     // earliest time of the next attempt
 	}
 }
 
@@ -89,23 +126,47 @@ func (r *readLane) get() *reading {
 	if cfg := &r.peer.client.cfg; cfg.Lane != nil {
 		r.mu.Lock()
 		if !r.mu.opening && !time.Now().Before(r.mu.next) {
-			r.mu.opening = r.peer.client.start(r.run)
+			opened := make(chan struct{})
+			if r.mu.opening = r.peer.client.start(func() { r.run(opened) }); r.mu.opening {
+				r.mu.opened = opened
+			}
 		}
 		r.mu.Unlock()
 	}
 	return nil
 }
 
+// await is get, but waits for a lane that is being opened if large reads are in progress. Concurrent gRPC calls share a
+// slow link, and none of them shows progress until all are almost complete.
+func (r *readLane) await(ctx context.Context) *reading {
+	if l := r.get(); l != nil || !r.large {
+		return l
+	}
+	r.mu.Lock()
+	opened := r.mu.opened
+	r.mu.Unlock()
+	if calls, bytes := r.peer.reads.inside(); opened != nil && calls > 1 && bytes > callBytesMax {
+		select {
+		case <-opened:
+		case <-ctx.Done():
+		}
+	}
+	return r.current.Load()
+}
+
 // run opens a lane and receives on it until it ends.
-func (r *readLane) run() {
+func (r *readLane) run(opened chan struct{}) {
 	c := r.peer.client
-	l := &reading{calls: map[uint64]*readCall{}}
+	l := &reading{of: r, calls: map[uint64]*readCall{}}
 	lane, err := c.cfg.Lane(c.ctx, r.peer.node, laneOfReads, l.owes)
-	if err == nil {
-		l.out.lane = lane
+	if err != nil {
+		close(opened)
+	} else {
+		l.out.lane, l.meter.report, lane.OnPayload = lane, l.report, l.meter.arrived
 		stop := context.AfterFunc(c.ctx, lane.Close)
 		defer stop()
 		r.current.Store(l)
+		close(opened)
 		l.mu.Lock()
 		l.idle = time.AfterFunc(c.cfg.StreamIdle, func() { l.rest(r) })
 		l.mu.Unlock()
@@ -115,6 +176,12 @@ func (r *readLane) run() {
 		lane.Close()
 		l.end()
 	}
+	if errs.Is(err, errs.NotImplemented) {
+		r.peer.in.reset(true)
+		r.peer.out.reset(true)
+	} else if r.large {
+		r.peer.in.reset(false)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.mu.opening, r.mu.next = false, time.Now().Add(laneRetry)
@@ -122,8 +189,13 @@ func (r *readLane) run() {
 
 // reading is a lane with the reads that are in progress on it.
 type reading struct {
+	of   *readLane
 	out  outbox
 	used atomic.Bool // since the last call of rest
+
+	// Used only by receive.
+	meter    meter
+	arriving *transfer // nil if its caller has given up
 
 	mu     sync.Mutex
 	calls  map[uint64]*readCall
@@ -134,7 +206,9 @@ type reading struct {
 
 // readCall is a read that waits for its data.
 type readCall struct {
-	done chan error
+	done     chan error
+	transfer *transfer
+	behind   bool
 
 	mu   sync.Mutex // held while data is written to into
 	into []byte     // nil if the caller no longer waits
@@ -164,8 +238,8 @@ var errLaneOver = errors.New("the lane ended")
 
 // read requests bytes and waits until they are in into. answered is false if the lane ended before that. The caller can
 // then use a gRPC call.
-func (l *reading) read(ctx context.Context, req *nodepb.ShardReadRequest, into []byte) (err error, answered bool) {
-	call := &readCall{done: make(chan error, 1), into: into}
+func (l *reading) read(ctx context.Context, t *transfer, req *nodepb.ShardReadRequest, into []byte) (err error, answered bool) {
+	call := &readCall{done: make(chan error, 1), into: into, transfer: t, behind: req.Behind}
 	l.mu.Lock()
 	if l.ended {
 		l.mu.Unlock()
@@ -198,7 +272,7 @@ func (l *reading) read(ctx context.Context, req *nodepb.ShardReadRequest, into [
 		putCall(head, readGivenUp, number)
 		l.out.send(parcel{head: head})
 	}
-	return ctx.Err(), true
+	return ended(ctx), true
 }
 
 func putCall(head []byte, kind byte, number uint64) {
@@ -248,9 +322,13 @@ func (l *reading) receive() error {
 // fill receives n bytes for a call. An error means that the lane has failed.
 func (l *reading) fill(call *readCall, n int) error {
 	lane := l.out.lane
-	if call == nil {
+	l.of.peer.read.add(n, call != nil && call.behind)
+	l.meter.begin(n)
+	defer l.meter.end()
+	if l.arriving = nil; call == nil {
 		return lane.Drop(n)
 	}
+	l.arriving = call.transfer
 	sound := true
 	for off := 0; off < n; {
 		piece := min(n-off, rpc.LanePieceBytes)
@@ -279,6 +357,17 @@ func (l *reading) fill(call *readCall, n int) error {
 		call.done <- damaged("what was read")
 	}
 	return nil
+}
+
+// report is the function of the meter.
+func (l *reading) report(bytes int, during time.Duration, partial bool) {
+	link := &l.of.peer.in
+	if partial || l.arriving == nil {
+		link.advance(l.arriving)
+	}
+	if l.of.large {
+		link.measure(bytes, during)
+	}
 }
 
 // end fails all waiting calls.
@@ -358,6 +447,9 @@ func (l *appender) openLane(ctx context.Context) (appendStream, error) {
 	context.AfterFunc(ctx, func() {
 		l.ready.CompareAndSwap(lane, nil)
 		lane.Close()
+		if l == &l.peer.over[1] {
+			l.peer.out.reset(false)
+		}
 	})
 	return laneAppends{lane}, nil
 }

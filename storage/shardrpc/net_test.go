@@ -179,6 +179,9 @@ func TestConformanceOfARealDrive(t *testing.T) {
 			sim := netsim.New(1)
 			t.Cleanup(sim.Close)
 			_, c := connected(t, w, sim, real)
+			if w == byLanes {
+				openLanes(t, c, "n2")
+			}
 			return c.Store("n2", id)
 		})
 	})

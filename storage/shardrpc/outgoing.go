@@ -10,7 +10,7 @@ import (
 
 // outgoing is a batch of appends to send.
 type outgoing struct {
-	now       time.Time
+	timeout   time.Duration // for the drive
 	calls     []*appendCall
 	marshaled bool
 }
@@ -35,7 +35,7 @@ func (o *outgoing) batch() *nodepb.ShardAppendBatch {
 	for i, c := range o.calls {
 		batch.Appends[i] = &nodepb.ShardAppend{
 			Number: c.number, Drive: c.store.drive[:], Header: toHeader(&c.header), PayloadBytes: uint32(len(c.payload)),
-			TimeoutMs: uint32(max(1, c.deadline.Sub(o.now).Milliseconds())), Behind: c.store.behind,
+			TimeoutMs: uint32(max(1, o.timeout.Milliseconds())), Behind: c.store.behind,
 		}
 	}
 	return batch

@@ -28,9 +28,10 @@ import (
 // six consists of six nodes with one drive each in three zones, and the data path of the first one.
 type six struct {
 	*storagetest.Cluster
-	plane *chunkio.Plane
-	nodes map[cluster.NodeID]*sixNode
-	order []*sixNode
+	plane  *chunkio.Plane
+	shards *Client
+	nodes  map[cluster.NodeID]*sixNode
+	order  []*sixNode
 }
 
 type sixNode struct {
@@ -131,8 +132,9 @@ func (s *six) open(t *testing.T, client *Client, ids map[storage.DriveID]cluster
 		}
 	}
 	zone := top.Drives[s.order[0].drive.ID].Zone
+	s.shards = client
 	s.plane = chunkio.New(chunkio.Config{
-		Topology: s.Topology,
+		Topology: s.Topology, Backlog: client.Backlog, BufferBytesMax: 96 << 20,
 		Store: func(d storage.DriveID) storage.ShardStore {
 			if d == s.order[0].drive.ID {
 				return s.order[0].drive

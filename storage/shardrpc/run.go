@@ -28,10 +28,12 @@ const (
 )
 
 const (
-	runPrefix   = 3
-	runMax      = 8           // shards per request; the next ones are requested when half of them have arrived
-	runLanesMax = 32          // per node; further reads request each shard separately
-	runRetry    = time.Minute // between attempts to open a lane to a node that does not support them
+	runPrefix      = 3
+	runMax         = 8           // shards per request; the next ones are requested when half of them have arrived
+	runLanesMax    = 32          // per node; further reads request each shard separately
+	runRate        = 4 << 20     // bytes per second of the link that each run needs; with less, runs would only compete
+	slowStartTrips = 6           // round trips that a new TCP connection needs for a shard
+	runRetry       = time.Minute // between attempts to open a lane to a node that does not support them
 )
 
 // runLanes contains the lanes to one node that are not used by a read.
@@ -56,10 +58,15 @@ type runLane struct {
 // get returns a lane for one read, or nil if there is none now. It never waits.
 func (r *runLanes) get() *runLane {
 	c := r.peer.client
-	if c.cfg.Lane == nil {
+	rate := r.peer.in.rate()
+	if c.cfg.Lane == nil || rate < fastRate {
 		return nil
 	}
 	r.mu.Lock()
+	if int64(r.open-len(r.idle)) >= rate/runRate {
+		r.mu.Unlock()
+		return nil
+	}
 	if last := len(r.idle) - 1; last >= 0 {
 		l := r.idle[last]
 		r.idle[last] = nil
@@ -167,17 +174,20 @@ func (r *runLanes) drop(forGood bool) {
 
 // ReadRun makes the node send n bytes of a shard, and the same number from the shard with the same index in each of the
 // following count-1 stripes. next fills p with the next data. p must end at the end of a shard's bytes or consist of
-// whole blocks of storage.BlockBytes. next waits at most for the time within. If ReadRun returns nil, it is not
-// possible now, and ReadAt must be used. If unverified is true, shards after the first may be corrupt.
+// whole blocks of storage.BlockBytes. next waits at most for the time within and a few round trips. If ReadRun
+// returns nil, it is not possible now, and ReadAt must be used. If unverified is true, shards after the first may be
+// corrupt.
 //
 // Errors of next, after which only end may be called: Timeout; Unavailable (the data was damaged during the transfer);
 // Closed, which provides no information about the node or its drive, so ReadAt must be used.
 func (s *store) ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func()) {
+	s.peer.readers[1].get() // keeps the lane open, and with it the measured rate
 	l := s.peer.runs.get()
 	if l == nil {
 		return nil, nil
 	}
 	r := &run{lane: l, store: s, id: id, bytes: n, ask: count, left: int64(n) * int64(count), unverified: unverified}
+	l.OnPayload = r.onPayload
 	if r.question() != nil {
 		s.peer.runs.drop(false)
 		r.end()
@@ -198,13 +208,29 @@ type run struct {
 	left  int64           // total number of remaining bytes
 
 	unverified bool // see ReadRun
+
+	// Payload during the current call of next: the times of the first and last bytes, and the bytes in between.
+	first, last time.Time
+	arrived     int
+}
+
+func (r *run) onPayload(n int) {
+	if r.last = time.Now(); r.first.IsZero() {
+		r.first = r.last
+	} else {
+		r.arrived += n
+	}
 }
 
 func (r *run) next(p []byte, within time.Duration) error {
 	if r.lane == nil {
 		return errs.New(errs.Closed, "shardrpc.run", r.id.String(), "")
 	}
+	r.first, r.arrived = time.Time{}, 0
 	err := r.take(p, within)
+	if link := &r.store.peer.in; r.arrived > 0 && errs.Is(err, errs.Timeout) {
+		link.measure(r.arrived, r.last.Sub(r.first)) // if the link has become slow, that ends the use of runs
+	}
 	if err != nil && r.asked > 0 {
 		if errs.Is(err, errs.Closed) {
 			r.store.peer.runs.drop(false) // the node may have restarted
@@ -225,7 +251,7 @@ func (r *run) take(p []byte, within time.Duration) error {
 			return closed(err)
 		}
 	}
-	r.lane.Until(time.Now().Add(within))
+	r.lane.Until(time.Now().Add(within + slowStartTrips*r.store.peer.roundTrip()))
 	if r.rest == 0 {
 		head, err := r.lane.Next()
 		if err != nil {
@@ -246,6 +272,7 @@ func (r *run) take(p []byte, within time.Duration) error {
 	if !sound {
 		return damaged("what was read")
 	}
+	r.store.peer.read.add(len(p), false)
 	r.rest -= int64(len(p))
 	r.asked -= int64(len(p))
 	return nil

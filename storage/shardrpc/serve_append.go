@@ -3,6 +3,7 @@ package shardrpc
 import (
 	"context"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,11 +21,36 @@ type appends struct {
 	stream arrivalStream
 	wake   chan struct{} // signals a change of the fields guarded by mu
 
+	// Used only by receive.
+	meter meter
+	batch uint64 // number of the first append of the latest batch
+
 	mu       sync.Mutex
 	acks     []*nodepb.ShardAck // responses to send
 	underway int
 	ended    bool // no further appends will arrive
 	why      error
+
+	// Not reported yet, see nodepb.ShardAcks.
+	arriving uint64
+	received int
+	waited   time.Duration
+}
+
+func newAppends(s *Server, stream arrivalStream) *appends {
+	a := &appends{server: s, stream: stream, wake: make(chan struct{}, 1)}
+	a.meter.report = a.report
+	return a
+}
+
+// report is the function of the meter. Only a batch that arrives slowly causes additional messages.
+func (a *appends) report(bytes int, during time.Duration, partial bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.received, a.waited = a.received+bytes, a.waited+during; partial {
+		a.arriving = a.batch
+		a.poke()
+	}
 }
 
 // arrivalStream is the other side of an appendStream: it receives *arrivals and sends *nodepb.ShardAcks.
@@ -35,21 +61,21 @@ type arrivalStream interface {
 	Context() context.Context
 }
 
-// serveAppends processes appends until the caller ends the stream or the server stops. One goroutine receives, one
+// serve processes appends until the caller ends the stream or the server stops. One goroutine receives, one
 // goroutine per append waits for its drive (a gate limits their number), and this one sends.
-func (s *Server) serveAppends(stream arrivalStream) error {
+func (a *appends) serve() error {
+	s, stream := a.server, a.stream
 	// The transport of the caller keeps all sent data until it receives the first response.
 	if err := stream.SendHeader(nil); err != nil {
 		return err
 	}
-	a := &appends{server: s, stream: stream, wake: make(chan struct{}, 1)}
 	go a.receive()
 	closing, draining, late := s.closing, s.cfg.Draining, (<-chan time.Time)(nil)
 	stopping := false
 	for {
 		acks, done, err := a.take()
-		if len(acks) > 0 {
-			if err := stream.SendMsg(&nodepb.ShardAcks{Acks: acks}); err != nil {
+		if acks != nil {
+			if err := stream.SendMsg(acks); err != nil {
 				return err
 			}
 			continue
@@ -81,12 +107,13 @@ func (s *Server) serveAppends(stream arrivalStream) error {
 // acksMax is the maximum number of results in one message.
 const acksMax = 1024
 
-// take returns the results to send, and reports whether there will be no more.
-func (a *appends) take() (acks []*nodepb.ShardAck, done bool, err error) {
+// take returns the message to send, if any, and reports whether there will be no more.
+func (a *appends) take() (acks *nodepb.ShardAcks, done bool, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if n := min(len(a.acks), acksMax); n > 0 {
-		acks, a.acks = a.acks[:n:n], a.acks[n:]
+	if n := min(len(a.acks), acksMax); n > 0 || a.arriving != 0 {
+		acks = &nodepb.ShardAcks{Acks: a.acks[:n:n], Arriving: a.arriving, ReceivedBytes: uint64(a.received), ReceiveMicros: uint64(a.waited.Microseconds())}
+		a.acks, a.arriving, a.received, a.waited = a.acks[n:], 0, 0, 0
 	} else {
 		a.acks = nil
 	}
@@ -111,7 +138,7 @@ func (a *appends) end(err error) {
 
 func (a *appends) receive() {
 	for {
-		f := &arrivals{server: a.server}
+		f := &arrivals{of: a}
 		err := a.stream.RecvMsg(f)
 		if err == io.EOF {
 			a.end(nil)
@@ -182,8 +209,8 @@ func (r *arrival) drop(s *Server) {
 
 // arrivals is a frame of appends that the server receives.
 type arrivals struct {
-	server *Server
-	list   []arrival
+	of   *appends
+	list []arrival
 }
 
 // MarshalFrame is required by rpc.Payload. The server never sends this message.
@@ -223,11 +250,17 @@ func (f *arrivals) take(head []byte, from payloads) error {
 	if err := batch.UnmarshalVT(head); err != nil || len(batch.Appends) > batchMax {
 		return malformed("the head of a batch")
 	}
+	bytes := 0
+	for _, m := range slices.Backward(batch.Appends) {
+		f.of.batch, bytes = m.Number, bytes+int(m.PayloadBytes)
+	}
+	f.of.meter.begin(bytes)
+	defer f.of.meter.end()
 	f.list = make([]arrival, len(batch.Appends))
 	for i, m := range batch.Appends {
-		if err := f.list[i].read(f.server, m, from); err != nil {
+		if err := f.list[i].read(f.of.server, m, from); err != nil {
 			for j := range f.list[:i+1] {
-				f.list[j].drop(f.server)
+				f.list[j].drop(f.of.server)
 			}
 			return err
 		}

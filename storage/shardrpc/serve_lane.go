@@ -21,7 +21,9 @@ func (s *Server) Lanes() rpc.LaneServices {
 	return rpc.LaneServices{laneOfReads: s.serveReads, laneOfRuns: s.serveRuns, laneOfAppends: func(l *rpc.Lane) {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
-		_ = s.serveAppends(&laneArrivals{l, ctx, cancel}) // the caller notices the end
+		a := newAppends(s, &laneArrivals{l, ctx, cancel})
+		l.OnPayload = a.meter.arrived
+		_ = a.serve() // the caller notices the end
 	}}
 }
 

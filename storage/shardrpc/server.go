@@ -63,7 +63,7 @@ func Register(r grpc.ServiceRegistrar, s *Server) {
 		HandlerType: (*any)(nil),
 		Methods:     []grpc.MethodDesc{{MethodName: "Read", Handler: handleRead}},
 		Streams: []grpc.StreamDesc{{StreamName: "Append", ServerStreams: true, ClientStreams: true,
-			Handler: func(srv any, stream grpc.ServerStream) error { return srv.(*Server).serveAppends(stream) }}},
+			Handler: func(srv any, stream grpc.ServerStream) error { return newAppends(srv.(*Server), stream).serve() }}},
 		Metadata: "proto/nodepb/shard.proto",
 	}, s)
 }

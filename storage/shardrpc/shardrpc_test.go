@@ -47,7 +47,7 @@ func eachWay(t *testing.T, f func(t *testing.T, w way)) {
 func openLanes(t testing.TB, c *Client, node cluster.NodeID) {
 	for i := range c.peer(node).readers {
 		for range 1000 {
-			if p := c.peer(node); p.appender([]int{1, inlineBytesMax + 1}[i]) == &p.over[i] {
+			if p := c.peer(node); p.appender([]int{1, inlineBytesMax + 1}[i]) == &p.over[i] && p.readers[i].get() != nil {
 				break
 			}
 			time.Sleep(time.Millisecond)
@@ -56,6 +56,8 @@ func openLanes(t testing.TB, c *Client, node cluster.NodeID) {
 			t.Fatal("no lane")
 		}
 	}
+	c.peer(node).in.measure(1, 0) // as after the first transfer over a fast link
+	c.peer(node).out.measure(1, 0)
 }
 
 // laneTo opens a lane on a connection from dial.

@@ -61,7 +61,7 @@ func newMachines(t *testing.T, w way) *machines {
 			defer m.mu.Unlock()
 			return []string{m.at[n]}
 		}})
-	cfg := Config{Conn: m.client.ConnOf(rpc.Bulk), Reachable: m.client.Reachable}
+	cfg := Config{Conn: m.client.ConnOf(rpc.Bulk), Reachable: m.client.Reachable, RoundTrip: m.client.RoundTrip}
 	if w == byLanes {
 		cfg.Lane = m.client.Lane
 	}

@@ -46,6 +46,7 @@ func TestLocalParityReplacesRemoteData(t *testing.T) {
 		"024": {1, 2, 2, 2, 0, 2},
 		"135": {2, 1, 2, 0, 2, 0},
 		"123": {2, 0, 0, 0, 0, 2}, // more than needed
+		"034": {0, 2, 2, 1, 1, 2}, // parity elsewhere in the zone
 		"345": {1, 2, 2, 0, 0, 0},
 	} {
 		bubble.Test(t, func(t *testing.T) {
