@@ -383,7 +383,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	if n := c.node; n != nil {
 		meta.Groups, meta.Elsewhere, meta.Lease, meta.Informed = n.router, n.router, c.Controller, c.Controller.AwaitInformed
-		tune.Chunks.Store, tune.Chunks.Distance = n.store, n.distance
+		tune.Chunks.Store, tune.Chunks.Distance, tune.Chunks.Backlog = n.store, n.distance, n.shards.Backlog
 		if tune.Chunks.QuorumWait == 0 {
 			tune.Chunks.QuorumWait = 15 * time.Second // longer than it takes to record a zone as down, or as excluded
 		}
@@ -556,7 +556,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
 		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
-		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log}),
+		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
 			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete, Damage: known,

@@ -117,7 +117,11 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 		}
 		f.blocks = slices.ContainsFunc(lacking, func(i int) bool { return slices.Contains(run.slots, i) })
 	}
-	err = r.cfg.Plane.Rebuild(ctx, h.Owner, ref, lacking)
+	rebuild := r.cfg.Plane.Rebuild
+	if r.filledMeanwhile(ctx, run, c, stripesOf(ref), lacking[0]) {
+		rebuild = r.cfg.Plane.RebuildMissing
+	}
+	err = rebuild(ctx, h.Owner, ref, lacking)
 	if err == nil || errs.Is(err, errs.Gone) {
 		f.rebuilt = err == nil
 		return f
@@ -131,6 +135,14 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 		r.cfg.Damage.suspect(ctx, h.Owner, c.id)
 	}
 	return f
+}
+
+// filledMeanwhile reports whether a slot has got the chunk's last shard since it was listed, as when Rows was first.
+func (r *Resync) filledMeanwhile(ctx context.Context, run *resyncRun, c *chunk, stripes, slot int) bool {
+	drive := run.pg.Drives[slot]
+	store := r.cfg.Stores(drive)
+	return store != nil && stripes > 0 && c.found(stripes, &drive)[stripes-1]&(1<<slot) == 0 &&
+		store.ReadAt(ctx, storage.ShardID{PG: run.pg.ID, Chunk: c.id, Stripe: uint16(stripes - 1), Index: uint8(slot)}, 0, nil) == nil
 }
 
 // stillListed distinguishes a chunk that was removed since its page was read, which is no error, from one whose headers

@@ -67,6 +67,10 @@ type RowsConfig struct {
 	StuckMax   int           // maximum number of remembered failed rows, each with its own backoff; default 4096
 	BackoffMin time.Duration // first backoff of a row that failed; default 5 s
 	BackoffMax time.Duration // longest backoff; default 10 min
+
+	// ResyncLead is how long shards of dirty slots are left to Resync after a drive has returned. It rebuilds them on
+	// their own node, and both workers would otherwise begin with the same chunks. 0 means that Rows does not wait.
+	ResyncLead time.Duration
 }
 
 func (c *RowsConfig) setDefaults() {
@@ -114,8 +118,9 @@ type Rows struct {
 	window   window
 	round    round
 	nextLook time.Time
-	version  uint64 // version of the topology at the latest scan
-	places   uint64 // checksum of the part of that topology that determines where shards can be stored
+	version  uint64    // version of the topology at the latest scan
+	places   uint64    // checksum of the part of that topology that determines where shards can be stored
+	placesAt time.Time // when that part changed
 	left     atomic.Int64
 	stuck    *stuck[RowID]
 	waits    map[RowID]slots // for the rows in stuck: the slots for which they wait
@@ -225,6 +230,11 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 	for i, r := range results {
 		if r.err == nil {
 			finished = append(finished, batch[i].ID)
+			continue
+		}
+		if r.err == errLeftToResync {
+			w.stuck.clear(batch[i].ID)
+			delete(w.waits, batch[i].ID)
 			continue
 		}
 		w.failed(ctx, &batch[i], r)
@@ -341,6 +351,7 @@ func (w *Rows) newPlaces(t *cluster.Topology) bool {
 	changed := sum != w.places
 	w.version, w.places = t.Version, sum
 	if changed {
+		w.placesAt = time.Now()
 		w.stuck.retryAll()
 		w.round = round{}
 	}
@@ -375,6 +386,9 @@ type result struct {
 	err  error
 	wait slots // if err is set: the slots whose drives must be active first
 }
+
+// errLeftToResync is no failure: the next scan finds the row again.
+var errLeftToResync = errs.New(errs.Busy, "repair", "", "the drive is being filled")
 
 // repair repairs the object of a row.
 func (w *Rows) repair(ctx context.Context, row Row) result {
@@ -413,7 +427,7 @@ func (w *Rows) tryRepair(ctx context.Context, row Row) (again bool, r result) {
 			return true, x // deleted since it was read: the next read of the row shows that
 		case ctx.Err() != nil:
 			return false, result{err: ctx.Err()}
-		default:
+		case r.err == nil || x.err != errLeftToResync:
 			r = x // continue with the other chunks
 		}
 	}
@@ -452,6 +466,10 @@ func (w *Rows) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Chu
 			err := errs.Newf(errs.Unavailable, "repair", "", "drive %s is %v; repaired when it is back or replaced", pg.Drives[i].Short(), t.Drives[pg.Drives[i]].State)
 			return result{err, slots{pg.ID, ref.Missing}}
 		}
+	}
+	clean := func(i int) bool { return i >= len(pg.DirtySince) || pg.DirtySince[i] == 0 }
+	if time.Since(w.placesAt) < w.cfg.ResyncLead && !slices.ContainsFunc(indexes, clean) {
+		return result{err: errLeftToResync}
 	}
 	return result{err: w.cfg.Plane.RebuildMissing(ctx, owner, ref, indexes)}
 }

@@ -40,6 +40,28 @@ func TestRowsRepairs(t *testing.T) {
 	}
 }
 
+func TestRowsLeaveDirtySlotsToResyncForAWhile(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(3, 2)
+		pg := w.AddPG(storage.Scheme{K: 3, M: 3}, 1, 2, 3, 4, 5, 6)
+		w.put("dirty", pg, 5000, 0b1)
+		w.put("late", pg, 5000, 0b10)
+		w.Update(func(top *cluster.Topology) {
+			g := top.PGs[pg]
+			g.DirtySince = []storage.Epoch{1, 0, 0, 0, 0, 0}
+			top.PGs[pg] = g
+		})
+		r := rowsWorker(w)
+		r.cfg.ResyncLead = time.Minute
+		for _, want := range []int{1, 0} {
+			if _, _, err := r.Step(t.Context()); err != nil || len(w.repairs) != want || len(r.Problems()) > 0 {
+				t.Fatalf("%d rows are left (%v, %v), want %d and no problem", len(w.repairs), err, r.Problems(), want)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 func TestRowsLeastRedundantFirst(t *testing.T) {
 	w := newWorld(3, 2)
 	pg := w.AddPG(storage.Scheme{K: 3, M: 3}, 1, 2, 3, 4, 5, 6)
