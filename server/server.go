@@ -212,6 +212,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 			return s.core.Reports.BucketUsage(ctx, n)
 		}, time.Now)
 	}
+	s.metrics.WatchTraffic(s.core.PeerTraffic)
 	s.metrics.WatchReplicatedBuckets(s.cfg.BucketGauges)
 	s.metrics.WatchEvents(func(ctx context.Context) ([]status.EventLoad, []status.BucketLoad, error) {
 		return s.core.Events.Counts(ctx, s.cfg.BucketGauges)
