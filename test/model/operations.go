@@ -223,6 +223,7 @@ func faultOperations() []operation {
 		{name: "give-up-primary", feature: clusterFaults, weight: 2, run: giveUpPrimary, disruptive: true},
 		{name: "lose-node", feature: disasters, weight: 2, run: loseNode, disruptive: true},
 		{name: "cut-link", feature: linkFaults, weight: 4, run: cutLink, disruptive: true},
+		{name: "fill-links", feature: clusterFaults, weight: 1, run: fillLinks, disruptive: true},
 		{name: "slow-link", feature: linkFaults, weight: 1, run: slowLink, disruptive: true},
 		{name: "heal-network", weight: 3, run: healNetwork, disruptive: true},
 		{name: "unplug-drive", feature: driveAbsence, weight: 6, run: unplugDrive, disruptive: true},
