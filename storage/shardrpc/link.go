@@ -155,10 +155,13 @@ func (l *link) resizeLocked() {
 	}
 }
 
-// rate returns bytes per second, or 0 if that is unknown.
-func (l *link) rate() int64 {
+// recentRate returns bytes per second, or 0 if they were not measured within the given time.
+func (l *link) recentRate(within time.Duration) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if time.Since(l.measured) > within {
+		return 0
+	}
 	return l.rateLocked()
 }
 

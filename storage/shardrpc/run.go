@@ -29,11 +29,12 @@ const (
 
 const (
 	runPrefix      = 3
-	runMax         = 8           // shards per request; the next ones are requested when half of them have arrived
-	runLanesMax    = 32          // per node; further reads request each shard separately
-	runRate        = 4 << 20     // bytes per second of the link that each run needs; with less, runs would only compete
-	slowStartTrips = 6           // round trips that a new TCP connection needs for a shard
-	runRetry       = time.Minute // between attempts to open a lane to a node that does not support them
+	runMax         = 8               // shards per request; the next ones are requested when half of them have arrived
+	runLanesMax    = 32              // per node; further reads request each shard separately
+	runRate        = 4 << 20         // bytes per second of the link that each run needs; with less, runs would only compete
+	slowStartTrips = 6               // round trips that a new TCP connection needs for a shard
+	runRateAge     = 2 * time.Second // after this time, ordinary reads measure the link again before further runs begin
+	runRetry       = time.Minute     // between attempts to open a lane to a node that does not support them
 )
 
 // runLanes contains the lanes to one node that are not used by a read.
@@ -58,7 +59,7 @@ type runLane struct {
 // get returns a lane for one read, or nil if there is none now. It never waits.
 func (r *runLanes) get() *runLane {
 	c := r.peer.client
-	rate := r.peer.in.rate()
+	rate := r.peer.in.recentRate(runRateAge)
 	if c.cfg.Lane == nil || rate < fastRate {
 		return nil
 	}
@@ -181,7 +182,6 @@ func (r *runLanes) drop(forGood bool) {
 // Errors of next, after which only end may be called: Timeout; Unavailable (the data was damaged during the transfer);
 // Closed, which provides no information about the node or its drive, so ReadAt must be used.
 func (s *store) ReadRun(id storage.ShardID, n, count int, unverified bool) (next func(p []byte, within time.Duration) error, end func()) {
-	s.peer.readers[1].get() // keeps the lane open, and with it the measured rate
 	l := s.peer.runs.get()
 	if l == nil {
 		return nil, nil

@@ -38,6 +38,7 @@ func fillRun(t *testing.T, s storage.ShardStore, stripes int) (storage.ShardID, 
 // begin starts a run as soon as there is a lane for it.
 func begin(t *testing.T, s storage.ShardStore, id storage.ShardID, count int) (next func([]byte, time.Duration) error, end func()) {
 	t.Helper()
+	s.(*store).peer.in.measure(1, 0)
 	for range 100 {
 		if next, end = s.(*store).ReadRun(id, runBytes, count, false); next != nil {
 			return next, end
@@ -158,6 +159,7 @@ func TestEarlierNodeWithoutRuns(t *testing.T) {
 		}
 		id, all := fillRun(t, f.stores[1], 2)
 		for range 600 {
+			f.client.peer("n1").in.measure(1, 0)
 			if next, _ := f.stores[1].(*store).ReadRun(id, runBytes, 2, false); next != nil {
 				t.Fatal("a run of a node that doesn't know them")
 			}

@@ -112,10 +112,6 @@ func TestFullLinksOnlySlowTransfersDown(t *testing.T) {
 					var all [][]*metapb.ChunkRef
 					shard := 350_000 * time.Second / time.Duration(rate)
 					check("writes", clients*4<<20, 0, func() { all = m.writeAll(clients, data) })
-					if wasFast { // runs that have begun may be lost, once
-						m.readAll(all, data, 0, len(data))
-						time.Sleep(5 * time.Second)
-					}
 					check("reads", clients<<20, 8*shard, func() { m.readAll(all, data, 0, len(data)) })
 					if held := m.plane.BytesInUse(); held != 0 {
 						t.Errorf("%d bytes of buffers are in use, want none", held)
