@@ -51,6 +51,7 @@ type body struct {
 	form    bool   // the source is a form's file, whose exact length is known late: size is a maximum
 
 	throttled bool // it is object data, which counts for rate limits
+	continues int  // see repeatContinue
 
 	md5     hash.Hash
 	wantMD5 []byte
@@ -320,6 +321,8 @@ func (b *body) arm() error {
 	}
 	if b.armed.IsZero() && b.q.expects { // the first read writes 100 Continue
 		b.rc.SetWriteDeadline(now.Add(b.idle))
+	} else if !b.armed.IsZero() {
+		b.repeatContinue(now)
 	}
 	if b.armed = now; b.began.IsZero() {
 		b.began = now
