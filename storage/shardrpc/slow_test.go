@@ -110,9 +110,10 @@ func TestFullLinksOnlySlowTransfersDown(t *testing.T) {
 						}
 					}
 					var all [][]*metapb.ChunkRef
-					shard := 350_000 * time.Second / time.Duration(rate)
+					// Reads that begin at the same moment may choose the same link, so they need only beat a single one.
+					oneLink := clients << 20 * time.Second / time.Duration(rate)
 					check("writes", clients*4<<20, 0, func() { all = m.writeAll(clients, data) })
-					check("reads", clients<<20, 8*shard, func() { m.readAll(all, data, 0, len(data)) })
+					check("reads", clients<<20, oneLink*2/3, func() { m.readAll(all, data, 0, len(data)) })
 					if held := m.plane.BytesInUse(); held != 0 {
 						t.Errorf("%d bytes of buffers are in use, want none", held)
 					}
