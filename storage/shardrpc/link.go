@@ -11,7 +11,7 @@ import (
 
 const (
 	fastRate    = 16 << 20               // bytes per second from which a link needs no windows
-	assumedRate = 64 << 20               // for the Backlog of a link that was not measured yet
+	assumedRate = 64 << 20               // for the Backlog of a link that was not measured lately
 	windowTime  = 300 * time.Millisecond // how much payload a slow link has in flight, which is how long it can delay heartbeats
 	rateBytes   = 4 << 20                // the rate is an average over about this many bytes ...
 	rateTime    = time.Second            // ... or this time, whichever is less
@@ -217,6 +217,8 @@ func (f *flow) state(roundTrip time.Duration) storage.LinkState {
 			rate = assumedRate
 		}
 		s.Slow, s.Backlog = true, time.Duration((l.pending+usualBytes)*1000/rate)*time.Millisecond
+	} else if !l.unlimited && l.pending > 0 && time.Since(l.measured) > rateExpiry {
+		s.Backlog = time.Duration(l.pending*1000/assumedRate) * time.Millisecond // it may have become slow
 	}
 	return s
 }

@@ -105,7 +105,11 @@ func TestFullLinksOnlySlowTransfersDown(t *testing.T) {
 						moved, took := m.moved(otherZones(), f)
 						ideal := time.Duration(least) * time.Second / time.Duration(4*rate)
 						t.Logf("%s: %d of %d bytes, %v of %v", what, moved, least, took, ideal)
-						if moved > least*115/100 || took > ideal*115/100+slack {
+						most := least * 115 / 100
+						if wasFast {
+							most += 4 << 20 // hedges may use their advance on reads that were sent before the link was measured again
+						}
+						if moved > most || took > ideal*115/100+slack {
 							t.Errorf("%s moved %d bytes in %v, want about %d in %v", what, moved, took, least, ideal)
 						}
 					}
