@@ -404,7 +404,7 @@ func (t *tx) setReplicas(op *metapb.SetReplicasOp) error {
 		}
 		return err
 	}
-	if err := checkGroup(next, known); err != nil {
+	if err := t.checkGroup(next, known); err != nil {
 		return err
 	}
 	if next.EqualVT(g) && !op.Recovered {

@@ -50,7 +50,7 @@ func (t *tx) putRanges(ranges []*metapb.SysGroup) error {
 			return err
 		}
 		if !ok && !t.merged(g.Id) {
-			if err := checkGroup(g, known); err != nil {
+			if err := t.checkGroup(g, known); err != nil {
 				return err
 			}
 		}

@@ -76,7 +76,7 @@ func (t *tx) birth(op *metapb.InitStoreOp) error {
 	}
 	seen := map[uint64]bool{}
 	for _, g := range op.Groups {
-		if err := checkGroup(g, live); err != nil {
+		if err := t.checkGroup(g, live); err != nil {
 			return err
 		}
 		if seen[g.Id] {
@@ -162,8 +162,12 @@ func checkPG(pg *metapb.SysPG, live func(storage.DriveID) error) (*metapb.SysPG,
 	return pg, nil
 }
 
-func checkGroup(g *metapb.SysGroup, live func(storage.DriveID) error) error {
-	if g.GetId() == 0 || g.Id >= 1<<62 || len(g.Replicas) == 0 || len(g.Replicas) > replicasMax {
+func (t *tx) checkGroup(g *metapb.SysGroup, live func(storage.DriveID) error) error {
+	limit := replicasMax
+	if g.GetId() == uint64(cluster.SystemGroup) && t.cmd.GetVersion() >= uint32(cluster.Format5) {
+		limit += nodesMax // every node follows it
+	}
+	if g.GetId() == 0 || g.Id >= 1<<62 || len(g.Replicas) == 0 || len(g.Replicas) > limit {
 		return refuse(errs.InvalidArgument, "a group needs an id and replicas")
 	}
 	if len(g.GetStart().GetKey()) > storage.KeyBytesMax || len(g.GetEnd().GetKey()) > storage.KeyBytesMax {
@@ -607,7 +611,7 @@ func (t *tx) putGroup(g *metapb.SysGroup) error {
 		}
 		return err
 	}
-	if err := checkGroup(g, known); err != nil {
+	if err := t.checkGroup(g, known); err != nil {
 		return err
 	}
 	cur := &metapb.SysGroup{}
