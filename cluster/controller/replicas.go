@@ -194,7 +194,8 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			v.Avoid[m.Drive] = true // it cannot catch up now
 		}
 		here := rm.cfg.Cluster == nil || t.Drives[m.Drive].Node == rm.cfg.Node
-		v.Members = append(v.Members, plan.Member{Replica: m, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
+		current := slices.ContainsFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool { return r.ID == m.ID && !r.CatchingUp })
+		v.Members = append(v.Members, plan.Member{Replica: m, CatchingUp: !current, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}
 	next := rm.nextMove(v, g)
 	if next == (plan.Move{}) {

@@ -36,9 +36,10 @@ const (
 type RangeLoad struct {
 	cluster.Group
 	Leader        cluster.NodeID
-	Writes, Reads float64 // per second
-	Divisible     bool    // see SplitKey
-	Fill          float64 // size as a share of the limit at which it splits
+	Writes, Reads float64  // per second
+	Divisible     bool     // see SplitKey
+	Fill          float64  // size as a share of the limit at which it splits
+	Distant       []string // nodes that are too far away to lead it
 
 	InCooldown bool // its leader or a voter was moved recently, or a step has failed
 	Sustained  bool // its load has lasted long enough to justify a copy of the range
@@ -161,7 +162,10 @@ func (b *loadPlanner) successors(r *RangeLoad) (out []cluster.Replica) {
 			out = append(out, m)
 		}
 	}
-	return slices.DeleteFunc(FastLeaders(b.Drives, out), func(m cluster.Replica) bool { return b.Drives[m.Drive].Node == r.Leader })
+	return slices.DeleteFunc(FastLeaders(b.Drives, out), func(m cluster.Replica) bool {
+		n := b.Drives[m.Drive].Node
+		return n == r.Leader || slices.Contains(r.Distant, string(n))
+	})
 }
 
 // split plans a split if it is possible, and if another node can lead one of the parts.
@@ -291,8 +295,11 @@ func (b *loadPlanner) bestSwap(floor float64, gain func(r *RangeLoad, from, to c
 	return best.Group != 0
 }
 
-// tooSlowToLead reports whether a node would not lead a range even if it had a voter: see FastLeaders.
+// tooSlowToLead reports whether a node would not lead a range even if it had a voter: see FastLeaders and Distant.
 func (b *loadPlanner) tooSlowToLead(r *RangeLoad, n cluster.NodeID) bool {
+	if slices.Contains(r.Distant, string(n)) {
+		return true
+	}
 	return !slices.ContainsFunc(b.leaderDrives[n], func(d cluster.Drive) bool { return !d.Label.Rotating() }) &&
 		slices.ContainsFunc(r.Replicas, func(m cluster.Replica) bool { return !b.Drives[m.Drive].Label.Rotating() && b.MayLead(m.Drive) })
 }

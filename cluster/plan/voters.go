@@ -13,7 +13,8 @@ import (
 // Member is a replica in the Raft configuration of a metadata group.
 type Member struct {
 	cluster.Replica
-	Lost bool // it lost data and must not act again
+	Lost       bool // it lost data and must not act again
+	CatchingUp bool // according to the leader
 }
 
 // View contains everything on which the next move of a metadata group depends.
@@ -49,7 +50,9 @@ type Move struct {
 
 // Next returns the next move of the group. With followers set, and on two nodes, every node without a voter gets one
 // follower. Otherwise, the group ends with only voters.
-func (v *View) Next(followers bool) Move {
+func (v *View) Next(followers bool) Move { return v.awaitSuccessors(v.next(followers)) }
+
+func (v *View) next(followers bool) Move {
 	followers = followers || v.Primary != ""
 	voters, follow := []Member(nil), []Member(nil)
 	for _, m := range v.Members {

@@ -51,7 +51,7 @@ func newWorld(t *testing.T, drives []cluster.Drive, voters ...int) *world {
 		return false
 	}
 	for _, n := range voters {
-		w.v.Members = append(w.v.Members, Member{cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}, false})
+		w.v.Members = append(w.v.Members, Member{Replica: cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("r", n)), Drive: testID(n), Voter: true}})
 	}
 	return w
 }
@@ -120,7 +120,7 @@ func (w *world) settle() (moves []string) {
 					w.t.Fatalf("the drive has a stray: %v", moves)
 				}
 			}
-			w.v.Members = append(w.v.Members, Member{cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}, false})
+			w.v.Members = append(w.v.Members, Member{Replica: cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("n", m.Add[15])), Drive: m.Add, Voter: true}})
 		}
 	}
 	w.t.Fatalf("does not settle: %v", moves)

@@ -1,0 +1,50 @@
+package plan
+
+import (
+	"slices"
+	"time"
+
+	"cairn/cluster"
+)
+
+// Near is the round trip up to which two nodes count as being in the same place.
+const Near = 5 * time.Millisecond
+
+// Demand describes the recent requests to a group.
+type Demand struct {
+	From     map[cluster.NodeID]float64 // requests by the node that received them from a client
+	Requests float64                    // their sum
+	Writes   float64                    // those that need a majority
+}
+
+// Delay returns the mean time that the network adds to a request if a node with the given round trips leads. voters has
+// the node of each voter. It returns false if the node has no round trip to a majority.
+func (d *Demand) Delay(trips map[cluster.NodeID]time.Duration, voters []cluster.NodeID) (time.Duration, bool) {
+	var reached []time.Duration
+	for _, n := range voters {
+		if trip, ok := trips[n]; ok {
+			reached = append(reached, trip)
+		}
+	}
+	if len(reached) <= len(voters)/2 {
+		return 0, false
+	}
+	slices.Sort(reached)
+	sum := d.Writes * float64(reached[len(voters)/2])
+	for n, requests := range d.From {
+		trip, ok := trips[n]
+		if !ok {
+			trip = reached[len(reached)-1]
+		}
+		sum += requests * float64(trip)
+	}
+	return time.Duration(sum / d.Requests), true
+}
+
+// MayGetLeader reports whether a node with a delay may get a group for a reason other than distance. best is the lowest
+// delay of any node.
+func MayGetLeader(delay, best time.Duration) bool { return delay <= best+max(Near, best/4) }
+
+// MustPassLeader reports whether such a node should hand the group to the best one. The gap to MayGetLeader keeps
+// distance from undoing what load has done.
+func MustPassLeader(delay, best time.Duration) bool { return delay > best+max(2*Near, best/2) }
