@@ -45,6 +45,8 @@ type Config struct {
 	Peer   func(cluster.NodeID) (nodepb.LoadClient, error) // never blocks; nil: this process is the whole store
 	Logger *slog.Logger                                    // nil: no log
 
+	RoundTrip func(cluster.NodeID) (time.Duration, bool) // never blocks; nil: distance is ignored
+
 	Threshold  float64       // see plan.Loads; 0: the load is only measured
 	Every      time.Duration // length of a period; default 5 s
 	Cooldown   time.Duration // between two moves in one range; default 30 s
@@ -72,11 +74,14 @@ type Balancer struct {
 	cfg         Config
 	periodStart time.Time                         // start of the current period; Step only
 	swapped     time.Time                         // when a voter was last asked to move; Step only
+	surveyed    time.Time                         // when distances were last measured; Step only
 	history     map[cluster.GroupID]*rangeHistory // empty unless the system group is led here; Step only
 	mu          struct {
 		sync.Mutex
 		led      map[cluster.GroupID]*measurement // ranges whose leaders are in this process
 		splitOff map[cluster.GroupID]time.Time    // ranges that result from a split by load, and since when that is known
+		surveys  []survey                         // oldest first
+		passed   map[cluster.GroupID]pass         // within passCooldown
 	}
 }
 
@@ -86,6 +91,8 @@ type measurement struct {
 	periods          int // number of complete ones
 	earlier, later   rates
 	busyAt           time.Time // when the range was last not idle, with any bounds
+	askedAt          time.Time // when it last had a request, or came here
+	demand           plan.Demand
 }
 
 // rates is the load of a range in one period.
@@ -101,6 +108,7 @@ func New(cfg Config) *Balancer {
 	cfg.setDefaults()
 	b := &Balancer{cfg: cfg, history: map[cluster.GroupID]*rangeHistory{}}
 	b.mu.splitOff = map[cluster.GroupID]time.Time{}
+	b.mu.passed = map[cluster.GroupID]pass{}
 	return b
 }
 
@@ -115,6 +123,7 @@ func (b *Balancer) Every() time.Duration { return b.cfg.Every }
 func (b *Balancer) Step(ctx context.Context) (done int64, more bool, err error) {
 	t, groups := b.cfg.Placer.Topology(), b.cfg.Host.Status()
 	b.measure(t, groups)
+	b.takeSurvey(ctx, t, groups)
 	if !b.enabled(t) || !slices.ContainsFunc(groups, func(g multiraft.GroupStatus) bool { return g.Group == cluster.SystemGroup && g.Local }) {
 		clear(b.history)
 		return 0, false, nil
@@ -138,7 +147,7 @@ func (b *Balancer) measure(t *cluster.Topology, groups []multiraft.GroupStatus) 
 	led := map[cluster.GroupID]*measurement{}
 	for _, g := range groups {
 		if g.Local && g.Group != cluster.SystemGroup {
-			led[g.Group] = &measurement{term: g.Term, generation: t.Groups[g.Group].Generation}
+			led[g.Group] = &measurement{term: g.Term, generation: t.Groups[g.Group].Generation, askedAt: now}
 		}
 	}
 	size := uint64(0)
@@ -160,6 +169,9 @@ func (b *Balancer) measure(t *cluster.Topology, groups []multiraft.GroupStatus) 
 			m.later.samples = p.reads.appendSamples(p.writes.appendSamples(nil, bounds, r.writes), bounds, plan.Load(0, r.reads))
 			m.busyAt = now
 		}
+		if m.demand, m.askedAt = old.demand, old.askedAt; r.load() > 0 {
+			m.demand, m.askedAt = addRequests(old.demand, p, b.cfg.Self), now
+		}
 		if old.term == m.term && old.generation == m.generation {
 			m.earlier, m.periods = old.later, old.periods+1
 		}
@@ -180,7 +192,7 @@ func (b *Balancer) Rates(g cluster.GroupID) (writes, reads float64) {
 }
 
 // Places reports whether load determines the leader of a range that is led here. Nothing else should move it then,
-// unless its drive is unfit.
+// unless its drive is unfit or its node is far.
 func (b *Balancer) Places(g cluster.GroupID) bool {
 	m := b.measurementOf(g)
 	return m != nil && b.enabled(b.cfg.Placer.Topology()) && time.Since(m.busyAt) < b.cfg.CopyAfter

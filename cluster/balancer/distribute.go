@@ -92,6 +92,9 @@ func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster
 		}
 	}
 	add(b.cfg.Self, b.report())
+	if len(all) == 1 && len(t.Groups) == 2 { // the only range is led here
+		return all
+	}
 	var wg sync.WaitGroup
 	for id, n := range t.Nodes {
 		if b.cfg.Peer == nil || id == b.cfg.Self || n.State != cluster.NodeActive {
@@ -139,7 +142,7 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]loadRe
 		}
 		_, byLoad := splitOff[id]
 		l.Ranges = append(l.Ranges, plan.RangeLoad{
-			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill,
+			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill, Distant: r.Distant,
 			InCooldown: now.Sub(h.moved) < b.cfg.Cooldown, Sustained: now.Sub(h.idle) >= b.cfg.CopyAfter,
 			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor || now.Sub(h.refused) < b.cfg.MergeAfter,
 		})

@@ -9,6 +9,9 @@
 // only when every range has been measured for two periods with its present bounds and leader. So each decision sees the
 // effects of the previous one, and a burst within one period causes nothing.
 //
+// Distance takes precedence over load. Each leader compares the voters of its groups by their round trips to the
+// clients and to a majority (distance.go), and reports the nodes that load must avoid.
+//
 // The package stores nothing, and safety never depends on it: every step is an operation that may happen at any time.
 // A new leader of the system group only starts the waiting times again.
 package balancer

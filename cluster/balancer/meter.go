@@ -23,7 +23,12 @@ type Meter struct {
 }
 
 // period contains the requests to one range in one period.
-type period struct{ writes, reads reservoir }
+type period struct {
+	writes, reads reservoir
+
+	mu        sync.Mutex
+	forwarded map[cluster.NodeID]float64 // how many of them came from each other node
+}
 
 // reservoir counts requests and keeps a uniform sample of their keys.
 type reservoir struct {
@@ -84,6 +89,15 @@ func (m *Meter) Read(g cluster.GroupID, at cluster.Pos) {
 	}
 }
 
+// Forwarded records that a request, which Wrote or Read has counted, came from another node.
+func (m *Meter) Forwarded(g cluster.GroupID, from cluster.NodeID) {
+	if p := m.period(g); p != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.forwarded[from]++
+	}
+}
+
 // Totals returns the number of writes and reads since the start of the process.
 func (m *Meter) Totals() (writes, reads uint64) { return m.writes.Load(), m.reads.Load() }
 
@@ -91,7 +105,7 @@ func (m *Meter) Totals() (writes, reads uint64) { return m.writes.Load(), m.read
 func (m *Meter) rotate(groups []cluster.GroupID, size uint64) map[cluster.GroupID]*period {
 	next := make(map[cluster.GroupID]*period, len(groups))
 	for _, g := range groups {
-		next[g] = &period{writes: reservoir{size: size}, reads: reservoir{size: size}}
+		next[g] = &period{writes: reservoir{size: size}, reads: reservoir{size: size}, forwarded: map[cluster.NodeID]float64{}}
 	}
 	if ended := m.periods.Swap(&next); ended != nil {
 		return *ended

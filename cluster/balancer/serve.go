@@ -2,8 +2,10 @@ package balancer
 
 import (
 	"context"
+	"slices"
 
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
 	"cairn/proto/nodepb"
 	"cairn/storage"
@@ -19,8 +21,15 @@ type server struct {
 // Server returns the service for other nodes.
 func (b *Balancer) Server() nodepb.LoadServer { return server{b: b} }
 
-func (s server) Report(context.Context, *nodepb.LoadRequest) (*nodepb.LoadReport, error) {
-	return s.b.report(), nil
+func (s server) Report(_ context.Context, req *nodepb.LoadRequest) (*nodepb.LoadReport, error) {
+	if !req.RoundTrips || s.b.cfg.RoundTrip == nil {
+		return s.b.report(), nil
+	}
+	out := &nodepb.LoadReport{RoundTripsNs: map[string]int64{}}
+	for n, trip := range s.b.ownTrips(s.b.cfg.Placer.Topology()) {
+		out.RoundTripsNs[string(n)] = int64(trip)
+	}
+	return out, nil
 }
 
 func (s server) Step(ctx context.Context, step *nodepb.LoadStep) (*nodepb.LoadStepAnswer, error) {
@@ -29,7 +38,7 @@ func (s server) Step(ctx context.Context, step *nodepb.LoadStep) (*nodepb.LoadSt
 
 // report returns the load of the ranges that this node has led for two periods, and still leads.
 func (b *Balancer) report() *nodepb.LoadReport {
-	out := &nodepb.LoadReport{}
+	t, out := b.cfg.Placer.Topology(), &nodepb.LoadReport{}
 	for _, g := range b.cfg.Host.Status() {
 		m := b.measurementOf(g.Group)
 		if m == nil || m.periods < 2 || !g.Local || g.Term != m.term {
@@ -42,10 +51,9 @@ func (b *Balancer) report() *nodepb.LoadReport {
 		_, divisible := plan.SplitKey(m.earlier.samples, m.later.samples, 0.5)
 		out.Ranges = append(out.Ranges, &nodepb.RangeLoad{
 			Group: uint64(g.Group), Term: m.term, Generation: m.generation, Writes: low.writes, Reads: low.reads, Peak: high.load(),
-			Divisible: divisible, Fill: b.cfg.Ranges.Fill(g.Group),
+			Divisible: divisible, Fill: b.cfg.Ranges.Fill(g.Group), Distant: b.distant(t, g.Group),
 		})
 	}
-	t := b.cfg.Placer.Topology()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for g := range b.mu.splitOff {
@@ -63,6 +71,9 @@ func (b *Balancer) execute(ctx context.Context, req *nodepb.LoadStep) error {
 	case *nodepb.LoadStep_Split:
 		return b.split(ctx, g, step.Split)
 	case *nodepb.LoadStep_Lead:
+		if slices.ContainsFunc(b.cfg.Host.Status(), func(s multiraft.GroupStatus) bool { return s.Group == g && s.SendsSnapshot }) {
+			return errs.New(errs.Busy, "balancer", "", "a replica is catching up, and would start again with another leader")
+		}
 		return b.cfg.Host.TransferLeader(ctx, g, cluster.ReplicaID(step.Lead))
 	case *nodepb.LoadStep_Move:
 		from, to := step.Move.GetFrom(), step.Move.GetTo()

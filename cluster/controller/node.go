@@ -56,11 +56,10 @@ type Cluster struct {
 	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
 	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()
-	// PlacedByLoad reports whether load determines the leader of a group that is led here. The controller then leaves it
-	// here, unless its drive is slow or leaves. It may be nil.
-	PlacedByLoad func(cluster.GroupID) bool
 	// RemovalWaits returns what a node without data must still do before it is removed, or "". It may be nil.
 	RemovalWaits func(context.Context, cluster.NodeID) string
+	// ChooseLeader returns the node that should lead a group whose leader is here and fit to stay. nil: always home.
+	ChooseLeader func(g cluster.GroupID, term uint64, home cluster.NodeID) cluster.NodeID
 
 	SessionEvery   time.Duration // between renewals of this node's session; 0 is 1 s
 	SessionTimeout time.Duration // a node silent for so long is recorded as down, and a gateway's configuration lease is over; 0 is 3 s

@@ -97,9 +97,29 @@ func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 		(d.HoldsShards() || !plan.IsWitness(t, d.Node))
 }
 
-// moveLeader hands the group to the node whose turn it is, so that the groups'
-// leaders are spread over the nodes: voters in order of their drives take turns by the group's number.
-// Busy ranges are an exception: package balancer places their leaders.
+// homeLeader returns the voter that leads a group unless load or distance objects. The voters take turns by the number
+// of the group, which spreads the leaders. But the only range of a store joins the system group: their heartbeats then
+// share packets, which halves the traffic of an idle cluster.
+func (rm *replicaManager) homeLeader(t *cluster.Topology, g cluster.GroupID, voters []cluster.Replica) cluster.Replica {
+	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
+	if g != cluster.SystemGroup && len(t.Groups) == 2 && t.Format >= cluster.Format5 {
+		if r, ok := voterOnNode(t, voters, rm.view.systemLeader()); ok {
+			return r
+		}
+	}
+	return voters[int(g)%len(voters)]
+}
+
+func voterOnNode(t *cluster.Topology, voters []cluster.Replica, node cluster.NodeID) (cluster.Replica, bool) {
+	for _, r := range voters {
+		if t.Drives[r.Drive].Node == node {
+			return r, true
+		}
+	}
+	return cluster.Replica{}, false
+}
+
+// moveLeader hands a group to its home, or to the node that package balancer prefers.
 func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStatus) {
 	l := rm.leading[st.Group]
 	if time.Since(l.since) < rm.cfg.Cluster.LeaderCooldown {
@@ -108,11 +128,18 @@ func (rm *replicaManager) moveLeader(ctx context.Context, st multiraft.GroupStat
 	t := rm.view.Topology()
 	voters := rm.leaderCandidates(t, st.Group)
 	fit := slices.ContainsFunc(voters, func(r cluster.Replica) bool { return r.ID == st.Leader })
-	if placed := rm.cfg.Cluster.PlacedByLoad; len(voters) == 0 || fit && placed != nil && placed(st.Group) {
+	if len(voters) == 0 || fit && st.SendsSnapshot {
 		return
 	}
-	slices.SortFunc(voters, func(a, b cluster.Replica) int { return bytes.Compare(a.Drive[:], b.Drive[:]) })
-	to := voters[int(st.Group)%len(voters)]
+	to := rm.homeLeader(t, st.Group, voters)
+	if choose, home := rm.cfg.Cluster.ChooseLeader, t.Drives[to.Drive].Node; fit && choose != nil {
+		if node := choose(st.Group, st.Term, home); node != home {
+			var ok bool
+			if to, ok = voterOnNode(t, voters, node); !ok {
+				return
+			}
+		}
+	}
 	if to.ID == st.Leader || t.Drives[to.Drive].Node == rm.cfg.Node {
 		return
 	}

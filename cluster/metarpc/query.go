@@ -47,6 +47,7 @@ func (s *Server) Query(ctx context.Context, req *nodepb.QueryRequest) (ans *node
 		s.views.Drop(g)
 	} else if at := keyOf(req); s.cfg.Served != nil && at.Bucket != 0 {
 		s.cfg.Served(g, at)
+		s.noteCaller(ctx, g)
 	}
 	if err != nil {
 		return nil, err

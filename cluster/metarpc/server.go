@@ -48,6 +48,8 @@ type ServerConfig struct {
 	Memory func() cluster.Memory
 	// Served is called for each query about a key that this node serves. It must be cheap, and may be nil.
 	Served func(cluster.GroupID, cluster.Pos)
+	// Forwarded is called with the caller of each such query, and of each committed command. It may be nil.
+	Forwarded func(cluster.GroupID, cluster.NodeID)
 
 	CallsMax       int           // concurrent proposals and queries; 0 is 4096
 	StreamsMax     int           // concurrent walks; 0 is 4
@@ -103,6 +105,12 @@ func (s *Server) admit(ctx context.Context, places chan struct{}) (func(), error
 	}
 }
 
+func (s *Server) noteCaller(ctx context.Context, g cluster.GroupID) {
+	if node, err := s.cfg.Caller(ctx); err == nil && s.cfg.Forwarded != nil {
+		s.cfg.Forwarded(g, node)
+	}
+}
+
 // Propose commits a command.
 func (s *Server) Propose(ctx context.Context, req *nodepb.ProposeRequest) (*nodepb.ProposeAnswer, error) {
 	done, err := s.admit(ctx, s.calls)
@@ -115,6 +123,9 @@ func (s *Server) Propose(ctx context.Context, req *nodepb.ProposeRequest) (*node
 		return nil, errs.Newf(errs.NotImplemented, "metarpc.propose", string(s.cfg.Self), "a command of format %d, and this node knows formats up to %d: run the newer release here", v, cluster.FormatNewest)
 	}
 	res, err := s.cfg.Host.Propose(ctx, cluster.GroupID(req.Group), req.Data)
+	if err == nil {
+		s.noteCaller(ctx, cluster.GroupID(req.Group))
+	}
 	if err != nil {
 		return nil, err
 	}

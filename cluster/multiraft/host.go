@@ -523,6 +523,8 @@ type GroupStatus struct {
 	Local    bool              // the leader is in this process and can serve reads
 	Term     uint64
 	Replicas []ReplicaStatus // sorted by ID
+	// SendsSnapshot is set while a member catches up from a snapshot of the local leader. Another leader would start again.
+	SendsSnapshot bool
 }
 
 // Status returns the status of all groups that have, or had, a replica in this process, sorted by ID. It waits for no
@@ -604,6 +606,9 @@ func (g *group) status(drives []*driveStore) GroupStatus {
 		for i := range s.Replicas {
 			rs := &s.Replicas[i]
 			rs.CatchingUp = rs.Member && r.catchingUp(rs.ID)
+			if f := r.follower(rs.ID); rs.CatchingUp && f.sentBytes.Load() > 0 && f.answeredWithin(retainSilence) {
+				s.SendsSnapshot = true
+			}
 		}
 	}
 	slices.SortFunc(s.Replicas, func(a, b ReplicaStatus) int {

@@ -65,7 +65,7 @@ func (c *ClientConfig) setDefaults() {
 		c.Now = time.Now
 	}
 	if c.Dial == nil {
-		d := &net.Dialer{}
+		d := &net.Dialer{KeepAliveConfig: KeepAlive()}
 		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) { return d.DialContext(ctx, "tcp", addr) }
 	}
 }

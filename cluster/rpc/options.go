@@ -1,9 +1,20 @@
 package rpc
 
-import "google.golang.org/grpc"
+import (
+	"net"
+	"time"
+
+	"google.golang.org/grpc"
+)
 
 // MessageBytesMax is the maximum size of one message in either direction.
 const MessageBytesMax = 16 << 20
+
+// KeepAlive returns the TCP settings of connections between nodes. Only idle lanes need these probes. On all other
+// connections, the server's pings come first.
+func KeepAlive() net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: time.Minute, Interval: 10 * time.Second}
+}
 
 // ServerOptions returns the codec, the limits and the translation of errors that every server needs to understand its
 // peers. Server uses them; tests with other listeners may use them, too.

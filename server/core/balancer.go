@@ -35,9 +35,17 @@ func (c *Core) makeRangeWorkers(tune *Tuning) {
 	cfg := tune.Load
 	cfg.Self, cfg.Meter, cfg.Host, cfg.Ranges, cfg.Placer, cfg.Logger = c.nodeID(), &c.meter, c.Groups, c.Splits, c.Controller, c.env.Logger
 	if c.node != nil {
-		cfg.Peer = c.node.loadClient
+		cfg.Peer, cfg.RoundTrip = c.node.loadClient, c.node.client.RoundTrip
 	}
 	c.balancer = balancer.New(cfg)
+}
+
+// chooseLeader implements controller.Cluster.ChooseLeader. The controller starts before the balancer exists.
+func (c *Core) chooseLeader(g cluster.GroupID, term uint64, home cluster.NodeID) cluster.NodeID {
+	if !c.made.Load() {
+		return c.nodeID()
+	}
+	return c.balancer.ChooseLeader(g, term, home)
 }
 
 // loadClient returns the service with which another node reports its load.

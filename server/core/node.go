@@ -92,7 +92,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
 		RemovalWaits:   c.undeliveredAudit,
-		PlacedByLoad:   func(g cluster.GroupID) bool { return c.made.Load() && c.balancer.Places(g) },
+		ChooseLeader:   c.chooseLeader,
 	}
 	if c.env.FindCluster != nil {
 		if cfg.Cluster.Init, err = n.creationInterrupted(); err != nil {
@@ -140,7 +140,7 @@ func (n *node) listen(ctx context.Context) (err error) {
 	listen := c.env.Listen
 	if listen == nil {
 		listen = func(ctx context.Context, addr string) (net.Listener, error) {
-			return (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
+			return (&net.ListenConfig{KeepAliveConfig: rpc.KeepAlive()}).Listen(ctx, "tcp", addr)
 		}
 	}
 	if n.listener, err = listen(ctx, c.cfg.ClusterListen); err != nil {
@@ -588,7 +588,7 @@ func (n *node) serve() {
 	n.raft.Register(n.server, c.Groups.Transport())
 	metarpc.Register(n.server, metarpc.ServerConfig{
 		Self: n.self, Host: c.metered(), Topology: c.Controller.Topology, Caller: rpc.Caller, Resolve: c.Controller.Resolve, Memory: c.Controller.Memory,
-		Served: c.meter.Read,
+		Served: c.meter.Read, Forwarded: c.meter.Forwarded,
 	})
 	nodepb.RegisterLoadServer(n.server, c.balancer.Server())
 	nodepb.RegisterRateLimitsServer(n.server, &c.rateLedger)

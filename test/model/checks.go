@@ -47,6 +47,8 @@ const (
 	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
+	FarLeader         Check = "far-leader"        // a range stays with a leader that is far from its clients and its majority
+	FalseReady        Check = "false-ready"       // a node that returns is ready before it has caught up, or never
 	NeedlessRecovery  Check = "needless-recovery" // a store that has lost nothing does not serve without 'cairn recover'
 	NoProgress        Check = "no-progress"       // a request fails although there is no fault
 	StuckQueue        Check = "stuck-queue"       // events or replication wait without a reason

@@ -219,6 +219,8 @@ func faultOperations() []operation {
 		{name: "isolate-node", feature: machineFaults, weight: 2, run: isolateNode, disruptive: true},
 		{name: "disturb-node", feature: clusterFaults, weight: 1, run: disturbNode, disruptive: true},
 		{name: "fail-links", feature: clusterFaults, weight: 2, run: failLinks, disruptive: true},
+		{name: "distance-leader", feature: clusterFaults, weight: 1, run: distanceLeader, disruptive: true},
+		{name: "return-slowly", feature: clusterFaults, weight: 1, run: returnSlowly, disruptive: true},
 		{name: "fail-zone", feature: clusterFaults, weight: 2, run: failZone, disruptive: true},
 		{name: "give-up-primary", feature: clusterFaults, weight: 2, run: giveUpPrimary, disruptive: true},
 		{name: "lose-node", feature: disasters, weight: 2, run: loseNode, disruptive: true},
