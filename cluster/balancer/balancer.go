@@ -92,7 +92,7 @@ type measurement struct {
 	earlier, later   rates
 	busyAt           time.Time // when the range was last not idle, with any bounds
 	askedAt          time.Time // when it last had a request, or came here
-	demand           plan.Demand
+	demand           requestMix
 }
 
 // rates is the load of a range in one period.

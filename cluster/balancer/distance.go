@@ -35,13 +35,13 @@ type trips = map[cluster.NodeID]time.Duration
 type survey map[cluster.NodeID]trips
 
 // addRequests returns the demand after another period.
-func addRequests(old plan.Demand, p *period, self cluster.NodeID) plan.Demand {
+func addRequests(old requestMix, p *period, self cluster.NodeID) requestMix {
 	writes := float64(p.writes.count.Load())
 	local, keep := writes+float64(p.reads.count.Load()), 1.0
 	if old.Requests > requestsKept {
 		keep = fade
 	}
-	d := plan.Demand{From: map[cluster.NodeID]float64{}, Requests: keep*old.Requests + local, Writes: keep*old.Writes + writes}
+	d := requestMix{From: map[cluster.NodeID]float64{}, Requests: keep*old.Requests + local, Writes: keep*old.Writes + writes}
 	for n, requests := range old.From {
 		d.From[n] = keep * requests
 	}
@@ -104,7 +104,7 @@ func (b *Balancer) takeSurvey(ctx context.Context, t *cluster.Topology, groups [
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	own := b.ownTrips(t)
-	s, far := survey{b.cfg.Self: own}, slices.Max(slices.Collect(maps.Values(own))) > plan.Near
+	s, far := survey{b.cfg.Self: own}, slices.Max(slices.Collect(maps.Values(own))) > near
 	var wg sync.WaitGroup
 	for n := range own {
 		if far && voters[n] && n != b.cfg.Self {
@@ -168,10 +168,10 @@ type ranking struct {
 
 func (b *Balancer) rank(t *cluster.Topology, g cluster.GroupID) ranking {
 	r := ranking{own: b.tripsOf(b.cfg.Self), delays: map[cluster.NodeID]time.Duration{}}
-	var demand plan.Demand
+	var demand requestMix
 	switch m := b.measurementOf(g); {
 	case g == cluster.SystemGroup: // all nodes use it alike
-		demand = plan.Demand{From: map[cluster.NodeID]float64{}, Requests: float64(len(r.own)), Writes: float64(len(r.own))}
+		demand = requestMix{From: map[cluster.NodeID]float64{}, Requests: float64(len(r.own)), Writes: float64(len(r.own))}
 		for n := range r.own {
 			demand.From[n] = 1
 		}
@@ -196,10 +196,10 @@ func (b *Balancer) rank(t *cluster.Topology, g cluster.GroupID) ranking {
 // allows reports whether the group may move to a node. Without a delay to compare, it stays in the same place.
 func (r *ranking) allows(n cluster.NodeID) bool {
 	if delay, ok := r.delays[n]; ok {
-		return plan.MayGetLeader(delay, r.delays[r.best])
+		return mayGetLeader(delay, r.delays[r.best])
 	}
 	trip, ok := r.own[n]
-	return ok && trip <= plan.Near
+	return ok && trip <= near
 }
 
 // distant returns the nodes to which load must not move a range that is led here.
@@ -230,7 +230,7 @@ func (b *Balancer) ChooseLeader(g cluster.GroupID, term uint64, home cluster.Nod
 		return home
 	}
 	r := b.rank(t, g)
-	if plan.MustPassLeader(r.delays[self], r.delays[r.best]) {
+	if mustPassLeader(r.delays[self], r.delays[r.best]) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if last, ok := b.mu.passed[g]; ok && last.term != term {

@@ -19,8 +19,8 @@ const congestionTimeouts = 4
 
 func (h *Host) congestionGrace() time.Duration { return congestionTimeouts * h.cfg.HeartbeatTimeout }
 
-// heartbeat sends a heartbeat to another process. If the response is late, raft gets a refusal in its place. That counts
-// as contact and as nothing else, so the leader does not step down, and sends the next heartbeat on time.
+// heartbeat sends a heartbeat to another process. If the response is late, raft gets a refusal in its place. That
+// counts as contact and as nothing else, so the leader does not step down, and sends the next heartbeat on time.
 func (t *trans) heartbeat(ctx context.Context, id raft.ServerID, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	r, f := t.r, t.r.follower(cluster.ReplicaID(id))
 	var a *raft.AppendEntriesResponse

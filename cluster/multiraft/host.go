@@ -523,7 +523,8 @@ type GroupStatus struct {
 	Local    bool              // the leader is in this process and can serve reads
 	Term     uint64
 	Replicas []ReplicaStatus // sorted by ID
-	// SendsSnapshot is set while a member catches up from a snapshot of the local leader. Another leader would start again.
+	// SendsSnapshot is set while a member catches up from a snapshot of the local leader. Another leader would start
+	// again.
 	SendsSnapshot bool
 }
 

@@ -41,8 +41,8 @@ type Config struct {
 	BeatWindow time.Duration
 	// BeatTimeout is how long a heartbeat waits for its response. Default 3 s.
 	BeatTimeout time.Duration
-	// AppendTimeout is how long an append may take here after it has arrived. Its transfer has no deadline, because package
-	// rpc closes a connection that makes no progress. Default 10 s.
+	// AppendTimeout is how long an append may take here after it has arrived. Its transfer has no deadline, because
+	// package rpc closes a connection that makes no progress. Default 10 s.
 	AppendTimeout time.Duration
 	// StallTimeout is how long a snapshot may make no progress. Default 30 s.
 	StallTimeout time.Duration

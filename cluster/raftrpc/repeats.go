@@ -16,8 +16,8 @@ type beatKey struct {
 	term     uint64
 }
 
-// expand turns the repetitions of a message into heartbeats, which then come first, and fills the slots that the message
-// names. A repetition of an empty slot has no receiver, and so gets an error.
+// expand turns the repetitions of a message into heartbeats, which then come first, and fills the slots that the
+// message names. A repetition of an empty slot has no receiver, and so gets an error.
 func expand(m *nodepb.RaftBeats, slots map[uint32]*nodepb.RaftBeat) {
 	m.Repeats = m.Repeats[:min(len(m.Repeats), beatsMax)]
 	all := make([]*nodepb.RaftBeat, 0, len(m.Repeats)+len(m.Beats))

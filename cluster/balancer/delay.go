@@ -1,4 +1,4 @@
-package plan
+package balancer
 
 import (
 	"slices"
@@ -7,11 +7,11 @@ import (
 	"cairn/cluster"
 )
 
-// Near is the round trip up to which two nodes count as being in the same place.
-const Near = 5 * time.Millisecond
+// near is the round trip up to which two nodes count as being in the same place.
+const near = 5 * time.Millisecond
 
-// Demand describes the recent requests to a group.
-type Demand struct {
+// requestMix describes the recent requests to a group.
+type requestMix struct {
 	From     map[cluster.NodeID]float64 // requests by the node that received them from a client
 	Requests float64                    // their sum
 	Writes   float64                    // those that need a majority
@@ -19,7 +19,7 @@ type Demand struct {
 
 // Delay returns the mean time that the network adds to a request if a node with the given round trips leads. voters has
 // the node of each voter. It returns false if the node has no round trip to a majority.
-func (d *Demand) Delay(trips map[cluster.NodeID]time.Duration, voters []cluster.NodeID) (time.Duration, bool) {
+func (d *requestMix) Delay(trips map[cluster.NodeID]time.Duration, voters []cluster.NodeID) (time.Duration, bool) {
 	var reached []time.Duration
 	for _, n := range voters {
 		if trip, ok := trips[n]; ok {
@@ -41,10 +41,10 @@ func (d *Demand) Delay(trips map[cluster.NodeID]time.Duration, voters []cluster.
 	return time.Duration(sum / d.Requests), true
 }
 
-// MayGetLeader reports whether a node with a delay may get a group for a reason other than distance. best is the lowest
+// mayGetLeader reports whether a node with a delay may get a group for a reason other than distance. best is the lowest
 // delay of any node.
-func MayGetLeader(delay, best time.Duration) bool { return delay <= best+max(Near, best/4) }
+func mayGetLeader(delay, best time.Duration) bool { return delay <= best+max(near, best/4) }
 
-// MustPassLeader reports whether such a node should hand the group to the best one. The gap to MayGetLeader keeps
+// mustPassLeader reports whether such a node should hand the group to the best one. The gap to mayGetLeader keeps
 // distance from undoing what load has done.
-func MustPassLeader(delay, best time.Duration) bool { return delay > best+max(2*Near, best/2) }
+func mustPassLeader(delay, best time.Duration) bool { return delay > best+max(2*near, best/2) }
