@@ -88,6 +88,8 @@ func destroyers() map[string]proof {
 		"cluster/multiraft.clearAbsorbed": {"the frozen rows of a range", "the same batch begins to install a durable snapshot from after their merge", "test/integration/splits TestSnapshotAfterAMergeReplacesFrozenRows"},
 		"cluster/multiraft.replaceRows":   {"the rows of a replica that gets a snapshot", "the whole snapshot is on this drive, durable, and newer than what is applied", "cluster/multiraft TestCrashInInstall, TestLateSnapshotIsIgnored"},
 		"cluster/multiraft.runInstall":    {"entries that the snapshot contains", "the snapshot's rows are there", "cluster/multiraft TestCrashInInstall"},
+		"cluster/multiraft.DeleteRange":   {"entries of the Raft log", "Raft asks for it: see cluster/raftlog.encode", "cluster/multiraft TestCrashInInstall"},
+		"cluster/multiraft.truncate":      {"the oldest entries of the Raft log", "Raft has asked for it earlier, and a durable marker covers them", "cluster/multiraft TestLogIsTruncated"},
 		"cluster/raftlog.encode":          {"entries of the Raft log, and the rows of a replica in it", "Raft replaces entries that were never committed, or drops those whose changes the state has flushed; for a whole replica, see destroy", "cluster/multiraft TestLogIsTruncated"},
 
 		// Shards.
