@@ -24,6 +24,7 @@ type follower struct {
 	installing atomic.Int32               // snapshots that were sent completely and have no response yet
 	answered   atomic.Pointer[time.Time]  // when it last responded in this term
 	missing    atomic.Bool                // a message could not be delivered since then
+	missed     atomic.Uint64              // commit index when it was last missing
 	idle       atomic.Pointer[idleAppend] // see repeatsIdleAppend
 	mirror     mirrorState
 }
@@ -79,6 +80,16 @@ func (r *replica) catchingUp(id cluster.ReplicaID) bool {
 	}
 	f := r.follower(id)
 	return f.match.Load() < max(l.inherited, l.commits.due(r.raft.CommitIndex()), f.snapshot.Load())
+}
+
+// mustRejoin is catchingUp for the member's own health check, which ends once this is false. So a member that was
+// away for only a moment must first get all that it has missed.
+func (r *replica) mustRejoin(id cluster.ReplicaID) bool {
+	f := r.follower(id)
+	if f.missing.Load() {
+		raise(&f.missed, r.raft.CommitIndex())
+	}
+	return r.catchingUp(id) || f.match.Load() < f.missed.Load()
 }
 
 // Rejoining returns a group whose local replica has not caught up with its leader since the start. Call it when the

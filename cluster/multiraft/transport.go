@@ -387,7 +387,7 @@ func (t *trans) send(ctx context.Context, id raft.ServerID, req *raft.AppendEntr
 		if to == &r.away && r.repeatsIdleAppend(e, req) {
 			return &raft.AppendEntriesResponse{RPCHeader: req.RPCHeader, Term: req.Term, LastLog: req.PrevLogEntry, Success: true}, nil
 		}
-		e.CatchingUp = IsHeartbeat(req) && r.catchingUp(e.To)
+		e.CatchingUp = IsHeartbeat(req) && r.mustRejoin(e.To)
 		sent, e.PreviousSum = time.Now(), r.previousSum(e.To, req)
 		var err error
 		a, err = to.AppendEntries(ctx, e, req)

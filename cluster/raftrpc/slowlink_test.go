@@ -64,6 +64,7 @@ func leaveBehind(t *testing.T, cfg func(int, *multiraft.Config, *Config)) *world
 	for i := range 300 {
 		w.put(1, fmt.Sprint("k", i), strings.Repeat("x", 4<<10), 2)
 	}
+	time.Sleep(300 * time.Millisecond) // until no heartbeat from before the writes waits for its tick
 	w.nodes[0].bytesPerSecond.Store(100 << 10)
 	w.start(2)
 	return w
@@ -105,6 +106,7 @@ func TestLogIsKeptForAFollowerOnlyUpToALimit(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		for range 300 {
 			w.put(1, "hot", strings.Repeat("x", 2<<10))
+			time.Sleep(time.Millisecond) // lets the leader write its markers
 		}
 		w.put(1, "last", "yes")
 		w.nodes[0].bytesPerSecond.Store(0)
