@@ -688,6 +688,7 @@ type LookRequest struct {
 	Audit []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"` // a query for audit records as JSON (server/audit): only they are answered
 	// With it the answer is only what clients did in so many seconds before now. A release that does not know it answers as ever.
 	TrafficSeconds uint32 `protobuf:"varint,220,opt,name=traffic_seconds,json=trafficSeconds,proto3" json:"traffic_seconds,omitempty"`
+	AcceptsGzip    bool   `protobuf:"varint,2,opt,name=accepts_gzip,json=acceptsGzip,proto3" json:"accepts_gzip,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -736,9 +737,17 @@ func (x *LookRequest) GetTrafficSeconds() uint32 {
 	return 0
 }
 
+func (x *LookRequest) GetAcceptsGzip() bool {
+	if x != nil {
+		return x.AcceptsGzip
+	}
+	return false
+}
+
 type LookAnswer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`     // server/core's local look: names may be added, unknown ones are ignored
+	Gzip          bool                   `protobuf:"varint,2,opt,name=gzip,proto3" json:"gzip,omitempty"`    // json is compressed
 	Audit         []byte                 `protobuf:"bytes,210,opt,name=audit,proto3" json:"audit,omitempty"` // as JSON; empty: the release knows of none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -779,6 +788,13 @@ func (x *LookAnswer) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *LookAnswer) GetGzip() bool {
+	if x != nil {
+		return x.Gzip
+	}
+	return false
 }
 
 func (x *LookAnswer) GetAudit() []byte {
@@ -825,13 +841,15 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\x06header\x18\x01 \x01(\v2\x17.cairn.node.ShardHeaderR\x06header\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x14\n" +
 	"\x05where\x18\x03 \x01(\tR\x05where\x12'\n" +
-	"\x05error\x18\x04 \x01(\v2\x11.cairn.node.ErrorR\x05error\"N\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.cairn.node.ErrorR\x05error\"q\n" +
 	"\vLookRequest\x12\x15\n" +
 	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit\x12(\n" +
-	"\x0ftraffic_seconds\x18\xdc\x01 \x01(\rR\x0etrafficSeconds\"7\n" +
+	"\x0ftraffic_seconds\x18\xdc\x01 \x01(\rR\x0etrafficSeconds\x12!\n" +
+	"\faccepts_gzip\x18\x02 \x01(\bR\vacceptsGzip\"K\n" +
 	"\n" +
 	"LookAnswer\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\x12\x15\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
+	"\x04gzip\x18\x02 \x01(\bR\x04gzip\x12\x15\n" +
 	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit2\xaf\x04\n" +
 	"\x06Status\x127\n" +
 	"\x04Look\x12\x17.cairn.node.LookRequest\x1a\x16.cairn.node.LookAnswer\x127\n" +

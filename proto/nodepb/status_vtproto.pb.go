@@ -673,6 +673,16 @@ func (m *LookRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x92
 	}
+	if m.AcceptsGzip {
+		i--
+		if m.AcceptsGzip {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x10
+	}
 	return len(dAtA) - i, nil
 }
 
@@ -714,6 +724,16 @@ func (m *LookAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0xd
 		i--
 		dAtA[i] = 0x92
+	}
+	if m.Gzip {
+		i--
+		if m.Gzip {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x10
 	}
 	if len(m.Json) > 0 {
 		i -= len(m.Json)
@@ -943,6 +963,9 @@ func (m *LookRequest) SizeVT() (n int) {
 	}
 	var l int
 	_ = l
+	if m.AcceptsGzip {
+		n += 2
+	}
 	l = len(m.Audit)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
@@ -963,6 +986,9 @@ func (m *LookAnswer) SizeVT() (n int) {
 	l = len(m.Json)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Gzip {
+		n += 2
 	}
 	l = len(m.Audit)
 	if l > 0 {
@@ -2242,6 +2268,26 @@ func (m *LookRequest) UnmarshalVT(dAtA []byte) error {
 			return fmt.Errorf("proto: LookRequest: illegal tag %d (wire type %d)", fieldNum, wire)
 		}
 		switch fieldNum {
+		case 2:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AcceptsGzip", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.AcceptsGzip = bool(v != 0)
 		case 210:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Audit", wireType)
@@ -2380,6 +2426,26 @@ func (m *LookAnswer) UnmarshalVT(dAtA []byte) error {
 				m.Json = []byte{}
 			}
 			iNdEx = postIndex
+		case 2:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Gzip", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Gzip = bool(v != 0)
 		case 210:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Audit", wireType)

@@ -2,7 +2,6 @@ package core
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"time"
@@ -132,12 +131,12 @@ func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRe
 	if err != nil {
 		return nil, err
 	}
-	answer, err := nodepb.NewStatusClient(conn).Look(ctx, ask)
+	answer, err := nodepb.NewStatusClient(conn).Look(ctx, &nodepb.LookRequest{Audit: ask.Audit, TrafficSeconds: ask.TrafficSeconds, AcceptsGzip: true})
 	if err != nil {
 		return nil, err
 	}
-	l := &overview.NodeReport{}
-	return l, errs.Wrap(errs.Corrupt, "status", string(id), json.Unmarshal(answer.Json, l))
+	l, err := overview.DecodeReport(answer.Json, answer.Gzip)
+	return l, errs.Wrap(errs.Corrupt, "status", string(id), err)
 }
 
 // lookServer reports the state of this node to other nodes.
@@ -157,8 +156,8 @@ func (s lookServer) Look(_ context.Context, ask *nodepb.LookRequest) (*nodepb.Lo
 	} else {
 		l = s.c.lookHere()
 	}
-	b, err := json.Marshal(l)
-	return &nodepb.LookAnswer{Json: b}, err
+	b, err := l.Encode(ask.AcceptsGzip)
+	return &nodepb.LookAnswer{Json: b, Gzip: ask.AcceptsGzip}, err
 }
 
 // driveStatus returns the status of all drives, see overview.Figures.Drives.
