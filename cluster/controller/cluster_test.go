@@ -580,7 +580,8 @@ func TestSixNodes(t *testing.T) {
 			}
 			return "none"
 		})
-		m.within(2*time.Minute, "leaders on different nodes", func() string {
+		time.Sleep(2 * time.Minute) // until leaders may move to the new nodes
+		m.within(2*time.Minute, "both leaders at the home of the system group", func() string {
 			leads := map[cluster.NodeID]int{}
 			for _, p := range m.alive() {
 				for _, st := range p.host.Status() {
@@ -589,7 +590,10 @@ func TestSixNodes(t *testing.T) {
 					}
 				}
 			}
-			if len(leads) != 2 {
+			t := m.n("a1").p.ctl.Topology()
+			voters := slices.DeleteFunc(slices.Clone(t.Groups[cluster.SystemGroup].Replicas), func(r cluster.Replica) bool { return !r.Voter })
+			slices.SortFunc(voters, func(a, b cluster.Replica) int { return slices.Compare(a.Drive[:], b.Drive[:]) })
+			if leads[t.Drives[voters[1].Drive].Node] != 2 {
 				return fmt.Sprint(leads)
 			}
 			return ""

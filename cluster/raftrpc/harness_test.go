@@ -74,6 +74,7 @@ type node struct {
 	beats atomic.Int64 // received heartbeat messages
 
 	snapshots                atomic.Int64 // that have begun to arrive
+	paused                   atomic.Bool  // their data waits
 	noSlots                  atomic.Bool  // it handles heartbeats as 0.4.0 does
 	sent, received           atomic.Int64 // bytes, on the connections that it has dialed
 	bytesPerSecond, writeMax atomic.Int64 // limits of each of these; 0: none
@@ -231,6 +232,8 @@ func (c counting) RecvMsg(m any) error {
 	}
 	if install, ok := m.(*nodepb.RaftInstall); ok && install.Header != nil {
 		c.n.snapshots.Add(1)
+	} else if ok {
+		wait.Poll(time.Minute, 10*time.Millisecond, func() bool { return !c.n.paused.Load() })
 	}
 	return err
 }

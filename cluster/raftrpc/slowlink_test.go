@@ -67,6 +67,9 @@ func leaveBehind(t *testing.T, cfg func(int, *multiraft.Config, *Config)) *world
 	time.Sleep(300 * time.Millisecond) // until no heartbeat from before the writes waits for its tick
 	w.nodes[0].bytesPerSecond.Store(100 << 10)
 	w.start(2)
+	if !wait.Poll(time.Minute, 10*time.Millisecond, func() bool { return w.nodes[2].snapshots.Load() > 0 }) {
+		t.Error("node 2 gets no snapshot")
+	}
 	return w
 }
 
@@ -101,15 +104,16 @@ func TestVoterCatchesUpUnderLoadWithOneSnapshot(t *testing.T) {
 
 func TestLogIsKeptForAFollowerOnlyUpToALimit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		w := leaveBehind(t, func(_ int, m *multiraft.Config, _ *Config) { m.SnapshotBytes = 16 << 10 })
+		w := leaveBehind(t, func(_ int, m *multiraft.Config, _ *Config) { m.SnapshotBytes = 64 << 10 })
 		defer w.close()
-		time.Sleep(3 * time.Second)
+		w.nodes[0].bytesPerSecond.Store(0)
+		w.nodes[2].paused.Store(true)
 		for range 300 {
-			w.put(1, "hot", strings.Repeat("x", 2<<10))
+			w.put(1, "hot", strings.Repeat("x", 16<<10))
 			time.Sleep(time.Millisecond) // lets the leader write its markers
 		}
 		w.put(1, "last", "yes")
-		w.nodes[0].bytesPerSecond.Store(0)
+		w.nodes[2].paused.Store(false)
 		w.await(2, 1, "last", "yes")
 		if n := w.nodes[2].snapshots.Load(); n != 2 {
 			t.Errorf("%d snapshots, want a second one in place of the log", n)

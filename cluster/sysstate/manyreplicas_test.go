@@ -14,5 +14,12 @@ func TestSystemGroupHasRoomForEveryNodeAndAReplacement(t *testing.T) {
 	for i := range nodesMax + 1 {
 		g.Replicas = append(g.Replicas, cluster.Replica{ID: cluster.ReplicaID(fmt.Sprint("follower", i)), Drive: g.Replicas[0].Drive})
 	}
-	s.ok(&metapb.SetReplicasOp{Group: uint64(g.ID), IfMembers: g.Members, Replicas: ReplicasToRow(g.Replicas)})
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		s.n++
+		cmd := command(s.n, &metapb.SetReplicasOp{Group: uint64(g.ID), IfMembers: g.Members, Replicas: ReplicasToRow(g.Replicas)})
+		cmd.Version = uint32(format)
+		if res := s.apply(cmd); res.Ok != (format == cluster.Format5) {
+			t.Errorf("format %d: %v, want it accepted from format 5 on", format, res)
+		}
+	}
 }
