@@ -39,6 +39,9 @@ func mergeGroupReports(t *cluster.Topology, reports map[cluster.NodeID]*NodeRepo
 	}
 	out := make([]GroupReport, 0, len(all))
 	for _, g := range all {
+		if g.Leader != "" && !g.Leads {
+			g.compareProgress()
+		}
 		slices.SortFunc(g.Replicas, func(a, b ReplicaReport) int { return strings.Compare(string(a.ID), string(b.ID)) })
 		out = append(out, *g)
 	}
@@ -75,6 +78,18 @@ func (g *GroupReport) addProgress(seen *GroupReport) {
 		if i := slices.IndexFunc(g.Replicas, func(o ReplicaReport) bool { return o.ID == r.ID }); i >= 0 {
 			g.Replicas[i].CatchingUp = true
 		}
+	}
+}
+
+// compareProgress marks the replicas that have applied less than another one. Nodes report at different moments, so
+// after an election, there may be no report in which the new leader says who is catching up.
+func (g *GroupReport) compareProgress() {
+	var most uint64
+	for _, r := range g.Replicas {
+		most = max(most, r.Applied)
+	}
+	for i, r := range g.Replicas {
+		g.Replicas[i].CatchingUp = r.CatchingUp || r.Applied < most
 	}
 }
 

@@ -20,3 +20,15 @@ func TestOnlyTheNewestLeaderDecidesWhoIsCatchingUp(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaThatIsBehindNeedsTheWordOfItsLeader(t *testing.T) {
+	for leads, want := range map[bool]string{true: "follower", false: "catching up"} {
+		groups := Groups(&cluster.Topology{}, map[cluster.NodeID]*NodeReport{
+			"a": {Groups: []GroupReport{{ID: 2, Term: 3, Leader: "a", Leads: leads, Replicas: []ReplicaReport{{ID: "a", State: "running", Applied: 12000}}}}},
+			"c": {Groups: []GroupReport{{ID: 2, Term: 3, Leader: "a", Replicas: []ReplicaReport{{ID: "c", State: "running", Applied: 11990}}}}},
+		})
+		if got := groups[0].Replicas[1].State; got != want {
+			t.Errorf("the state is %q if the leader reports that it leads (%v), want %q", got, leads, want)
+		}
+	}
+}
