@@ -253,7 +253,7 @@ func (ds *driveStore) dropAbandoned(g cluster.GroupID, recovered lineage.Lineage
 // SetTopology passes on what the system group has recorded: the format and era, and which replicas are down.
 func (h *Host) SetTopology(t *cluster.Topology) {
 	h.topology.Store(t)
-	h.twoMachines.Store(t.NodesWithDrives() == 2)
+	h.sides.Store(new(mirrorSidesOf(t)))
 }
 
 // HoldWrites makes this process reject all commands with a reason, until it is called with an empty one.

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,24 @@ const (
 	mirrorPatience = 5 * time.Second
 	mirrorPoll     = 100 * time.Millisecond // for changes of the topology, and for mirrorPatience
 )
+
+// mirrorSides names the machine of each node. It is empty unless the store has exactly two nodes, or two machines.
+type mirrorSides map[cluster.NodeID]string
+
+func mirrorSidesOf(t *cluster.Topology) mirrorSides {
+	drives := t.SortedDrives()
+	domains, nodes, machines := cluster.NewDomains(drives), mirrorSides{}, mirrorSides{}
+	for _, d := range drives {
+		nodes[d.Node], machines[d.Node] = string(d.Node), domains.Machine(d.Node)
+	}
+	switch {
+	case len(nodes) == 2:
+		return nodes
+	case len(slices.Compact(slices.Sorted(maps.Values(machines)))) == 2:
+		return machines
+	}
+	return nil
+}
 
 // mirrorState decides whether writes wait for a follower. They do at the beginning of a term.
 type mirrorState struct {
@@ -45,18 +64,20 @@ func (m *mirrorState) awaited(absent, catchingUp bool) bool {
 
 // lacksMirror reports whether a committed entry must still reach the other machine.
 func (r *replica) lacksMirror(index uint64) (lacks bool) {
-	t := r.h.topology.Load()
+	t, sides := r.h.topology.Load(), *r.h.sides.Load()
 	recorded := t.Groups[r.g.id].Replicas
 	for _, s := range r.configuration().Servers {
 		id := cluster.ReplicaID(s.ID)
 		i := slices.IndexFunc(recorded, func(o cluster.Replica) bool { return o.ID == id })
-		if r.h.replica(id) != nil || i >= 0 && t.Drives[recorded[i].Drive].Node == t.Drives[r.ds.d.ID].Node {
+		if r.h.replica(id) != nil || i >= 0 && sides[t.Drives[recorded[i].Drive].Node] == sides[t.Drives[r.ds.d.ID].Node] {
 			continue
 		}
 		f := r.follower(id)
 		down := i >= 0 && (recorded[i].Lost || t.Drives[recorded[i].Drive].State != cluster.DriveActive)
-		lacks = f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id)) || lacks
-		if f.match.Load() >= index {
+		awaited := f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id))
+		if f.match.Load() < index {
+			lacks = lacks || awaited
+		} else if i >= 0 || len(sides) == 2 { // with more nodes, a member that is not recorded yet may be on this machine
 			return false
 		}
 	}
@@ -65,7 +86,7 @@ func (r *replica) lacksMirror(index uint64) (lacks bool) {
 
 // awaitMirror waits until the result of a committed entry may be returned. Error: OutcomeUnknown.
 func (r *replica) awaitMirror(ctx context.Context, index uint64) error {
-	for r.h.twoMachines.Load() {
+	for len(*r.h.sides.Load()) > 0 {
 		acked := r.acked.wait()
 		if r.isCut.Load() {
 			return errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the leader stopped")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +73,47 @@ func TestWriteWaitsForTheSecondMachine(t *testing.T) {
 			t.Error("a write was acknowledged without the second machine, want that only after it is recorded as down")
 		}
 	})
+}
+
+func TestWriteWaitsForTheSecondMachineOfSeveralNodes(t *testing.T) {
+	tier.Integration(t)
+	for _, nodes := range []int{3, 5} {
+		bubble.Test(t, func(t *testing.T) {
+			o := machines(t, false, slices.Repeat([]int{1}, nodes)...)
+			drives, majority := o.Config, nodes/2+1
+			o.Config = func(cfg *config.Config) {
+				if cfg.Machine = "primary"; int(cfg.Node[1]-'0') > majority {
+					cfg.Machine = "secondary"
+				}
+				drives(cfg)
+			}
+			c := startMachines(t, o)
+			defer end(t, c)
+			a, second := c.Nodes[0], c.Nodes[majority:]
+			wait.NoError(t, 10*time.Minute, func() error {
+				time.Sleep(2 * time.Second)
+				s := coreAt(a).Status(t.Context())
+				if !strings.Contains(s.Protection.Text, "run 'cairn recover' on secondary.") || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return len(g.Replicas) != nodes }) {
+					return fmt.Errorf("status says %q and has %+v, want a replica on each node, and a recovery without loss", s.Protection.Text, s.Groups)
+				}
+				return nil
+			})
+			testkit.Must(t, putInline(t, a))
+			for _, n := range second {
+				n.Kill()
+			}
+			began := time.Now()
+			wait.NoError(t, 20*time.Second, func() error { return putInline(t, a) })
+			t.Logf("with %d nodes, the write took %v", nodes, time.Since(began))
+			for _, n := range second {
+				if !slices.ContainsFunc(c.Nodes[:majority], func(leader *netcluster.Node) bool {
+					return coreAt(leader).Controller.Topology().Nodes[n.Name].State != cluster.NodeActive
+				}) {
+					t.Errorf("a write was acknowledged without the second machine, want that only after %s is recorded as down", n.Name)
+				}
+			}
+		})
+	}
 }
 
 func TestFailoversBackAndForthKeepOneHistory(t *testing.T) {
