@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
@@ -13,9 +14,9 @@ import (
 // callerWait covers two attempts of a node to reach one that is down.
 const callerWait = 3 * time.Second
 
-// AwaitCaller listens for a moment, and returns a node that calls in the name of a store, or "". That is the only sign
-// of its cluster for a machine that was put back to a time before it had founded one. The claim cannot be verified, and
-// the caller learns nothing. AwaitCaller closes l.
+// AwaitCaller listens for a moment, and returns a node that calls in the name of a store, or "". An empty storeID
+// matches every store. That call is the only sign of its cluster for a machine that was emptied, or put back to a time
+// before it had founded one. The claim cannot be verified, and the caller learns nothing. AwaitCaller closes l.
 func AwaitCaller(ctx context.Context, l net.Listener, storeID string, plaintext bool, now time.Time) (cluster.NodeID, error) {
 	defer l.Close()
 	ca, err := pki.NewCA("unknown", now) // any certificate lets the caller show its own
@@ -48,7 +49,7 @@ func AwaitCaller(ctx context.Context, l net.Listener, storeID string, plaintext 
 		if err != nil {
 			return "", err
 		}
-		if store, node := claim(conn); store == storeID && pki.CheckNodeName(node) == nil {
+		if store, node := claim(conn); store != "" && store == cmp.Or(storeID, store) && pki.CheckNodeName(node) == nil {
 			return node, nil
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	iofs "io/fs"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -240,8 +241,13 @@ func (n *node) begin(ctx context.Context, tune *Tuning) error {
 		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
 			"a node of a cluster responds at %s. The single-node store in this directory can create its own cluster if you leave %s out of --join. It cannot join another one: to join, choose an empty data directory and empty drives for node %s", addr, addr, n.self)
 	}
-	if err := n.checkNotFounded(ctx, sole); err != nil {
+	caller, err := n.awaitCaller(ctx, sole)
+	if err != nil {
 		return err
+	}
+	if caller != "" {
+		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
+			"this store is already a cluster, whose node %s is running, and this machine was put back to an earlier time. Restore its latest state. Otherwise, run 'cairn status' on %s, keep these drives, and join with empty ones", caller, caller)
 	}
 	n.storeID = sole
 	if err := n.makeAuthority(); err != nil {
@@ -250,17 +256,28 @@ func (n *node) begin(ctx context.Context, tune *Tuning) error {
 	return n.adopt(ctx, tune)
 }
 
-// checkNotFounded returns an error if nodes of a single-node store call this address: it has become a cluster before.
-func (n *node) checkNotFounded(ctx context.Context, storeID string) error {
+// awaitCaller is rpc.AwaitCaller for the cluster address, on which it then listens again.
+func (n *node) awaitCaller(ctx context.Context, storeID string) (cluster.NodeID, error) {
 	caller, err := rpc.AwaitCaller(ctx, n.listener, storeID, n.c.cfg.ClusterPlaintext, n.now())
 	if err != nil {
+		return "", err
+	}
+	return caller, n.listen(ctx)
+}
+
+// checkNotCalled returns an error if a cluster calls this empty node, which then was one of its members. It does not
+// wait for that if the peers have responded, or if only this machine can call, as in 'cairn dev'.
+func (n *node) checkNotCalled(ctx context.Context) error {
+	advertise, _ := n.c.cfg.Advertise() // openNode has checked it
+	if addr, _ := netip.ParseAddrPort(advertise); addr.Addr().IsLoopback() || n.c.env.FindCluster != nil {
+		return nil
+	}
+	caller, err := n.awaitCaller(ctx, "")
+	if err != nil || caller == "" {
 		return err
 	}
-	if caller != "" {
-		return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
-			"this store is already a cluster, whose node %s is running, and this machine was put back to an earlier time. Restore its latest state. Otherwise, run 'cairn status' on %s, keep these drives, and join with empty ones", caller, caller)
-	}
-	return n.listen(ctx)
+	return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
+		"node %s of a cluster calls %s, so this node creates no second cluster. Remove --cluster-init. %s. If you want a new cluster, first stop all nodes of the old one", caller, advertise, n.rejoinAdvice())
 }
 
 // adopt makes the single-node store the first node of the cluster. It opens the store without a connection to any other
@@ -325,6 +342,9 @@ func (n *node) found(ctx context.Context) error {
 			return errs.Newf(errs.Conflict, "start", n.c.cfg.DataDir,
 				"a node of a cluster responds at %s, so node %s does not create a new one. If it belonged to that cluster and lost its data directory: run 'cairn cluster leave %s' on another node, and start this one with a join token and without --cluster-init. If it has nothing to do with that cluster, leave %s out of --join",
 				addr, n.self, n.self, addr)
+		}
+		if err := n.checkNotCalled(ctx); err != nil {
+			return err
 		}
 		if names := n.c.cfg.Join; len(names) > 0 {
 			n.c.env.Logger.Warn("no node responds at the addresses of --join, creating a new, empty cluster: if this node should join another one, stop it before anything is stored, and start again with an empty data directory and the correct addresses",

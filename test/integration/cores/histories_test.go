@@ -261,3 +261,24 @@ func TestSnapshotFromBeforeTheClusterFoundsNoSecondOne(t *testing.T) {
 		})
 	}
 }
+
+func TestEmptiedFirstNodeFoundsNoSecondCluster(t *testing.T) {
+	tier.Integration(t)
+	for nodes, plaintext := range map[int]bool{2: false, 3: true} { // only the larger cluster still has a leader
+		bubble.Test(t, func(t *testing.T) {
+			c := cores.New(cores.Options{Zones: nodes, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf, Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
+			defer end(t, c)
+			testkit.Must(t, c.Start(t.Context()))
+			awaitReady(t, c.Nodes...)
+			n := c.Nodes[0]
+			time.Sleep(10 * time.Second)
+			testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir)))
+			for range 3 {
+				time.Sleep(time.Minute)
+				if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "creates no second cluster") {
+					t.Fatalf("the empty node of %d starts with %v, want a refusal", nodes, err)
+				}
+			}
+		})
+	}
+}
