@@ -35,6 +35,7 @@ type world struct {
 	chunks map[storage.ChunkID][]byte
 	topo   *cluster.Topology
 	freed  int // chunks that became garbage
+	staged int // chunks that were written with a staging, which discards them unless a command names them
 
 	scans, seen int // calls of Scan from the start of the bucket, and rows
 	expires     int // commands
@@ -354,6 +355,9 @@ func (w *world) Write(_ context.Context, req chunkio.WriteRequest) ([]*metapb.Ch
 	}
 	ref := w.chunk(pg, p)
 	ref.Missing = w.missing
+	if req.Staging != nil {
+		w.staged++
+	}
 	return []*metapb.ChunkRef{ref}, nil
 }
 

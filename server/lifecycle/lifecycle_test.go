@@ -358,17 +358,15 @@ func TestMoveFails(t *testing.T) {
 		}
 	}
 	for name, c := range map[string]struct {
-		break_ func(w *world)
-		freed  int // the copy becomes garbage immediately
-		orphan int // or is left for scrub
-		done   int64
+		fault  func(w *world)
+		unused int // copies, which a staging must own
 	}{
-		"the old bytes are not read":  {failing("read", 1), 0, 0, 0},
-		"the copy is not written":     {failing("write", 1), 0, 0, 0},
-		"a shard can't be rebuilt":    {failing("rebuild", 1), 1, 0, 0},
-		"the copy is not read":        {failing("read", 2), 1, 0, 0},
-		"the copy reads differently":  {func(w *world) { w.flip = true }, 1, 0, 0},
-		"the command is not heard of": {failing("rewrite", 1), 0, 1, 0},
+		"the old bytes are not read":  {failing("read", 1), 0},
+		"the copy is not written":     {failing("write", 1), 0},
+		"a shard can't be rebuilt":    {failing("rebuild", 1), 1},
+		"the copy is not read":        {failing("read", 2), 1},
+		"the copy reads differently":  {func(w *world) { w.flip = true }, 1},
+		"the command is not heard of": {failing("rewrite", 1), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inDay(t, func(t *testing.T) {
@@ -378,15 +376,15 @@ func TestMoveFails(t *testing.T) {
 				w.rules(moving("r", "", 30))
 				l := w.worker(nil)
 				time.Sleep(40 * aDay)
-				c.break_(w)
-				if done := settle(t, l); done != c.done {
-					t.Fatalf("%d done", done)
+				c.fault(w)
+				if done := settle(t, l); done != 0 {
+					t.Fatalf("want no completed action, got %d", done)
 				}
 				if row.Data.Chunks[0] != old || w.chunks[storage.ChunkID(old.Id)] == nil || w.class(t, 0) != "" {
 					t.Fatal("the old copy is gone")
 				}
-				if w.freed != c.freed || len(w.chunks) != 1+c.orphan {
-					t.Fatalf("%d freed, %d chunks", w.freed, len(w.chunks))
+				if w.freed != 0 || w.staged != c.unused || len(w.chunks) != 1+c.unused {
+					t.Fatalf("want the old chunk and %d staged ones, got %d chunks, %d staged and %d freed", c.unused, len(w.chunks), w.staged, w.freed)
 				}
 				st := l.Status()
 				if len(st.Rules) != 1 || st.Rules[0].Due != 1 || st.Rules[0].Waiting == "" || st.LastErr == "" {
