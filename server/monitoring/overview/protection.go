@@ -103,7 +103,7 @@ func (j *judge) protection(class storage.StorageClass) *status.Protection {
 		}
 	}
 	if lostTolerance(p.Tolerance, reported(j.secrets(f|savedKeys).Tolerance())) {
-		reasons = append(reasons, "If the data directory is lost too, you may need your export of the keys: 'cairn keys import FILE'.")
+		reasons = append(reasons, "If the data directory is lost too, you may need your export of the keys: 'cairn keys import keys.json --passphrase @passphrase.txt'.")
 	}
 	first := cmp.Or(j.twoMachines(f, class, p.Drives), j.onlyCopy(), p.Sentence(len(j.status.Nodes)))
 	p.Text = strings.Join(append([]string{first}, reasons...), " ")
