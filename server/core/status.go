@@ -65,16 +65,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	within(func(ctx context.Context) {
 		evidence.Unrewritten = overview.Unrewritten(t, old, looks, func(pg *cluster.PG) bool { return c.holdsNothing(ctx, pg) })
 	})
-	for _, l := range looks {
-		evidence.UploadRepairs = evidence.UploadRepairs || l.UploadRepairs > 0
-	}
-	evidence.Outdated = old
-	for _, id := range old {
-		pg := t.PGs[id]
-		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData && overview.Abandoned(t, &pg) {
-			delete(evidence.Topology.PGs, id)
-		}
-	}
+	addUnfinishedWork(&evidence, t, old, looks)
 	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
 		within(func(ctx context.Context) { evidence.Occupied = overview.OccupiedClasses(t, c.Controller.Load(ctx, t)) })
 	}
@@ -113,6 +104,21 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	addReplication(&s)
 	c.addConditions(looks, &s)
 	return s, evidence
+}
+
+// addUnfinishedWork records the repairs of open uploads and the outdated groups, and removes those groups that are empty
+// and abandoned. evidence.Unrewritten must be complete.
+func addUnfinishedWork(evidence *overview.Evidence, t *cluster.Topology, outdated []storage.PGID, reports map[cluster.NodeID]*overview.NodeReport) {
+	for _, report := range reports {
+		evidence.UploadRepairs = evidence.UploadRepairs || report.UploadRepairs > 0
+	}
+	evidence.Outdated = outdated
+	for _, id := range outdated {
+		pg := t.PGs[id]
+		if _, hasData := slices.BinarySearch(evidence.Unrewritten, id); !hasData && overview.Abandoned(t, &pg) {
+			delete(evidence.Topology.PGs, id)
+		}
+	}
 }
 
 // Verify is Checker.Verify with a note about what may fail, which includes the findings.
