@@ -186,18 +186,18 @@ func TestStartsAndAnEarlierRelease(t *testing.T) {
 func TestContradictions(t *testing.T) {
 	ds := &driveStore{}
 	ds.starts.own = startRow{Log: 1, Count: 300, Marks: []uint64{98, 99, 100}}
-	ds.starts.self = Start{1, 300, 100}
+	ds.starts.self = Start{Log: 1, Count: 300, Mark: 100}
 	for s, fine := range map[Start]bool{
-		{}:                   true,
-		{Log: 2, Count: 900}: true, // of a log that no longer exists
-		{1, 300, 100}:        true,
-		{1, 299, 99}:         true,
-		{1, 298, 98}:         true,
-		{1, 297, 5}:          true, // before everything that it knows of
-		{1, 1, 5}:            true,
-		{1, 298, 97}:         false,
-		{1, 300, 99}:         false,
-		{1, 301, 100}:        false,
+		{}:                              true,
+		{Log: 2, Count: 900}:            true, // of a log that no longer exists
+		{Log: 1, Count: 300, Mark: 100}: true,
+		{Log: 1, Count: 299, Mark: 99}:  true,
+		{Log: 1, Count: 298, Mark: 98}:  true,
+		{Log: 1, Count: 297, Mark: 5}:   true, // before everything that it knows of
+		{Log: 1, Count: 1, Mark: 5}:     true,
+		{Log: 1, Count: 298, Mark: 97}:  false,
+		{Log: 1, Count: 300, Mark: 99}:  false,
+		{Log: 1, Count: 301, Mark: 100}: false,
 	} {
 		if why := ds.contradicts(s); (why == "") != fine {
 			t.Errorf("%v: %q", s, why)

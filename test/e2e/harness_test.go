@@ -52,11 +52,12 @@ var build = sync.OnceValues(func() (string, error) {
 	binDir.Store(&dir)
 	path := filepath.Join(dir, "cairn")
 	args := []string{"build", "-ldflags=-w", "-o", path} // linking without DWARF is faster
+	env := os.Environ()
 	if os.Getenv("CAIRN_E2E_RACE") != "" {
-		args = append(args, "-race")
+		args, env = append(args, "-race"), append(env, "CGO_ENABLED=1")
 	}
 	cmd := exec.Command("go", append(args, "./cmd/cairn")...)
-	cmd.Dir = testkit.RepoPath()
+	cmd.Dir, cmd.Env = testkit.RepoPath(), env
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build: %w\n%s", err, out)
 	}

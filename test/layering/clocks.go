@@ -147,6 +147,8 @@ func clockDecisions() map[string]string {
 		"server/netutil/tlsreload.Reload": shown,
 
 		// Drives and data.
+		"storage/chunkio.isProgressing":        inMemory,
+		"storage/chunkio.waitOf":               inMemory,
 		"storage/drive.anyShard":               "it picks a shard at random",
 		"storage/drive.dropOld":                "what a late append brings back without its tombstone is an orphan, which scrub removes",
 		"storage/drive.forget":                 "what a late append brings back without its tombstone is an orphan, which scrub removes",
