@@ -18,6 +18,9 @@ type Disks string
 // ServerPrefix begins the name of a file server, which is the same disk for all machines.
 const ServerPrefix = "server:"
 
+// VirtualPrefix begins the name of a device that is no physical disk.
+const VirtualPrefix = "virtual:"
+
 // DisksOf returns the set of some names.
 func DisksOf(names ...string) Disks {
 	return Disks(strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), "+"))
@@ -37,11 +40,18 @@ func (d Disks) Overlaps(o Disks) bool {
 // Assumed reports whether the physical disks are unknown, so that others may share them unnoticed.
 func (d Disks) Assumed() bool { return d == "" || strings.Contains(string(d), ":") }
 
+// Unseen reports whether not even the device is known, as for an overlay or a pool. It may be any disk of the machine.
+func (d Disks) Unseen() bool {
+	return d == "" || slices.ContainsFunc(d.Names(), func(name string) bool {
+		return strings.Contains(name, ":") && !strings.HasPrefix(name, VirtualPrefix) && !strings.HasPrefix(name, ServerPrefix)
+	})
+}
+
 // Hardware is what a drive depends on, as its node has last seen it. Empty fields are unknown. The facts about the node
 // are repeated for each drive, because a single-node store records no node.
 type Hardware struct {
 	Machine string // the name that the operator has given to the node's machine
-	Boot    string // without Machine: identifies the running kernel, which the containers of a machine share
+	Boot    string // identifies the running kernel, which the containers of a machine share
 	Disks   Disks  // below the drive
 	DataDir Disks  // below the data directory of its node
 }
@@ -66,20 +76,20 @@ func NewDomains(drives []Drive) Domains {
 			dom.nodes[d.Node] = cmp.Or(dom.nodes[d.Node], d.Hardware)
 		}
 	}
-	kernels, named := map[string][]string{}, false
+	kernels, names, named := map[string][]string{}, map[string]string{}, false
 	for _, node := range slices.Sorted(maps.Keys(dom.nodes)) {
 		if h := dom.nodes[node]; h.Machine != "" {
-			dom.machines[node], named = h.Machine, true
+			dom.machines[node], names[h.Boot], named = h.Machine, cmp.Or(names[h.Boot], h.Machine), true
 		} else if h.Boot != "" {
 			kernels[h.Boot] = append(kernels[h.Boot], string(node))
 		}
 	}
-	for _, nodes := range kernels {
+	for kernel, nodes := range kernels {
 		// A node that has not reported its kernel yet does not end a simulation.
 		if dom.Simulated = len(kernels) == 1 && !named && len(nodes) > 1; dom.Simulated {
 			break
 		}
-		name := strings.Join(nodes, "+")
+		name := cmp.Or(names[kernel], strings.Join(nodes, "+"))
 		for _, node := range nodes {
 			dom.machines[NodeID(node)] = name
 		}
@@ -87,25 +97,31 @@ func NewDomains(drives []Drive) Domains {
 	return dom
 }
 
-// Machine returns the name of a node's machine. Unless the operator has named it, it is named after its nodes.
+// Machine returns the name of a node's machine. Unless the operator has named it for a node on the same kernel, it is
+// named after its nodes.
 func (dom Domains) Machine(node NodeID) string { return cmp.Or(dom.machines[node], string(node)) }
 
 // Disks returns at least one name for the disks below a drive. The names are unique in the store.
 func (dom Domains) Disks(id storage.DriveID) []string {
 	d := dom.drives[id]
-	return dom.qualify(d.Node, cmp.Or(d.Hardware.Disks, Disks("drive:"+id.String())))
+	return dom.Qualify(d.Node, cmp.Or(d.Hardware.Disks, Disks("drive:"+id.String())))
 }
+
+// DataDir returns the disks below the data directory of a node, as the node names them.
+func (dom Domains) DataDir(node NodeID) Disks { return dom.nodes[node].DataDir }
 
 // DataDirDisks is Disks for the data directory of a node.
 func (dom Domains) DataDirDisks(node NodeID) []string {
-	return dom.qualify(node, cmp.Or(dom.nodes[node].DataDir, Disks("data-dir:"+node)))
+	return dom.Qualify(node, cmp.Or(dom.nodes[node].DataDir, Disks("data-dir:"+node)))
 }
 
-func (dom Domains) qualify(node NodeID, disks Disks) []string {
+// Qualify returns names for some disks of a node that are unique in the store. Each kernel names its own disks, even if
+// it is one of several on a machine.
+func (dom Domains) Qualify(node NodeID, disks Disks) []string {
 	names := disks.Names()
 	for i, name := range names {
 		if dom.Simulated || !strings.HasPrefix(name, ServerPrefix) {
-			names[i] = name + " of " + dom.Machine(node)
+			names[i] = name + " of " + dom.Machine(node) + " " + dom.nodes[node].Boot
 		}
 	}
 	return names

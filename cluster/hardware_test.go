@@ -13,12 +13,15 @@ func TestDomainsJoinWhatFailsTogether(t *testing.T) {
 		machine, disk bool // the first two nodes share them
 		sharing       string
 	}{
-		"unknown":     {},
-		"separate":    {nodes: [3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "2", Disks: "sda"}}},
-		"file server": {nodes: [3]Hardware{{Boot: "1", Disks: "server:nas"}, {Boot: "2", Disks: "server:nas"}}, disk: true},
-		"containers":  {[3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}, {Boot: "2"}}, true, true, "The 3 nodes share 2 machines."},
-		"pods":        {[3]Hardware{{Machine: "m", Disks: "sda"}, {Machine: "m", Disks: "sdb"}, {Machine: "m"}}, true, false, "All nodes share one machine, and fail with it."},
-		"simulation":  {[3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}}, false, false, "All nodes share one machine, and fail with it."},
+		"unknown":          {},
+		"separate":         {nodes: [3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "2", Disks: "sda"}}},
+		"file server":      {nodes: [3]Hardware{{Boot: "1", Disks: "server:nas"}, {Boot: "2", Disks: "server:nas"}}, disk: true},
+		"containers":       {[3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}, {Boot: "2"}}, true, true, "The 3 nodes share 2 machines."},
+		"pods":             {[3]Hardware{{Machine: "m", Disks: "sda"}, {Machine: "m", Disks: "sdb"}, {Machine: "m"}}, true, false, "All nodes share one machine, and fail with it."},
+		"one is named":     {[3]Hardware{{Machine: "m", Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}, {Boot: "2"}}, true, true, "The 3 nodes share 2 machines."},
+		"named apart":      {nodes: [3]Hardware{{Machine: "m", Boot: "1", Disks: "sda"}, {Machine: "n", Boot: "1", Disks: "sda"}}},
+		"virtual machines": {[3]Hardware{{Machine: "m", Boot: "1", Disks: "sdb"}, {Machine: "m", Boot: "2", Disks: "sdb"}}, true, false, "The 3 nodes share 2 machines."},
+		"simulation":       {[3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}}, false, false, "All nodes share one machine, and fail with it."},
 	} {
 		var drives []Drive
 		for i, node := range []NodeID{"a", "b", "c"} {

@@ -23,7 +23,7 @@ type hardwareReporter struct {
 // detectNodeHardware runs once, when the data directory exists: later, nothing may wait for its disk.
 func (hr *hardwareReporter) detectNodeHardware() {
 	h := cluster.Hardware{Machine: hr.cfg.Machine}
-	if h.Machine == "" && hr.cfg.Cluster != nil {
+	if hr.cfg.Cluster != nil {
 		h.Boot = hr.cfg.Boot
 	}
 	if hr.cfg.DisksOf != nil {

@@ -40,7 +40,7 @@ func (r *Reader) DisksOf(dev uint64, m Mount) cluster.Disks {
 	}
 	for i, name := range names {
 		if device := "block/" + name + "/device/"; isVirtual(r.readSysfs(device+"vendor"), r.readSysfs(device+"model")) {
-			names[i] = "virtual:" + name
+			names[i] = cluster.VirtualPrefix + name
 		}
 	}
 	return cluster.DisksOf(names...)
