@@ -196,7 +196,7 @@ func inspectNode(cfg *Config) (*NodeIdentity, error) {
 			return refuse("drive %s: %s", s.Path, missingDirText(s.Path))
 		}
 		if err == nil && st == drive.Formatted {
-			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: restore it from the drives with 'cairn restore keys' (docs/recovery.md), or empty the drive", s.Path, ident.StoreID, ident.Node, nodeName)
+			return refuse("drive %s belongs to store %s (node %s), but the data directory has no %s: restore it from the drives with 'cairn restore keys', or from an export with 'cairn keys import keys.json --passphrase @passphrase.txt' (docs/recovery.md). Empty the drive only if you no longer need its data", s.Path, ident.StoreID, ident.Node, nodeName)
 		}
 	}
 	return nil, nil

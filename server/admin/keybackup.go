@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/ecdh"
 	"crypto/hpke"
+	"strings"
+	"time"
 
 	"cairn/s3api/routing"
 	"cairn/storage/errs"
@@ -13,7 +15,7 @@ import (
 var (
 	exportKeys = Endpoint[*sealedDocument, sealedDocument]{
 		pattern: "POST /v1/keysbackup", action: "cairn:ExportKeys", errors: userErrors, request: jsonBody[sealedDocument]("the request"),
-		doc:  "For `cairn keys export`: the keys, encrypted for the caller.",
+		doc:  "For `cairn keys export`: the keys, encrypted for the caller. With `file`, they count as saved only after a second request with the `receipt`.",
 		body: routing.Body{Format: routing.JSON, BytesMax: 2 << 20, ItemsMax: 100_000},
 	}
 	getImportKey = Endpoint[None, sealedDocument]{
@@ -34,6 +36,22 @@ type sealedDocument struct {
 	Keys   []string `json:"keys,omitempty"` // requested keys
 	To     []byte   `json:"to,omitempty"`   // public key of the receiver of the response
 	Sealed []byte   `json:"sealed,omitempty"`
+
+	File    *ExportFile    `json:"file,omitempty"`
+	Receipt *ExportReceipt `json:"receipt,omitempty"`
+}
+
+// ExportFile says where an export of all keys will be saved. Empty fields are unknown.
+type ExportFile struct {
+	Boot  string `json:"boot,omitempty"`  // identifies the kernel
+	Disks string `json:"disks,omitempty"` // as that kernel names them
+}
+
+// ExportReceipt describes an export of all keys that the store has not recorded yet.
+type ExportReceipt struct {
+	At         time.Time `json:"at"`
+	Secrets    []string  `json:"secrets,omitempty"`    // fingerprints
+	Endangered bool      `json:"endangered,omitempty"` // the file would be lost with a drive or with the keys
 }
 
 func sealTo(to, text []byte) ([]byte, error) {
@@ -49,15 +67,20 @@ func openFrom(own hpke.PrivateKey, sealed []byte) ([]byte, error) {
 	return text, errs.Wrap(errs.InvalidArgument, "", "the sealed keys", err)
 }
 
-// KeyBackupHandlers serves backups of keys. export and restore handle them unencrypted.
+// KeyBackupHandlers serves backups of keys. export and restore handle them unencrypted. export returns a receipt if it
+// leaves the record to confirm.
 func KeyBackupHandlers(
-	export func(ctx context.Context, names []string) ([]byte, error), restore func(context.Context, []byte) (*KeysImported, error),
+	export func(ctx context.Context, names []string, file *ExportFile) ([]byte, *ExportReceipt, error),
+	confirm func(context.Context, *ExportReceipt) error, restore func(context.Context, []byte) (*KeysImported, error),
 ) []Handler {
 	own, keyErr := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	return []Handler{
 		exportKeys.Handle(func(ctx context.Context, in *sealedDocument) (out sealedDocument, err error) {
-			text, err := export(ctx, in.Keys)
-			if err == nil {
+			if in.Receipt != nil {
+				return out, confirm(ctx, in.Receipt)
+			}
+			text, receipt, err := export(ctx, in.Keys, in.File)
+			if out.Receipt = receipt; err == nil {
 				out.Sealed, err = sealTo(in.To, text)
 			}
 			return out, err
@@ -82,17 +105,27 @@ func KeyBackupHandlers(
 }
 
 // ExportKeys requests some keys, or all of them. The result is unencrypted, and the caller encrypts it. On the network,
-// the keys are encrypted.
-func (c *Client) ExportKeys(ctx context.Context, names []string) ([]byte, error) {
+// the keys are encrypted. If there is a receipt, the export counts only after ConfirmExport. file may be nil.
+func (c *Client) ExportKeys(ctx context.Context, names []string, file *ExportFile) ([]byte, *ExportReceipt, error) {
 	own, err := hpke.DHKEM(ecdh.X25519()).GenerateKey()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	out, err := exportKeys.Call(ctx, c, &sealedDocument{Keys: names, To: own.PublicKey().Bytes()})
+	out, err := exportKeys.Call(ctx, c, &sealedDocument{Keys: names, To: own.PublicKey().Bytes(), File: file})
+	if err != nil && file != nil && strings.Contains(err.Error(), `unknown field "file"`) { // a release before 0.5.0
+		return c.ExportKeys(ctx, names, nil)
+	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return openFrom(own, out.Sealed)
+	text, err := openFrom(own, out.Sealed)
+	return text, out.Receipt, err
+}
+
+// ConfirmExport tells the store that an export is saved, and can be opened.
+func (c *Client) ConfirmExport(ctx context.Context, receipt *ExportReceipt) error {
+	_, err := exportKeys.Call(ctx, c, &sealedDocument{Receipt: receipt})
+	return err
 }
 
 // ImportKeys restores the keys of a result of ExportKeys.

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 			all = append(all, status.Trouble{Name: name, Node: string(c.nodeID()), Subject: subject, Text: text})
 		}
 	}
-	add("keys-missing", "", keysMissing)
+	add("keys-missing", "", cmp.Or(keysMissing, c.Escrow.LostSecret()))
 	add("old-key-shares", "", c.Escrow.OldSharesWarning(c.Controller.Topology()))
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))

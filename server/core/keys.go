@@ -7,6 +7,7 @@ import (
 	"cairn/s3api/kms"
 	"cairn/server/keys/escrow"
 	"cairn/server/keys/keyservice"
+	"cairn/server/monitoring/doctor"
 )
 
 func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
@@ -20,7 +21,7 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
 		LocalKey: c.localSealKey, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
-		NodeReports: c.looks,
+		NodeReports: c.looks, Boot: doctor.Machine(c.env.FS), DisksOf: c.env.DisksOf,
 	})
 }
 

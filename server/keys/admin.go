@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/s3api/kms"
 	"cairn/s3api/policy"
@@ -43,7 +44,7 @@ func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env) []admin.Handl
 			n, err := c.EncryptAll(ctx, in.Bucket, in.Off)
 			return admin.EncryptResponse{Buckets: n}, err
 		}),
-	}, admin.KeyBackupHandlers(s.exportKeys, s.importKeys)...)
+	}, admin.KeyBackupHandlers(s.exportKeys, s.confirmExport, s.importKeys)...)
 }
 
 // keysShownMax limits the number of listed keys.
@@ -240,20 +241,30 @@ func (s *service) changeKey(ctx context.Context, in admin.KeyChange) (*admin.Key
 	return out, err
 }
 
-func (s *service) exportKeys(ctx context.Context, names []string) ([]byte, error) {
+func (s *service) exportKeys(ctx context.Context, names []string, file *admin.ExportFile) (export []byte, receipt *admin.ExportReceipt, err error) {
 	var ids []string
 	for _, name := range names {
 		k, err := s.findKey(ctx, name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		ids = append(ids, k.ID)
 	}
 	s.env.Logger.Warn("exporting encryption keys", "keys", len(names), "all", len(names) == 0)
-	if len(ids) == 0 {
-		return s.core.Escrow.Export(ctx)
+	switch {
+	case len(ids) > 0:
+		export, err = s.core.Keys.Export(ctx, ids...)
+	case file == nil:
+		export, err = s.core.Escrow.Export(ctx)
+	default:
+		receipt = &admin.ExportReceipt{Endangered: s.core.Escrow.Endangers(file.Boot, cluster.Disks(file.Disks))}
+		export, receipt.At, receipt.Secrets, err = s.core.Escrow.Prepare(ctx)
 	}
-	return s.core.Keys.Export(ctx, ids...)
+	return export, receipt, err
+}
+
+func (s *service) confirmExport(ctx context.Context, receipt *admin.ExportReceipt) error {
+	return s.core.Escrow.Record(ctx, receipt.At, receipt.Secrets)
 }
 
 func (s *service) importKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {

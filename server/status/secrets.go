@@ -4,11 +4,13 @@ package status
 type Secret struct {
 	ID   string `json:"id"`   // the same on all nodes that have this secret
 	Name string `json:"name"` // a noun phrase: "your seal key abcd"
-	// Nodes need the secret, and have it in their data directories. An operator's seal key is assumed to be on that disk.
-	Nodes    []string   `json:"nodes"`
-	Splits   []KeySplit `json:"splits,omitempty"`   // any one of them restores it
-	Exported bool       `json:"exported,omitempty"` // the latest 'cairn keys export' restores it
-	Encrypts bool       `json:"encrypts,omitempty"` // objects or metadata; otherwise, only credentials depend on it
+	// Nodes need the secret, and have it in their data directories unless they are in Disks.
+	Nodes []string `json:"nodes"`
+	// Disks has, by node, the disks below the file of an operator's seal key. "" means that they are unknown.
+	Disks    map[string]string `json:"disks,omitempty"`
+	Splits   []KeySplit        `json:"splits,omitempty"`   // any one of them restores it
+	Exported bool              `json:"exported,omitempty"` // the latest 'cairn keys export' restores it
+	Encrypts bool              `json:"encrypts,omitempty"` // objects or metadata; otherwise, only users and the start depend on it
 }
 
 // KeySplit is a set of shares that fit together.

@@ -93,7 +93,7 @@ func (s *Status) printGroups(w io.Writer) {
 				}
 				name := r.Zone + "/" + short(r.Drive)
 				if r.Node != "" && r.Node != "node-1" {
-					name = r.Zone + "/" + r.Node
+					name = r.Zone + "/" + r.Node + "/" + short(r.Drive)
 				}
 				if r.State != "leader" && r.State != "follower" {
 					name += " (" + r.State + ")"

@@ -17,7 +17,8 @@ func (m *machine) exportKeys() ([]byte, error) {
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return m.site.clientHost.Dial(ctx, addr) },
 	}}
-	return client.ExportKeys(context.Background(), nil)
+	export, _, err := client.ExportKeys(context.Background(), nil, nil)
+	return export, err
 }
 
 // exportStartKeys returns the part of 'cairn keys export' that restores a data directory.

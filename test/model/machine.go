@@ -110,6 +110,9 @@ func (m *machine) configure() {
 	if s.layout.cluster {
 		lines = append(lines, "node: "+m.name, "zone: "+m.zone, "cluster-listen: "+m.host+":9002", "cluster-advertise: "+m.host+":9002", m.bootstrap)
 	}
+	if s.plainObjects {
+		lines = append(lines, "default-encryption: none")
+	}
 	if host := s.world.hardware.hosts[m.name]; host != "" && s.layout.cluster {
 		lines = append(lines, "machine: "+host)
 	}

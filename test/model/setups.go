@@ -12,6 +12,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/netsim"
+	"cairn/s3api/sigv4"
+	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
@@ -44,9 +46,10 @@ func (h sharedHardware) diskOf(device uint64) cluster.Disks {
 type setup struct {
 	*site
 	objects map[string][]byte
-	export  []byte // of the keys
-	primary string // the host whose loss is followed by a recovery
-	said    string // the line "protection"
+	user    sigv4.Keys // reads the objects
+	export  []byte     // of the keys
+	primary string     // the host whose loss is followed by a recovery
+	said    string     // the line "protection"
 }
 
 // hardwareLoss contains names of disks, hosts and zones.
@@ -56,7 +59,7 @@ type hardwareLoss []string
 // claim, there must be a loss that the copy does not survive.
 func (w *world) checkSetup(seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 64))
-	s := w.newSetup(random)
+	s := w.newSetup(random, seed%3 == 2)
 	s.fill(random)
 	s.readProtection()
 	if strings.Contains(s.said, "cairn keys export") && random.IntN(3) > 0 {
@@ -91,8 +94,9 @@ func (w *world) checkSetup(seed uint64) {
 }
 
 // newSetup installs a store with up to four nodes.
-func (w *world) newSetup(random *rand.Rand) *setup {
+func (w *world) newSetup(random *rand.Rand, plainObjects bool) *setup {
 	s := &setup{site: w.newSite(SiteSetup{"west", "", newestFormat, random.IntN(2) == 0}, w.network), objects: map[string][]byte{}}
+	s.plainObjects = plainObjects
 	w.hardware = sharedHardware{disks: map[uint64]uint64{}, hosts: map[string]string{}}
 	nodes, zoned := []int{1, 1, 1, 1, 2, 3, 3, 4}[random.IntN(8)], random.IntN(3) == 0
 	s.layout.cluster = nodes > 1 || random.IntN(5) == 0
@@ -129,7 +133,7 @@ func (w *world) newSetup(random *rand.Rand) *setup {
 	return s
 }
 
-// fill stores encrypted objects in the metadata, as copies and as shards. There are enough to use most placement
+// fill stores objects in the metadata, as copies and as shards. There are enough to use most placement
 // groups, because an empty one would make a claim seem too cautious.
 func (s *setup) fill(random *rand.Rand) {
 	send := func(r request) {
@@ -139,12 +143,21 @@ func (s *setup) fill(random *rand.Rand) {
 		}
 	}
 	send(request{})
+	var user admin.UserKey
+	if err := s.runJSON(&user, "user create", "reader", "--bucket", unversionedBucket, "--read-only"); err != nil {
+		s.world.violate(NoService, "a user cannot be created: %v", err)
+	}
+	s.user = sigv4.Keys{AccessKey: user.AccessKey, SecretKey: user.SecretKey}
 	for _, class := range []string{"STANDARD", []string{"STANDARD_IA", "ONEZONE_IA", "GLACIER_IR"}[random.IntN(3)]}[:1+random.IntN(3)/2] {
 		for n, size := range slices.Concat([]int{100}, slices.Repeat([]int{2000, 2000, 132_000}, 12)) {
 			key, body := fmt.Sprint(class, n), make([]byte, size)
 			_, _ = rand.NewChaCha8([32]byte{byte(len(s.objects))}).Read(body) // it never fails
 			s.objects[key] = body
-			send(request{key: key, body: body, header: map[string]string{"X-Amz-Storage-Class": class, "X-Amz-Server-Side-Encryption": "AES256"}})
+			header := map[string]string{"X-Amz-Storage-Class": class}
+			if !s.plainObjects {
+				header["X-Amz-Server-Side-Encryption"] = "AES256"
+			}
+			send(request{key: key, body: body, header: header})
 		}
 	}
 }
@@ -313,7 +326,7 @@ func (s *setup) readAll(copied *site) (err error) {
 			err = fmt.Errorf("no node is ready (%s)", copied.lastExit)
 		}
 		for err == nil && len(keys) > 0 {
-			got, failed := copied.send(request{method: http.MethodGet, bucket: unversionedBucket, key: keys[0], via: copied.machines[ready]})
+			got, failed := copied.send(request{method: http.MethodGet, bucket: unversionedBucket, key: keys[0], keys: &s.user, via: copied.machines[ready]})
 			if failed != nil || !bytes.Equal(got.body, s.objects[keys[0]]) {
 				err = fmt.Errorf("a GET of %s does not return its content (%v)", keys[0], failed)
 			} else {

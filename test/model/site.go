@@ -56,6 +56,7 @@ type site struct {
 	layout            layout
 	format            int
 	encryptedMetadata bool
+	plainObjects      bool // buckets have no default encryption
 	root              sigv4.Keys
 	network           *netsim.Network
 	clientHost        *netsim.Host // of clients and operators, who reach every machine

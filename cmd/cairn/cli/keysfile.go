@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -17,7 +18,10 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"cairn/cluster/seal"
+	"cairn/server/admin"
+	"cairn/server/monitoring/doctor"
 	"cairn/storage/terminal"
+	"cairn/storage/vfsx"
 )
 
 // savedKeys is a file of saved keys: sealed with what argon2id makes of a passphrase.
@@ -105,11 +109,13 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	// The server records the export and stops warning, so first make sure that the file can be written.
+	// A server before 0.5.0 records the export at once and stops warning, so first make sure that the file can be written.
 	if err := checkWritable(e.File); err != nil {
 		return err
 	}
-	text, err := client.ExportKeys(ctx, e.Key)
+	dir := filepath.Dir(e.File)
+	place := &admin.ExportFile{Boot: doctor.Machine(vfsx.OS()), Disks: string(doctor.DisksOf(vfsx.OS(), dir))}
+	text, receipt, err := client.ExportKeys(ctx, e.Key, place)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -120,6 +126,7 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if err := writeNew(e.File, file); err != nil {
 		return err
 	}
+	_ = vfsx.SyncDir(vfsx.OS(), dir) // some removable media and shares cannot do that
 	terminal.Fprintf(d.Stdout, "exported the keys to %s\n", e.File)
 	var in struct {
 		Damaged []string `json:"damaged"`
@@ -130,6 +137,18 @@ func (e *keysExportCmd) Run(ctx context.Context, d Deps) error {
 	if drawn {
 		d.setResult(map[string]any{"passphrase": passphrase})
 		terminal.Fprintf(d.Stdout, "\n  passphrase  %s\n\nIt is not shown again, and without it the file is useless. Store it in a different place.\n", passphrase)
+	}
+	if strings.HasPrefix(place.Disks, "tmpfs:") {
+		terminal.Fprintf(d.Stdout, "\n  WARNING: the file is only in memory. Copy it to another machine now.\n")
+	}
+	if receipt != nil && receipt.Endangered {
+		terminal.Fprintf(d.Stdout, "\n  WARNING: the file would be lost with a disk that has a drive or the keys, so cairn does not count it as saved.\nExport to another disk, or to /dev/shm and copy the file from there to another machine.\n")
+	} else if receipt != nil {
+		d.afterOutput(func() { // without its passphrase, the file is useless
+			if err := client.ConfirmExport(ctx, receipt); err != nil {
+				terminal.Fprintf(d.Stderr, "The file is complete, but the store could not record that, and will ask for another export: %v\n", err)
+			}
+		})
 	}
 	return nil
 }

@@ -142,14 +142,30 @@ func restoreSealKey(d Deps, cfg *config.Config, keys *escrow.StartKeys) (wrote b
 	for _, key := range keys.SealKeys {
 		text = fmt.Appendf(text, "%x\n", key[:])
 	}
-	if err := writeNew(cfg.SealKeyFile, text); err != nil {
+	missing, err := keys.MissingSealKey(vfsx.OS(), cfg)
+	if err != nil {
+		return false, err
+	}
+	if missing != "" { // the older key still opens the store if the newer one was only configured
+		older := cfg.SealKeyFile + ".older"
+		return false, errors.Join(fmt.Errorf("the export is outdated: it lacks the seal key %s, which the drives were last used with. Use a newer export. If you have none, try its older key with --seal-key-file %s", missing, older),
+			writeSealKey(d, cfg, older, text))
+	}
+	if err := writeSealKey(d, cfg, cfg.SealKeyFile, text); err != nil {
 		return false, err
 	}
 	terminal.Fprintf(d.Stdout, "restored your seal key: %s\n", cfg.SealKeyFile)
+	return true, nil
+}
+
+func writeSealKey(d Deps, cfg *config.Config, path string, text []byte) error {
+	if err := writeNew(path, text); err != nil {
+		return err
+	}
 	if d.GiveToOwner != nil {
-		if err := d.GiveToOwner(cfg, cfg.SealKeyFile); err != nil {
-			return true, err
+		if err := d.GiveToOwner(cfg, path); err != nil {
+			return err
 		}
 	}
-	return true, vfsx.SyncDir(vfsx.OS(), filepath.Dir(cfg.SealKeyFile))
+	return vfsx.SyncDir(vfsx.OS(), filepath.Dir(path))
 }

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,6 +15,7 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/server/keys/escrow"
 	"cairn/test/testkit"
 	"cairn/test/testkit/wait"
 )
@@ -54,6 +57,12 @@ func TestImportOfKeysNeedsNoServer(t *testing.T) {
 		}
 	}
 	expect(ExitUsage, "specify its file with --seal-key-file")
+	outdated, err := escrow.StartKeysOf(export)
+	testkit.Must(t, err)
+	outdated.SealKeys[0][0]++
+	if _, err := restoreSealKey(d, &cfg, &outdated); err == nil || !strings.Contains(err.Error(), "outdated") {
+		t.Errorf("an export with another seal key than the drives: got %v, want a refusal", err)
+	}
 	expect(ExitOK, "identities.key", "--seal-key-file", cfg.SealKeyFile)
 	expect(ExitFailed, "only a running server can import master keys", "--seal-key-file", cfg.SealKeyFile)
 	if got, err := config.ReadCredentials(cfg.DataDir); err != nil || got != want {
@@ -77,5 +86,24 @@ func TestServerRecordsNoExportThatCannotBeWritten(t *testing.T) {
 	}}
 	if code, _, _ := run(t, d, "keys", "export", filepath.Join(dir, "missing", "keys.json"), "--data-dir", dir); code != ExitFailed {
 		t.Errorf("exit %d, want a failure", code)
+	}
+}
+
+type fullOutput struct{}
+
+func (fullOutput) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+
+func TestNothingFollowsAnOutputThatHasFailed(t *testing.T) {
+	for w, want := range map[io.Writer]int{io.Discard: 2, fullOutput{}: 0} {
+		out, confirmed := &output{w: w}, 0
+		command := func(d Deps) error {
+			fmt.Fprintln(d.Stdout, "passphrase")
+			d.afterOutput(func() { confirmed++ })
+			return nil
+		}
+		d := Deps{Stdout: out, output: out}
+		if err := errors.Join(printMessage(d, command), command(d)); confirmed != want {
+			t.Errorf("%T: %d confirmations (%v), want %d", w, confirmed, err, want)
+		}
 	}
 }

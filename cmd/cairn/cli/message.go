@@ -19,6 +19,8 @@ type message struct {
 	Message string `json:"message"` // the text for people; its wording can change
 	Result  any    `json:"result,omitempty"`
 	Error   string `json:"error,omitempty"`
+
+	printed func() // see afterOutput
 }
 
 // setResult adds the values that programs need to the message, if there is one.
@@ -26,6 +28,21 @@ func (d Deps) setResult(v any) {
 	if d.message != nil {
 		d.message.Result = v
 	}
+}
+
+// afterOutput calls fn once all that the command has printed so far has been written. Otherwise, it never does.
+func (d Deps) afterOutput(fn func()) {
+	if d.message != nil {
+		d.message.printed = fn
+	} else if !d.output.failed() {
+		fn()
+	}
+}
+
+func (o *output) failed() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.err != nil
 }
 
 // printMessage runs a command, and prints its outcome as a message.
@@ -38,5 +55,8 @@ func printMessage(d Deps, run func(Deps) error) error {
 	if err != nil {
 		m.Error = err.Error()
 	}
-	return errors.Join(err, printJSON(stdout, m))
+	if err = errors.Join(err, printJSON(stdout, m)); err == nil && m.printed != nil {
+		m.printed()
+	}
+	return err
 }

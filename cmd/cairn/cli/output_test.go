@@ -38,7 +38,9 @@ func succeed[Req any](c admin.Command[Req]) admin.Handler {
 }
 
 func (a *all) handlers() []admin.Handler {
-	backups := admin.KeyBackupHandlers(func(context.Context, []string) ([]byte, error) { return []byte("{}"), nil },
+	backups := admin.KeyBackupHandlers(func(context.Context, []string, *admin.ExportFile) ([]byte, *admin.ExportReceipt, error) {
+		return []byte("{}"), nil, nil
+	}, nil,
 		func(context.Context, []byte) (*admin.KeysImported, error) {
 			return &admin.KeysImported{Added: []string{"x"}}, nil
 		})

@@ -29,6 +29,9 @@ type Config struct {
 	Now        func() time.Time
 	Logger     *slog.Logger
 
+	Boot    string                          // see cluster.Hardware
+	DisksOf func(path string) cluster.Disks // called only by NewKeeper; may be nil
+
 	MetadataEncrypted func() bool // whether this node has or had encrypted metadata files
 
 	LocalKey     func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/config"
@@ -39,32 +40,74 @@ func StartKeysOf(export []byte) (keys StartKeys, err error) {
 	return keys, errs.Wrap(errs.InvalidArgument, "keys", "export", err)
 }
 
-// Export returns the master keys and the StartKeys as unencrypted JSON, and records that they were exported.
+// Export is Prepare and Record, for a caller that cannot say when it has saved the result.
 func (k *Keeper) Export(ctx context.Context) ([]byte, error) {
-	// The store keeps times in whole seconds. A key from the current second would count as newer than the export.
-	if now := k.cfg.Now(); !retry.Sleep(ctx, now.Truncate(time.Second).Add(time.Second).Sub(now)) {
-		return nil, ctx.Err()
-	}
-	began := k.cfg.Now()
-	masters, err := k.cfg.Keys.Export(ctx)
+	export, began, secrets, err := k.Prepare(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if err := k.Record(ctx, began, secrets); err != nil { // the keys are exported anyway
+		k.cfg.Logger.Warn("failed to record key export, 'cairn keys list' will ask for another one", "err", err)
+	}
+	return export, nil
+}
+
+// Prepare returns the master keys and the StartKeys as unencrypted JSON, and the arguments for Record.
+func (k *Keeper) Prepare(ctx context.Context) (export []byte, began time.Time, secrets []string, err error) {
+	// The store keeps times in whole seconds. A key from the current second would count as newer than the export.
+	if now := k.cfg.Now(); !retry.Sleep(ctx, now.Truncate(time.Second).Add(time.Second).Sub(now)) {
+		return nil, began, nil, ctx.Err()
+	}
+	began = k.cfg.Now()
+	masters, err := k.cfg.Keys.Export(ctx)
+	if err != nil {
+		return nil, began, nil, err
 	}
 	start, err := k.startKeys()
 	if err != nil {
-		return nil, err
+		return nil, began, nil, err
 	}
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(masters, &fields); err != nil {
-		return nil, err
+		return nil, began, nil, err
 	}
 	if fields[startKeysField], err = json.Marshal(start); err != nil {
-		return nil, err
+		return nil, began, nil, err
 	}
-	if err := k.cfg.Keys.NoteExport(ctx, began, start.fingerprints()); err != nil { // the keys are exported anyway
-		k.cfg.Logger.Warn("failed to record key export, 'cairn keys list' will ask for another one", "err", err)
+	export, err = json.Marshal(fields)
+	return export, began, start.fingerprints(), err
+}
+
+// Record notes that a result of Prepare is saved, which ends the warnings about its keys.
+func (k *Keeper) Record(ctx context.Context, began time.Time, secrets []string) error {
+	if began.After(k.cfg.Now().Add(time.Minute)) { // it would cover keys that do not exist yet
+		return errs.New(errs.InvalidArgument, "keys", "export", "its time is in the future")
 	}
-	return json.Marshal(fields)
+	if k.cfg.Settings.InCluster() && k.isolated() { // each node has its own secret, and its own export
+		last, err := k.cfg.Keys.LastExport(ctx)
+		if err != nil {
+			return err
+		}
+		secrets = slices.Compact(slices.Sorted(slices.Values(slices.Concat(secrets, last.Secrets))))
+	}
+	return k.cfg.Keys.NoteExport(ctx, began, secrets)
+}
+
+// Endangers reports whether a file on some disks of a kernel would be lost with a drive or a secret, while another
+// drive remains. With several nodes, the others have the keys then.
+func (k *Keeper) Endangers(boot string, disks cluster.Disks) bool {
+	if boot == "" || boot != k.cfg.Boot {
+		return false
+	}
+	shared, remains := disks.Overlaps(k.sealKeyDisks), false
+	for _, d := range k.cfg.Controller.WithHardware(k.cfg.Controller.Topology()).SortedDrives() {
+		if d.Node != k.cfg.Self {
+			return false
+		}
+		shared = shared || disks.Overlaps(d.Hardware.Disks) || disks.Overlaps(d.Hardware.DataDir)
+		remains = remains || !disks.Overlaps(d.Hardware.Disks)
+	}
+	return shared && remains
 }
 
 // startKeys leaves out keys that are lost already, so that the others can still be saved.
@@ -121,6 +164,25 @@ func (s *StartKeys) CheckDrives(fs vfsx.FS, cfg *config.Config) error {
 		return errs.New(errs.InvalidArgument, "keys", "", "no drive of the store was found: mount the drives, and specify the server's configuration file or flags")
 	}
 	return nil
+}
+
+// MissingSealKey returns the fingerprint of the operator's seal key that the drives were last used with, if the export
+// lacks it. Otherwise, it returns "".
+func (s *StartKeys) MissingSealKey(fs vfsx.FS, cfg *config.Config) (string, error) {
+	dirs, err := driveDirs(fs, cfg)
+	if err != nil {
+		return "", err
+	}
+	newest := shareCopy{Version: -1}
+	for _, f := range readShares(vfsx.WithTimeouts(fs, dirs), dirs) {
+		if len(f.Copies) > 0 && f.Copies[0].Version > newest.Version {
+			newest = f.Copies[0]
+		}
+	}
+	if slices.Contains(s.fingerprints(), newest.SealKey) {
+		return "", nil
+	}
+	return newest.SealKey, nil
 }
 
 // Restore is RestoreKeyFiles with an export instead of the missing shares. It needs no running server. Errors: those of

@@ -304,13 +304,15 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 // Keeper is the worker that stores, on every drive of this node, its share and a copy of the data directory's
 // secret files.
 type Keeper struct {
-	cfg      Config
-	use      atomic.Pointer[keyUse]
-	recovery atomic.Pointer[kms.RecoveryKeys] // written last, to all drives that accepted them
-	sum      [sha256.Size]byte                // of the plan that was carried out last
-	drives   []Drive                          // on which
-	polledAt time.Time                        // when the other nodes were asked last
-	state    atomic.Pointer[shareState]
+	lost         atomic.Pointer[string] // see LostSecret
+	cfg          Config
+	sealKeyDisks cluster.Disks // below --seal-key-file
+	use          atomic.Pointer[keyUse]
+	recovery     atomic.Pointer[kms.RecoveryKeys] // written last, to all drives that accepted them
+	sum          [sha256.Size]byte                // of the plan that was carried out last
+	drives       []Drive                          // on which
+	polledAt     time.Time                        // when the other nodes were asked last
+	state        atomic.Pointer[shareState]
 }
 
 // shareState is the progress of the shares.
@@ -328,6 +330,10 @@ type shareState struct {
 // NewKeeper returns a Keeper that knows nothing about the drives until its first step.
 func NewKeeper(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg}
+	if cfg.DisksOf != nil && cfg.Settings.SealKeyFile != "" {
+		k.sealKeyDisks = cfg.DisksOf(cfg.Settings.SealKeyFile)
+	}
+	k.lost.Store(new(string))
 	k.state.Store(&shareState{})
 	k.use.Store(&keyUse{root: kms.Root{Made: true, Opens: true}})
 	return k
@@ -339,6 +345,11 @@ func (*Keeper) Name() string { return "key shares" }
 // Step implements worker.Worker.
 func (k *Keeper) Step(ctx context.Context) (done int64, more bool, err error) {
 	p, err := k.sharePlan()
+	lost := ""
+	if errs.Is(err, errs.Corrupt) {
+		lost = err.Error()
+	}
+	k.lost.Store(&lost)
 	if err != nil || p == nil {
 		return 0, false, err
 	}
@@ -401,6 +412,9 @@ func (k *Keeper) remoteShares(ctx context.Context, split string) (have int) {
 	}
 	return have
 }
+
+// LostSecret returns why the last step found no generated secret, or "". Users need it even if no object does.
+func (k *Keeper) LostSecret() string { return *k.lost.Load() }
 
 // OldSharesWarning returns a warning if drives of this node must keep older shares until a drive that is down returns.
 func (k *Keeper) OldSharesWarning(t *cluster.Topology) string {

@@ -35,7 +35,8 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 		all = append(all, generated)
 	}
 	if use.sealKey != "" { // the shares are useless without it, even if it does not seal the master keys yet
-		all = append(all, status.Secret{ID: use.sealKey, Name: "your seal key " + use.sealKey, Nodes: []string{self}, Exported: k.isSealKeyExported(use), Encrypts: use.root.Made || metadata})
+		all = append(all, status.Secret{ID: use.sealKey, Name: "your seal key " + use.sealKey, Nodes: []string{self},
+			Disks: map[string]string{self: string(k.sealKeyDisks)}, Exported: k.isSealKeyExported(use), Encrypts: use.root.Made || metadata})
 	}
 	return all
 }
@@ -50,10 +51,11 @@ func Secrets(reports map[cluster.NodeID]*overview.NodeReport) (all []status.Secr
 		for _, s := range reports[node].Secrets {
 			i := slices.IndexFunc(all, func(o status.Secret) bool { return o.ID == s.ID })
 			if i < 0 {
-				i, all = len(all), append(all, status.Secret{ID: s.ID, Name: s.Name})
+				i, all = len(all), append(all, status.Secret{ID: s.ID, Name: s.Name, Disks: map[string]string{}})
 			}
 			to := &all[i]
 			to.Nodes, to.Exported, to.Encrypts = append(to.Nodes, s.Nodes...), to.Exported || s.Exported, to.Encrypts || s.Encrypts
+			maps.Copy(to.Disks, s.Disks)
 			for _, split := range s.Splits {
 				to.Splits = addShares(to.Splits, split)
 			}

@@ -79,14 +79,16 @@ func stoppedCopies(v *View) (all []found) {
 	return all
 }
 
-// votersBehind finds the nodes with a voter that is catching up, while the store survives less than it should.
+// votersBehind finds the nodes with a voter that is catching up, while the store survives less than it should. Of two
+// nodes, each is the mirror of the other, even without a voter.
 func votersBehind(v *View) (all []found) {
-	if p := v.Status.Protection; p == nil || p.Tolerance == p.Planned {
+	p, mirror := v.Status.Protection, len(v.Status.Nodes) == 2
+	if p == nil || p.Tolerance == p.Planned && !mirror {
 		return nil
 	}
 	for _, g := range v.Status.Groups {
 		for _, r := range g.Replicas {
-			if f := (found{subject: r.Node}); r.Voter && r.State == "catching up" && !slices.Contains(all, f) {
+			if f := (found{subject: r.Node}); (r.Voter || mirror) && r.State == "catching up" && !slices.Contains(all, f) {
 				all = append(all, f)
 			}
 		}

@@ -129,3 +129,10 @@ func TestNoMessageNameOrSettingReachesABundle(t *testing.T) {
 		t.Errorf("a lost object has the key %q, want %s", key, redacted)
 	}
 }
+
+func TestOverlayIsTracedToItsUpperDirectory(t *testing.T) {
+	const mounts Mounts = `1 0 0:45 / /none rw - overlay overlay rw,lowerdir=/l,upperdir=/my\040disk/u,workdir=/w`
+	if got := upperDir(mounts.find("/none/cairn")); got != "/my disk/u" {
+		t.Errorf("got %q, want the upper directory", got)
+	}
+}

@@ -61,7 +61,28 @@ func DisksOf(fs vfsx.FS, dir string) cluster.Disks {
 	if err != nil {
 		return ""
 	}
-	return (&smart.Reader{Sys: os.DirFS("/sys")}).DisksOf(id.Dev, ReadMounts(fs).find(dir))
+	mounts := ReadMounts(fs)
+	mount := mounts.find(dir)
+	if upper := upperDir(mount); upper != "" {
+		if below, err := fs.StatID(upper); err == nil { // a container cannot see it
+			id, mount = below, mounts.find(upper)
+		}
+	}
+	return (&smart.Reader{Sys: os.DirFS("/sys")}).DisksOf(id.Dev, mount)
+}
+
+// upperDir returns the directory in which an overlay keeps what is written to it, or "" for other mounts.
+func upperDir(m smart.Mount) string {
+	for _, option := range m.Options {
+		if dir, ok := strings.CutPrefix(option, "upperdir="); ok && m.Type == "overlay" && filepath.IsAbs(dir) {
+			return unescapeMount(dir)
+		}
+	}
+	return ""
+}
+
+func unescapeMount(path string) string {
+	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(path)
 }
 
 func (m Mounts) find(dir string) (found smart.Mount) {
@@ -71,14 +92,14 @@ func (m Mounts) find(dir string) (found smart.Mount) {
 	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = resolved
 	}
-	unescape, longest := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`), 0
+	longest := 0
 	for line := range strings.Lines(string(m)) {
 		before, after, _ := strings.Cut(line, " - ")
 		mount, system := strings.Fields(before), strings.Fields(after)
 		if len(mount) < 6 || len(system) < 2 {
 			continue
 		}
-		at := strings.TrimSuffix(unescape.Replace(mount[4]), "/") + "/"
+		at := strings.TrimSuffix(unescapeMount(mount[4]), "/") + "/"
 		if len(at) < longest || !strings.HasPrefix(dir+"/", at) { // a later mount hides an earlier one at the same place
 			continue
 		}

@@ -32,6 +32,7 @@ const (
 	dataDirs // one of several nodes stops without its data directory, because it lacks the shares of the others
 	unsavedKeys
 	savedKeys
+	unseenDisks // a secret is on any disk that cairn cannot tell from its own
 	otherClasses
 	olderGroups
 	lateUploads
@@ -164,12 +165,12 @@ func (j *judge) metadata(f facts, groups ...status.Group) (all loss.Store) {
 // directories, without which these nodes count as stopped anyway.
 func (j *judge) secrets(f facts) (all loss.Store) {
 	for _, s := range j.status.Secrets {
-		if !s.Encrypts || len(s.Nodes) < len(j.status.Nodes) || s.Exported && f&savedKeys == 0 || !s.Exported && f&unsavedKeys == 0 {
+		if len(s.Nodes) < len(j.status.Nodes) || s.Exported && f&savedKeys == 0 || !s.Exported && f&unsavedKeys == 0 {
 			continue
 		}
 		sources := []loss.Quorum{{Need: 1}}
 		for _, node := range s.Nodes {
-			sources[0].Copies = append(sources[0].Copies, loss.Copy{j.dataDir(f, cluster.NodeID(node))})
+			sources[0].Copies = append(sources[0].Copies, loss.Copy{j.secretPlace(f, &s, cluster.NodeID(node))})
 		}
 		for _, split := range s.Splits {
 			shares := loss.Quorum{Need: split.Need}
@@ -206,14 +207,38 @@ func (j *judge) place(f facts, id storage.DriveID) *loss.Place {
 		p.Disks = j.domains.Disks(id)
 	}
 	if f&dataDirs != 0 && len(j.status.Nodes) > 1 {
-		p.DataDir = j.dataDir(f, d.Node)
+		disks := j.domains.DataDirDisks(d.Node)
+		for _, s := range j.status.Secrets { // the node does not start without its seal key either
+			disks = append(disks, j.domains.Qualify(d.Node, cluster.Disks(s.Disks[string(d.Node)]))...)
+		}
+		p.DataDir = j.placeOn(f, d.Node, disks)
 	}
 	j.places[key] = p
 	return p
 }
 
-func (j *judge) dataDir(f facts, node cluster.NodeID) *loss.Place {
-	p := &loss.Place{Disks: j.domains.DataDirDisks(node), Node: node, Machine: j.machine(f, node), Zone: j.Topology.Nodes[node].Zone, NoDrive: true}
+// secretPlace returns where a node keeps a secret. A seal key on an unseen disk counts as lost with the data directory.
+func (j *judge) secretPlace(f facts, s *status.Secret, node cluster.NodeID) *loss.Place {
+	own, disks := j.domains.DataDir(node), j.domains.DataDirDisks(node)
+	if file, ok := s.Disks[string(node)]; ok {
+		if own = cluster.Disks(file); !own.Unseen() {
+			disks = nil
+		}
+		disks = append(disks, j.domains.Qualify(node, own)...)
+	}
+	if f&unseenDisks != 0 && !slices.ContainsFunc(j.domains.Qualify(node, own), func(disk string) bool { return j.zones[disk] != "" }) {
+		for id := range j.drives {
+			if d := j.Topology.Drives[id]; d.Node == node && (own.Unseen() || d.Hardware.Disks.Unseen()) {
+				disks = append(disks, j.domains.Disks(id)...)
+			}
+		}
+	}
+	return j.placeOn(f, node, disks)
+}
+
+// placeOn returns a place of a node that is no drive.
+func (j *judge) placeOn(f facts, node cluster.NodeID, disks []string) *loss.Place {
+	p := &loss.Place{Disks: disks, Node: node, Machine: j.machine(f, node), Zone: j.Topology.Nodes[node].Zone, NoDrive: true}
 	for _, disk := range p.Disks {
 		if zone, hasDrive := j.zones[disk]; hasDrive {
 			p.NoDrive, p.Zone = false, cmp.Or(p.Zone, zone) // a single node has no zone of its own

@@ -46,6 +46,50 @@ func TestVoterThatIsBehindKeepsOtherNodesFromStopping(t *testing.T) {
 	}
 }
 
+func TestSecondOfTwoMachinesThatIsBehindRaisesAnAlarm(t *testing.T) {
+	s := newJudgedStore(t, 1, "a1", "b1")
+	s.Groups[0].Replicas = []status.Replica{
+		{Drive: s.Drives[0].ID, Node: "a1", Voter: true, State: "leader"}, {Drive: s.Drives[1].ID, Node: "b1", State: "catching up"},
+	}
+	if !slices.ContainsFunc(conditions.Of(conditions.View{Status: s.judged()}), func(c status.Condition) bool { return c.ID() == "metadata-behind:b1" }) {
+		t.Error("no alarm, although new writes are on one machine")
+	}
+}
+
+func TestEverySecretCountsOnItsOwnDisk(t *testing.T) {
+	const generated = "-"
+	for name, c := range map[string]struct {
+		drives, tolerated int
+		dataDir, sealKey  cluster.Disks
+		want, risk        string
+	}{
+		"data directory on a drive":     {2, 0, "sd1", generated, "would be lost", "system-disk"},
+		"data directory apart":          {2, 1, "virtual:vda", generated, "", ""},
+		"data directory unseen":         {2, 1, "overlay:0:45", generated, "assumes that the data directory", ""},
+		"unseen, but shares are enough": {3, 1, "overlay:0:45", generated, "", ""},
+		"seal key on a drive":           {3, 0, "sda", "sd1", "would be lost with the disk of your seal key", ""},
+		"seal key apart":                {3, 1, "sd1", "sda", "", ""},
+		"seal key unseen":               {3, 1, "sda", "", "assumes that your seal key", ""},
+	} {
+		s := newJudgedStore(t, c.drives, "a1")
+		s.putKeysOn(1, 2)
+		s.Keys, s.Secrets[0].Encrypts = nil, false
+		for n := byte(1); int(n) <= c.drives; n++ {
+			setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Disks, h.DataDir = cluster.Disks(fmt.Sprint("sd", n)), c.dataDir }, n)
+		}
+		if c.sealKey != generated {
+			s.Secrets = append(s.Secrets, status.Secret{Nodes: []string{"a1"}, Disks: map[string]string{"a1": string(c.sealKey)}})
+		}
+		p, risk := s.judged().Protection, ""
+		if s.Keys != nil {
+			risk = s.Keys.Risks[0].ID
+		}
+		if p.Drives != c.tolerated || !strings.Contains(p.Text, c.want) || strings.Contains(p.Text, "export") != (c.want != "") || risk != c.risk {
+			t.Errorf("%s: got %q and the risk %q, want %d drives, %q and %q", name, p.Text, risk, c.tolerated, c.want, c.risk)
+		}
+	}
+}
+
 func TestNoNodeMayStopWhileUploadsLackShards(t *testing.T) {
 	s := newJudgedStore(t, 1, "a1", "b1", "c1")
 	if s.UploadRepairs = true; s.judged().Nodes[0].MayStop {

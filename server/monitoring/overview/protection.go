@@ -19,6 +19,9 @@ func AddProtection(e Evidence, s *status.Status) {
 	s.Redundancy.Unreadable = newJudge(e, s).unreadableGroups()
 	j := newJudge(e.withComingGroups(), s)
 	s.Protection = j.protection(storage.Standard)
+	if len(s.Nodes) < 2 && s.Protection.Drives > 0 && slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Voters == 2 }) {
+		s.Protection.Text += " After a failure while the server is stopped, the start may ask for 'cairn recover'."
+	}
 	s.Sharing, s.Assumption = j.domains.Sharing(), j.domains.Assumption()
 	now := j.now()
 	store := j.store(now, storage.Standard)
@@ -59,18 +62,26 @@ func (j *judge) addClasses(now facts) {
 
 // addKeyRisks adds the loss of the data directory or of its disk, if that would lose the keys.
 func (j *judge) addKeyRisks(now facts) {
-	keys, dir := j.status.Keys, j.dataDir(now, cluster.NodeID(j.status.Node))
-	if keys == nil || len(keys.Risks) > 0 { // with a seal key of the operator, that is the risk
+	node := cluster.NodeID(j.status.Node)
+	keys, dir := cmp.Or(j.status.Keys, &status.Keys{}), j.placeOn(now, node, j.domains.DataDirDisks(node))
+	if len(keys.Risks) > 0 { // with a seal key of the operator, that is the risk
 		return
 	}
-	lost := loss.Loss{Disks: dir.Disks}
+	lost, loses := loss.Loss{Disks: dir.Disks}, "all encrypted objects"
+	if !slices.ContainsFunc(j.status.Secrets, func(s status.Secret) bool { return s.Encrypts }) {
+		loses = "the secrets of its users and nodes"
+	}
 	switch {
 	case j.secrets(now&^physical).After(lost) == loss.LosesData:
-		keys.Risks = []status.KeyRisk{{ID: "data-directory", Failure: "the data directory", Loses: "all encrypted objects",
+		if j.status.Keys == nil {
+			return // a new store, which is about to write its shares
+		}
+		keys.Risks = []status.KeyRisk{{ID: "data-directory", Failure: "the data directory", Loses: loses,
 			Do: "bring all drives back, so that they can save the keys, or run 'cairn keys export keys.json'"}}
 	case j.secrets(now).After(lost) == loss.LosesData && j.metadata(now, j.status.Groups...).After(lost) < loss.LosesData:
-		keys.Risks = []status.KeyRisk{{ID: "system-disk", Failure: "the disk with the data directory", Loses: "all encrypted objects, although the other drives still have them",
-			Do: "run 'cairn keys export keys.json', and keep the file apart from the drives, or add drives"}}
+		keys.Risks = []status.KeyRisk{{ID: "system-disk", Failure: "the disk with the data directory", Loses: loses + ", although the other drives still have them",
+			Do: "run 'cairn keys export keys.json' on another disk, and keep the file apart from the drives, or add drives"}}
+		j.status.Keys = keys
 	}
 	for _, s := range j.status.Secrets {
 		if len(j.status.Nodes) < 2 && !dir.NoDrive && s.Encrypts && !s.Exported && len(s.Splits) > 0 {
@@ -97,17 +108,33 @@ func (j *judge) protection(class storage.StorageClass) *status.Protection {
 		}
 		if lower := with(f); lostTolerance(p.Tolerance, lower) || mirrored && j.twoMachines(f, class, 0) == "" {
 			if w.facts == unsavedKeys && lower.Drives > 0 {
-				w.reason = "A larger loss could include the data directory and too many shares of the encryption keys: save them with 'cairn keys export FILE'."
+				w.reason = "A larger loss could include " + j.keyHolder() + " and too many shares of the encryption keys: save them with 'cairn keys export FILE'."
 			}
 			p.Tolerance, reasons = lower, append(reasons, w.reason)
 		}
 	}
-	if lostTolerance(p.Tolerance, reported(j.secrets(f|savedKeys).Tolerance())) {
-		reasons = append(reasons, "If the data directory is lost too, you may need your export of the keys: 'cairn keys import keys.json --passphrase @passphrase.txt'.")
+	if lostTolerance(p.Tolerance, reported(j.secrets(f|savedKeys|unseenDisks).Tolerance())) {
+		reasons = append(reasons, j.keyCaveat(f, p.Tolerance))
 	}
 	first := cmp.Or(j.twoMachines(f, class, p.Drives), j.onlyCopy(), p.Sentence(len(j.status.Nodes)))
 	p.Text = strings.Join(append([]string{first}, reasons...), " ")
 	return p
+}
+
+// keyCaveat returns the sentence for a tolerance that relies on an export, or on a disk that cairn cannot see.
+func (j *judge) keyCaveat(f facts, t status.Tolerance) string {
+	if lostTolerance(t, reported(j.secrets(f|unseenDisks).Tolerance())) {
+		return fmt.Sprintf("This assumes that %s is not on the disk of a drive, which cairn cannot see: to be safe, run 'cairn keys export FILE'.", j.keyHolder())
+	}
+	return fmt.Sprintf("If %s is lost, you may need your export of the keys, which cairn assumes is on another disk: 'cairn keys import keys.json --passphrase @passphrase.txt'.", j.keyHolder())
+}
+
+// keyHolder names the places that have secrets.
+func (j *judge) keyHolder() string {
+	if slices.ContainsFunc(j.status.Secrets, func(s status.Secret) bool { return len(s.Disks) > 0 }) {
+		return "your seal key or the data directory"
+	}
+	return "the data directory"
 }
 
 func reported(t placement.Survival) status.Tolerance {
@@ -134,12 +161,12 @@ func (j *judge) weaknesses() []weakness {
 		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
 		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},
 		{true, sharedDisks, j.sharedDisk()},
-		{len(s.Nodes) > 1, dataDirs, "A node has its data directory on the disk of a drive, and would stop with that disk."},
+		{len(s.Nodes) > 1, dataDirs, "A node has " + j.keyHolder() + " on the disk of a drive, and would stop with that disk."},
 		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(j.Unrewritten) > 0, olderGroups, "Protection is reduced until older objects are rewritten for the current drives."},
 		{len(j.Outdated) > 0, lateUploads, "Protection is reduced until no upload can use the previous layout."},
 		{true, failures, "Protection is reduced until all drives and metadata replicas work again."},
-		{len(s.Secrets) > 0, unsavedKeys, "The encryption keys would be lost with the disk of the data directory: save them with 'cairn keys export FILE'."},
+		{len(s.Secrets) > 0, unsavedKeys, "The encryption keys would be lost with the disk of " + j.keyHolder() + ": save them on another disk with 'cairn keys export FILE'."},
 		{r.DirtySlots > 0 || j.MissedShards > 0 || r.DamagedShards > 0, missingShards, "Protection is reduced until missing shards are rebuilt or moved."},
 		{r.RepairMore, uncertainty, "So many objects lack shards that cairn has not counted them all."},
 		{s.Unsure != "" || s.Usage.Partial || slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Leader == "" }), uncertainty,
@@ -206,23 +233,33 @@ func (j *judge) onlyCopy() string {
 	return ""
 }
 
-// sharedDisk returns a sentence about two drives on one disk, or "" if there are none.
+// sharedDisk returns a sentence about the drives of the first disk that has several, or "" if there is none.
 func (j *judge) sharedDisk() string {
-	first := map[string]*status.Drive{}
+	onDisk, shared := map[string][]*status.Drive{}, ""
 	for _, drive := range j.Topology.SortedDrives() {
 		for _, disk := range j.domains.Disks(drive.ID) {
-			switch a, b := first[disk], j.drives[drive.ID]; {
-			case b == nil:
-			case a == nil:
-				first[disk] = b
-			case fileSystemOf(a) != "" && fileSystemOf(a) == fileSystemOf(b):
-				return fmt.Sprintf("%s and %s are on one file system, so they would fail together: mount the missing disk, or retire one of them.", j.name(a), j.name(b))
-			default:
-				return fmt.Sprintf("%s and %s share a disk or pool, so they count as one drive.", j.name(a), j.name(b))
+			if d := j.drives[drive.ID]; d != nil {
+				if onDisk[disk] = append(onDisk[disk], d); shared == "" && len(onDisk[disk]) > 1 {
+					shared = disk
+				}
 			}
 		}
 	}
-	return ""
+	if shared == "" {
+		return ""
+	}
+	drives := onDisk[shared]
+	if a, b := drives[0], drives[1]; fileSystemOf(a) != "" && fileSystemOf(a) == fileSystemOf(b) {
+		return fmt.Sprintf("%s and %s are on one file system, so they would fail together: mount the missing disk, or retire one of them.", j.name(a), j.name(b))
+	}
+	names, last := j.name(drives[0]), j.name(drives[len(drives)-1])
+	if len(drives) > 2 {
+		names += ", " + j.name(drives[1])
+	}
+	if len(drives) > 3 {
+		last = fmt.Sprintf("%d more", len(drives)-2)
+	}
+	return fmt.Sprintf("%s and %s share a disk or pool, so they count as one drive.", names, last)
 }
 
 // name returns a drive as commands accept it.

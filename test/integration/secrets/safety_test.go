@@ -115,7 +115,7 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 					t.Errorf("%d drives, %s: survives %q, want %q; keys %+v", drives, what, got, survives, s.Keys)
 				}
 			}
-			check("without keys", "any one drive")
+			check("with only the secrets of users", survives)
 			if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
 				t.Fatal(err)
 			}
