@@ -192,17 +192,6 @@ func (t *Topology) ZoneDown(z Zone) bool {
 	return any
 }
 
-// NodesWithDrives counts the nodes that have a drive which is not removed.
-func (t *Topology) NodesWithDrives() int {
-	nodes := map[NodeID]bool{}
-	for _, d := range t.Drives {
-		if d.State != DriveRemoved {
-			nodes[d.Node] = true
-		}
-	}
-	return len(nodes)
-}
-
 // SortedNodes returns the nodes that are not removed, sorted by name.
 func (t *Topology) SortedNodes() []Node {
 	var ns []Node

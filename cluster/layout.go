@@ -16,8 +16,8 @@ type Layout struct {
 	Disks map[storage.DriveID]storage.DriveID // for drives of a host and zone that share a disk, the first of them
 
 	SharingHeld bool              // the nodes report other Hosts or Disks
-	Waiting     []storage.DriveID // new drives that get no shards
-	Confirmed   []storage.DriveID // new drives that an operator has accepted, until they are in placement groups
+	Waiting     []storage.DriveID // new drives that get no shards and no metadata
+	Confirmed   []storage.DriveID // new drives that are accepted, until they are in placement groups
 	// Era is the latest one whose settings may lower the protection of stored data. Those of a later era may be outdated,
 	// because they come from a restore or a recovery.
 	Era Era

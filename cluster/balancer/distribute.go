@@ -116,7 +116,7 @@ func (b *Balancer) collect(ctx context.Context, t *cluster.Topology) map[cluster
 func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]loadReport, now time.Time) (l *plan.Loads, complete bool) {
 	maps.DeleteFunc(b.history, func(g cluster.GroupID, _ *rangeHistory) bool { _, exists := t.Groups[g]; return !exists })
 	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
-	l.TwoNodes = plan.Primary(t, plan.RemainingDrives(t)) != ""
+	l.TwoNodes = plan.Primary(t, plan.VoterCandidates(t)) != ""
 	l.Swapping = now.Sub(b.swapped) < swapVisibleAfter
 	b.mu.Lock()
 	splitOff := maps.Clone(b.mu.splitOff)

@@ -45,11 +45,6 @@ func (c *Controller) formatFirstDrives(state *StartupState) error {
 		if in, err = c.newIntent(); err != nil {
 			return err
 		}
-		for _, s := range c.localDrives.slots { // before the first byte of a store is written
-			if err := c.localDrives.prepareDir(s.Slot); err != nil {
-				return err
-			}
-		}
 		if err := writeJSON(c.cfg.FS, c.intentPath(), in); err != nil {
 			return errs.Wrap(errs.DriveFailed, "start", c.intentPath(), err)
 		}
@@ -107,6 +102,10 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 	for _, s := range c.localDrives.slots {
 		id, err := c.newID()
 		if err != nil {
+			return nil, err
+		}
+		// This comes before the first byte of a store is written, and only a directory that exists reveals its disks.
+		if err := c.localDrives.prepareDir(s.Slot); err != nil {
 			return nil, err
 		}
 		c.localDrives.detectMedium(s)

@@ -80,9 +80,8 @@ func (ld *localDrives) recentRollback(t *cluster.Topology, id storage.DriveID) (
 	if !recent {
 		return time.Time{}, false
 	}
-	v := ld.view.replicaView(t, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
 	for _, g := range t.Groups {
-		v.Members = nil
+		v := ld.view.replicaView(t, g.Replicas, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
 		for _, r := range g.Replicas {
 			if r.Drive == id && r.Lost {
 				return at, true

@@ -31,6 +31,9 @@ func (pl *placer) reviewLayout(ctx context.Context, t *cluster.Topology, spaces 
 		return true
 	}
 	r := &layoutReview{version: t.Version, at: time.Now(), protection: t.Protection, newDrives: plan.NewDrives(t)}
+	if len(r.newDrives) > 0 && pl.drives.anyJoining(t) { // they are reviewed together
+		return false
+	}
 	r.input = fmt.Sprint(plan.RemainingDrives(t), r.newDrives, t.Relink)
 	if recent && last.input == r.input && last.protection.Equal(t.Protection) {
 		r.at = last.at

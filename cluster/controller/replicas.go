@@ -159,7 +159,7 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 		return // no leader now
 	}
 	members = withRecordedDrives(rec.Replicas, members)
-	v := rm.view.replicaView(t, func(id storage.DriveID) bool {
+	v := rm.view.replicaView(t, members, func(id storage.DriveID) bool {
 		if d := t.Drives[id]; d.Node != rm.cfg.Node {
 			return d.State == cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
 		}
@@ -194,7 +194,7 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			v.Avoid[m.Drive] = true // it cannot catch up now
 		}
 		here := rm.cfg.Cluster == nil || t.Drives[m.Drive].Node == rm.cfg.Node
-		current := slices.ContainsFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool { return r.ID == m.ID && !r.CatchingUp })
+		current := slices.ContainsFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool { return r.ID == m.ID && !r.CatchingUp && !r.Unreachable })
 		v.Members = append(v.Members, plan.Member{Replica: m, CatchingUp: !current, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}
 	next := rm.nextMove(v, g)

@@ -14,7 +14,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/placement"
 	"cairn/storage/worker"
 )
 
@@ -221,13 +220,12 @@ func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 	return false
 }
 
-// replicaView returns the part of a view that all groups have in common.
-func (cv *clusterView) replicaView(t *cluster.Topology, usable func(storage.DriveID) bool) *plan.View {
-	v := &plan.View{
-		Avoid: map[storage.DriveID]bool{}, Drives: plan.RemainingDrives(t), Want: cv.cfg.Voters, Pairs: allowsPairs(t.Format) && placement.HasPairs(t),
-		Now: cv.cfg.Groups.Time(), GraceMS: cv.cfg.VoterGrace.Milliseconds(), Usable: usable, Layout: t.Protection.Layout,
-	}
-	v.ByNode, v.Primary = cv.cfg.Cluster != nil && plan.VotersByNode(t, v.Drives), plan.Primary(t, v.Drives)
+// replicaView returns the view of a group with some replicas, without its members.
+func (cv *clusterView) replicaView(t *cluster.Topology, replicas []cluster.Replica, usable func(storage.DriveID) bool) *plan.View {
+	v := plan.NewView(t, replicas)
+	v.Avoid, v.Want, v.Usable = map[storage.DriveID]bool{}, cv.cfg.Voters, usable
+	v.Now, v.GraceMS = cv.cfg.Groups.Time(), cv.cfg.VoterGrace.Milliseconds()
+	v.ByNode = v.ByNode && cv.cfg.Cluster != nil
 	if spaces := cv.Spaces(); spaces != nil {
 		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives), *spaces
 	}

@@ -514,6 +514,9 @@ type ReplicaStatus struct {
 	// CatchingUp is set for a member that lacks entries from more than a few seconds ago, whether it runs or not. Only the
 	// process of the leader knows that.
 	CatchingUp bool
+	// Unreachable is set for a member that has not responded since a message of the local leader failed. In an idle group,
+	// it lacks nothing.
+	Unreachable bool
 }
 
 // GroupStatus describes one group as seen from this process.
@@ -607,6 +610,7 @@ func (g *group) status(drives []*driveStore) GroupStatus {
 		for i := range s.Replicas {
 			rs := &s.Replicas[i]
 			rs.CatchingUp = rs.Member && r.catchingUp(rs.ID)
+			rs.Unreachable = rs.Member && rs.ID != r.id && r.follower(rs.ID).missing.Load()
 			if f := r.follower(rs.ID); rs.CatchingUp && f.sentBytes.Load() > 0 && f.answeredWithin(retainSilence) {
 				s.SendsSnapshot = true
 			}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/storage"
 	"cairn/storage/placement"
 )
@@ -34,23 +35,25 @@ func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
 		return t.Protection.Layout
 	}
 	now := t.Protection.Layout
-	return placement.WithSharing(cluster.Layout{Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: cluster.EraOf(t.Version)}, RemainingDrives(t))
+	accepted := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Confirmed: slices.Concat(now.Confirmed, now.Waiting), Era: cluster.EraOf(t.Version)}
+	return detectSharing(accepted, RemainingDrives(t))
 }
 
 // ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
-// protection. ok is false while an active drive has not reported its size and hardware.
+// protection. Sharing may shrink the store if that raises its protection. ok is false while an active drive has not
+// reported its size and hardware.
 func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
-	kept := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Era: now.Era}
+	kept := cluster.Layout{Hosts: now.Hosts, Disks: now.Disks, Era: now.Era, Confirmed: fresh}
 	if t.Relink == 0 && len(HeldRewrites(t)) == 0 {
 		kept.Era = cluster.EraOf(t.Version)
 	}
-	kept.Confirmed = slices.DeleteFunc(slices.Clone(now.Confirmed), func(id storage.DriveID) bool { return !slices.Contains(fresh, id) })
 	r.before.Layout = kept
-	r.before.Layout.Waiting = slices.DeleteFunc(fresh, func(id storage.DriveID) bool { return slices.Contains(now.Confirmed, id) })
-	detected := placement.WithSharing(kept, RemainingDrives(t))
+	r.before.Layout.Confirmed = slices.DeleteFunc(slices.Clone(fresh), func(id storage.DriveID) bool { return !slices.Contains(now.Confirmed, id) })
+	r.before.Layout.Waiting = slices.DeleteFunc(slices.Clone(fresh), func(id storage.DriveID) bool { return slices.Contains(now.Confirmed, id) })
+	detected := detectSharing(kept, RemainingDrives(t))
 	if detected.Equal(r.before.Layout) {
 		return r.before, true
 	}
@@ -63,14 +66,27 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 		r.sizes[d.ID] = space.Total
 	}
 	next, unshared := r.adapted(detected), r.adapted(kept)
-	switch {
-	case !r.lowers(next, unshared) && !r.shrinks(next), countsAll(load(), r.drives) && load().ObjectBytes(t) == 0:
+	switch fewerVoters := r.costsVoters(next); {
+	case !fewerVoters && !r.lowers(next, unshared) && !r.shrinks(next), countsAll(load(), r.drives) && load().ObjectBytes(t) == 0:
 		return next, true
-	case r.shrinks(unshared), r.onlyNewDrivesShare():
+	case fewerVoters, r.shrinks(unshared), r.onlyNewDrivesShare():
 		return r.before, true
+	case r.raises(next, unshared):
+		return next, true
 	}
 	unshared.Layout.SharingHeld = true
 	return unshared, true
+}
+
+// detectSharing is placement.WithSharing, but keeps what is recorded until the drives concerned have reported. A new
+// store records its shared disks before that.
+func detectSharing(l cluster.Layout, drives []cluster.Drive) cluster.Layout {
+	for _, d := range drives {
+		if _, shares := l.Disks[d.ID]; shares && d.Hardware == (cluster.Hardware{}) {
+			return l
+		}
+	}
+	return placement.WithSharing(l, drives)
 }
 
 // review compares possible layouts with the one that the stored data has.
@@ -94,7 +110,7 @@ func (r *review) adapted(l cluster.Layout) cluster.Protection {
 // onlyNewDrivesShare reports whether the recorded sharing is right for the drives that are in use.
 func (r *review) onlyNewDrivesShare() bool {
 	l := r.before.Layout
-	return l.SameSharing(placement.WithSharing(l, slices.DeleteFunc(RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
+	return l.SameSharing(detectSharing(l, slices.DeleteFunc(RemainingDrives(r.t), func(d cluster.Drive) bool { return l.Waits(d.ID) })))
 }
 
 // lowers reports whether next gives a class a lower level than before, or, because of its sharing, fewer parity shards.
@@ -115,6 +131,52 @@ func (r *review) lowers(next, unshared cluster.Protection) bool {
 	return false
 }
 
+// costsVoters reports whether the new drives would let the metadata survive the loss of fewer drives than the store
+// does now. Another zone or node can do that, because it must not leave a majority in one place.
+func (r *review) costsVoters(next cluster.Protection) bool {
+	spare := func(p cluster.Protection) int {
+		t := *r.t
+		t.Protection = p
+		var voters []cluster.Drive
+		for _, replica := range IdealReplicas(&t, 0) {
+			if replica.Voter {
+				voters = append(voters, t.Drives[replica.Drive])
+			}
+		}
+		return len(voters) - placement.VotersNeeded(voters, placement.HasPairs(&t))
+	}
+	was, _ := placement.PlanFor(r.before, storage.Standard, r.drives, false) // without drives, it has no parity
+	return len(r.before.Layout.Waiting) > 0 && spare(next) < min(spare(r.before), int(was.Scheme.M))
+}
+
+// judgedGroups is the number of placement groups of each kind from which a review judges a layout.
+const judgedGroups = 64
+
+// raises reports whether the data fits with next, and then survives more on the real hardware than with unshared.
+func (r *review) raises(next, unshared cluster.Protection) bool {
+	domains := cluster.NewDomains(r.t.SortedDrives())
+	survives := func(p cluster.Protection) placement.Survival {
+		var all loss.Store
+		for _, small := range []bool{false, true} {
+			plan, err := placement.PlanFor(p, storage.Standard, r.drives, small)
+			if err != nil {
+				return placement.NoTolerance()
+			}
+			for _, pg := range placement.BuildPGs(plan, r.drives, judgedGroups) {
+				shards := loss.Quorum{Need: int(pg.Scheme.K)}
+				for _, id := range pg.Drives {
+					d := r.t.Drives[id]
+					shards.Copies = append(shards.Copies, loss.Copy{{Disks: domains.Disks(id), Machine: domains.Machine(d.Node), Zone: d.Zone}})
+				}
+				all = append(all, loss.Data(shards)...)
+			}
+		}
+		return all.Tolerance()
+	}
+	was, is := survives(unshared), survives(next)
+	return is != was && is.And(was) == was && countsAll(r.load(), r.drives) && !r.overfills(next)
+}
+
 // shrinks reports whether next leaves much less space than before, or too little for the stored data.
 func (r *review) shrinks(next cluster.Protection) bool {
 	usable := func(p cluster.Protection) float64 {
@@ -124,13 +186,18 @@ func (r *review) shrinks(next cluster.Protection) bool {
 	if !countsAll(r.load(), r.drives) {
 		return usable(risen(next, freshLevel(next, r.drives, r.sizes))) < least
 	}
+	return usable(next) < least || least > 0 && r.overfills(next)
+}
+
+// overfills reports whether the stored data would hardly fit with next. The load must count all drives.
+func (r *review) overfills(next cluster.Protection) bool {
 	const noise = 1.02 // equal drives differ a little in their metadata
 	t := *r.t
 	t.Protection = r.before
 	fill := func(p cluster.Protection) float64 {
 		return placement.FillOf(p, r.drives, shardSpace(r.drives, r.load()), storedByClass(&t, r.load())).Max()
 	}
-	return usable(next) < least || least > 0 && fill(next) > max(autoFillMax, noise*fill(r.before))
+	return fill(next) > max(autoFillMax, noise*fill(r.before))
 }
 
 // settingsMayBeOld reports whether the levels, media and zones come from a restore or recovery, and are not confirmed.

@@ -92,7 +92,10 @@ func TestChangesThatShrinkOrWeakenAStoreWaitForConfirmation(t *testing.T) {
 		"a mirror for a full drive":     {"aA1x", "aA1y", 95, "1+1", "1+1"},
 		"a small second machine":        {"aA1x aA1y aA1z", "aB1x", 1, "2+1 waiting", "1+1"},
 		"new pods on two machines":      {pods, "", 0, "2+2", "2+2"},
-		"upgraded pods on two machines": {pods, "", 1, "4+2 held", "2+4"},
+		"upgraded pods on two machines": {pods, "", 1, "2+4", "2+4"},
+		"the same with too much data":   {pods, "", 300, "4+2 held", "2+4"},
+		"three partitions and a disk":   {"aA1x aA1x aA1x aA1y", "", 1, "1+1", "1+1"},
+		"a zone that costs voters":      {"aA1a aA1b aA1c aA1d aA1e aA1f", "bA1g bA1h bA1i bA1j bA1k bA1l", 1, "4+2 waiting", "5+7"},
 		"upgraded partitions":           {"aA1x aA1x aA1y aA1y", "", 1, "2+2 held", "1+1"},
 		"a volume that spans disks":     {"aA1x aA1x+y aA1y aA1z", "", 0, "1+1", "1+1"},
 		"a new partition":               {"aA1x aA1y aA1z", "aA1z", 1, "2+1", "2+1"},
@@ -127,6 +130,18 @@ func TestWaitingDrivesAreUsedWhenEnoughHaveJoined(t *testing.T) {
 	s.add("bB1y bB1z cC1x cC1y cC1z")
 	if got := s.review(t); got != "5+4" {
 		t.Errorf("got %s with three equal zones, want 5+4", got)
+	}
+}
+
+func TestRecordedSharingStaysUntilTheDrivesHaveReported(t *testing.T) {
+	s := newPhysicalStore("aA1x aA1x aA1x aA1y")
+	s.review(t)
+	for id, d := range s.Drives {
+		d.Hardware = cluster.Hardware{}
+		s.Drives[id] = d
+	}
+	if got := s.review(t); got != "1+1" {
+		t.Errorf("got %s, want 1+1", got)
 	}
 }
 

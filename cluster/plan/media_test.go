@@ -126,7 +126,7 @@ func TestMetaDriveKeepsTheVotersOfEachNode(t *testing.T) {
 		}
 		voters := func() string {
 			on := map[cluster.NodeID]int{}
-			for _, r := range IdealReplicas(top, top.SortedDrives()) {
+			for _, r := range IdealReplicas(top, 0) {
 				if r.Voter {
 					on[top.Drives[r.Drive].Node]++
 				}

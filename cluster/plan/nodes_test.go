@@ -31,7 +31,8 @@ func machines(zones int, perNode ...int) *cluster.Topology {
 // step makes the next move of a group as the controller does, and returns it.
 func step(t *cluster.Topology, id cluster.GroupID) Move {
 	g := t.Groups[id]
-	v := View{Drives: RemainingDrives(t), ByNode: VotersByNode(t, RemainingDrives(t)), Primary: Primary(t, RemainingDrives(t)), Now: cluster.TimeOf(1000), GraceMS: 1000}
+	v := NewView(t, g.Replicas)
+	v.Now, v.GraceMS = cluster.TimeOf(1000), 1000
 	v.Usable = func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }
 	for _, r := range g.Replicas {
 		v.Members = append(v.Members, Member{Replica: r})
@@ -102,12 +103,12 @@ func TestVotersSpreadOverNodes(t *testing.T) {
 			if nodesWithACopy(top, id) < min(nodesBefore, 2) {
 				t.Fatalf("seed %d: drives %v: step %d leaves all copies on one node, want two nodes to keep one", seed, perNode, steps)
 			}
-			ideal, _ := votersOf(top, IdealReplicas(top, RemainingDrives(top)))
+			ideal, _ := votersOf(top, IdealReplicas(top, 0))
 			if after, _ := votersOf(top, top.Groups[id].Replicas); len(after) < min(len(before), len(ideal)) || steps > 500 {
 				t.Fatalf("seed %d: drives %v: step %d leads from %v to %v", seed, perNode, steps, before, after)
 			}
 		}
-		ideal, _ := votersOf(top, IdealReplicas(top, RemainingDrives(top)))
+		ideal, _ := votersOf(top, IdealReplicas(top, 0))
 		primary := Primary(top, RemainingDrives(top))
 		for id, g := range top.Groups {
 			voters, onNode := votersOf(top, g.Replicas)
@@ -189,7 +190,7 @@ func TestVoterMovesOverNodesKeepTheQuorum(t *testing.T) {
 func TestVotersIgnoreNodesBeforeFormat4(t *testing.T) {
 	for want, top := range map[int]*cluster.Topology{5: machines(1, 4, 1, 1), 1: machines(1, 1, 1)} {
 		top.Format = cluster.Format3
-		if got := IdealReplicas(top, RemainingDrives(top)); len(got) != want || Primary(top, RemainingDrives(top)) != "" {
+		if got := IdealReplicas(top, 0); len(got) != want || Primary(top, RemainingDrives(top)) != "" {
 			t.Errorf("%d drives get the replicas %v, want %d and no primary", len(top.Drives), got, want)
 		}
 	}
@@ -216,7 +217,7 @@ func TestUpgradedStoreKeepsItsVotersUntilItHasALevel(t *testing.T) {
 	witness.Drives[d.ID] = d
 	for want, top := range map[int]*cluster.Topology{5: machines(1, 3, 1, 1), 3: witness, 2: machines(1, 1, 1)} {
 		top.Protection = cluster.Protection{}
-		if got := IdealReplicas(top, RemainingDrives(top)); len(got) != want {
+		if got := IdealReplicas(top, 0); len(got) != want {
 			t.Errorf("%d drives get the replicas %v, want %d", len(top.Drives), got, want)
 		}
 	}

@@ -14,14 +14,14 @@ import (
 type Member struct {
 	cluster.Replica
 	Lost       bool // it lost data and must not act again
-	CatchingUp bool // according to the leader
+	CatchingUp bool // according to the leader; also if it cannot reach the member
 }
 
 // View contains everything on which the next move of a metadata group depends.
 type View struct {
 	Members []Member                   // the Raft configuration, with the drives of the replicas
 	Strays  []cluster.Replica          // replicas on drives of this node that are not in the configuration
-	Drives  []cluster.Drive            // see ShardDrives
+	Drives  []cluster.Drive            // see VoterCandidates
 	Usable  func(storage.DriveID) bool // reports whether a replica on this drive can work now
 	Avoid   map[storage.DriveID]bool   // drives that get no replica now
 	Want    int                        // number of voters; 0: as many as the drives allow
@@ -168,6 +168,8 @@ func (v *View) plan() Move {
 		good = append(good, m)
 		used[zone]++
 	}
+	// Voters that still work go last, because the quorum may need them until then.
+	slices.SortStableFunc(lost, func(a, b Member) int { return oneIf(v.isCurrent(a.ID)) - oneIf(v.isCurrent(b.ID)) })
 	if many && len(lost) > 0 && len(v.Members) > len(ideal) {
 		return Move{Remove: lost[0].ID, Why: "its drive is lost"} // one for one: a lost voter must not count in the majority for long
 	}
@@ -199,8 +201,25 @@ func (v *View) plan() Move {
 	return Move{}
 }
 
-// ideal returns the drives that a new group would get.
+// ideal returns the drives that a new group would get. Drives for metadata in other zones or nodes can cost voters. The
+// group does without them if it gains nothing that the shards survive.
 func (v *View) ideal(drives []cluster.Drive) []storage.DriveID {
+	ids := v.choose(drives)
+	homes := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !d.HoldsShards() })
+	if len(homes) == len(drives) {
+		return ids
+	}
+	zones, hosts := map[cluster.Zone]bool{}, map[cluster.NodeID]bool{}
+	for _, d := range homes {
+		zones[d.Zone], hosts[v.Layout.Host(d.Node)] = true, true
+	}
+	if without := v.choose(homes); len(zones) == 1 && len(hosts) != 2 && len(without) > len(ids) {
+		return without
+	}
+	return ids
+}
+
+func (v *View) choose(drives []cluster.Drive) []storage.DriveID {
 	drives = placement.VoterDrives(v.Layout, drives)
 	if v.ByNode && !v.Pairs {
 		return placement.NodeVoters(drives, v.Want, v.Primary)
@@ -500,27 +519,6 @@ func IsWitness(t *cluster.Topology, node cluster.NodeID) (witness bool) {
 		}
 	}
 	return witness
-}
-
-// IdealReplicas returns the replicas, without IDs, that the controller would give a range if a store had only these
-// drives and all of them worked. Existing groups may use other drives that survive the same failures.
-func IdealReplicas(t *cluster.Topology, drives []cluster.Drive) (replicas []cluster.Replica) {
-	v := View{
-		Drives: slices.Clone(drives), Usable: func(storage.DriveID) bool { return true },
-		Pairs:  !manyNodes(drives) && t.Format >= cluster.Format3,
-		ByNode: manyNodes(drives) && VotersByNode(t, drives), Primary: Primary(t, drives), Layout: t.Protection.Layout,
-	}
-	for i := range v.Drives {
-		v.Drives[i].State = cluster.DriveActive
-	}
-	for _, id := range v.ideal(v.Drives) {
-		replicas = append(replicas, cluster.Replica{Drive: id, Voter: true})
-		v.Members = append(v.Members, Member{Replica: replicas[len(replicas)-1]})
-	}
-	if m := v.planFollowers(v.Members, nil); v.Primary != "" && m.Follow {
-		replicas = append(replicas, cluster.Replica{Drive: m.Add})
-	}
-	return replicas
 }
 
 // ChooseVoters returns the drives for a group's voters on one node, or in a cluster without VotersByNode. pairs is set

@@ -104,7 +104,7 @@ func healthObstacle(s *status.Status, reason aside.Reason) string {
 
 // replicaObstacle returns why these replicas do not prove that all metadata is fully replicated, or "".
 func replicaObstacle(t *cluster.Topology, voters int, replicas []verify.Replica) string {
-	want := placement.Voters(plan.RemainingDrives(t), voters)
+	want := placement.Voters(plan.VoterCandidates(t), voters)
 	for _, g := range slices.Sorted(maps.Keys(t.Groups)) {
 		for _, rec := range t.Groups[g].Replicas {
 			if !slices.ContainsFunc(replicas, func(r verify.Replica) bool { return r.ID == rec.ID }) {

@@ -113,9 +113,17 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 	return []storage.DriveID{set[0].ID, set[1].ID}
 }
 
-// HasPairs reports whether a group gets two voters on two drives, and continues with either. That is so if all drives
-// are on one node, in a cluster or not.
-func HasPairs(t *cluster.Topology) bool { return t.NodesWithDrives() <= 1 }
+// HasPairs reports whether two voters on one node can continue with either. That is so if all drives in use are on that
+// node, in a cluster or not.
+func HasPairs(t *cluster.Topology) bool {
+	nodes := map[cluster.NodeID]bool{}
+	for _, d := range t.Drives {
+		if d.State != cluster.DriveRemoved && !t.Protection.Layout.Waits(d.ID) {
+			nodes[d.Node] = true
+		}
+	}
+	return len(nodes) <= 1
+}
 
 // VotersNeeded returns how many of its voters a group needs.
 func VotersNeeded(voters []cluster.Drive, pairs bool) int {

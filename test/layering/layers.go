@@ -50,7 +50,7 @@ func layers() map[string]string {
 		"server/migration/detect":      "1a",
 		"server/monitoring/conditions": "1c",
 		"cluster/loss":                 "1c",
-		"cluster/plan":                 "1c",
+		"cluster/plan":                 "1d",
 		// 2: the local disk, and the state machines.
 		"storage/vfsx":         "2a",
 		"storage/worker":       "2a",

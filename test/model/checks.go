@@ -46,6 +46,8 @@ const (
 	SlowMetadata      Check = "slow-metadata"     // everything has settled, but metadata is on a hard disk that an SSD could replace
 	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart
+	RemovalOutage     Check = "removal-outage"    // an accepted removal stops a store that served
+	HeldDriveUsed     Check = "held-drive-used"   // a drive that waits for a confirmation has metadata
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
 	FarLeader         Check = "far-leader"        // a range stays with a leader that is far from its clients and its majority
 	FalseReady        Check = "false-ready"       // a node that returns is ready before it has caught up, or never

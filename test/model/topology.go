@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"cairn/server/status"
@@ -32,13 +33,31 @@ func addDrives(c *call) error {
 func retireDrive(c *call) error {
 	staying := filter(c.site.drives(), func(d *disk) bool { return !d.retiring })
 	d, ok := pick(c, staying[:min(2, len(staying))]) // old drives go first
-	if !ok || !c.site.mayReshape() || len(filter(d.machine.drives, func(d *disk) bool { return !d.retiring })) < 2 {
+	if !ok || len(filter(d.machine.drives, func(d *disk) bool { return !d.retiring })) < 2 {
+		return errSkip
+	}
+	outage := d.present() && c.site.servesWithoutOneDrive()
+	if !outage && !c.site.mayReshape() {
 		return errSkip
 	}
 	c.site.reshape()
 	err := c.do("drive retire", d.argument())
-	d.retiring = err == nil
+	if d.retiring = err == nil; d.retiring && outage {
+		time.Sleep(30 * time.Second) // until the voters have moved
+		c.count(RemovalOutage)
+		if !eventually(30*time.Second, func() bool { return c.site.serves() && c.site.audit() == nil }) {
+			c.refute(RemovalOutage, "%s served without one drive, but not after it has accepted the removal of %s", c.site.name, d.argument())
+		}
+	}
 	return err
+}
+
+// servesWithoutOneDrive reports whether an unplugged drive is the only trouble of a site, and the site serves.
+func (s *site) servesWithoutOneDrive() bool {
+	troubled := filter(s.drives(), func(d *disk) bool { return !d.present() || len(d.faults) > 0 })
+	return len(troubled) == 1 && troubled[0].unplugged && !s.cutOff && !s.interrupted() && len(s.clones) == 0 &&
+		len(s.running()) == len(s.machines) && !s.damage.permanent && !s.damage.reshaped && !s.mayStayDegraded() &&
+		s.serves() && s.audit() == nil
 }
 
 func addNode(c *call) error {
@@ -67,6 +86,14 @@ func removeNode(c *call) error {
 func (s *site) confirmLayout(st *status.Status) {
 	if st.Level == nil || st.Level.Held == "" {
 		return
+	}
+	for _, d := range st.Drives {
+		hasReplica := func(g status.Group) bool {
+			return slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.Drive == d.ID })
+		}
+		if strings.Contains(st.Level.Held, "such as "+d.Node+":"+d.Path+")") && s.damage.changes == 1 && slices.ContainsFunc(st.Groups, hasReplica) {
+			s.world.refute(HeldDriveUsed, "%s has metadata on %s, although its status says: %s", s.name, d.Path, st.Level.Held)
+		}
 	}
 	s.reshape()
 	_, _ = s.run("protect", cmp.Or(st.Level.Store, "auto"), "--yes") // errors show in the next status

@@ -18,7 +18,7 @@ func heldChange(t *cluster.Topology) string {
 		why = "The restored levels, media or zones would lower the protection of stored data, so cairn does not rewrite it. New objects already get less protection. Repeat your later changes of these settings."
 	case len(l.Waiting) > 0:
 		first := t.Drives[l.Waiting[0]]
-		why = fmt.Sprintf("New drives get no data (%d, such as %s:%s), because the store would have less usable space or protection with them. Add more drives, or correct their zones.", len(l.Waiting), first.Node, first.Path)
+		why = fmt.Sprintf("New drives get no data or metadata (%d, such as %s:%s), because the store would have less usable space or protection with them. Add more drives, correct their zones, or remove them.", len(l.Waiting), first.Node, first.Path)
 	case l.SharingHeld:
 		why = "The layout ignores that drives share disks or that nodes share machines, because a new one would have less usable space or fewer parity shards."
 	default:
@@ -27,7 +27,7 @@ func heldChange(t *cluster.Topology) string {
 	if t.Format < cluster.Format5 {
 		return why + " To accept the change instead, first finalize the upgrade"
 	}
-	return why + fmt.Sprintf(" 'cairn protect %s --plan' shows the change, and 'cairn protect %[1]s' accepts it", cmp.Or(t.Protection.Store.String(), "auto"))
+	return why + fmt.Sprintf(" 'cairn protect %s --plan' shows the change, and 'cairn protect %[1]s' accepts it if the stored data fits", cmp.Or(t.Protection.Store.String(), "auto"))
 }
 
 // withHeldClasses adds to lowered the classes with rewrites that are held, and that the levels next would start.

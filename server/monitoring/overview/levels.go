@@ -70,13 +70,7 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces) 
 // voters is their configured number, or 0.
 func (h *hardware) settle(voters int) {
 	t, s, drives := &h.topology, &h.status, plan.RemainingDrives(&h.topology)
-	s.Groups = []status.Group{{Leader: "any"}}
-	for _, r := range plan.IdealReplicas(t, drives) {
-		s.Groups[0].Replicas = append(s.Groups[0].Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
-	}
-	if voters > 0 {
-		s.Groups[0] = settledVoters(t, s, voters)
-	}
+	s.Groups = []status.Group{settledVoters(t, voters)}
 	split, stays := status.KeySplit{Need: len(drives)/2 + 1}, map[string]bool{}
 	for _, d := range drives {
 		split.Drives, stays[string(d.Node)] = append(split.Drives, d.ID.String()), true
@@ -138,22 +132,31 @@ func (h *hardware) obstacle(p cluster.Protection, class storage.StorageClass) er
 }
 
 // votersWith returns the metadata groups that the store will have with some levels. The first level of an upgraded
-// store moves its voters.
+// store moves its voters, and so does the confirmation of new drives.
 func (h *hardware) votersWith(p cluster.Protection) []status.Group {
-	next, drives := h.topology, plan.RemainingDrives(&h.topology)
+	next, drives := h.topology, plan.VoterCandidates(&h.topology)
 	if next.Protection = p; placement.HasLevel(&next, storage.Standard) {
 		next.Format = max(next.Format, cluster.Format4) // a plan is also shown before the upgrade is finalized
 	}
-	if len(h.status.Nodes) < 2 || len(h.status.Groups) == 0 || plan.VotersByNode(&next, drives) == plan.VotersByNode(&h.topology, drives) {
+	now := h.topology.Protection.Layout
+	sameNodes := len(h.status.Nodes) < 2 || plan.VotersByNode(&next, drives) == plan.VotersByNode(&h.topology, drives)
+	if len(h.status.Groups) == 0 || sameNodes && p.Layout.SameSharing(now) && slices.Equal(p.Layout.Waiting, now.Waiting) {
 		return h.status.Groups
 	}
-	voters := 0 // not more than now, because --meta-voters may limit them
-	for _, r := range h.status.Groups[0].Replicas {
+	have := countVoters(h.status.Groups[0])
+	if have >= countVoters(settledVoters(&h.topology, 0)) {
+		return []status.Group{settledVoters(&next, 0)}
+	}
+	return []status.Group{settledVoters(&next, max(1, have))} // --meta-voters may limit them
+}
+
+func countVoters(g status.Group) (n int) {
+	for _, r := range g.Replicas {
 		if r.Voter {
-			voters++
+			n++
 		}
 	}
-	return []status.Group{settledVoters(&next, &h.status, max(1, voters))}
+	return n
 }
 
 // judge returns the judge of a store that has only a class, when its data and the voters are where some levels want

@@ -47,7 +47,7 @@ func newMediaStore(machines, level, media string, ssdFill float64) mediaStore {
 	a, _ := ParseAssignment(media)
 	t.Protection = a.applyTo(t.Protection)
 	w.grow()
-	w.s.Groups = []status.Group{settledVoters(t, w.s, 5)}
+	w.s.Groups = []status.Group{settledVoters(t, 5)}
 	return w
 }
 

@@ -173,9 +173,15 @@ func (j *judge) weaknesses() []weakness {
 			"Some metadata is unavailable, so cairn cannot check more."},
 	}
 	for _, n := range s.Nodes {
-		all = append(all, weakness{n.Silent, uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
+		all = append(all, weakness{n.Silent && !j.isHeld(cluster.NodeID(n.Name)), uncertainty, fmt.Sprintf("Node %s does not respond, so cairn cannot check more.", n.Name)})
 	}
 	return slices.DeleteFunc(all, func(w weakness) bool { return !w.present })
+}
+
+// isHeld reports whether all drives of a node wait for a confirmation, so that nothing is stored there.
+func (j *judge) isHeld(node cluster.NodeID) bool {
+	drives := plan.NodeRemoval(j.Topology, node).Drives
+	return len(drives) > 0 && !slices.ContainsFunc(drives, func(id storage.DriveID) bool { return !j.Topology.Protection.Layout.Waits(id) })
 }
 
 // now returns the facts of all weaknesses.

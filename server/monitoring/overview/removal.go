@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/loss"
 	"cairn/cluster/plan"
 	"cairn/server/config"
 	"cairn/server/status"
@@ -137,6 +138,7 @@ func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, vot
 	now.settle(voters)
 	next.settle(voters)
 	p.Weaker = weakerClasses(now, next)
+	next.addOutage(withFailures(&after, s), gone, voters, &p)
 	for _, l := range all {
 		if r := plan.RemainsOn(&after, l.Drives); r.Last > 0 {
 			p.Risks = append(p.Risks, l.Text(r))
@@ -146,6 +148,73 @@ func PlanRemoval(t *cluster.Topology, s *status.Status, load placement.Load, vot
 		}
 	}
 	return p
+}
+
+// withFailures returns a copy of t in which all drives are down that do not work, even if that is not recorded yet.
+func withFailures(t *cluster.Topology, s *status.Status) *cluster.Topology {
+	out := *t
+	out.Drives = maps.Clone(t.Drives)
+	for _, row := range s.Drives {
+		d := t.Drives[DriveID(t, row.ID)]
+		silent := slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Name == row.Node && n.Silent })
+		if d.State == cluster.DriveActive && !d.ID.IsZero() && (row.Fails() || silent || t.Nodes[d.Node].State == cluster.NodeDown) {
+			d.State = cluster.DriveDown
+			out.Drives[d.ID] = d
+		}
+	}
+	return &out
+}
+
+// addOutage judges the hardware after a removal with only the drives that are up in t. It refuses to remove working
+// drives if the others would not serve.
+func (h *hardware) addOutage(t *cluster.Topology, gone map[storage.DriveID]bool, voters int, p *status.RemovalPlan) {
+	down := slices.DeleteFunc(plan.VoterCandidates(t), func(d cluster.Drive) bool { return plan.IsUp(t, d.ID) })
+	if len(down) == 0 {
+		return
+	}
+	which := plan.DriveRemoval(down[0]).Name + " is"
+	if len(down) > 1 {
+		which = fmt.Sprintf("%s and %d more are", plan.DriveRemoval(down[0]).Name, len(down)-1)
+	}
+	group := votersOnWorkingDrives(t, voters)
+	j := h.judge(t.Protection, storage.Standard)
+	j.Topology.Drives, j.status.Groups = t.Drives, []status.Group{group}
+	store := slices.Concat(j.metadata(physical|downDrives, group), j.data(physical|downDrives, storage.Standard))
+	majority := loss.Quorum{Need: countVoters(group)/2 + 1} // a pair continues with one voter, but cannot begin so
+	for _, r := range group.Replicas {
+		if id := DriveID(t, r.Drive); r.Voter && plan.IsUp(t, id) {
+			majority.Copies = append(majority.Copies, loss.Copy{j.place(physical, id)})
+		}
+	}
+	takesWorking := slices.ContainsFunc(slices.Collect(maps.Keys(gone)), func(id storage.DriveID) bool {
+		return plan.IsUp(t, id) && !t.Protection.Layout.Waits(id)
+	})
+	if takesWorking && slices.Concat(store, loss.Metadata(majority, majority.Copies)).After(loss.Loss{}) != loss.Serves {
+		p.Final, p.Refused = true, []string{which + " down, and too few working drives would be left to serve requests: " +
+			"first bring back, replace or remove what is down, or add drives"}
+	}
+	for i := range p.Weaker {
+		p.Weaker[i] = "When all drives work again: " + p.Weaker[i]
+	}
+	left := status.Protection{Tolerance: reported(j.tolerance(0, store))}
+	p.Weaker = slices.Insert(p.Weaker, 0, fmt.Sprintf("While %s down: %s", which, left.Sentence(len(h.status.Nodes))))
+}
+
+// votersOnWorkingDrives is settledVoters, with an equivalent drive that is up in the place of each one that is down.
+func votersOnWorkingDrives(t *cluster.Topology, voters int) status.Group {
+	group, drives := settledVoters(t, voters), plan.VoterCandidates(t)
+	twoNodes := plan.Primary(t, drives) != ""
+	for i, r := range group.Replicas {
+		was := t.Drives[DriveID(t, r.Drive)]
+		other := slices.IndexFunc(drives, func(d cluster.Drive) bool {
+			return plan.IsUp(t, d.ID) && d.Zone == was.Zone && (d.Node == was.Node || !twoNodes) &&
+				!slices.ContainsFunc(group.Replicas, func(o status.Replica) bool { return o.Drive == d.ID.String() })
+		})
+		if !plan.IsUp(t, was.ID) && other >= 0 {
+			group.Replicas[i].Drive = drives[other].ID.String()
+		}
+	}
+	return group
 }
 
 // weakerClasses describes the classes that survive less on the next hardware. The shards also count alone, because a

@@ -154,3 +154,36 @@ func TestPlanRetireToTwoDrives(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestRemovalIsJudgedOnTheDrivesThatAreUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		drivesEach int
+		nodes      []string
+		down       []byte
+		retired    byte
+		refused    bool
+	}{
+		"the working half of a mirror":  {2, []string{"a1"}, []byte{1}, 2, true},
+		"the failed half of a mirror":   {2, []string{"a1"}, []byte{1}, 1, false},
+		"one of two working drives":     {3, []string{"a1"}, []byte{1}, 2, true},
+		"one of three working drives":   {4, []string{"a1"}, []byte{1}, 2, false},
+		"one of two failed drives":      {3, []string{"a1"}, []byte{1, 2}, 2, false},
+		"the other machine would lead":  {3, []string{"a1", "a2"}, []byte{4, 5, 6}, 1, true},
+		"one of two working machines":   {1, []string{"a1", "a2", "a3"}, []byte{3}, 2, false},
+		"other drives can take a voter": {9, []string{"a1"}, []byte{1, 2}, 3, false},
+	} {
+		s := newJudgedStore(t, c.drivesEach, c.nodes...)
+		s.setLevel(cluster.Level{Mode: cluster.LevelAuto, Drives: 1 + c.drivesEach/9, Nodes: len(c.nodes) > 1})
+		top := s.Evidence.Topology
+		for _, n := range c.down {
+			s.Drives[n-1].State = "down"
+		}
+		p := PlanRemoval(top, &s.Status, s.filled(0), 0, []plan.Removal{plan.DriveRemoval(top.Drives[storage.DriveID{c.retired}])})
+		if p.Final != c.refused || len(p.Refused) > 0 != c.refused {
+			t.Errorf("%s: got the refusals %q, want some: %v", name, p.Refused, c.refused)
+		}
+		if !slices.Equal(c.down, []byte{c.retired}) && (len(p.Weaker) == 0 || !strings.HasSuffix(p.Weaker[0], " down: No drive may fail.")) {
+			t.Errorf("%s: got %q, want what may fail while drives are down", name, p.Weaker)
+		}
+	}
+}

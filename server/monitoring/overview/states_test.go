@@ -163,7 +163,7 @@ func newExampleStore(t testing.TB, drivesEach int, nodes string) *exampleStore {
 	}
 	for _, id := range []cluster.GroupID{cluster.SystemGroup, cluster.SystemGroup + 1} {
 		g := cluster.Group{ID: id}
-		for _, r := range plan.IdealReplicas(s.top, drives) {
+		for _, r := range plan.IdealReplicas(s.top, 0) {
 			r.ID = cluster.ReplicaID(r.Drive.String())
 			g.Replicas = append(g.Replicas, r)
 		}

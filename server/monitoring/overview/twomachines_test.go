@@ -19,7 +19,7 @@ func TestTwoMachinesCanFailOnlyWithAllCopies(t *testing.T) {
 		top := s.Evidence.Topology
 		top.Format, s.Groups = cluster.Format4, []status.Group{{Leader: "leader"}, {Leader: "leader"}}
 		for i := range s.Groups {
-			for _, r := range plan.IdealReplicas(top, top.SortedDrives()) {
+			for _, r := range plan.IdealReplicas(top, 0) {
 				s.Groups[i].Replicas = append(s.Groups[i].Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
 			}
 		}

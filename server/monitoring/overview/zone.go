@@ -84,7 +84,7 @@ func PlanZone(e Evidence, s *status.Status, load placement.Load, who plan.Remova
 	}
 	e.Unrewritten = nil
 	settled := *s
-	settled.Groups = []status.Group{settledVoters(t, s, voters)}
+	settled.Groups = []status.Group{settledVoters(t, voters)}
 	p.Finally = predict(&settled)
 	p.Lowers, p.Lowered = len(lowered) > 0, classesSharingGroups(lowered...)
 	return p, nil
@@ -119,21 +119,12 @@ func withZone(t *cluster.Topology, who plan.Removal, zone cluster.Zone) *cluster
 	return &next
 }
 
-// settledVoters returns a metadata group whose voters have moved to where they belong in a topology.
-func settledVoters(t *cluster.Topology, s *status.Status, voters int) status.Group {
-	group, drives := status.Group{Leader: "any"}, plan.RemainingDrives(t) // including witnesses
-	candidates := placement.VoterDrives(t.Protection.Layout, drives)
-	ids := plan.ChooseVoters(candidates, voters, len(s.Nodes) == 0)
-	if len(s.Nodes) > 1 && plan.VotersByNode(t, drives) {
-		ids = placement.NodeVoters(candidates, voters, plan.Primary(t, drives))
-	}
-	for _, id := range ids {
-		group.Replicas = append(group.Replicas, status.Replica{Drive: id.String(), Voter: true, State: "follower"})
-	}
-	for _, r := range plan.IdealReplicas(t, drives) {
-		if !r.Voter && !slices.Contains(ids, r.Drive) { // the copy on the second of two nodes
-			group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), State: "follower"})
-		}
+// settledVoters returns a metadata group whose voters have moved to where they belong in a topology. voters is their
+// configured number, or 0.
+func settledVoters(t *cluster.Topology, voters int) status.Group {
+	group := status.Group{Leader: "any"}
+	for _, r := range plan.IdealReplicas(t, voters) {
+		group.Replicas = append(group.Replicas, status.Replica{Drive: r.Drive.String(), Voter: r.Voter, State: "follower"})
 	}
 	return group
 }

@@ -22,7 +22,7 @@ func TestPlanZonePredictsTheSpaceNeeded(t *testing.T) {
 			s.Nodes = append(s.Nodes, status.Node{Name: string(d.Node), State: "active"})
 			load.Spaces[d.ID], load.Sizes[d.ID] = placement.Space{Total: 1 << 30, Free: free}, map[storage.PGID]int64{1: 60 << 20}
 		}
-		s.Groups = []status.Group{settledVoters(top, s, 0)}
+		s.Groups = []status.Group{settledVoters(top, 0)}
 		AddProtection(Evidence{Topology: top}, s)
 		p, err := PlanZone(Evidence{Topology: top}, s, load, plan.NodeRemoval(top, "c2"), "a", 0)
 		if err != nil || !p.Now.Zone || !p.Finally.Zone || p.RewriteBytes != 180<<20 || (p.Refused != "") != refused {
@@ -72,7 +72,7 @@ func TestPlanZoneCountsTheVoterOfAWitness(t *testing.T) {
 		}
 		s.Nodes = append(s.Nodes, status.Node{Name: string(d.Node), State: "active"})
 	}
-	replicas := settledVoters(top, s, 0).Replicas
+	replicas := settledVoters(top, 0).Replicas
 	if len(replicas) != 3 || !replicas[2].Voter {
 		t.Errorf("two machines and a witness get the replicas %+v, want three voters", replicas)
 	}

@@ -1,0 +1,93 @@
+package plan
+
+import (
+	"slices"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/storage/placement"
+)
+
+// VoterCandidates returns the drives that may have copies of the metadata: those that remain, and do not wait for a
+// confirmation. Like shards, copies stay away from a drive that may have joined by mistake.
+func VoterCandidates(t *cluster.Topology) []cluster.Drive {
+	return withoutHeld(RemainingDrives(t), t.Protection.Layout.Waits)
+}
+
+// withoutHeld returns the drives that are not held, or all of them if no drive for shards would be left.
+func withoutHeld(drives []cluster.Drive, held func(storage.DriveID) bool) []cluster.Drive {
+	rest := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return held(d.ID) })
+	if !slices.ContainsFunc(rest, func(d cluster.Drive) bool { return d.HoldsShards() }) {
+		return drives
+	}
+	return rest
+}
+
+// unreviewed returns those of some drives that ReviewLayout may still hold. A drive with a replica is in use already.
+func unreviewed(t *cluster.Topology, drives []cluster.Drive) map[storage.DriveID]bool {
+	fresh := map[storage.DriveID]bool{}
+	for _, d := range drives {
+		if t.Format >= cluster.Format5 && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, d.ID) {
+			fresh[d.ID] = true
+		}
+	}
+	for _, pg := range t.PGs {
+		if len(fresh) == 0 { // each group asks in each tick
+			return nil
+		}
+		for _, id := range pg.Drives {
+			if !pg.Temporary {
+				delete(fresh, id)
+			}
+		}
+	}
+	for _, g := range t.Groups {
+		for _, r := range g.Replicas {
+			delete(fresh, r.Drive)
+		}
+	}
+	return fresh
+}
+
+// NewView returns the part of a view that follows from the topology, for a group with some replicas.
+func NewView(t *cluster.Topology, replicas []cluster.Replica) *View {
+	drives := VoterCandidates(t)
+	fresh := unreviewed(t, drives)
+	v := viewOn(t, withoutHeld(drives, func(id storage.DriveID) bool { return fresh[id] }))
+	for _, r := range replicas {
+		if d := t.Drives[r.Drive]; v.Pairs && d.Node != "" && d.State != cluster.DriveRemoved && d.Node != v.Drives[0].Node {
+			v.Pairs = false // until the other node has given its replica away
+		}
+	}
+	return v
+}
+
+// viewOn returns the view of a new group that may use some drives.
+func viewOn(t *cluster.Topology, drives []cluster.Drive) *View {
+	v := &View{
+		Drives: drives, Pairs: len(drives) > 0 && !manyNodes(drives) && t.Format >= cluster.Format3,
+		ByNode: VotersByNode(t, drives), Primary: Primary(t, drives), Layout: t.Protection.Layout,
+	}
+	if v.Layout.SharingHeld || len(v.Layout.Waiting) > 0 { // voters avoid shared hardware at no cost, so they do not wait
+		v.Layout = placement.WithSharing(v.Layout, drives)
+	}
+	return v
+}
+
+// IdealReplicas returns the replicas, without IDs, that the controller would give a range if all drives worked. want is
+// the configured number of voters, or 0. Existing groups may use other drives that survive the same failures.
+func IdealReplicas(t *cluster.Topology, want int) (replicas []cluster.Replica) {
+	v := viewOn(t, VoterCandidates(t))
+	v.Want, v.Usable = want, func(storage.DriveID) bool { return true }
+	for i := range v.Drives {
+		v.Drives[i].State = cluster.DriveActive
+	}
+	for _, id := range v.ideal(v.Drives) {
+		replicas = append(replicas, cluster.Replica{Drive: id, Voter: true})
+		v.Members = append(v.Members, Member{Replica: replicas[len(replicas)-1]})
+	}
+	if m := v.planFollowers(v.Members, nil); v.Primary != "" && m.Follow {
+		replicas = append(replicas, cluster.Replica{Drive: m.Add})
+	}
+	return replicas
+}
