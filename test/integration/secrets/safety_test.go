@@ -3,12 +3,16 @@ package secrets
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/server/keys/escrow"
+	"cairn/server/monitoring/doctor"
+	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -150,5 +154,50 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 		protection("Any one drive can fail.")
 		testkit.Must(t, fs.Rename("/data/zone-a/drive-4", "/away"))
 		protection("No drive may fail. The encryption keys would be lost")
+	})
+}
+
+func TestExportCountsOnlyOnAnotherDiskAndOnceItIsRecorded(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		fs := ownDisks{vfsx.NewMem()}
+		testkit.Must(t, escrow.CreateKeyFile(fs, "/proc/sys/kernel/random", "boot_id", []byte("here")))
+		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true})
+		testkit.Must(t, err)
+		defer closed(t, c)
+		time.Sleep(time.Minute)
+		for _, dir := range []string{"/data", "/data/zone-a/drive-2"} {
+			if disks := doctor.DisksOf(fs, dir); !c.Escrow.Endangers("here", disks) || c.Escrow.Endangers("elsewhere", disks) {
+				t.Errorf("a file on the disk of %s must count as endangered exactly on this machine", dir)
+			}
+		}
+		if c.Escrow.Endangers("here", "sdz") {
+			t.Error("a file on another disk counts as endangered")
+		}
+		_, began, secrets, err := c.Escrow.Prepare(t.Context())
+		testkit.Must(t, err)
+		before := c.Status(t.Context()).Protection.Drives
+		testkit.Must(t, c.Escrow.Record(t.Context(), began, secrets))
+		if after := c.Status(t.Context()).Protection.Drives; before != 0 || after != 1 {
+			t.Errorf("%d drives may fail before the record and %d after it, want 0 and 1", before, after)
+		}
+	})
+}
+
+func TestLostSecretOfUsersIsReportedWithoutEncryptedObjects(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		d := newDisks(t, 2, false)
+		c := d.open()
+		time.Sleep(time.Minute)
+		closed(t, c)
+		d.remove(dataDir)
+		d.remove(d.drive(0) + "/keys.share")
+		c = d.open()
+		defer closed(t, c)
+		time.Sleep(time.Minute)
+		if all := c.Status(t.Context()).Troubles; c.Ready() != nil || !slices.ContainsFunc(all, func(o status.Trouble) bool { return o.Name == "keys-missing" }) {
+			t.Errorf("got %v and %+v, want a ready node with keys-missing", c.Ready(), all)
+		}
 	})
 }
