@@ -39,7 +39,7 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	addReplication := c.replicationStatus(ctx, part)
 	var looks map[cluster.NodeID]*overview.NodeReport
 	fit, old := overview.WithoutOutdatedGroups(t)
-	var evidence overview.Evidence
+	evidence := overview.Evidence{SeenEmpty: c.moves.SeenEmpty()}
 	within(func(ctx context.Context) {
 		looks = c.looks(ctx, t)
 		s.Secrets = escrow.Secrets(looks)

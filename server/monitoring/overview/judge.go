@@ -17,6 +17,7 @@ type Evidence struct {
 	Topology      *cluster.Topology             // with hardware; without the placement groups that are empty and can get no data
 	Unrewritten   []storage.PGID                // outgrown groups that still have data, in order
 	Outdated      []storage.PGID                // including those without known data, in order
+	SeenEmpty     map[storage.PGID]bool         // see MoveTracker.SeenEmpty
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
 	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
 	UploadRepairs bool                          // uploads in progress lack shards

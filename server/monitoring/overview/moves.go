@@ -21,15 +21,21 @@ import (
 type MoveTracker struct {
 	cfg     MovesConfig
 	samples map[storage.PGID]chunkSample
-	by      map[string]*forecast // by status.Move's Kind and Who
-	balance struct {             // the last result of BytesToBalance
+	by      map[string]*forecast  // by status.Move's Kind and Who
+	short   map[storage.PGID]bool // groups that lacksShardsToRead has found in the latest scan
+	balance struct {              // the last result of BytesToBalance
 		bytes int64
 		next  time.Time // when to call it again
+	}
+	outgrown struct { // the groups that findEmptyGroups examines
+		version uint64 // of the topology
+		ids     []storage.PGID
 	}
 	mu struct {
 		sync.Mutex
 		report *MovesReport
-		at     time.Time // when told was determined
+		at     time.Time             // when told was determined
+		empty  map[storage.PGID]bool // see SeenEmpty
 	}
 }
 
@@ -37,6 +43,8 @@ type MoveTracker struct {
 type MovesReport struct {
 	Moves []status.Move `json:"moves,omitempty"`
 	Risk  status.Risk   `json:"risk"`
+	// Unreadable contains the groups in which some chunks have too few shards on the drives that are up.
+	Unreadable []storage.PGID `json:"unreadable,omitempty"`
 }
 
 // chunkSample estimates the chunk size of a placement group.
@@ -73,7 +81,9 @@ func (*MoveTracker) Name() string { return "moves" }
 
 // Step implements worker.Worker.
 func (w *MoveTracker) Step(ctx context.Context) (int64, bool, error) {
+	w.findEmptyGroups(ctx, w.cfg.Topology())
 	if !w.cfg.Here() {
+		clear(w.short)
 		clear(w.by)
 		clear(w.samples)
 		w.publish(nil)
@@ -177,6 +187,7 @@ func (w *MoveTracker) scan(ctx context.Context, t *cluster.Topology, l *MovesRep
 		}
 		addRisk(&l.Risk, t, pg, sizes, whole, g)
 	}
+	l.Unreadable = w.unreadableGroups(t, busy, sizes)
 	if bytes, known := w.bytesToBalance(ctx); bytes > 0 {
 		add(status.MoveEven, "", bytes, w.meanSample())
 		certain = certain && known
@@ -424,6 +435,11 @@ func AddMoves(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *st
 	switch {
 	case leader != nil:
 		s.Moves, r.AtRisk = leader.Moves.Moves, &leader.Moves.Risk
+		for _, id := range leader.Moves.Unreadable {
+			if downPositions(t, t.PGs[id]) > 0 { // the report may be older than the return of a drive
+				r.Unreadable++
+			}
+		}
 	case current && isSettled(t):
 		r.AtRisk = &status.Risk{}
 	default:

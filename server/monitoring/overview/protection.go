@@ -16,7 +16,7 @@ import (
 
 // AddProtection adds all that a status says about further failures. s must have its plans, usage and damage.
 func AddProtection(e Evidence, s *status.Status) {
-	s.Redundancy.Unreadable = newJudge(e, s).unreadableGroups()
+	s.Redundancy.Unreadable += newJudge(e, s).unreadableGroups()
 	j := newJudge(e.withComingGroups(), s)
 	s.Protection = j.protection(storage.Standard)
 	if len(s.Nodes) < 2 && s.Protection.Drives > 0 && slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Voters == 2 }) {
@@ -39,7 +39,7 @@ func AddProtection(e Evidence, s *status.Status) {
 // that permanently lacks drives is lost, and is counted object by object.
 func (j *judge) unreadableGroups() (n int) {
 	for _, pg := range j.Topology.PGs {
-		if hasObjects(&j.status.Usage, pg.Class) && j.counts(downDrives|olderGroups|otherClasses, storage.Standard, &pg) &&
+		if hasObjects(&j.status.Usage, pg.Class) && !j.SeenEmpty[pg.ID] && j.counts(downDrives|olderGroups|otherClasses, storage.Standard, &pg) &&
 			j.shards(downDrives, &pg).After(loss.Loss{}) > j.shards(removedDrives, &pg).After(loss.Loss{}) {
 			n++
 		}
