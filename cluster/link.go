@@ -16,13 +16,14 @@ const (
 	LinkUnresponsive LinkState = 3 // connections open, and no loss is visible, but no response arrives
 	LinkLossy        LinkState = 4
 	LinkFlapping     LinkState = 5
+	LinkInterrupted  LinkState = 6 // connections work at first, but stall or are reset before they have carried a shard
 )
 
 // Advice returns the symptom and its likely cause, as sentences without the last period.
 func (s LinkState) Advice() string {
 	switch s {
 	case LinkBlocked:
-		return "Connections do not open. Check firewalls, routes and --cluster-advertise"
+		return "Connections do not open in time. Check firewalls, routes, the round-trip time and --cluster-advertise"
 	case LinkStalled:
 		return "Connections open, but large packets are lost. Check the MTU of the network cards, switches and tunnels"
 	case LinkUnresponsive:
@@ -31,6 +32,8 @@ func (s LinkState) Advice() string {
 		return "Many packets are lost. Check cables, switches and radio links"
 	case LinkFlapping:
 		return "Connections fail repeatedly for a few seconds. Check cables, switches and tunnels"
+	case LinkInterrupted:
+		return "Connections open, but break during transfers. Check firewalls and proxies that inspect or limit connections"
 	}
 	return ""
 }
@@ -70,4 +73,6 @@ type LinkTraffic struct {
 	Bytes       int64 // acknowledged or received
 	Retransmits int64 // packets
 	Broken      bool  // a connection has failed, and is not open again yet
+	Interrupted bool  // an open connection was reset, or has fallen silent
+	Queued      bool  // a probe has found that packets wait in a queue, so the link is full
 }

@@ -59,7 +59,7 @@ func (ex *excluder) handOverAll(ctx context.Context) {
 
 func (ex *excluder) handOver(ctx context.Context, st multiraft.GroupStatus) {
 	t := ex.view.Topology()
-	for _, to := range successors(t, st.Group, ex.cfg.Node) {
+	for _, to := range ex.successors(t, st.Group) {
 		bounded, cancel := context.WithTimeout(ctx, callTimeout)
 		err := ex.cfg.Groups.TransferLeader(bounded, st.Group, to.ID)
 		cancel()
@@ -76,11 +76,15 @@ func (ex *excluder) handOver(ctx context.Context, st multiraft.GroupStatus) {
 	}
 }
 
-// successors returns the voters to which a node can hand a group, best first. There are none if the group needs it.
-func successors(t *cluster.Topology, g cluster.GroupID, self cluster.NodeID) []cluster.Replica {
+// successors returns the voters to which this node can hand a group, best first. There are none if the group needs it.
+func (ex *excluder) successors(t *cluster.Topology, g cluster.GroupID) []cluster.Replica {
+	self := ex.cfg.Node
 	eligible := func(id storage.DriveID) bool {
-		node := t.Drives[id].Node
-		return node != self && t.Nodes[node].Exclusion == nil
+		d := t.Drives[id]
+		// The drives of a node that is down may work: this node may be the reason why it has no session.
+		failed := d.State != cluster.DriveActive && t.Nodes[d.Node].State == cluster.NodeActive
+		gone := d.State != cluster.DriveActive && ex.view.isUnreachable(self) && ex.view.systemLeader() != self
+		return d.Node != self && t.Nodes[d.Node].Exclusion == nil && !failed && !gone
 	}
 	if !links.HasMajority(t.Groups[g], eligible) {
 		return nil
@@ -94,7 +98,9 @@ func successors(t *cluster.Topology, g cluster.GroupID, self cluster.NodeID) []c
 		}
 		return 0
 	}
-	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool { return !r.Voter || r.Lost || !eligible(r.Drive) })
+	voters := slices.DeleteFunc(slices.Clone(t.Groups[g].Replicas), func(r cluster.Replica) bool {
+		return !r.Voter || r.Lost || !eligible(r.Drive) || ex.view.isUnreachable(t.Drives[r.Drive].Node)
+	})
 	slices.SortStableFunc(voters, func(a, b cluster.Replica) int { return rank(a) - rank(b) })
 	return voters
 }

@@ -18,6 +18,7 @@ import (
 type Network interface {
 	LinkTraffic(cluster.NodeID) cluster.LinkTraffic
 	Probe(context.Context, cluster.NodeID) cluster.LinkState
+	ProbeTransfer(context.Context, cluster.NodeID) cluster.LinkState
 	Ping(context.Context, cluster.NodeID)
 }
 
@@ -56,6 +57,7 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 	defer lw.peersMu.Unlock()
 	if now.Sub(lw.advisedAt) > 2*lw.cfg.Cluster.SessionTimeout {
 		lw.advice = links.Advice{}
+		lw.view.unreachable.Store(nil)
 	}
 	maps.DeleteFunc(lw.peers, func(id cluster.NodeID, p *watchedPeer) bool { return t.Nodes[id].Incarnation != p.incarnation })
 	for id, n := range t.Nodes {
@@ -68,15 +70,19 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 			lw.peers[id] = p
 		}
 		suspect := n.State == cluster.NodeDown || slices.Contains(lw.advice.Suspects, string(id)) || slices.Contains(lw.advice.Suspects, string(lw.cfg.Node))
-		switch probe, ping := p.Observe(now, network.LinkTraffic(id), suspect, slices.Contains(lw.advice.Busy, string(n.Zone))); {
-		case probe:
+		switch action := p.Observe(now, network.LinkTraffic(id), suspect, slices.Contains(lw.advice.Busy, string(n.Zone))); action {
+		case links.Probe, links.ProbeTransfer:
+			probe := network.Probe
+			if action == links.ProbeTransfer {
+				probe = network.ProbeTransfer
+			}
 			lw.loops.Go(func() {
-				state := network.Probe(ctx, id)
+				state := probe(ctx, id)
 				lw.peersMu.Lock()
 				defer lw.peersMu.Unlock()
-				p.Record(now, time.Now(), state)
+				p.Record(action, now, time.Now(), state)
 			})
-		case ping:
+		case links.Ping:
 			lw.loops.Go(func() { network.Ping(ctx, id) })
 		}
 	}
@@ -107,6 +113,13 @@ func (lw *linkWatcher) takeAdvice(resp *nodepb.SessionResponse) {
 	lw.peersMu.Lock()
 	defer lw.peersMu.Unlock()
 	lw.advice, lw.advisedAt = links.Advice{Suspects: resp.Suspects, Busy: resp.BusyZones}, time.Now()
+	lw.view.unreachable.Store(&resp.Unreachable)
+}
+
+// isUnreachable reports whether a node must lead no group because of its links, although it is not excluded.
+func (cv *clusterView) isUnreachable(id cluster.NodeID) bool {
+	nodes := cv.unreachable.Load()
+	return nodes != nil && slices.Contains(*nodes, string(id))
 }
 
 // LinkFaults returns the links from this node that fail now, including those to stopped nodes.

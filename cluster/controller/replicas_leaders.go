@@ -90,11 +90,11 @@ func (rm *replicaManager) leaderCandidates(t *cluster.Topology, g cluster.GroupI
 }
 
 // mayLead reports whether a group may be handed to a replica: not on a drive that is slow or leaves, nor to a witness
-// or a node that comes and goes.
+// or a node that comes and goes or has faulty links. If this node has them, the excluder hands its groups over.
 func (rm *replicaManager) mayLead(t *cluster.Topology, r cluster.Replica) bool {
 	d := t.Drives[r.Drive]
 	return r.Voter && !r.Lost && d.State == cluster.DriveActive && !plan.IsLeaving(t, d.ID) && !rm.view.isSlowDrive(d.ID) && rm.view.isStable(d.Node) &&
-		(d.HoldsShards() || !plan.IsWitness(t, d.Node))
+		(d.HoldsShards() || !plan.IsWitness(t, d.Node)) && (d.Node == rm.cfg.Node || !rm.view.isUnreachable(d.Node))
 }
 
 // homeLeader returns the voter that leads a group unless load or distance objects. The voters take turns by the number

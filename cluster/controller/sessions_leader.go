@@ -157,7 +157,7 @@ func (ss *sessions) grantSession(ctx context.Context, req *nodepb.SessionRequest
 	ss.table.acked[id] = max(ss.table.acked[id], req.Config)
 	resp := &nodepb.SessionResponse{Granted: true, Config: st.Config, Topology: st.Version, LeaseMs: ss.cfg.Cluster.ConfigLease.Milliseconds(), ClocksMs: ss.knownClocks(), JoinedMs: row.JoinedMs}
 	resp.Config = max(resp.Config, ss.table.awaited) // awaitConfig may have passed this node since st was read
-	resp.Suspects, resp.BusyZones = advice.Suspects, advice.Busy
+	resp.Suspects, resp.BusyZones, resp.Unreachable = advice.Suspects, advice.Busy, advice.Unreachable
 	ss.view.exchangeUsage(term, req, resp)
 	return ss.table.grantFormat(req, resp), nil
 }
@@ -324,7 +324,7 @@ func (ss *sessions) livenessLoop(ctx context.Context) {
 		} else {
 			ss.table.resign()
 		}
-		if ss.excluder.isOutside() {
+		if ss.excluder.isOutside() || ss.view.isUnreachable(ss.cfg.Node) {
 			ss.excluder.handOverAll(ctx)
 		}
 		last = time.Now() // the wait above does not count as such a gap

@@ -30,6 +30,8 @@ type clusterView struct {
 	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
 	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
 
+	unreachable atomic.Pointer[[]string] // of the latest links.Advice
+
 	// Guarded by mu.
 	knownVersion   uint64    // newest topology version heard of
 	knownVersionAt time.Time // since when

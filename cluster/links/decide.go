@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
+	"cairn/storage/placement"
 )
 
 // Nodes is a set of nodes. It has no false values.
@@ -92,7 +93,20 @@ func (f *Facts) cover(zone cluster.Zone) Nodes {
 			return nil
 		}
 	}
-	// Within the zone, either end will do. Take the node with the most faults first.
+	return f.complete(cover) // within the zone, either end will do
+}
+
+// Unreachable returns a small set of nodes that must lead no group, because it has an end of every faulty link that no
+// recorded exclusion covers. That needs neither spare drives nor a format.
+func Unreachable(f Facts) Nodes {
+	present := Excluded(f.Topology)
+	set := f.complete(maps.Clone(present))
+	maps.DeleteFunc(set, func(id cluster.NodeID, _ bool) bool { return present[id] })
+	return set
+}
+
+// complete adds nodes to a set until it has an end of every faulty link, those with the most faults first.
+func (f *Facts) complete(cover Nodes) Nodes {
 	for {
 		faults := map[cluster.NodeID]int{}
 		for _, l := range f.Faults {
@@ -133,7 +147,34 @@ func (f *Facts) cost(set Nodes) []int {
 			drives++
 		}
 	}
-	return []int{min(added, 1), len(set), up, drives, leaders}
+	return []int{f.staleness(set), min(added, 1), len(set), up, drives, leaders}
+}
+
+// staleness measures the data that only a set of nodes can complete. In each group, it counts the epochs that the k
+// most current of the other drives have missed. The other end of a cut link could neither read nor rebuild that data.
+func (f *Facts) staleness(set Nodes) (epochs int) {
+	var missed []int
+	for _, pg := range f.Topology.PGs {
+		missed = missed[:0]
+		for i, since := range pg.DirtySince {
+			id, previous := placement.DriveAt(&pg, i)
+			if since == 1 && !previous.IsZero() { // it is being moved, and the previous drive has the data
+				id, since = previous, 0
+			}
+			switch {
+			case set[f.Topology.Drives[id].Node]:
+			case since == 0:
+				missed = append(missed, 0)
+			default:
+				missed = append(missed, max(1, int(pg.Epoch)+1-int(since)))
+			}
+		}
+		if k := int(pg.Scheme.K); len(missed) >= k {
+			slices.Sort(missed)
+			epochs += missed[k-1]
+		}
+	}
+	return epochs
 }
 
 // canSpare reports whether the store works without a set of nodes. The nodes of returning count as up if they run.
@@ -163,37 +204,51 @@ func (f *Facts) canSpare(set, returning Nodes) bool {
 			return false
 		}
 	}
+	return f.keepsRedundancy(set, zones, remains)
+}
+
+// keepsRedundancy reports false if writes without redundancy would be acknowledged after the exclusion of a set of
+// nodes, because of a further failure. Stored data needs no rule: reads also ask the drives that are recorded as down.
+func (f *Facts) keepsRedundancy(set Nodes, zones map[cluster.Zone]bool, remains func(storage.DriveID) bool) bool {
+	t, after := f.Topology, *f.Topology
+	after.Drives = maps.Clone(t.Drives)
+	for id, d := range after.Drives {
+		if remains(id) {
+			d.State = cluster.DriveActive
+		} else if d.State == cluster.DriveActive {
+			d.State = cluster.DriveDown
+		}
+		after.Drives[id] = d
+	}
 	// Failures in the same zone are part of one outage, unless there is no other zone.
 	severalZones := len(t.Zones()) > 1
-	sameOutage := func(n cluster.Node) bool { return zones[n.Zone] && (severalZones || n.Exclusion != nil) }
+	failedElsewhere := func(id storage.DriveID) bool {
+		n := t.Nodes[t.Drives[id].Node]
+		sameOutage := set[n.ID] || zones[n.Zone] && (severalZones || n.Exclusion != nil)
+		return after.Drives[id].State == cluster.DriveDown && !sameOutage
+	}
+	type layout struct {
+		storage.StorageClass
+		storage.Scheme
+	}
+	asked := map[layout]bool{} // placement.Durable is costly
 	for _, pg := range t.PGs {
-		var inside, left, failed int
-		for _, id := range pg.Drives {
-			switch d := t.Drives[id]; {
-			case set[d.Node]:
-				inside++
-			case remains(id):
-				left++
-			case d.State != cluster.DriveRemoved && !sameOutage(t.Nodes[d.Node]):
-				failed++
+		if pg.Closed || asked[layout{pg.Class, pg.Scheme}] || count(pg.Drives, remains) != int(pg.Scheme.K) ||
+			!slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return set[t.Drives[id].Node] }) ||
+			!slices.ContainsFunc(pg.Drives, failedElsewhere) {
+			continue
+		}
+		var missing uint64
+		for i, id := range pg.Drives {
+			if !remains(id) {
+				missing |= 1 << i
 			}
 		}
-		if inside > 0 && left < shardsNeeded(&pg, left, failed) {
+		if asked[layout{pg.Class, pg.Scheme}] = true; placement.Durable(&after, &pg, missing) {
 			return false
 		}
 	}
 	return true
-}
-
-// shardsNeeded returns how many drives of a group an exclusion must leave.
-func shardsNeeded(pg *cluster.PG, left, failed int) int {
-	switch k := int(pg.Scheme.K); {
-	case failed > 0 && !pg.Closed:
-		return k + 1 // otherwise, the exclusion would allow writes without redundancy
-	case failed > 0 && left+failed >= k, left > 0 && !pg.Closed && pg.Class == storage.Standard:
-		return k
-	}
-	return 0 // the group is not meant to survive the loss of these nodes
 }
 
 // HasMajority reports whether most voters of a group are on the selected drives.

@@ -14,7 +14,7 @@ import (
 
 // store returns six drives with 3+3 and five voters, spread over nodes whose first letter is their zone.
 func store(names ...cluster.NodeID) *cluster.Topology {
-	t := &cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{}}
+	t := &cluster.Topology{Format: cluster.Format5, Nodes: map[cluster.NodeID]cluster.Node{}, Drives: map[storage.DriveID]cluster.Drive{}}
 	pg, group := cluster.PG{Scheme: storage.Scheme{K: 3, M: 3}, Class: storage.Standard}, cluster.Group{}
 	for i := range 6 {
 		id, node := storage.DriveID{byte(i + 1)}, names[i%len(names)]
@@ -112,8 +112,8 @@ func TestDecisionsAreSafeAndComeToRest(t *testing.T) {
 			}
 			got := Decide(f).Excluded
 			left := count(names, func(id cluster.NodeID) bool { return !got[id] && !f.Silent[id] })
-			if !inOneZone(got) || len(got) > 0 && left < 4 || step > 3 {
-				t.Fatalf("step %d for %+v excludes %v, want a stable set in one zone that leaves k+1 shards", step, f, got)
+			if !inOneZone(got) || len(got) > 0 && left < 3 || step > 3 {
+				t.Fatalf("step %d for %+v excludes %v, want a stable set in one zone that leaves k shards", step, f, got)
 			}
 			if maps.Equal(got, Excluded(top)) {
 				break
@@ -150,5 +150,45 @@ func TestNewLeaderKeepsAnExclusionWhileReportsAreMissing(t *testing.T) {
 		if got := Decide(f).Excluded; !maps.Equal(got, f.Held) {
 			t.Errorf("the faults %v exclude %v, want zone b as before", f.Faults, got)
 		}
+	}
+}
+
+func TestFailedDriveStopsAnExclusionOnlyIfWritesWouldLoseRedundancy(t *testing.T) {
+	top := store("a1", "b1", "c1")
+	failed := top.Drives[storage.DriveID{4}]
+	failed.State = cluster.DriveDown
+	top.Drives[failed.ID] = failed
+	f := Facts{Topology: top, Leader: "b1", Faults: []cluster.LinkFault{blocked("a1", "c1"), blocked("b1", "c1")}}
+	if got := Decide(f).Excluded; !maps.Equal(got, setOf("c1")) {
+		t.Errorf("%v are excluded, want c1: three drives allow a narrower scheme", got)
+	}
+
+	for _, id := range []storage.DriveID{{2}, {5}} { // b1 becomes a witness
+		d := top.Drives[id]
+		d.Label = cluster.MetaLabel
+		top.Drives[id] = d
+	}
+	top.PGs[1] = cluster.PG{Scheme: storage.Scheme{K: 1, M: 2}, Class: storage.Standard, Drives: []storage.DriveID{{1}, {3}, {4}}}
+	if got := Decide(f).Excluded; len(got) > 0 {
+		t.Errorf("%v are excluded, want none: one drive would remain", got)
+	}
+	if got := Unreachable(f); !maps.Equal(got, setOf("c1")) {
+		t.Errorf("%v must hand over their groups, want c1", got)
+	}
+}
+
+func TestCutLinkSparesTheEndThatHasTheData(t *testing.T) {
+	top := store("a1", "b1", "c1")
+	pg := top.PGs[1]
+	pg.Epoch, pg.DirtySince = 5, []storage.Epoch{2, 0, 4, 2, 0, 4} // a1 was away first, and could not catch up
+	top.PGs[1] = pg
+	f := Facts{Topology: top, Leader: "a1", Running: setOf("a1", "b1", "c1"), Faults: []cluster.LinkFault{blocked("a1", "c1")}}
+	record(top, setOf("c1"))
+	for range 3 {
+		f.Held = Excluded(top)
+		record(top, Decide(f).Excluded)
+	}
+	if got := Excluded(top); !maps.Equal(got, setOf("a1")) {
+		t.Errorf("%v are excluded, want a1", got)
 	}
 }

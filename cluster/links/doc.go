@@ -7,10 +7,12 @@
 //
 // An excluded node is recorded as down, and gets no session. Write quorums, epochs, leases and garbage collection
 // therefore need no rules of their own: each lease was requested before the record, so it ends as that of a dead node
-// does. The node's replicas keep their votes, but it hands over the groups that it leads.
+// does. The node's replicas keep their votes, but it hands over the groups that it leads. So does a node that
+// cannot be excluded: see Unreachable.
 //
 // # Slow is not broken
 //
 // A probe counts lost packets, not its duration, so a busy process or a thin link passes. A full link loses packets
-// too. So while two zones exchange a megabit each second, only a link that carries no probe at all has a fault.
+// too. So while two zones exchange a megabit each second, or packets wait in a queue, only a link that carries no probe
+// at all has a fault.
 package links

@@ -19,6 +19,8 @@ const (
 	historyFor   = 30 * time.Second // for which results count
 	confirmAfter = 3                // probes, or outages of a link that flaps
 	lossWindow   = 5                // probes, of which confirmAfter must fail
+	// After a transfer that has passed, the next one waits so many times its duration, and at least busyRest.
+	transferRest = 20
 	// outageFor is how long a failed probe shows an outage. The first good probe after it may take much longer.
 	outageFor = 5 * Tick / 2
 )
@@ -31,6 +33,17 @@ type Finding struct {
 	Bytes     int64             // the least that the latest ticks have carried; 0 if that is little
 }
 
+// Action is what a Monitor asks for.
+type Action uint8
+
+// Actions. The results of probes must be passed to Monitor.Record.
+const (
+	Wait Action = iota
+	Ping        // the link is idle
+	Probe
+	ProbeTransfer // a probe that carries as much as a real transfer
+)
+
 // Monitor judges the connections to one process. The zero value is ready. It is not safe for concurrent use.
 type Monitor struct {
 	bytes       [3]int64 // of the latest ticks
@@ -38,7 +51,14 @@ type Monitor struct {
 	busy        bool
 	suspectedAt time.Time
 	probing     int
-	results     []result // ordered by began
+	results     []result  // ordered by began
+	queuedAt    time.Time // when a probe has last found the link full
+
+	suspect       bool // in the latest tick
+	transferDue   bool
+	interrupted   bool // the latest transfer
+	transfers     int  // in progress
+	transferAfter time.Time
 }
 
 type result struct {
@@ -52,32 +72,61 @@ func (r result) outage() bool { return r.state != cluster.LinkWorks && r.state !
 // failed excuses the probes on a busy link.
 func (r result) failed() bool { return r.state != cluster.LinkWorks && !r.busy }
 
-// Observe takes the traffic of one tick. suspect and busy are the leader's Advice. It reports whether to begin a probe,
-// whose result must be passed to Record, or to send a small message because the link is idle.
-func (m *Monitor) Observe(now time.Time, t cluster.LinkTraffic, suspect, busy bool) (probe, ping bool) {
-	m.bytes = [3]int64{t.Bytes, m.bytes[0], m.bytes[1]}
-	m.busy = busy || slices.Min(m.bytes[:]) >= busyBytes
-	m.results = slices.DeleteFunc(m.results, func(r result) bool { return now.Sub(r.ended) > historyFor })
-	if m.quiet++; t.Bytes > 0 {
-		m.quiet = 0
-	}
+// Observe takes the traffic of one tick. suspect and busy are the leader's Advice.
+func (m *Monitor) Observe(now time.Time, t cluster.LinkTraffic, suspect, busy bool) Action {
+	m.observeLoad(now, t, busy)
 	if suspect || t.Broken || t.Retransmits > 1 {
 		m.suspectedAt = now
 	}
-	probe = now.Sub(m.suspectedAt) < suspectFor || slices.ContainsFunc(m.results, result.failed)
+	// The other links of a suspect need a transfer too, or the wrong end of the first faulty one could be excluded.
+	m.transferDue = m.transferDue || t.Interrupted || suspect && !m.suspect
+	m.suspect = suspect
+	probe := now.Sub(m.suspectedAt) < suspectFor || slices.ContainsFunc(m.results, result.failed)
 	if last := m.latest(1); m.busy && len(last) > 0 {
 		probe = last[0].outage() || probe && m.probing == 0 && now.Sub(last[0].ended) >= busyRest
 	}
-	if probe && m.probing < probesMax {
+	switch {
+	case m.probing == probesMax:
+	case m.interrupted || m.transferDue && m.transfers < confirmAfter && !now.Before(m.transferAfter):
 		m.probing++
-		return true, false
+		m.transfers++
+		return ProbeTransfer
+	case probe:
+		m.probing++
+		return Probe
 	}
-	return false, m.quiet > 0 && m.quiet%pingAfter == 0
+	if m.quiet > 0 && m.quiet%pingAfter == 0 {
+		return Ping
+	}
+	return Wait
+}
+
+func (m *Monitor) observeLoad(now time.Time, t cluster.LinkTraffic, busy bool) {
+	m.results = slices.DeleteFunc(m.results, func(r result) bool { return now.Sub(r.ended) > historyFor })
+	if t.Queued {
+		m.queuedAt = now
+		for i := range m.results { // the probes that fail end before the one that finds the reason
+			m.results[i].busy = true
+		}
+	}
+	m.bytes = [3]int64{t.Bytes, m.bytes[0], m.bytes[1]}
+	m.busy = busy || slices.Min(m.bytes[:]) >= busyBytes || now.Sub(m.queuedAt) < historyFor
+	if m.quiet++; t.Bytes > 0 {
+		m.quiet = 0
+	}
 }
 
 // Record takes the result of a probe.
-func (m *Monitor) Record(began, now time.Time, state cluster.LinkState) {
+func (m *Monitor) Record(probe Action, began, now time.Time, state cluster.LinkState) {
 	m.probing--
+	m.interrupted = m.interrupted || state == cluster.LinkInterrupted
+	if probe == ProbeTransfer {
+		m.transfers--
+		m.transferDue = false
+		if state == cluster.LinkWorks || state == cluster.LinkLossy {
+			m.interrupted, m.transferAfter = false, now.Add(max(busyRest, transferRest*now.Sub(began)))
+		}
+	}
 	m.results = append(m.results, result{began, now, state, m.busy})
 	slices.SortStableFunc(m.results, func(a, b result) int { return a.began.Compare(b.began) })
 }
@@ -103,7 +152,7 @@ func (m *Monitor) state(now time.Time) cluster.LinkState {
 	}
 	outages := 0
 	for i, r := range m.results {
-		if r.outage() && !r.busy && (i == 0 || !m.results[i-1].outage()) {
+		if r.outage() && r.state != cluster.LinkInterrupted && !r.busy && (i == 0 || !m.results[i-1].outage()) {
 			outages++
 		}
 	}

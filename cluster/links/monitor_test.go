@@ -10,7 +10,7 @@ import (
 
 func TestMonitorConfirmsOnlyLastingFaults(t *testing.T) {
 	for _, c := range []struct {
-		probes string // one each tick: passed, blocked, stalled, unresponsive or lossy
+		probes string // one each tick: passed, blocked, stalled, unresponsive, lossy or interrupted
 		bytes  int64
 		want   cluster.LinkState
 	}{
@@ -18,6 +18,11 @@ func TestMonitorConfirmsOnlyLastingFaults(t *testing.T) {
 		{"bbb", 0, cluster.LinkBlocked},
 		{"sss", 0, cluster.LinkStalled},
 		{"bbbbbbbb.", 0, cluster.LinkWorks},
+		{"iii", 0, cluster.LinkInterrupted},
+		{"...iiiiiiiiii", busyBytes, cluster.LinkInterrupted},
+		{"i...i...i...", 0, cluster.LinkWorks},
+		{"b.b.qb.b.b.l.l.l", 0, cluster.LinkWorks}, // q: passed, but has waited in a queue
+		{"q" + strings.Repeat("b", 12), 0, cluster.LinkBlocked},
 		{"l.s.l", 0, cluster.LinkLossy},
 		{"l...l...l", 0, cluster.LinkWorks},
 		{"b...b...b...", 0, cluster.LinkFlapping},
@@ -28,8 +33,9 @@ func TestMonitorConfirmsOnlyLastingFaults(t *testing.T) {
 		m, now := Monitor{}, time.Unix(1e9, 0)
 		for _, result := range c.probes {
 			now = now.Add(Tick)
-			if probe, _ := m.Observe(now, cluster.LinkTraffic{Bytes: c.bytes, Retransmits: 2}, false, false); probe {
-				m.Record(now, now, cluster.LinkState(strings.IndexRune(".bsul", result)))
+			traffic := cluster.LinkTraffic{Bytes: c.bytes, Retransmits: 2, Queued: result == 'q'}
+			if probe := m.Observe(now, traffic, false, false); probe >= Probe {
+				m.Record(probe, now, now, cluster.LinkState(max(0, strings.IndexRune(".bsul_i", result))))
 			}
 		}
 		if got := m.Finding(now).State; got != c.want {
@@ -42,13 +48,40 @@ func TestHealthyLinkIsNeverProbed(t *testing.T) {
 	for _, bytes := range []int64{0, 100, 1 << 30} {
 		m, pinged := Monitor{}, false
 		for i := range int64(60) {
-			probe, ping := m.Observe(time.Unix(1e9+i, 0), cluster.LinkTraffic{Bytes: bytes}, false, false)
-			if pinged = pinged || ping; probe {
+			action := m.Observe(time.Unix(1e9+i, 0), cluster.LinkTraffic{Bytes: bytes}, false, false)
+			if pinged = pinged || action == Ping; action >= Probe {
 				t.Fatalf("a link with %d bytes in each tick is probed, want no probe", bytes)
 			}
 		}
 		if pinged != (bytes == 0) {
 			t.Errorf("%d bytes in each tick: pinged = %v, want pings only on an idle link", bytes, pinged)
+		}
+	}
+}
+
+func TestTransfersAreProbedAfterInterruptionsButDoNotFillTheLink(t *testing.T) {
+	for _, c := range []struct {
+		traffic cluster.LinkTraffic
+		suspect bool
+		want    int
+	}{
+		{cluster.LinkTraffic{Broken: true, Retransmits: 2}, false, 0},
+		{cluster.LinkTraffic{}, true, 1},
+		{cluster.LinkTraffic{Broken: true, Interrupted: true, Bytes: busyBytes}, false, 3},
+	} {
+		m, transfers := Monitor{}, 0
+		for i := range int64(3 * transferRest) {
+			now := time.Unix(1e9+i, 0)
+			action := m.Observe(now, c.traffic, c.suspect, false)
+			if action == ProbeTransfer {
+				transfers++
+			}
+			if action >= Probe {
+				m.Record(action, now, now.Add(Tick), cluster.LinkWorks)
+			}
+		}
+		if transfers != c.want {
+			t.Errorf("%+v causes %d transfers", c, transfers)
 		}
 	}
 }

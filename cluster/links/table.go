@@ -13,6 +13,8 @@ const (
 	reportFor = 3 * time.Second // for which a report counts
 	// settleTime lets all nodes probe the suspects. Without their reports, the first accuser would seem to be the culprit.
 	settleTime = 2 * time.Second
+	// settleMax replaces it while probes fail on links that the decision does not explain.
+	settleMax = 3 * settleTime
 	// startGrace and settleTime together outlast the reports about the time before a node came up.
 	startGrace = 3 * time.Second
 
@@ -30,10 +32,13 @@ type Table struct {
 	startedAt map[cluster.NodeID]time.Time
 	faultAt   map[cluster.NodeID]time.Time // of excluded nodes
 	wantedAt  time.Time                    // since when each review has asked for an exclusion or a new leader
+	faultyAt  time.Time                    // since when each review has found a fault that no exclusion covers
 
 	// As of the latest review.
-	suspects Nodes
-	bytes    map[[2]cluster.Zone]int64
+	suspects    Nodes
+	doubts      [][2]cluster.NodeID // links between nodes that are not excluded, on which probes fail
+	unreachable Nodes
+	bytes       map[[2]cluster.Zone]int64
 }
 
 // NewTable returns an empty table.
@@ -56,12 +61,17 @@ func (tb *Table) Started(now time.Time, id cluster.NodeID) { tb.startedAt[id] = 
 type Advice struct {
 	Suspects []string // nodes whose links must be probed from both ends
 	Busy     []string // other zones with which the node's zone exchanges much data
+	// Unreachable contains nodes that must lead no group, although they are not excluded.
+	Unreachable []string
 }
 
 // Advice returns the advice for the nodes of a zone.
 func (tb *Table) Advice(zone cluster.Zone) (a Advice) {
 	for id := range tb.suspects {
 		a.Suspects = append(a.Suspects, string(id))
+	}
+	for id := range tb.unreachable {
+		a.Unreachable = append(a.Unreachable, string(id))
 	}
 	for pair, bytes := range tb.bytes {
 		if pair[0] == zone && pair[1] != zone && bytes >= busyBytes {
@@ -81,11 +91,22 @@ func (tb *Table) Review(now time.Time, t *cluster.Topology, leader cluster.NodeI
 	d := Decide(f)
 	if len(d.Excluded) <= len(present) && !d.HandOver {
 		tb.wantedAt = time.Time{}
-	} else if tb.wantedAt = cmp.Or(tb.wantedAt, now); now.Sub(tb.wantedAt) < settleTime {
+	} else if tb.wantedAt = cmp.Or(tb.wantedAt, now); !tb.settled(now.Sub(tb.wantedAt), d.Excluded) {
 		d.HandOver = false
 		maps.DeleteFunc(d.Excluded, func(id cluster.NodeID, _ bool) bool { return !present[id] })
 	}
+	if tb.unreachable = Unreachable(f); len(tb.unreachable) == 0 {
+		tb.faultyAt = time.Time{}
+	} else if tb.faultyAt = cmp.Or(tb.faultyAt, now); !tb.settled(now.Sub(tb.faultyAt), tb.unreachable) {
+		tb.unreachable = nil
+	}
 	return d, f.Faults
+}
+
+// settled reports whether further reports are unlikely to change the choice of a set of nodes.
+func (tb *Table) settled(waited time.Duration, set Nodes) bool {
+	unexplained := func(ends [2]cluster.NodeID) bool { return !set[ends[0]] && !set[ends[1]] }
+	return waited >= settleMax || waited >= settleTime && (len(set) == 0 || !slices.ContainsFunc(tb.doubts, unexplained))
 }
 
 func (tb *Table) running() Nodes {
@@ -105,7 +126,7 @@ func (tb *Table) running() Nodes {
 func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded Nodes) (faults []cluster.LinkFault) {
 	member := func(id cluster.NodeID) bool { n, ok := t.Nodes[id]; return ok && n.State != cluster.NodeRemoved }
 	steady := func(id cluster.NodeID) bool { return running[id] && now.Sub(tb.startedAt[id]) >= startGrace }
-	tb.suspects, tb.bytes = maps.Clone(excluded), map[[2]cluster.Zone]int64{}
+	tb.suspects, tb.doubts, tb.bytes = maps.Clone(excluded), nil, map[[2]cluster.Zone]int64{}
 	for from, report := range tb.reports {
 		for to, found := range report {
 			if from == to || !member(from) || !member(to) {
@@ -122,6 +143,7 @@ func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded N
 			}
 			if (found.Suspected || found.State != cluster.LinkWorks) && !excluded[from] && !excluded[to] {
 				tb.suspects[from], tb.suspects[to] = true, true
+				tb.doubts = append(tb.doubts, [2]cluster.NodeID{from, to})
 			}
 		}
 	}
@@ -133,7 +155,7 @@ func (tb *Table) collect(now time.Time, t *cluster.Topology, running, excluded N
 
 // ProvesRunning reports whether a state is a fault that a stopped or frozen peer cannot explain.
 func ProvesRunning(s cluster.LinkState) bool {
-	return s == cluster.LinkStalled || s == cluster.LinkLossy || s == cluster.LinkFlapping
+	return s == cluster.LinkStalled || s == cluster.LinkLossy || s == cluster.LinkFlapping || s == cluster.LinkInterrupted
 }
 
 // held returns the excluded nodes that have had a fault recently. A new leader assumes that all have.

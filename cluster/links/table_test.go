@@ -66,3 +66,21 @@ func TestZonesShareTheirLink(t *testing.T) {
 		t.Error("the link is still busy, want its reports to expire")
 	}
 }
+
+func TestExclusionWaitsForTheOtherLinksOfTheAccuser(t *testing.T) {
+	l, stalled := newLeader(), Finding{State: cluster.LinkStalled}
+	l.expect(t, 2*settleTime, reports{"a1": {"b1": stalled, "c1": {Suspected: true}}, "b1": nil, "c1": nil})
+	l.expect(t, Tick, reports{"a1": {"b1": stalled, "c1": stalled}, "b1": nil, "c1": nil}, "a1")
+}
+
+func TestNodeThatCannotBeExcludedMustNotLead(t *testing.T) {
+	l, bad := newLeader(), Report{"c1": {State: cluster.LinkBlocked}}
+	l.top.Groups[1].Replicas[0].Lost, l.top.Groups[1].Replicas[1].Lost = true, true
+	l.expect(t, 2*settleTime, reports{"a1": bad, "b1": bad, "c1": nil})
+	if got := l.Advice("c").Unreachable; !slices.Equal(got, []string{"c1"}) {
+		t.Errorf("%v must not lead, want c1", got)
+	}
+	if l.expect(t, Tick, reports{"a1": nil, "b1": nil, "c1": nil}); len(l.Advice("c").Unreachable) > 0 {
+		t.Error("c1 must still not lead, although its links work")
+	}
+}

@@ -181,6 +181,7 @@ func (co *conn) dialOne(ctx context.Context, addr string) (*link, error) {
 	l, err := co.handshake(ctx, raw, addr)
 	if err == nil {
 		co.c.sockets.add(co.key.node, addr, raw)
+		co.c.sockets.noteRoundTrip(co.key.node, l.rtt)
 	}
 	return l, err
 }
@@ -415,6 +416,7 @@ func (co *conn) ping(w *wire) {
 	if w.reads.Load() != before || w.closed.Load() || co.c.ctx.Err() != nil || ctx.Err() == nil {
 		return
 	}
+	co.c.sockets.noteInterruption(co.key.node)
 	co.fail(fmt.Errorf("the node has not responded for %v", time.Duration(co.c.clock()-w.read.Load()).Round(time.Millisecond)))
 	_ = w.Close()
 	co.suspectOthers()
@@ -461,6 +463,7 @@ func (w *wire) Read(b []byte) (int, error) {
 			err = errors.New("the node closed the connection")
 		}
 		w.co.lastErr.Store(&err)
+		w.co.noteReset(err)
 	}
 	return n, err
 }

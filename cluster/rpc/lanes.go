@@ -47,7 +47,7 @@ func (c *Client) Lane(ctx context.Context, node cluster.NodeID, service string, 
 		c.sockets.noteFailure(node)
 		return nil, errs.Wrap(errs.Unavailable, "rpc.lane", string(node), err)
 	}
-	l, err := laneOver(made.wire.Conn, made.conn, true, c.cfg.WideGCM)
+	l, err := laneOver(resetWatcher{made.wire.Conn, co}, made.conn, true, c.cfg.WideGCM)
 	if err != nil {
 		_ = made.wire.Close()
 		return nil, err
@@ -146,7 +146,7 @@ func (w *laneWatch) ask() {
 		time.AfterFunc(w.c.cfg.PingTimeout/10, func() {
 			defer w.asking.Store(false)
 			if w.lane.heard.Load() == heard {
-				w.c.sockets.noteFailure(w.lane.Peer.Node)
+				w.c.sockets.noteInterruption(w.lane.Peer.Node)
 				w.lane.Close()
 			}
 		})

@@ -18,6 +18,12 @@ const (
 	// Of probeExchanges small messages, probeLosses must be sent again on a lossy link.
 	probeExchanges = 16
 	probeLosses    = 3
+	// On a full link, probeDelays small messages in a row take queueDelay longer than the fastest round trip.
+	probeDelays = 6
+	queueDelay  = 100 * time.Millisecond
+	// A transfer carries more than a shard in each direction, but too little at a time to fill a link.
+	transferExchanges = 24
+	transferBytes     = 32 << 10
 
 	probeStall    = 1500 * time.Millisecond // without progress while packets are lost; a lost SYN is repeated after 1 s
 	probePatience = 4 * time.Second         // without progress otherwise
@@ -26,7 +32,7 @@ const (
 
 // serveProbe is the service that probes call.
 func serveProbe(l *Lane) {
-	for range 1 + probeExchanges {
+	for range 2 + probeExchanges + transferExchanges {
 		l.Until(time.Now().Add(4 * probePatience))
 		head, err := l.Next()
 		if err != nil || errors.Join(l.Write(head), l.Flush()) != nil {
@@ -38,6 +44,15 @@ func serveProbe(l *Lane) {
 // Probe tests the network to a node with a new connection, large packets in both directions, and a series of small
 // ones. It returns LinkWorks unless it finds a fault of the network: a node that rejects this one is reachable.
 func (c *Client) Probe(ctx context.Context, node cluster.NodeID) cluster.LinkState {
+	return c.probe(ctx, node, 0)
+}
+
+// ProbeTransfer is Probe, followed by a transfer on the same connection unless the link is full.
+func (c *Client) ProbeTransfer(ctx context.Context, node cluster.NodeID) cluster.LinkState {
+	return c.probe(ctx, node, transferExchanges)
+}
+
+func (c *Client) probe(ctx context.Context, node cluster.NodeID, transfers int) cluster.LinkState {
 	addrs := c.cfg.Addresses(node)
 	if len(addrs) == 0 {
 		return cluster.LinkWorks
@@ -47,7 +62,7 @@ func (c *Client) Probe(ctx context.Context, node cluster.NodeID) cluster.LinkSta
 		return state
 	}
 	defer raw.Close()
-	p := &probe{Conn: raw}
+	p := &probe{Conn: raw, transfers: transfers}
 	done := make(chan cluster.LinkState, 1)
 	go func() { done <- p.run(ctx, &conn{c: c, key: connKey{node, Payloads}}) }() // ends with the connection
 	return p.watch(ctx, done)
@@ -70,9 +85,12 @@ func (c *Client) dialProbe(ctx context.Context, addr string) (net.Conn, cluster.
 // probe is the raw connection of one Probe.
 type probe struct {
 	net.Conn
-	received atomic.Int64
-	cut      atomic.Bool // the other end has closed or reset it
-	large    atomic.Bool // large packets have passed
+	transfers int // exchanges of transferBytes
+
+	received     atomic.Int64
+	cut          atomic.Bool // the other end has closed or reset it
+	large        atomic.Bool // large packets have passed
+	transferring atomic.Bool
 }
 
 func (p *probe) Read(b []byte) (int, error) {
@@ -102,29 +120,61 @@ func (p *probe) run(ctx context.Context, co *conn) cluster.LinkState {
 	}
 	l.buffers = &co.c.buffers
 	defer l.Rest()
-	exchange := func(size int) bool {
-		if errors.Join(l.Write(make([]byte, size)), l.Flush()) != nil {
-			return false
-		}
-		_, err := l.Next()
-		return err == nil
-	}
-	if l.Write([]byte(probeService)) != nil || !exchange(probeBytes) {
+	if l.Write([]byte(probeService)) != nil || !isEchoed(l, 1) {
 		return cluster.LinkWorks // the node is stopping, or its release has no such service
 	}
+	if !isEchoed(l, probeBytes) {
+		return cluster.LinkInterrupted
+	}
 	p.large.Store(true)
-	for i, losses := 0, 0; i < probeExchanges; i++ {
-		before, _ := socketTraffic(p.Conn)
-		if !exchange(1) {
-			break
-		}
-		if after, _ := socketTraffic(p.Conn); after.Retransmits > before.Retransmits {
-			if losses++; losses == probeLosses {
-				return cluster.LinkLossy
-			}
+	if state, full := p.countLosses(l, co); full {
+		co.c.sockets.noteQueue(co.key.node)
+		return cluster.LinkWorks
+	} else if state != cluster.LinkWorks {
+		return state
+	}
+	for range p.transfers {
+		if p.transferring.Store(true); !isEchoed(l, transferBytes) {
+			return cluster.LinkInterrupted
 		}
 	}
 	return cluster.LinkWorks
+}
+
+// isEchoed reports whether a message has come back.
+func isEchoed(l *Lane, size int) bool {
+	if errors.Join(l.Write(make([]byte, size)), l.Flush()) != nil {
+		return false
+	}
+	_, err := l.Next()
+	return err == nil
+}
+
+// countLosses exchanges small messages. A full link loses packets too, but it also delays those that it does not lose.
+func (p *probe) countLosses(l *Lane, co *conn) (state cluster.LinkState, full bool) {
+	losses, delays, prompt := 0, 0, false
+	for range probeExchanges {
+		before, _ := socketTraffic(p.Conn)
+		began := time.Now()
+		if !isEchoed(l, 1) {
+			return cluster.LinkInterrupted, false
+		}
+		switch after, _ := socketTraffic(p.Conn); {
+		case after.Retransmits > before.Retransmits:
+			losses++
+		case co.c.sockets.noteRoundTrip(co.key.node, time.Since(began)) > queueDelay:
+			delays++
+		default:
+			delays, prompt = 0, true
+		}
+		if delays == probeDelays || losses >= probeLosses && prompt && delays == 0 {
+			break
+		}
+	}
+	if losses >= probeLosses {
+		state = cluster.LinkLossy
+	}
+	return state, delays == probeDelays
 }
 
 // watch returns the result of run, unless the probe stops making progress. It counts ticks rather than time, because
@@ -147,12 +197,21 @@ func (p *probe) watch(ctx context.Context, done <-chan cluster.LinkState) cluste
 		case now.Bytes != last.Bytes:
 			last, idle = now, 0
 		case idle >= probeStall && now.Retransmits > last.Retransmits+1:
-			if p.large.Load() {
-				return cluster.LinkBlocked
-			}
-			return cluster.LinkStalled
+			return p.explainStall(true)
 		case idle >= probePatience:
-			return cluster.LinkUnresponsive
+			return p.explainStall(false)
 		}
 	}
+}
+
+func (p *probe) explainStall(losesPackets bool) cluster.LinkState {
+	switch {
+	case p.transferring.Load():
+		return cluster.LinkInterrupted
+	case !losesPackets:
+		return cluster.LinkUnresponsive
+	case p.large.Load():
+		return cluster.LinkBlocked
+	}
+	return cluster.LinkStalled
 }

@@ -2,9 +2,12 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"sync"
+	"syscall"
+	"time"
 
 	"cairn/cluster"
 	"cairn/proto/nodepb"
@@ -20,6 +23,7 @@ type peerSockets struct {
 	open    []*socket
 	address string // of the newest connection
 	unread  cluster.LinkTraffic
+	fastest time.Duration // of all round trips; 0 before the first
 }
 
 type socket struct {
@@ -83,6 +87,56 @@ func (st *socketTable) noteFailure(node cluster.NodeID) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.updateLocked(node).unread.Broken = true
+}
+
+// noteInterruption is noteFailure for a connection that was open.
+func (st *socketTable) noteInterruption(node cluster.NodeID) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	unread := &st.updateLocked(node).unread
+	unread.Broken, unread.Interrupted = true, true
+}
+
+// noteQueue makes the next LinkTraffic report a full link.
+func (st *socketTable) noteQueue(node cluster.NodeID) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.updateLocked(node).unread.Queued = true
+}
+
+// noteRoundTrip returns by how much a round trip to a node has exceeded the fastest one.
+func (st *socketTable) noteRoundTrip(node cluster.NodeID, took time.Duration) (excess time.Duration) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	p := st.updateLocked(node)
+	if p.fastest == 0 || took < p.fastest {
+		p.fastest = max(took, 1)
+	}
+	return took - p.fastest
+}
+
+// resetWatcher is the raw connection of a lane. It notes a reset, which the user of the lane may hide by resending.
+type resetWatcher struct {
+	net.Conn
+	co *conn
+}
+
+func (w resetWatcher) Read(b []byte) (int, error) {
+	n, err := w.Conn.Read(b)
+	w.co.noteReset(err)
+	return n, err
+}
+
+func (w resetWatcher) Write(b []byte) (int, error) {
+	n, err := w.Conn.Write(b)
+	w.co.noteReset(err)
+	return n, err
+}
+
+func (co *conn) noteReset(err error) {
+	if errors.Is(err, syscall.ECONNRESET) {
+		co.c.sockets.noteInterruption(co.key.node)
+	}
 }
 
 // Ping sends a small message to a node, so that LinkTraffic shows whether an idle link still works.

@@ -640,8 +640,9 @@ type SessionResponse struct {
 	Rejected      string                 `protobuf:"bytes,41,opt,name=rejected,proto3" json:"rejected,omitempty"`                                                                                           // why the caller must never act as its node again: another machine has joined under the name
 	ClocksMs      map[string]int64       `protobuf:"bytes,6,rep,name=clocks_ms,json=clocksMs,proto3" json:"clocks_ms,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // what the leader's wall clock shows now, unix ms, and what those of other nodes must
 	Excluded      string                 `protobuf:"bytes,70,opt,name=excluded,proto3" json:"excluded,omitempty"`                                                                                           // why the node gets no session for now
-	Suspects      []string               `protobuf:"bytes,71,rep,name=suspects,proto3" json:"suspects,omitempty"`                                                                                           // this and the next are a links.Advice
+	Suspects      []string               `protobuf:"bytes,71,rep,name=suspects,proto3" json:"suspects,omitempty"`                                                                                           // this and the next two are a links.Advice
 	BusyZones     []string               `protobuf:"bytes,72,rep,name=busy_zones,json=busyZones,proto3" json:"busy_zones,omitempty"`
+	Unreachable   []string               `protobuf:"bytes,73,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -784,6 +785,13 @@ func (x *SessionResponse) GetSuspects() []string {
 func (x *SessionResponse) GetBusyZones() []string {
 	if x != nil {
 		return x.BusyZones
+	}
+	return nil
+}
+
+func (x *SessionResponse) GetUnreachable() []string {
+	if x != nil {
+		return x.Unreachable
 	}
 	return nil
 }
@@ -1496,7 +1504,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x1c\n" +
 	"\tsuspected\x18\x03 \x01(\bR\tsuspected\x12\x18\n" +
 	"\areached\x18\x04 \x01(\bR\areached\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xcb\x04\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"\xed\x04\n" +
 	"\x0fSessionResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12#\n" +
 	"\rsystem_leader\x18\x02 \x01(\tR\fsystemLeader\x12\x16\n" +
@@ -1514,7 +1522,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\bexcluded\x18F \x01(\tR\bexcluded\x12\x1a\n" +
 	"\bsuspects\x18G \x03(\tR\bsuspects\x12\x1d\n" +
 	"\n" +
-	"busy_zones\x18H \x03(\tR\tbusyZones\x1a;\n" +
+	"busy_zones\x18H \x03(\tR\tbusyZones\x12 \n" +
+	"\vunreachable\x18I \x03(\tR\vunreachable\x1a;\n" +
 	"\rClocksMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa5\x01\n" +

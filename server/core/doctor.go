@@ -96,7 +96,11 @@ func (c *Core) measureLink(ctx context.Context, t doctor.Task) (status.NodeDiagn
 	if err != nil {
 		return status.NodeDiagnosis{}, err
 	}
-	if fault := doctor.FindFault(func() cluster.LinkState { return c.node.client.Probe(ctx, cluster.NodeID(t.Peer)) }); fault != "" {
+	probe := c.node.client.Probe
+	if t.Bytes > 0 {
+		probe = c.node.client.ProbeTransfer
+	}
+	if fault := doctor.FindFault(func() cluster.LinkState { return probe(ctx, cluster.NodeID(t.Peer)) }); fault != "" {
 		return status.NodeDiagnosis{Links: []status.LinkDiagnosis{{To: t.Peer, Error: "the network fails", Fault: fault}}}, nil
 	}
 	link, err := doctor.MeasureLink(t, c.env.Now, func(payload []byte) (time.Time, error) {

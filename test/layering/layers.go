@@ -27,7 +27,6 @@ func layers() map[string]string {
 		"storage/pins":                 "1b",
 		"cluster/lineage":              "1a",
 		"cluster/seal":                 "1a",
-		"cluster/links":                "1a",
 		"cluster/pki":                  "1b",
 		"storage/placement":            "1b",
 		"s3api/policy":                 "1b",
@@ -49,6 +48,7 @@ func layers() map[string]string {
 		"storage/textfile":             "1a",
 		"server/migration/detect":      "1a",
 		"server/monitoring/conditions": "1c",
+		"cluster/links":                "1c",
 		"cluster/loss":                 "1c",
 		"cluster/plan":                 "1d",
 		// 2: the local disk, and the state machines.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/netsim"
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
 	"cairn/storage/retry"
@@ -33,7 +34,7 @@ func failLinks(c *call) error {
 	accepts := func(m *machine) bool { _, err := s.send(list.through(m)); return err == nil }
 	knowing := filter(s.machines, accepts) // they now have the key in memory
 
-	name := oneOf(c, "firewall", "no-calls-in", "no-calls-out", "one-link", "mtu", "loss", flapping)
+	name := oneOf(c, "firewall", "no-calls-in", "no-calls-out", "one-link", "mtu", "mtu-out", "no-calls-to-peer", "loss", flapping)
 	end := c.beginLinkFault(name, c.choose(len(s.machines)))
 	deadline := time.Now().Add(takeoverTime)
 	var writers sync.WaitGroup
@@ -66,12 +67,15 @@ func failLinks(c *call) error {
 const flapping = "flapping"
 
 func (c *call) beginLinkFault(name string, n int) (end func()) {
+	faults := nodeFaults()
+	faults["mtu-out"] = nodeFault{true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.site, MTU: 1400, OneWay: true}) }}
+	faults["no-calls-to-peer"] = nodeFault{true, func(v victim) { v.add(netsim.Rule{From: v.node, To: v.peer, Firewall: true}) }}
 	if name != flapping {
-		begin, end := c.site.prepareFault(nodeFaults()[name], n)
+		begin, end := c.site.prepareFault(faults[name], n)
 		begin()
 		return end
 	}
-	begin, heal := c.site.prepareFault(nodeFaults()["isolation"], n)
+	begin, heal := c.site.prepareFault(faults["isolation"], n)
 	ctx, stop := context.WithCancel(context.Background())
 	intact, period := c.sim.Rules(), draw(c, time.Second, 2*time.Second, 4*time.Second)
 	var flips sync.WaitGroup

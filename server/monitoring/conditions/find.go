@@ -104,6 +104,8 @@ func repairStuck(v *View) []found {
 	do := "'cairn verify --repair' tries again, and lists the objects that you must restore from a backup or delete"
 	full := slices.IndexFunc(s.Drives, func(d status.Drive) bool { return d.State == "active" && d.BelowReserve })
 	switch {
+	case slices.ContainsFunc(s.Troubles, func(t status.Trouble) bool { return t.Name == "node-excluded" || t.Name == "link-failing" }):
+		do = "Repair the network first: 'cairn status' names the links that fail"
 	case slices.ContainsFunc(s.Drives, func(d status.Drive) bool { return d.State == "down" }):
 		do = "Bring back or replace the drives that 'cairn status' shows as down"
 	case len(s.Removals) > 0 && s.Redundancy.LostObjects == 0 && s.Redundancy.DamagedShards == 0:

@@ -11,6 +11,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/links"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit"
@@ -199,5 +200,69 @@ func TestLinksThatNoExclusionCoversAreReported(t *testing.T) {
 		}
 		c.Heal()
 		awaitReady(t, c.Nodes...)
+	})
+}
+
+func TestFailedDriveDoesNotKeepAHalfReachableZoneIn(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginSixDrives(t, 3)
+		defer end(t, c)
+		top := coreAt(c.Nodes[0]).Controller.Topology()
+		// The zone with the fewest voters gets the firewall, so that the others keep a majority without the drive.
+		voters := func(n *netcluster.Node) (count int) {
+			for _, g := range top.Groups {
+				for _, r := range g.Replicas {
+					if r.Voter && top.Drives[r.Drive].Node == n.Name {
+						count++
+					}
+				}
+			}
+			return count
+		}
+		nodes := slices.SortedFunc(slices.Values(c.Nodes), func(a, b *netcluster.Node) int { return voters(a) - voters(b) })
+		bad, weak := nodes[0], nodes[2]
+		dir := driveDir(weak)
+		testkit.Must(t, weak.Stop())
+		testkit.Must(t, weak.FS().Rename(dir, dir+".gone"))
+		testkit.Must(t, weak.Start(t.Context()))
+		time.Sleep(10 * time.Second)
+		leadFrom(t, c, cluster.FirstRange, bad.Zone)
+		setLinks(t, c, netsim.Rule{To: "node:" + string(bad.Name), Firewall: true})
+		if failing := failingZones(t.Context(), c); len(failing) > 1 {
+			t.Errorf("requests fail in %v, want at most one zone", failing)
+		}
+		c.Heal()
+	})
+}
+
+// Two zones cannot be excluded together.
+func TestUnreachableNodeHandsOverWithoutAnExclusion(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginSixDrives(t, 6)
+		defer end(t, c)
+		zones := coreAt(c.Nodes[0]).Controller.Topology().Zones()
+		leadFrom(t, c, cluster.SystemGroup, zones[0])
+		leadFrom(t, c, cluster.FirstRange, zones[2])
+		time.Sleep(3 * time.Second)
+		leads := func(g cluster.GroupID) func(*netcluster.Node) bool {
+			return func(n *netcluster.Node) bool {
+				return slices.ContainsFunc(coreAt(n).Groups.Status(), func(st multiraft.GroupStatus) bool { return st.Group == g && st.Local })
+			}
+		}
+		bad, good := c.Nodes[slices.IndexFunc(c.Nodes, leads(cluster.FirstRange))], c.Nodes[slices.IndexFunc(c.Nodes, leads(cluster.SystemGroup))]
+		other := c.Nodes[slices.IndexFunc(c.Nodes, func(n *netcluster.Node) bool { return n.Zone == zones[1] })]
+		b := harness.Bucket{Core: coreAt(good), Name: cores.Bucket}
+		testkit.Must(t, b.Put(t.Context(), "key", []byte("tiny")))
+		setLinks(t, c, netsim.Rule{To: "node:" + string(bad.Name), Firewall: true}, netsim.Rule{To: "node:" + string(other.Name), Firewall: true})
+		time.Sleep(exclusionTime)
+		for range 10 {
+			if _, err := b.Get(t.Context(), "key"); err != nil || leads(cluster.FirstRange)(bad) {
+				t.Fatalf("the unreachable node still leads, or the read fails: %v", err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		c.Heal()
 	})
 }
