@@ -106,8 +106,8 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	return s, evidence
 }
 
-// addUnfinishedWork records the repairs of open uploads and the outdated groups, and removes those groups that are empty
-// and abandoned. evidence.Unrewritten must be complete.
+// addUnfinishedWork records the repairs of open uploads and the outdated groups, and removes those groups that are
+// empty and abandoned. evidence.Unrewritten must be complete.
 func addUnfinishedWork(evidence *overview.Evidence, t *cluster.Topology, outdated []storage.PGID, reports map[cluster.NodeID]*overview.NodeReport) {
 	for _, report := range reports {
 		evidence.UploadRepairs = evidence.UploadRepairs || report.UploadRepairs > 0
