@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -40,7 +41,7 @@ type node struct {
 	now  func() time.Time
 
 	faults   *faults       // nil: none
-	patience time.Duration // a start that waits for drives is given up after so long; 0: never
+	patience time.Duration // a start that waits for drives is given up after so long; 0: three minutes
 }
 
 // faults is a metadata plane that fails what it is told to. A hook that answers false lets the call through.
@@ -100,10 +101,7 @@ func (n *node) start() error {
 		return err
 	}
 	n.host, n.ctl = host, ctl // before the start, for the hooks
-	ctx, cancel := n.t.Context(), func() {}
-	if n.patience > 0 {
-		ctx, cancel = context.WithTimeout(ctx, n.patience)
-	}
+	ctx, cancel := context.WithTimeout(n.t.Context(), cmp.Or(n.patience, 3*time.Minute))
 	defer cancel()
 	if err := ctl.Start(ctx); err != nil {
 		n.ctl = nil
@@ -225,6 +223,11 @@ func (n *node) settled() string {
 		rec := t.Groups[g.Group]
 		if len(rec.Replicas) != len(g.Replicas) || g.Leader == "" {
 			return fmt.Sprintf("group %d: %+v, recorded %+v", g.Group, g, rec)
+		}
+		for _, r := range rec.Replicas { // a successor runs before the replica on a replaced drive is removed
+			if t.Drives[r.Drive].State != cluster.DriveActive {
+				return fmt.Sprintf("group %d: recorded %+v", g.Group, r)
+			}
 		}
 		for _, r := range g.Replicas {
 			if r.State != multiraft.ReplicaRunning || !r.Voter || t.Drives[r.Drive].State != cluster.DriveActive {

@@ -230,7 +230,10 @@ func TestRollbackOfTheOnlyReplicaIsReported(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
-		s := &advisedStore{machine: newCluster(t, []string{"a1"})["a1"]}
+		s := &advisedStore{machine: addNode(t, netsim.NewNetwork(netsim.New(1)), "a1")}
+		s.setting("cluster-init", "true")
+		s.setting("meta-voters", "1")
+		s.start()
 		defer s.halt()
 		s.fill()
 		time.Sleep(time.Minute)

@@ -173,7 +173,8 @@ func TestDoctorNamesEachFaultOfACluster(t *testing.T) {
 
 		c.halt()
 		remove = b.fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate, Path: "/mnt/disk1/probe", Delay: time.Minute})
-		wantFound("", true, "drive b1:/mnt/disk1", "node c1")
+		// The others cannot tell a stopped node from one behind a firewall.
+		wantFound("", true, "network a1", "drive b1:/mnt/disk1", "network b1", "node c1")
 		remove()
 		time.Sleep(time.Minute)
 		r.wantFilled()
