@@ -39,7 +39,7 @@ type end struct {
 
 func (s *Sim) newConn(from, to Place, local, remote net.Addr) *conn {
 	there, back, _ := s.ways(from, to)
-	c := &conn{sim: s, there: newHalf(there), back: newHalf(back)}
+	c := &conn{sim: s, there: newHalf(there, back), back: newHalf(back, there)}
 	c.dialled = &end{conn: c, in: c.back, out: c.there, local: local, remote: remote, read: newDeadline(), write: newDeadline()}
 	c.accepted = &end{conn: c, in: c.there, out: c.back, local: remote, remote: local, read: newDeadline(), write: newDeadline()}
 	return c
@@ -123,6 +123,12 @@ func (e *end) Traffic() (t cluster.LinkTraffic, ok bool) {
 	t.Bytes += in.Bytes
 	return t, ok
 }
+
+// Unacknowledged returns the bytes that were written, and whose acknowledgment has not arrived.
+func (e *end) Unacknowledged() int { return e.out.unacknowledged() }
+
+// RoundTrip returns the latencies of both directions.
+func (e *end) RoundTrip() time.Duration { return e.out.link.now().latency + e.in.link.now().latency }
 
 func (e *end) LocalAddr() net.Addr  { return e.local }
 func (e *end) RemoteAddr() net.Addr { return e.remote }

@@ -47,6 +47,13 @@ func (l *link) set(c conditions) {
 	l.free = time.Time{}
 }
 
+// delay returns how long a small packet would take now.
+func (l *link) delay() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cond.latency + max(0, time.Until(l.free))
+}
+
 // due returns when n bytes that are sent now arrive, and whether a packet is lost on the way.
 func (l *link) due(now time.Time, n int) (at time.Time, lost bool) {
 	l.mu.Lock()
@@ -90,9 +97,11 @@ func (l *link) lossLocked(n int) (stall time.Duration) {
 // half is one direction of a connection: a queue of segments, each with its time of arrival.
 type half struct {
 	link *link
+	back *link // for acknowledgments
 	mu   struct {
 		sync.Mutex
 		segments []segment
+		acks     []ack     // on their way, oldest first
 		bytes    int       // in segments
 		last     time.Time // arrival of the newest segment: no segment overtakes another
 		held     bool      // a black hole: nothing arrives
@@ -112,8 +121,14 @@ type segment struct {
 	due  time.Time
 }
 
-func newHalf(l *link) *half {
-	h := &half{link: l}
+// ack is the acknowledgment of a segment.
+type ack struct {
+	bytes int
+	due   time.Time
+}
+
+func newHalf(l, back *link) *half {
+	h := &half{link: l, back: back}
 	h.mu.held = l.now().blackHole
 	return h
 }
@@ -144,6 +159,7 @@ func (h *half) pushLocked(data []byte, end error) {
 	h.mu.last = due
 	h.mu.segments = append(h.mu.segments, segment{data, end, due})
 	h.mu.bytes += len(data)
+	h.mu.acks = append(h.pendingAcksLocked(), ack{len(data), due.Add(h.back.delay())})
 	h.wakeLocked()
 }
 
@@ -230,6 +246,29 @@ func (h *half) traffic() (t cluster.LinkTraffic, open bool) {
 		t.Retransmits += int64(bits.Len64(uint64(max(0, time.Since(h.mu.segments[0].due)/LossStall))))
 	}
 	return t, !h.mu.ended && h.mu.broken == nil
+}
+
+func (h *half) pendingAcksLocked() []ack {
+	for now := time.Now(); len(h.mu.acks) > 0 && !h.mu.acks[0].due.After(now); {
+		h.mu.acks = h.mu.acks[1:]
+	}
+	return h.mu.acks
+}
+
+// unacknowledged returns the bytes that the writer does not know to have arrived, or 0 if it can no longer write.
+func (h *half) unacknowledged() (bytes int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.mu.ended || h.mu.broken != nil {
+		return 0
+	}
+	for _, a := range h.pendingAcksLocked() {
+		bytes += a.bytes
+	}
+	if h.stuckLocked() {
+		return max(bytes, h.mu.bytes)
+	}
+	return bytes
 }
 
 // takeLocked moves data that has arrived into p.

@@ -113,7 +113,7 @@ func (co *conn) dial(ctx context.Context) (net.Conn, error) {
 	co.peer.Store(&l.peer)
 	co.wire.Store(l.wire)
 	co.failed.Store(false)
-	return l.conn, nil
+	return withWindow(co.key.class, l.wire.Conn, l.conn), nil
 }
 
 // link is a connection that is ready for HTTP/2.

@@ -66,10 +66,11 @@ type Lane struct {
 	rested   time.Time
 	head     []byte // of the message, reused
 
-	turn    sync.Mutex  // to write: held by the goroutine that has a box or gives a sign of life
-	sign    atomic.Bool // a sign of life is due
-	writing []byte      // data in box that is not flushed yet
-	box     *[]byte     // from buffers, while something is being written
+	turn    chan struct{} // to write: filled by the goroutine that has a box or gives a sign of life
+	window  sendWindow    // for everything but signs of life
+	sign    atomic.Bool   // a sign of life is due
+	writing []byte        // data in box that is not flushed yet
+	box     *[]byte       // from buffers, while something is being written
 	buffers *sync.Pool
 
 	heard  atomic.Int64 // when data last arrived, by the client's clock; 0 at the called end
@@ -86,6 +87,7 @@ func NewLane(conn net.Conn, secrets []byte, dialled bool) (*Lane, error) {
 
 func newLane(conn net.Conn, secrets []byte, dialled bool, wide *widegcm.Guard) (*Lane, error) {
 	l := &Lane{conn: conn, buffers: &sync.Pool{}, in: sealer{wide: wide}, out: sealer{wide: wide}}
+	l.turn, l.window = make(chan struct{}, 1), newSendWindow(sendQueueOf(conn))
 	var there, back []byte
 	if secrets != nil {
 		there, back = secrets[:secretBytes], secrets[secretBytes:]
@@ -149,14 +151,19 @@ func (l *Lane) giveSign() {
 }
 
 func (l *Lane) sendSign() {
-	for l.sign.Load() && l.turn.TryLock() {
+	for l.sign.Load() {
+		select {
+		case l.turn <- struct{}{}:
+		default:
+			return
+		}
 		l.sign.Store(false)
 		var room [lanePrefix + sealBytesMax]byte
 		sealed, err := l.out.seal(room[:lanePrefix], nil, room[:lanePrefix])
 		if err == nil {
 			err = l.write(sealed)
 		}
-		l.turn.Unlock()
+		<-l.turn
 		if err != nil {
 			l.Close()
 		}
@@ -387,7 +394,7 @@ func (l *Lane) Sealed(n int) int { return n + (n+LanePieceBytes-1)/LanePieceByte
 // each as returned by Sealed.
 func (l *Lane) Begin(head []byte, rest int) error {
 	if l.box == nil {
-		l.turn.Lock() // until Flush
+		l.turn <- struct{}{} // until Flush
 		l.box = l.buffer()
 		l.writing = *l.box
 	}
@@ -430,12 +437,22 @@ func (l *Lane) room(n int) error {
 }
 
 func (l *Lane) send() error {
-	if len(l.writing) == 0 {
-		return nil
+	if l.watch != nil {
+		l.watch.arm() // first, because the window may wait for a silent node
 	}
-	err := l.write(l.writing)
+	rest := l.writing
 	l.writing = l.writing[:0]
-	return err
+	for len(rest) > 0 {
+		n, err := l.window.admit(len(rest))
+		if err == nil {
+			err = l.write(rest[:n])
+		}
+		if err != nil {
+			return err
+		}
+		rest = rest[n:]
+	}
+	return nil
 }
 
 // write fails if it makes no progress for laneStall. It tries several times within that period, because the kernel
@@ -462,11 +479,8 @@ func (l *Lane) Flush() error {
 	if l.box != nil {
 		l.buffers.Put(l.box)
 		l.box, l.writing = nil, nil
-		l.turn.Unlock()
+		<-l.turn
 		l.sendSign() // if one was requested in the meantime
-	}
-	if l.watch != nil {
-		l.watch.arm()
 	}
 	return err
 }

@@ -246,7 +246,7 @@ func (c serverCreds) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 		}
 		return nil, nil, credentials.ErrConnDispatched
 	}
-	return &receipts{Conn: conn}, authInfo{p}, nil
+	return &receipts{Conn: withWindow(p.Class, raw, conn)}, authInfo{p}, nil
 }
 
 func (s *Server) greet(raw net.Conn) (net.Conn, Peer, error) {

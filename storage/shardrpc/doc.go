@@ -50,7 +50,9 @@
 // The receiver of a payload measures how fast it arrives, and reports that to the sender of
 // appends. On a slow link, each drive has a window: its share of what the link carries in
 // windowTime. Other transfers wait here, where they fill no router's queue and can be canceled.
-// There are no runs, because many connections on a full link starve each other.
+// There are no runs, because many connections on a full link starve each other. A single
+// shard can be longer than the window, and small transfers do not wait for it, so each connection
+// also limits the bytes in the network.
 //
 // # Peers that do not respond
 //

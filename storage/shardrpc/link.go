@@ -12,7 +12,7 @@ import (
 const (
 	fastRate    = 16 << 20               // bytes per second from which a link needs no windows
 	assumedRate = 64 << 20               // for the Backlog of a link that was not measured lately
-	windowTime  = 300 * time.Millisecond // how much payload a slow link has in flight, which is how long it can delay heartbeats
+	windowTime  = 300 * time.Millisecond // how much payload is passed to the lanes of a slow link
 	rateBytes   = 4 << 20                // the rate is an average over about this many bytes ...
 	rateTime    = time.Second            // ... or this time, whichever is less
 	rateExpiry  = 10 * time.Second       // an idle link that was slow is tried again after this time
