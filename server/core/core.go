@@ -400,7 +400,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.makeKeys(tune.OpenKeyService)
 	share := int64(c.cfg.BufferBytes) / 4
-	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share}); err != nil {
+	if c.Bodies, err = compress.New(compress.Config{Chunks: c.Chunks, WriteBytesMax: share, ReadBytesMax: share, Backlog: tune.Chunks.Backlog}); err != nil {
 		return err
 	}
 	c.Crypt = crypt.New(c.Chunks, int64(c.cfg.BufferBytes)/4)

@@ -38,6 +38,7 @@ type lane struct {
 	flat      bool               // all weights have the same limit
 	own       [weights]int64     // the part of used per weight
 	queue     [weights][]*waiter // first come, first served
+	released  [weights]uint64    // number of times that a buffer of at least this weight was released
 }
 
 // Weights of buffers: up to tinyMax, up to smallMax, and larger.
@@ -159,15 +160,19 @@ func (p *buffers) getWithin(ctx context.Context, d direction, n int, wait time.D
 	*queue = append(*queue, w)
 	p.grantLocked(d)
 	p.mu.Unlock()
+	released := p.releases(d, size)
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
-	for began := time.Now(); ; timer.Reset(max(wait, quorumPoll)) {
+	for moved := time.Now(); ; timer.Reset(max(wait, quorumPoll)) {
 		select {
 		case <-w.ready:
 			return p.take(d, n), nil
 		case <-ctx.Done():
 		case <-timer.C:
-			if time.Since(began) < queueTimeouts*p.wait && p.backlogged() {
+			if now := p.releases(d, size); now != released {
+				released, moved = now, time.Now()
+			}
+			if time.Since(moved) < queueTimeouts*p.wait && p.backlogged() {
 				continue
 			}
 		}
@@ -176,8 +181,15 @@ func (p *buffers) getWithin(ctx context.Context, d direction, n int, wait time.D
 	}
 }
 
+// releases returns a number that changes while the queue for buffers of n bytes advances.
+func (p *buffers) releases(d direction, n int64) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.lanes[d].released[weightOf(n)]
+}
+
 // backlogged reports whether slow links hold much of the memory. Unlike slow clients, they are sure to release it, so
-// requests wait longer for their turn.
+// requests wait for as long as their queue advances.
 func (p *buffers) backlogged() bool { return p.backlog != nil && p.backlog() >= p.backlogMin }
 
 // cancel removes a waiter from the queue, or returns the memory that it was granted at the same moment.
@@ -336,6 +348,9 @@ func (p *buffers) grantLocked(d direction) {
 func (l *lane) add(n, sign int64) {
 	l.used += sign * n
 	l.own[weightOf(n)] += sign * n
+	for w := weightOf(n); w >= 0 && sign < 0; w-- {
+		l.released[w]++
+	}
 }
 
 // fits reports whether a buffer of n bytes may be provided now.

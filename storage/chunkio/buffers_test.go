@@ -153,3 +153,28 @@ func TestBuffersOfHangingDrivesFreeTheirLaneUpToALimit(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitForBuffersLastsWhileSlowLinksReleaseThem(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		p := newBuffers(4*size, time.Second) // one buffer at a time
+		p.backlog = func() int64 { return size }
+		var running sync.WaitGroup
+		for range 20 {
+			running.Go(func() {
+				b, err := p.get(t.Context(), outbound, size)
+				if err != nil {
+					t.Errorf("the queue advances, but: %v", err)
+					return
+				}
+				time.Sleep(3 * time.Second)
+				b.release()
+			})
+		}
+		running.Wait()
+		defer p.force(outbound, size).release()
+		if _, err := p.get(t.Context(), outbound, size); !errs.Is(err, errs.Busy) {
+			t.Errorf("the queue does not advance: got %v, want Busy", err)
+		}
+	})
+}

@@ -15,11 +15,33 @@ const (
 )
 
 // quorumWaitLeft returns how much longer the write may go on without a quorum. The first call starts that time.
+// It starts again with a new epoch of the chunk's group, and does not run while the write only waits for a queue.
 func (w *writer) quorumWaitLeft() time.Duration {
-	if w.stalledAt.IsZero() {
+	if w.stalledAt.IsZero() || w.plane.lagIsDraining() {
 		w.stalledAt = time.Now()
 	}
 	return w.plane.cfg.QuorumWait - time.Since(w.stalledAt)
+}
+
+// awaitShards sleeps for a stripe that is waiting. After ShardTimeout, it is waiting only because its links or drives
+// make progress, so that time is not taken from quorumWaitLeft.
+func (w *writer) awaitShards(s *stripe, d time.Duration) error {
+	began := time.Now()
+	err := w.sleep(d)
+	if !w.stalledAt.IsZero() && began.Sub(s.ship.sent) >= w.plane.cfg.ShardTimeout {
+		w.stalledAt = w.stalledAt.Add(time.Since(began))
+	}
+	return err
+}
+
+// lagIsDraining reports whether a drive takes no shards only until a slow link has delivered the earlier ones.
+func (p *Plane) lagIsDraining() bool {
+	for _, found := range p.drives.Range {
+		if d := found.(*drive); d.lag.Load() > p.lagMax && p.isReceiving(d.id) {
+			return true
+		}
+	}
+	return false
 }
 
 // resendOrMove handles a stripe whose quorum needs shards that have failed. The cause may be over, like a connection

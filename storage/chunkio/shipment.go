@@ -247,12 +247,12 @@ func (s *shipment) leaveLocked() {
 	}
 }
 
-// giveUpLocked is leaveLocked for a shipment that failed. If the reason was a timeout, the rest of the write avoids the
-// drives that did not respond.
-func (s *shipment) giveUpLocked(timeout bool) {
+// giveUpLocked is leaveLocked for a shipment that failed. The rest of the write avoids the drives that did not respond
+// in time, but not those whose shards are only in a queue.
+func (s *shipment) giveUpLocked() {
 	pending := s.all &^ s.answered
 	for i := range s.slots {
-		if timeout && pending&(1<<i) != 0 {
+		if pending&(1<<i) != 0 && s.w.plane.timeLeft(s.chunk.group, 1<<i, s.w.lane, s.sent) <= 0 {
 			s.w.avoidLocked(s.slots[i].drive)
 			s.why = errs.New(errs.Timeout, "chunkio.write", s.slots[i].drive.id.Short(), "the drive does not respond")
 		}

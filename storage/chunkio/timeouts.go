@@ -120,6 +120,12 @@ func (p *Plane) sinceProgress(of *drive, d direction) time.Duration {
 	return time.Since(p.began) - time.Duration(of.progress[d].Load())
 }
 
+// isReceiving reports whether a slow link is delivering the oldest write of a drive, or one ahead of it.
+func (p *Plane) isReceiving(id storage.DriveID) bool {
+	link := p.link(id, inbound)
+	return link.Slow && time.Since(link.Progress) < p.cfg.ShardTimeout/2
+}
+
 // isProgressing reports whether the drive of shard i has just completed a write, or is receiving one over a slow link
 // like other drives. Writes wait for it although it has lag. Otherwise, it would never catch up under load, and every
 // chunk would need a repair.

@@ -308,13 +308,15 @@ func (w *writer) need(length int64) need {
 }
 
 // chooseInTime chooses a group. If a zone fails, no group has a quorum until the failure is recorded, which takes a
-// moment. The write waits for that, and meanwhile tries drives again whose appends have ended.
+// moment. The write waits for that, and meanwhile tries drives again whose appends have ended or advance.
 func (w *writer) chooseInTime(want *need) (g *group, try uint64, err error) {
 	p := w.plane
 	for waited := false; ; waited = true {
 		w.mu.Lock()
 		if waited && w.quorumWaitLeft() > 0 {
-			w.avoid = slices.DeleteFunc(slices.Clone(w.avoid), func(id storage.DriveID) bool { return p.drive(id).lag.Load() == 0 })
+			w.avoid = slices.DeleteFunc(slices.Clone(w.avoid), func(id storage.DriveID) bool {
+				return p.drive(id).lag.Load() == 0 || p.isReceiving(id)
+			})
 		}
 		want.avoid = w.avoid
 		w.mu.Unlock()
@@ -385,7 +387,7 @@ func (w *writer) settleFirst() error {
 				return err
 			}
 		default:
-			if err := w.sleep(again); err != nil {
+			if err := w.awaitShards(s, again); err != nil {
 				return err
 			}
 		}
@@ -434,7 +436,7 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 func (w *writer) giveUp(s *stripe) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s.ship.giveUpLocked(time.Since(s.ship.sent) >= w.plane.cfg.ShardTimeout)
+	s.ship.giveUpLocked()
 	w.why = s.ship.why
 	if s.chunk.usesBursts() && errs.Is(w.why, errs.Timeout) {
 		w.plane.buffers.resize(burstLane, -1, 0) // start again with the ordinary window
@@ -473,6 +475,9 @@ func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 func (w *writer) refreshLocked(c *chunk) bool {
 	g := w.plane.view().groups[c.group.pg.ID]
 	if g != nil && !g.pg.Closed && g != c.group && slices.Equal(g.pg.Drives, c.group.pg.Drives) {
+		if g.pg.Epoch != c.group.pg.Epoch {
+			w.stalledAt = time.Time{}
+		}
 		c.group = g
 		c.try &= g.active
 	}

@@ -512,3 +512,19 @@ func FuzzChunk(f *testing.F) {
 		}
 	})
 }
+
+func TestReadWaitsForMemoryWhileLinksHaveABacklog(t *testing.T) {
+	p := newPlane(t, newFake())
+	refs, _, err := write(p, storage.Glacier, make([]byte, frameBytes))
+	testkit.Must(t, err)
+	testkit.Must(t, p.reading.Acquire(t.Context(), 24<<20))
+	waits := 0
+	p.backlog = func() int64 {
+		if waits++; waits == 3 {
+			p.reading.Release(24 << 20)
+		}
+		return 1
+	}
+	_, err = read(p, refs, 0, 1)
+	testkit.Must(t, err)
+}

@@ -62,6 +62,7 @@ import (
 	"cairn/storage/chunkio"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 )
 
 const (
@@ -89,6 +90,8 @@ type Config struct {
 	WriteBytesMax int64         // memory for all writes that compress; at least 8 MiB; 0 means 24 MiB
 	ReadBytesMax  int64         // the same for reads of compressed chunks
 	Wait          time.Duration // how long reads wait for memory before they return Busy; 0 means 5 s. Writes wait a fifth of that
+	// Backlog is that of chunkio.Config. While there is one, reads wait on for their turn. It may be nil.
+	Backlog func() int64
 }
 
 // Plane reads and writes bodies. All methods are safe for concurrent use. A Plane has no goroutines.
@@ -98,6 +101,7 @@ type Plane struct {
 	reading *semaphore.Weighted
 	moving  *semaphore.Weighted // for background reads, because clients that receive slowly can hold the other budget
 	wait    time.Duration
+	backlog func() int64
 	pieces  int64 // pieceBytesMin
 
 	enc *zstd.Encoder // both are used only for single frames, which may be processed concurrently
@@ -117,7 +121,7 @@ func New(cfg Config) (*Plane, error) {
 	}
 	budget := func(n int64) *semaphore.Weighted { return semaphore.NewWeighted(max(cmp.Or(n, 24<<20), budgetMin)) }
 	return &Plane{
-		chunks: cfg.Chunks, enc: enc, dec: dec, pieces: pieceBytesMin,
+		chunks: cfg.Chunks, enc: enc, dec: dec, pieces: pieceBytesMin, backlog: cfg.Backlog,
 		writing: budget(cfg.WriteBytesMax), reading: budget(cfg.ReadBytesMax), moving: budget(budgetMin), wait: cmp.Or(cfg.Wait, 5*time.Second),
 	}, nil
 }
@@ -141,16 +145,21 @@ func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	return p.chunks.Rebuild(ctx, owner, ref, indexes)
 }
 
-// acquire waits for n bytes of a budget. After wait, it returns Busy. The number of requests limits the number of
-// waiting calls.
+// acquire waits for n bytes of a budget. After wait, it returns Busy, unless slow links hold the memory of reads,
+// which cannot do without it. The number of requests limits the number of waiting calls.
 func (p *Plane) acquire(ctx context.Context, from *semaphore.Weighted, n int64, wait time.Duration) error {
 	if from.TryAcquire(n) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
+	ctx, cancel := retry.WithProgress(ctx, wait, func() time.Duration {
+		if from != p.writing && p.backlog != nil && p.backlog() > 0 {
+			return wait
+		}
+		return 0
+	})
 	defer cancel()
 	if err := from.Acquire(ctx, n); err != nil {
-		return &errs.Error{Kind: errs.Busy, Op: "compress", Detail: "all memory for compression is in use", Err: err}
+		return &errs.Error{Kind: errs.Busy, Op: "compress", Detail: "all memory for compression is in use", Err: context.Cause(ctx)}
 	}
 	return nil
 }
