@@ -77,8 +77,10 @@ func (ss *sessions) Readers(ctx context.Context) ([]cluster.NodeID, error) {
 func (ss *sessions) sessionLoop(ctx context.Context) {
 	announced := time.Time{}
 	for pause := time.Duration(0); retry.Sleep(ctx, pause); worker.Report(ctx, nil) {
-		if ss.renew(ctx) {
-			pause = pulse.Within(ss.cfg.Cluster.SessionEvery)
+		if began := time.Now(); ss.renew(ctx) {
+			// A lease runs from its request, so a slow response must not delay the next one.
+			every := ss.cfg.Cluster.SessionEvery
+			pause = pulse.Within(max(every-time.Since(began), every/10))
 			continue
 		}
 		if !ss.lease.connected() && time.Since(announced) >= ss.cfg.Cluster.SessionEvery {
@@ -148,7 +150,7 @@ func (ss *sessions) renew(ctx context.Context) bool {
 }
 
 func (ss *sessions) requestSession(ctx context.Context, to cluster.NodeID, req *nodepb.SessionRequest) (*nodepb.SessionResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := ss.withRenewalDeadline(ctx, to)
 	defer cancel()
 	if to == ss.cfg.Node {
 		return ss.grantSession(ctx, req)
@@ -163,6 +165,19 @@ func (ss *sessions) requestSession(ctx context.Context, to cluster.NodeID, req *
 		ss.compareClocks(wall, time.Since(sent), resp.ClocksMs)
 	}
 	return resp, err
+}
+
+// withRenewalDeadline limits a call for a session. After callTimeout, another node is worth asking, unless the local
+// replicas still follow this one. Then the link is only slow, and a response is useful until its session would be over.
+func (ss *sessions) withRenewalDeadline(ctx context.Context, to cluster.NodeID) (context.Context, func()) {
+	ctx, cancel := context.WithTimeout(ctx, max(callTimeout, ss.cfg.Cluster.SessionTimeout))
+	ctx, stop := retry.WithProgress(ctx, callTimeout, func() time.Duration {
+		if _, followed := ss.cfg.Groups.LeaderOf(cluster.SystemGroup); followed && ss.view.systemLeader() == to {
+			return callTimeout / 10
+		}
+		return 0
+	})
+	return ctx, func() { stop(); cancel() }
 }
 
 // clockRoundTripMax is the longest call whose response is precise enough to compare clocks.
