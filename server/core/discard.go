@@ -7,7 +7,7 @@ import (
 	"cairn/cluster/metaclient"
 )
 
-// discardsWait is how long a node that stops tries to free the chunks of the writes that it has interrupted.
+// discardsWait is how long a node that stops tries without progress to free the chunks of failed writes.
 const discardsWait = 2 * time.Second
 
 func (c *Core) discarder() metaclient.Discarder {
@@ -15,9 +15,16 @@ func (c *Core) discarder() metaclient.Discarder {
 }
 
 func (c *Core) flushDiscards() {
-	ctx, cancel := context.WithTimeout(context.Background(), discardsWait)
-	defer cancel()
-	if _, _, err := c.discarder().Step(ctx); err != nil {
-		c.env.Logger.Warn("chunks of failed writes left to the scrub", "err", err)
+	for {
+		ctx, cancel := context.WithTimeout(context.Background(), discardsWait)
+		freed, _, err := c.discarder().Step(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if freed == 0 {
+			c.env.Logger.Warn("chunks of failed writes left to the scrub", "err", err)
+			return
+		}
 	}
 }
