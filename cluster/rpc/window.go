@@ -30,11 +30,13 @@ type SendQueue interface {
 
 // sendQueueOf returns nil if the system does not show the connection's queue.
 func sendQueueOf(conn net.Conn) SendQueue {
-	if counted, ok := conn.(*countedConn); ok {
-		conn = counted.Conn
-	}
-	if queue, ok := conn.(SendQueue); ok {
-		return queue
+	switch c := conn.(type) {
+	case *countedConn:
+		return sendQueueOf(c.Conn)
+	case resetWatcher:
+		return sendQueueOf(c.Conn)
+	case SendQueue:
+		return c
 	}
 	return kernelSendQueue(conn)
 }

@@ -22,7 +22,12 @@ func kernelSendQueue(conn net.Conn) SendQueue {
 
 func (q socketQueue) Unacknowledged() (bytes int) {
 	_ = q.raw.Control(func(fd uintptr) { // if the socket is closed, the next write says so
-		if n, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ); err == nil {
+		n, err := unix.IoctlGetUint32(int(fd), unix.SIOCOUTQ)
+		if err != nil || n == 0 {
+			return
+		}
+		// A connection that was reset still counts its bytes.
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil && info.State != unix.BPF_TCP_CLOSE {
 			bytes = int(n)
 		}
 	})

@@ -95,8 +95,10 @@ func TestBothEndsOfASocketShowTheirQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer accepted.Close()
-	for _, conn := range []net.Conn{dialled, &countedConn{Conn: accepted}} {
+	for _, conn := range []net.Conn{resetWatcher{Conn: dialled, co: &conn{c: &Client{}}}, &countedConn{Conn: accepted}} {
 		go conn.Write(make([]byte, 16<<20)) // the other end reads nothing
 		wait.Until(t, time.Minute, "bytes in the queue", func() bool { return sendQueueOf(conn).Unacknowledged() > 0 })
 	}
+	_ = accepted.Close() // with unread data, so it resets the connection
+	wait.Until(t, time.Minute, "an empty queue", func() bool { return sendQueueOf(dialled).Unacknowledged() == 0 })
 }

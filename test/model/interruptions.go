@@ -175,6 +175,10 @@ func (c watchedConn) Traffic() (cluster.LinkTraffic, bool) {
 	return c.Conn.(rpc.TrafficCounter).Traffic()
 }
 
+// Unacknowledged and RoundTrip pass on its rpc.SendQueue.
+func (c watchedConn) Unacknowledged() int      { return c.Conn.(rpc.SendQueue).Unacknowledged() }
+func (c watchedConn) RoundTrip() time.Duration { return c.Conn.(rpc.SendQueue).RoundTrip() }
+
 // firewalledListener accepts and closes new connections while its firewall is on, as a proxy would.
 type firewalledListener struct {
 	net.Listener
