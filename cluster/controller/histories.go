@@ -33,7 +33,7 @@ const (
 const (
 	removalOpFormat    = "member in era %d" // the operation in the refusal of a removed node
 	forkedReason       = "This machine was removed from the cluster, which was recovered without it"
-	twoHistoriesReason = "The store has two histories, because this machine and another one were each recovered without the other"
+	twoHistoriesReason = "The store has two histories, because this machine and another one each continued without the other"
 )
 
 // histories is what a node knows about other histories of its store.
@@ -47,6 +47,7 @@ type histories struct {
 	stop      string                     // why the process must stop
 	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
 	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
+	losers    map[cluster.NodeID]bool    // nodes that had a second history at their last announcement
 }
 
 type refusal struct {
@@ -64,6 +65,8 @@ func (h *histories) historyLoop(ctx context.Context, announce func(context.Conte
 		}
 		h.updateHold(func() {
 			maps.DeleteFunc(h.refusals, func(_ cluster.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })
+			nodes := h.view.Topology().Nodes
+			maps.DeleteFunc(h.losers, func(id cluster.NodeID, _ bool) bool { return nodes[id].State == cluster.NodeRemoved })
 		})
 	}
 }
@@ -127,7 +130,15 @@ func (h *histories) NoteRefusal(err error) {
 // meet compares the copies here with those of another node, and reports whether that belongs to this node's history or
 // to a later one.
 func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool) bool {
-	verdict := h.cfg.Groups.Meet(copiesFromWire(theirs), serves)
+	copies := CopiesFromWire(theirs)
+	verdict := h.cfg.Groups.Meet(copies, serves)
+	h.holdMu.Lock()
+	if verdict == lineage.Wins {
+		h.losers[cluster.NodeID(node)] = true
+	} else if len(copies[cluster.SystemGroup].Replicas) > 0 { // a node that is stopping has none
+		delete(h.losers, cluster.NodeID(node))
+	}
+	h.holdMu.Unlock()
 	switch verdict {
 	case lineage.Ancestor:
 		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)
@@ -139,22 +150,33 @@ func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool
 	return verdict == lineage.Same || verdict == lineage.Ancestor
 }
 
+// SecondHistories returns the nodes that have stopped because they have a second history of the store.
+func (h *histories) SecondHistories() []cluster.NodeID {
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	return slices.Sorted(maps.Keys(h.losers))
+}
+
+// serves returns lineage.Copy.Serves. A node that has lost its majority does not serve, so a restore may replace it.
+func (h *histories) serves() bool { return h.lease.isReady() && h.lease.connected() }
+
 func copiesToWire(all map[cluster.GroupID]lineage.Copy) (out []*nodepb.MetadataCopy) {
 	for g, c := range all {
 		out = append(out, &nodepb.MetadataCopy{
 			Group: uint64(g), Replicas: convertAll[string](c.Replicas), Bans: convertAll[string](c.Bans),
-			Restored: uint64(c.Lineage.Restored), Recoveries: c.Lineage.Recoveries, Serves: c.Serves,
+			Restored: uint64(c.Lineage.Restored), Recoveries: c.Lineage.Recoveries, Serves: c.Serves, Unshared: c.Unshared,
 		})
 	}
 	return out
 }
 
-func copiesFromWire(all []*nodepb.MetadataCopy) map[cluster.GroupID]lineage.Copy {
+// CopiesFromWire returns the copies of the metadata that an announcement describes.
+func CopiesFromWire(all []*nodepb.MetadataCopy) map[cluster.GroupID]lineage.Copy {
 	out := map[cluster.GroupID]lineage.Copy{}
 	for _, c := range all[:min(len(all), replicasMax)] {
 		out[cluster.GroupID(c.Group)] = lineage.Copy{
 			Replicas: convertAll[cluster.ReplicaID](c.Replicas), Bans: convertAll[cluster.ReplicaID](c.Bans),
-			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries}, Serves: c.Serves,
+			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries}, Serves: c.Serves, Unshared: c.Unshared,
 		}
 	}
 	return out

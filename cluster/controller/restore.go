@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/cluster/sysstate"
@@ -68,8 +69,9 @@ type RestoreOptions struct {
 type PeerState struct {
 	Gone   map[cluster.GroupID][]cluster.ReplicaID // replicas that must never act again
 	Memory cluster.Memory
-	Lost   []cluster.NodeID // that do not respond, and that the operator has named
-	Joined []cluster.Node   // those of t without a zone, with it
+	Copies []map[cluster.GroupID]lineage.Copy // of the nodes that respond and have replicas
+	Lost   []cluster.NodeID                   // that do not respond, and that the operator has named
+	Joined []cluster.Node                     // those of t without a zone, with it
 	// Authority returns the certificate authority of the cluster, for a backup from before the store became one; nil if
 	// the nodes speak without TLS.
 	Authority func() (*metapb.SysCA, error)
@@ -494,9 +496,26 @@ func (r *restore) createGroups(host *multiraft.Host) error {
 	}
 	// The drives decide, not the backup: the replicas that it replaces may have a lineage.
 	if slices.ContainsFunc(r.found, func(f SlotState) bool { return f.Identity.Format >= int(cluster.Format5) }) {
-		return host.RecordRestore(r.era)
+		return host.RecordRestore(r.era, r.replacedLineages())
 	}
 	return nil
+}
+
+// replacedLineages returns the lineages of all copies that the restore has found. A copy that cannot be read adds none,
+// so its relatives on lost nodes count as a second history if they return.
+func (r *restore) replacedLineages() map[cluster.GroupID][]lineage.Lineage {
+	all := map[cluster.GroupID][]lineage.Lineage{}
+	for _, f := range r.found {
+		for g, l := range multiraft.Lineages(r.cfg.FS, f.Path) {
+			all[g] = append(all[g], l)
+		}
+	}
+	for _, copies := range r.others.Copies {
+		for g, c := range copies {
+			all[g] = append(all[g], c.Lineage)
+		}
+	}
+	return all
 }
 
 // clear removes the files that an earlier attempt left next to the old stores.

@@ -40,7 +40,7 @@ func (ss *sessions) announce(ctx context.Context) {
 func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.lease.isReady()))}
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))}
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {

@@ -57,7 +57,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	s.view.peers.addDirect(req.Hello, req.Replicas)
 	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
 	resp.InSession = s.lease.isEstablished()
-	serves := s.lease.isReady()
+	serves := s.sessions.histories.serves()
 	resp.Copies = copiesToWire(s.cfg.Groups.Copies(serves))
 	s.sessions.histories.meet(req.Hello.Node, req.Copies, serves)
 	resp.Out = s.sessions.bannedAmong(req.Replicas)

@@ -15,8 +15,8 @@ const recoveriesMax = 256
 // Lineage lists the recoveries that have led to a replica. A new replica inherits it with its first snapshot. The zero
 // value belongs to a group that was never recovered or restored, or only before format 5.
 type Lineage struct {
-	Restored   cluster.Era       `json:"restored,omitempty"`   // that began with the last restore of a backup
-	Recoveries []uint64          `json:"recoveries,omitempty"` // unique IDs, each after that of its ancestor
+	Restored   cluster.Era       `json:"restored,omitempty"`   // that began with the last step, if that restored a backup
+	Recoveries []uint64          `json:"recoveries,omitempty"` // unique IDs, also of restores, each after those that it replaced
 	Survivor   cluster.ReplicaID `json:"survivor,omitempty"`   // with which the last recovery continued
 	Era        cluster.Era       `json:"era,omitempty"`        // of the store when this group was last recovered
 }
@@ -24,7 +24,21 @@ type Lineage struct {
 // After returns the lineage of a replica that has l and is recovered.
 func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID, era cluster.Era) Lineage {
 	kept := l.Recoveries[max(0, len(l.Recoveries)-recoveriesMax+1):]
-	return Lineage{l.Restored, append(slices.Clone(kept), recovery), survivor, era}
+	return Lineage{0, append(slices.Clone(kept), recovery), survivor, era}
+}
+
+// Restore returns the lineage of a replica that is created from a backup. It descends only from the copies that the
+// restore has found: one that was away may have been recovered since.
+func Restore(id uint64, era cluster.Era, found ...Lineage) Lineage {
+	var l Lineage
+	for _, f := range found {
+		l.Recoveries = append(l.Recoveries, f.Recoveries...)
+	}
+	slices.Sort(l.Recoveries)
+	l.Recoveries = slices.Compact(l.Recoveries)
+	l = l.After(id, "", era)
+	l.Restored = era
+	return l
 }
 
 // Last returns the ID of the last recovery, which identifies the history, or 0.
@@ -37,9 +51,6 @@ func (l Lineage) Last() uint64 {
 
 // DescendsFrom reports whether a recovery or restore has replaced o by l, directly or not.
 func (l Lineage) DescendsFrom(o Lineage) bool {
-	if l.Restored != o.Restored {
-		return l.Restored > o.Restored
-	}
 	return l.Last() != o.Last() && (o.Last() == 0 || slices.Contains(l.Recoveries, o.Last()))
 }
 
@@ -49,8 +60,8 @@ type Copy struct {
 	Lineage  Lineage             // of Replicas
 	Bans     []cluster.ReplicaID // replicas that recoveries have given up by name, in any format
 
-	// These only decide between two histories.
-	Serves    bool  // its process has admitted clients
+	Unshared  bool  // it has acknowledged writes of clients that the other machine has not received
+	Serves    bool  // its process admits clients
 	ChangedMS int64 // the last command; 0 between nodes, which cannot compare it at the same moment
 }
 
@@ -76,16 +87,32 @@ func Decide(own, other Copy) (Verdict, []cluster.ReplicaID) {
 		newer = newer || !other.Lineage.DescendsFrom(own.Lineage)
 	}
 	switch {
-	case older && newer && own.outranks(other):
-		return Wins, nil
 	case older && newer:
-		return Loses, own.Replicas
+		return own.contest(own.outranks(other))
+	case older && own.servesInsteadOf(other), newer && other.servesInsteadOf(own):
+		return own.contest(older)
+	case older && own.Unshared, newer && other.Unshared: // to replace the ancestor would give up its writes
+		return own.contest(newer)
 	case older:
 		return Ancestor, banned
 	case newer:
 		return Descendant, nil
 	}
 	return Same, nil
+}
+
+// contest returns the result of Decide for one of two histories.
+func (c Copy) contest(wins bool) (Verdict, []cluster.ReplicaID) {
+	if wins {
+		return Wins, nil
+	}
+	return Loses, c.Replicas
+}
+
+// servesInsteadOf reports whether clients use c, and o is a restore that the operator may have abandoned. A restore
+// refuses while it can reach a copy that serves, so it has not replaced this one.
+func (c Copy) servesInsteadOf(o Copy) bool {
+	return c.Serves && o.Lineage.Restored != 0 && !o.Serves && !o.Unshared
 }
 
 // bannedBy returns the replicas of c that o bans. Bans without a replica may be left from a history that has lost, so

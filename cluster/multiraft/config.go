@@ -34,6 +34,12 @@ type Grower interface {
 	Growth(r pebble.Reader, command []byte) cluster.Growth // r shows the group's state
 }
 
+// WriteClassifier is a StateMachine that tells the writes of clients from background work, which a recovery may undo
+// without harm. IsClientWrite may be called concurrently with all other methods.
+type WriteClassifier interface {
+	IsClientWrite(command []byte) bool
+}
+
 // Timed is a StateMachine that reports its group's time in unix ms. The time only increases; 0 means that there is none
 // yet. TimeMS may be called concurrently with all other methods.
 type Timed interface {

@@ -42,6 +42,7 @@ func (r *replica) follower(id cluster.ReplicaID) *follower {
 func (r *replica) notePeer(id cluster.ReplicaID, index uint64) {
 	raise(&r.follower(id).match, index)
 	r.acked.signal()
+	r.shareWith(id, index)
 }
 
 // peerHas returns the index up to which a peer is known to have the log, or 0 if that is not known.

@@ -609,7 +609,7 @@ func (g *group) status(drives []*driveStore) GroupStatus {
 		}
 		for i := range s.Replicas {
 			rs := &s.Replicas[i]
-			rs.CatchingUp = rs.Member && r.catchingUp(rs.ID)
+			rs.CatchingUp = rs.Member && (r.catchingUp(rs.ID) || r.lacksUnshared(rs.ID))
 			rs.Unreachable = rs.Member && rs.ID != r.id && r.follower(rs.ID).missing.Load()
 			if f := r.follower(rs.ID); rs.CatchingUp && f.sentBytes.Load() > 0 && f.answeredWithin(retainSilence) {
 				s.SendsSnapshot = true

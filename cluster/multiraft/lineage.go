@@ -4,9 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
+	"cairn/cluster/raftlog"
 	"cairn/storage/errs"
 )
 
@@ -20,7 +25,9 @@ type lineageRow struct {
 	Lineage lineage.Lineage   `json:"lineage"`
 }
 
-func lineageName(g cluster.GroupID) string { return fmt.Sprintf("lineage/%016x", uint64(g)) }
+const lineagePrefix = "lineage/"
+
+func lineageName(g cluster.GroupID) string { return fmt.Sprintf("%s%016x", lineagePrefix, uint64(g)) }
 
 func (ds *driveStore) readLineage(g cluster.GroupID, id cluster.ReplicaID) (lineage.Lineage, error) {
 	var row lineageRow
@@ -67,15 +74,35 @@ func (r *replica) recordRecovery() error {
 	return r.setLineage(l.After(r.h.newRecoveryID(), r.id, cluster.EraOf(t.Version)))
 }
 
-// RecordRestore makes all replicas, which were just created from a backup, descendants of those of earlier eras. It
-// needs format 5, like recordRecovery. Errors: DriveFailed, Unavailable.
-func (h *Host) RecordRestore(era cluster.Era) (err error) {
-	l := lineage.Lineage{Restored: era}.After(h.newRecoveryID(), "", era)
+// RecordRestore makes all replicas, which were just created from a backup, descendants of the copies that the restore
+// has found. It needs format 5, like recordRecovery. Errors: DriveFailed, Unavailable.
+func (h *Host) RecordRestore(era cluster.Era, found map[cluster.GroupID][]lineage.Lineage) (err error) {
+	id := h.newRecoveryID()
 	h.replicas.Range(func(_, v any) bool {
-		err = v.(*replica).setLineage(l)
+		r := v.(*replica)
+		err = r.setLineage(lineage.Restore(id, era, found[r.g.id]...))
 		return err == nil
 	})
 	return err
+}
+
+// Lineages returns the lineages on the drive in dir, as far as they can be read. The drive must not be open. Lineages
+// changes nothing.
+func Lineages(fsys vfs.FS, dir string) map[cluster.GroupID]lineage.Lineage {
+	db, err := pebble.Open(fsys.PathJoin(dir, "raftlog"), &pebble.Options{FS: fsys, ReadOnly: true, Logger: quiet{}})
+	if err != nil {
+		return nil
+	}
+	defer db.Close()
+	rows, _ := raftlog.MetaPrefixOf(db, lineagePrefix)
+	all := map[cluster.GroupID]lineage.Lineage{}
+	for name, b := range rows {
+		var row lineageRow
+		if g, err := strconv.ParseUint(name[len(lineagePrefix):], 16, 64); err == nil && parseRow(b, &row) == nil {
+			all[cluster.GroupID(g)] = row.Lineage
+		}
+	}
+	return all
 }
 
 // copyOf returns what runs of a group in this process.
@@ -97,13 +124,17 @@ func (h *Host) copyOf(id cluster.GroupID) lineage.Copy {
 }
 
 // Copies returns the argument for Meet in another process: the system group, and the groups that were ever recovered.
-// serves is lineage.Copy.Serves.
+// serves is lineage.Copy.Serves. A process that is starting or stopping has bans before or after it has replicas. It
+// returns nothing then, because it may be the history that loses.
 func (h *Host) Copies(serves bool) map[cluster.GroupID]lineage.Copy {
+	if h.WritesHeld() != "" && len(h.copyOf(cluster.SystemGroup).Replicas) == 0 {
+		return nil
+	}
 	all := map[cluster.GroupID]lineage.Copy{}
 	h.groups.Range(func(k, _ any) bool {
 		g := k.(cluster.GroupID)
 		if c := h.copyOf(g); g == cluster.SystemGroup || len(c.Bans) > 0 || c.Lineage.Last() != 0 {
-			c.Serves = serves
+			c.Serves, c.Unshared = serves, g == cluster.SystemGroup && h.hasUnshared()
 			all[g] = c
 		}
 		return true
@@ -116,18 +147,27 @@ func (h *Host) Copies(serves bool) map[cluster.GroupID]lineage.Copy {
 // and the caller must stop the process. Meet does not wait.
 func (h *Host) Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict {
 	system := h.copyOf(cluster.SystemGroup)
-	system.Serves = serves
+	system.Serves, system.Unshared = serves, h.hasUnshared()
 	store, _ := lineage.Decide(system, theirs[cluster.SystemGroup])
 	if store != lineage.Same && store != lineage.Ancestor {
 		return store
 	}
 	for g, other := range theirs {
-		other.Serves = true // outranks a range that was recovered here, too
+		other.Serves, other.Unshared = true, false // outranks a range that was recovered here, too
 		if verdict, stop := lineage.Decide(h.copyOf(g), other); verdict == lineage.Ancestor || verdict == lineage.Loses && store == lineage.Ancestor {
 			h.ban(g, slices.Concat(stop, other.Bans), verdict == lineage.Loses)
 		}
 	}
 	return store
+}
+
+// yieldToBan stops a replica that another process has rejected as banned, unless that needs the whole comparison of
+// Meet.
+func (r *replica) yieldToBan() {
+	own := lineage.Copy{Replicas: []cluster.ReplicaID{r.id}, Bans: r.h.Out(r.g.id), Unshared: r.h.hasUnshared()}
+	if verdict, stop := lineage.Decide(own, lineage.Copy{Bans: own.Replicas}); verdict == lineage.Ancestor {
+		r.h.PutOut(r.g.id, stop)
+	}
 }
 
 // compareCopies compares the drive, none of whose replicas runs yet, with those that run, and bans the ones that yield.

@@ -62,37 +62,53 @@ func (m *mirrorState) awaited(absent, catchingUp bool) bool {
 	return !m.lagging || time.Now().Before(m.until)
 }
 
-// lacksMirror reports whether a committed entry must still reach the other machine.
-func (r *replica) lacksMirror(index uint64) (lacks bool) {
+// mirrorOf reports whether a member may be on the other machine, whether that is certain, and whether it is recorded as
+// down. With more than two nodes, a member that is not recorded yet may be on this machine.
+func (r *replica) mirrorOf(id cluster.ReplicaID) (possible, certain, down bool) {
 	t, sides := r.h.topology.Load(), *r.h.sides.Load()
 	recorded := t.Groups[r.g.id].Replicas
+	i := slices.IndexFunc(recorded, func(o cluster.Replica) bool { return o.ID == id })
+	switch {
+	case r.h.replica(id) != nil:
+		return false, false, false
+	case i < 0:
+		return true, len(sides) == 2, false
+	}
+	d := t.Drives[recorded[i].Drive]
+	other := len(sides) == 0 || sides[d.Node] != sides[t.Drives[r.ds.d.ID].Node] // a third machine may have joined
+	return other, other, recorded[i].Lost || d.State != cluster.DriveActive
+}
+
+// mirrored reports whether the other machine has a committed entry, and otherwise, whether writes wait for that.
+func (r *replica) mirrored(index uint64) (has, awaited bool) {
 	for _, s := range r.configuration().Servers {
 		id := cluster.ReplicaID(s.ID)
-		i := slices.IndexFunc(recorded, func(o cluster.Replica) bool { return o.ID == id })
-		if r.h.replica(id) != nil || i >= 0 && sides[t.Drives[recorded[i].Drive].Node] == sides[t.Drives[r.ds.d.ID].Node] {
+		possible, certain, down := r.mirrorOf(id)
+		if !possible {
 			continue
 		}
 		f := r.follower(id)
-		down := i >= 0 && (recorded[i].Lost || t.Drives[recorded[i].Drive].State != cluster.DriveActive)
-		awaited := f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id))
+		waits := f.mirror.awaited(down || f.snapshot.Load() > f.match.Load(), r.catchingUp(id))
 		if f.match.Load() < index {
-			lacks = lacks || awaited
-		} else if i >= 0 || len(sides) == 2 { // with more nodes, a member that is not recorded yet may be on this machine
-			return false
+			awaited = awaited || waits
+		} else if certain {
+			return true, false
 		}
 	}
-	return lacks
+	return false, awaited
 }
 
 // awaitMirror waits until the result of a committed entry may be returned. Error: OutcomeUnknown.
-func (r *replica) awaitMirror(ctx context.Context, index uint64) error {
+func (r *replica) awaitMirror(ctx context.Context, index uint64, command []byte) error {
 	for len(*r.h.sides.Load()) > 0 {
 		acked := r.acked.wait()
 		if r.isCut.Load() {
 			return errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the leader stopped")
 		}
-		if !r.lacksMirror(index) {
+		if has, awaited := r.mirrored(index); has {
 			break
+		} else if !awaited {
+			return r.noteUnshared(index, command)
 		}
 		if ctx.Err() != nil || r.lead.Load() == nil {
 			return errs.New(errs.OutcomeUnknown, "multiraft.propose", string(r.id), "the other machine has not confirmed the change")

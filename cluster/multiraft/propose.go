@@ -70,13 +70,13 @@ func (h *Host) propose(ctx context.Context, id cluster.GroupID, data []byte, spl
 	}()
 	select {
 	case f := <-done:
-		return r.outcome(ctx, f)
+		return r.outcome(ctx, f, data)
 	case <-ctx.Done():
 		return nil, &errs.Error{Kind: errs.OutcomeUnknown, Op: "multiraft.propose", Subject: string(r.id), Err: ctx.Err()}
 	case <-r.cutCh:
 		select {
 		case f := <-done: // applied just before
-			return r.outcome(ctx, f)
+			return r.outcome(ctx, f, data)
 		default:
 			return nil, &errs.Error{Kind: errs.OutcomeUnknown, Op: "multiraft.propose", Subject: string(r.id), Detail: "the leader stopped", Err: r.why}
 		}
@@ -89,13 +89,13 @@ func (r *replica) release(size int64) {
 	r.h.inBytes.Add(-size)
 }
 
-func (r *replica) outcome(ctx context.Context, f raft.ApplyFuture) ([]byte, error) {
+func (r *replica) outcome(ctx context.Context, f raft.ApplyFuture, command []byte) ([]byte, error) {
 	err := f.Error()
 	switch {
 	case err == nil:
 		switch res := f.Response().(type) {
 		case []byte:
-			if err := r.awaitMirror(ctx, f.Index()); err != nil {
+			if err := r.awaitMirror(ctx, f.Index(), command); err != nil {
 				return nil, err
 			}
 			return res, nil

@@ -100,6 +100,9 @@ type replica struct {
 
 	lineage atomic.Pointer[lineage.Lineage] // never nil
 
+	unshared       atomic.Uint64 // see unshared.go; 0: the other machine has all acknowledged writes
+	savingUnshared chan struct{} // full while the row changes
+
 	consumer  chan raft.RPC
 	heartbeat func(raft.RPC)
 	started   time.Time
@@ -212,6 +215,9 @@ func (ds *driveStore) prepareReplica(gid cluster.GroupID, rec record, newborn bo
 	}
 	r.lineage.Store(&l)
 	if err := r.load(rec); err != nil {
+		return nil, err
+	}
+	if err := r.loadUnshared(); err != nil {
 		return nil, err
 	}
 	// From here on, a failure of the drive stops this replica, too.

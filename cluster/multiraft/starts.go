@@ -15,7 +15,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -345,8 +344,7 @@ func (r *replica) runs(ctx context.Context, id cluster.ReplicaID, s Start) bool 
 func (r *replica) learns(ctx context.Context, e *Envelope, err error, try int) bool {
 	m, ok := meetingOf(err)
 	if m.Banned {
-		_, stop := lineage.Decide(lineage.Copy{Replicas: []cluster.ReplicaID{r.id}, Bans: r.h.Out(r.g.id)}, lineage.Copy{Bans: []cluster.ReplicaID{r.id}})
-		r.h.PutOut(r.g.id, stop)
+		r.yieldToBan()
 		return false
 	}
 	if !ok || try >= meetingTries || r.isCut.Load() {

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"context"
 	"io"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -110,6 +111,9 @@ func (h *Host) Transport() Transport { return receiver{h} }
 
 func (t receiver) to(ctx context.Context, op string, e Envelope) (*replica, error) {
 	if t.h.outs.has(e.From) {
+		if t.h.WritesHeld() != "" { // this may be the history that stops, so the sender must not yield to it
+			return nil, errGone(op, e.To)
+		}
 		return nil, errPutOut(e.From)
 	}
 	r := t.h.replica(e.To)
@@ -139,6 +143,9 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 		if req.Term >= r.raft.CurrentTerm() {
 			r.lastBeat.Store(&receivedBeat{e.From, time.Now()})
 			r.rejoining.CompareAndSwap(true, e.CatchingUp)
+			if r.unshared.Load() != 0 && t.h.replica(e.From) == nil { // a leader has every acknowledged write
+				r.noteShared(math.MaxUint64)
+			}
 		}
 		a, err = r.beat(ctx, req)
 	} else {

@@ -267,22 +267,29 @@ func (s *Store) Meta(name string) ([]byte, error) {
 
 // MetaPrefix returns all rows of the owner whose names start with prefix.
 func (s *Store) MetaPrefix(prefix string) (map[string][]byte, error) {
-	out := map[string][]byte{}
-	err := s.e.Do("raftlog.meta", func(db *pebble.DB) error {
-		lower := metaKey(prefix)
-		it, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: after(lower)})
-		if err != nil {
-			return err
-		}
-		for ok := it.First(); ok; ok = it.Next() {
-			out[string(it.Key()[1:])] = bytes.Clone(it.Value())
-		}
-		return it.Close()
+	var out map[string][]byte
+	err := s.e.Do("raftlog.meta", func(db *pebble.DB) (err error) {
+		out, err = MetaPrefixOf(db, prefix)
+		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
+}
+
+// MetaPrefixOf is MetaPrefix for a log that is only opened for reading.
+func MetaPrefixOf(db pebble.Reader, prefix string) (map[string][]byte, error) {
+	lower := metaKey(prefix)
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: after(lower)})
+	if err != nil {
+		return nil, err
+	}
+	out := map[string][]byte{}
+	for ok := it.First(); ok; ok = it.Next() {
+		out[string(it.Key()[1:])] = bytes.Clone(it.Value())
+	}
+	return out, it.Close()
 }
 
 // after returns the first key that does not start with prefix. prefix must not consist of 0xff only.

@@ -107,3 +107,22 @@ func (m *Machine) markerGrowth(r pebble.Reader, bucket uint64) cluster.Growth {
 	}
 	return cluster.GrowthMarker
 }
+
+// IsClientWrite reports whether a command changes objects for a client. Parts do not count, because a client notices
+// their loss when it completes the upload. It may be called concurrently.
+func (m *Machine) IsClientWrite(command []byte) bool {
+	var cmd metapb.RangeCommand
+	if cmd.UnmarshalVT(command) != nil {
+		return false
+	}
+	switch cmd.Op.(type) {
+	case *metapb.RangeCommand_PutObject, *metapb.RangeCommand_CompleteUpload, *metapb.RangeCommand_DeleteObjects,
+		*metapb.RangeCommand_PutReplica, *metapb.RangeCommand_RestoreKeys:
+		return true
+	}
+	switch cmd.GetUpdateVersion().GetChange().(type) {
+	case *metapb.UpdateVersionOp_Tags, *metapb.UpdateVersionOp_Acl, *metapb.UpdateVersionOp_LegalHold, *metapb.UpdateVersionOp_Retention:
+		return true
+	}
+	return false
+}

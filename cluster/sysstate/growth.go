@@ -2,6 +2,7 @@ package sysstate
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -48,4 +49,23 @@ func growth(cmd *metapb.SysCommand) (g cluster.Growth, known bool) {
 		return cluster.GrowthNone, true
 	}
 	return cluster.GrowthNone, false
+}
+
+// IsClientWrite reports whether a command changes buckets, targets, identities or keys for a client. It may be called
+// concurrently.
+func (m *Machine) IsClientWrite(command []byte) bool {
+	cmd := &metapb.SysCommand{}
+	if cmd.UnmarshalVT(command) != nil {
+		return false
+	}
+	switch cmd.Op.(type) {
+	case *metapb.SysCommand_CreateBucket, *metapb.SysCommand_RemoveBucket, *metapb.SysCommand_SetBucketConfig,
+		*metapb.SysCommand_PutTarget, *metapb.SysCommand_RemoveTarget:
+		return true
+	}
+	// Accounts, entities, access keys, policies, passwords and master keys. Workers keep their state in other rows.
+	prefixes := []string{"a/", "e/", "k/", "p/", "w/", "kms/k/"}
+	return slices.ContainsFunc(cmd.GetChangeIdentities().GetChanges(), func(c *metapb.IdentityChange) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(c.Key, prefix) })
+	})
 }

@@ -195,6 +195,7 @@ type MetadataCopy struct {
 	Restored      uint64                 `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"`
 	Recoveries    []uint64               `protobuf:"fixed64,5,rep,packed,name=recoveries,proto3" json:"recoveries,omitempty"`
 	Serves        bool                   `protobuf:"varint,6,opt,name=serves,proto3" json:"serves,omitempty"`
+	Unshared      bool                   `protobuf:"varint,7,opt,name=unshared,proto3" json:"unshared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +268,13 @@ func (x *MetadataCopy) GetRecoveries() []uint64 {
 func (x *MetadataCopy) GetServes() bool {
 	if x != nil {
 		return x.Serves
+	}
+	return false
+}
+
+func (x *MetadataCopy) GetUnshared() bool {
+	if x != nil {
+		return x.Unshared
 	}
 	return false
 }
@@ -1464,7 +1472,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btried_ms\x18\x16 \x01(\x03R\atriedMs\"4\n" +
 	"\fHelloReplica\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\xa8\x01\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xc4\x01\n" +
 	"\fMetadataCopy\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x12\n" +
@@ -1473,7 +1481,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\n" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
-	"\x06serves\x18\x06 \x01(\bR\x06serves\"\xa2\x01\n" +
+	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\xa2\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +

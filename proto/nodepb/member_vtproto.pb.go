@@ -192,6 +192,16 @@ func (m *MetadataCopy) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unshared {
+		i--
+		if m.Unshared {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Serves {
 		i--
 		if m.Serves {
@@ -1526,6 +1536,9 @@ func (m *MetadataCopy) SizeVT() (n int) {
 	if m.Serves {
 		n += 2
 	}
+	if m.Unshared {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2592,6 +2605,26 @@ func (m *MetadataCopy) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Serves = bool(v != 0)
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unshared", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unshared = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

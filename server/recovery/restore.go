@@ -100,34 +100,40 @@ func (rs *Restorer) queryPeers(ctx context.Context, t *cluster.Topology, opts ba
 		if r.nodes[n.ID].Err != nil {
 			others.Lost = append(others.Lost, n.ID)
 		}
-		if n.Zone == "" && r.nodes[n.ID].Err == nil {
-			if n.Zone, n.Version, err = rs.zoneOf(ctx, client, t, n.ID); err != nil {
-				return others, err
-			}
+		if s := r.nodes[n.ID]; s.Err != nil || n.Zone != "" && len(s.Ends) == 0 {
+			continue
+		}
+		resp, err := rs.announceTo(ctx, client, t, n.ID)
+		if err != nil {
+			return others, err
+		}
+		others.Copies = append(others.Copies, controller.CopiesFromWire(resp.Copies))
+		if n.Zone == "" {
+			n.Zone, n.Version = cluster.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion()
 			others.Joined = append(others.Joined, n)
 		}
 	}
 	return others, nil
 }
 
-// zoneOf asks a node for its zone and its software version.
-func (rs *Restorer) zoneOf(ctx context.Context, client *rpc.Client, t *cluster.Topology, id cluster.NodeID) (cluster.Zone, string, error) {
+// announceTo asks a node for its zone, its software version and its copies of the metadata.
+func (rs *Restorer) announceTo(ctx context.Context, client *rpc.Client, t *cluster.Topology, id cluster.NodeID) (*nodepb.AnnounceResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
 	defer cancel()
 	conn, err := client.Conn(id, rpc.Meta)
 	if err != nil {
-		return "", "", err
+		return nil, err
 	}
 	advertise, err := rs.Settings.Advertise()
 	if err != nil {
-		return "", "", err
+		return nil, err
 	}
 	hello := &nodepb.Hello{StoreId: t.StoreID, Node: rs.Settings.Node, Zone: string(rs.Zone()), Addresses: []string{advertise}, Version: rs.Version}
 	resp, err := nodepb.NewMemberClient(conn).Announce(ctx, &nodepb.AnnounceRequest{Hello: hello})
 	if err != nil {
-		return "", "", errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone: run the command again (%v)", id, err)
+		return nil, errs.Newf(errs.Unavailable, "restore", "", "node %s does not report its zone and its metadata: run the command again (%v)", id, err)
 	}
-	return cluster.Zone(resp.Hello.GetZone()), resp.Hello.GetVersion(), nil
+	return resp, nil
 }
 
 // unreachableNodes returns the nodes that are unreachable and not named as lost.

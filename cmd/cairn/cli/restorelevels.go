@@ -38,7 +38,7 @@ func (l restoredLevels) text() string {
 		levels = append(levels, fmt.Sprintf("%s for %s", l.ClassLevels[class], class))
 	}
 	return fmt.Sprintf(`Protection level in the backup: %s
-A restored store has the protection levels and zones of the backup, and cairn rewrites data to match them. If you have changed them since, change them again right after the start: 'cairn protect LEVEL', 'cairn drive set-zone DRIVE ZONE' or 'cairn cluster set-zone NODE ZONE'.
+A restored store has the protection levels and zones of the backup, and new objects get them. Rewrites to less protection wait for your confirmation. If you have changed levels or zones since, change them again right after the start: 'cairn protect LEVEL', 'cairn drive set-zone DRIVE ZONE' or 'cairn cluster set-zone NODE ZONE'.
 `, strings.Join(levels, "; "))
 }
 

@@ -154,12 +154,20 @@ func nodesAway(v *View) (all []found) {
 		if !down(n) || n.Leaving { // leave-stuck reports what the removal of a node is waiting for
 			continue
 		}
+		if n.Name == v.Status.Node && v.Status.Unsure != "" { // it responds, and its record is outdated
+			continue
+		}
 		if excluded(n.Name) || excluded(v.Status.Node) && n.State == status.Unknown { // its own links hide the others
 			continue
 		}
 		f := found{subject: n.Name, since: n.DownSince}
 		if lone {
 			f.text = "Restart it, or repair its network connection"
+		}
+		for _, known := range reported("node-away")(v) {
+			if known.subject == n.Name {
+				f.text = known.text
+			}
 		}
 		all = append(all, f)
 	}
@@ -194,7 +202,8 @@ func drivePlace(d *status.Drive) string {
 	return d.Node + ":" + d.Path
 }
 
-// ofDrives returns a function that finds drives of reachable nodes.
+// ofDrives returns a function that finds drives of reachable nodes. One that reports an old image is reachable, even if
+// it is recorded as down.
 func ofDrives(is func(*status.Drive) bool, more func(*status.Drive, *found)) func(*View) []found {
 	return func(v *View) (all []found) {
 		away := map[string]bool{}
@@ -203,7 +212,7 @@ func ofDrives(is func(*status.Drive) bool, more func(*status.Drive, *found)) fun
 		}
 		for i := range v.Status.Drives {
 			d := &v.Status.Drives[i]
-			if away[d.Node] || d.State == "removed" || !is(d) {
+			if away[d.Node] && !d.OldImage || d.State == "removed" || !is(d) {
 				continue
 			}
 			f := found{subject: drivePlace(d)}

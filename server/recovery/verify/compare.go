@@ -345,6 +345,9 @@ func (r *run) unreferenced(ctx context.Context, c *chunk) error {
 			if k.young += int64(len(c.frames)); whole {
 				k.wholeYoung++
 			}
+			if r.cfg.Keeps != nil && r.cfg.Keeps(c.id) {
+				k.keptYoung += int64(len(c.frames))
+			}
 		})
 		return nil
 	}

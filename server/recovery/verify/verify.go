@@ -264,6 +264,7 @@ type run struct {
 type counts struct {
 	objects, versions, markers, parts, uploads, rows, inline int64
 	chunks, shards, frames, bytes, logical, hidden           int64
+	keptYoung                                                int64 // of young: scrub keeps them after a recovery or restore
 	awaiting, young, leftover, superseded, changed, outgrown int64
 	moved, kept, unknown, wholeYoung                         int64
 	repairs, garbage, replicas, groups                       int64
@@ -383,7 +384,8 @@ func (r *run) finish() {
 		n    int64
 		what string
 	}{
-		{c.young, "shards belong to writes that no row names: in progress, or recently interrupted; scrub removes orphans that are older than a day"},
+		{c.young - c.keptYoung, "shards belong to writes that no row names: in progress, or recently interrupted; scrub removes orphans that are older than a day"},
+		{c.keptYoung, "shards belong to writes that no row names: in progress, interrupted, or lost in a recovery or restore; they stay until 'cairn salvage release'"},
 		{c.wholeYoung, "chunks of these hold all of their data: their writes are in progress or were interrupted at their very end. A lost row leaves the same, and then counters of its bucket are wrong"},
 		{c.unknown, "shards belong to ranges or rows that could not be read, and were not checked"},
 		{c.kept, "shards are from before the metadata was restored, and no row names them: 'cairn salvage list DRIVE...' lists them, and 'cairn salvage release' deletes them"},

@@ -13,6 +13,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -71,6 +73,25 @@ func TestWriteWaitsForTheSecondMachine(t *testing.T) {
 		testkit.Must(t, putInline(t, a))
 		if coreAt(a).Controller.Topology().Nodes[b.Name].State == cluster.NodeActive {
 			t.Error("a write was acknowledged without the second machine, want that only after it is recorded as down")
+		}
+	})
+}
+
+func TestFailoverAfterTheSecondMachineHasCaughtUpNeedsNoOperator(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		for range 2 {
+			b.Kill()
+			w.add(t, a)
+			testkit.Must(t, b.Start(t.Context()))
+			awaitSecondary(t, b)
+			a.Kill()
+			recoverAt(t, b)
+			testkit.Must(t, a.Start(t.Context()))
+			awaitSecondary(t, a)
+			w.check(t, a)
+			a, b = b, a
 		}
 	})
 }
@@ -188,6 +209,122 @@ func TestSecondHistoryStopsAndCanStillBeChosen(t *testing.T) {
 		testkit.Must(t, a.Start(t.Context()))
 		onlyOnA.check(t, a)
 	})
+}
+
+// wantSecondHistory checks that a node stops, that the other one reports it, and that it still has its writes.
+func wantSecondHistory(t *testing.T, loser, winner *netcluster.Node, kept written) {
+	t.Helper()
+	wait.Until(t, time.Minute, "the second history stops", func() bool { return len(coreAt(loser).Controller.Rejected()) > 0 })
+	loser.Kill()
+	time.Sleep(10 * time.Second)
+	if all := coreAt(winner).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool {
+		return c.Subject == string(loser.Name) && strings.Contains(c.Text, "second history")
+	}) {
+		t.Errorf("status has the conditions %+v, want the second history of %s", all, loser.Name)
+	}
+	winner.Kill()
+	testkit.Must(t, errors.Join(loser.FS().Remove(path.Join(loser.Dir, "rejected.txt")), loser.Start(t.Context())))
+	kept.check(t, loser)
+}
+
+func TestAncestorKeepsWritesThatTheRecoveryLacks(t *testing.T) {
+	tier.Integration(t)
+	for _, when := range []string{"before the recovery", "after the recovery", "never"} {
+		onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+			var w, onlyOnA written
+			if when == "before the recovery" {
+				b.Kill()
+				onlyOnA.add(t, a)
+				a.Kill()
+				testkit.Must(t, b.Start(t.Context()))
+			} else {
+				a.Kill()
+			}
+			recoverAt(t, b)
+			w.add(t, b)
+			b.Kill()
+			testkit.Must(t, a.Start(t.Context()))
+			awaitReady(t, a)
+			if when == "after the recovery" {
+				onlyOnA.add(t, a)
+			}
+			time.Sleep(time.Minute)
+			testkit.Must(t, b.Start(t.Context()))
+			w.check(t, b)
+			if when == "never" {
+				awaitSecondary(t, a)
+			} else {
+				wantSecondHistory(t, a, b, onlyOnA)
+			}
+		})
+	}
+}
+
+func TestAbandonedRestoreStopsForTheStoreThatServes(t *testing.T) {
+	tier.Integration(t)
+	for _, onPrimary := range []bool{true, false} {
+		onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, restored, other *netcluster.Node) {
+			from := backedUp(t, restored)
+			var w written
+			w.add(t, restored)
+			restored.Kill()
+			other.Kill()
+			if !onPrimary {
+				restored, other = other, restored
+			}
+			testkit.Must(t, restoreMachine(t, c, restored, from, backup.RestoreOptions{Replace: true, Lost: []string{string(other.Name)}}))
+			testkit.Must(t, other.Start(t.Context()))
+			if onPrimary {
+				recoverAt(t, other)
+			}
+			awaitReady(t, other)
+			testkit.Must(t, restored.Start(t.Context()))
+			time.Sleep(10 * time.Second)
+			w.check(t, other)
+			wantSecondHistory(t, restored, other, nil)
+		})
+	}
+}
+
+// The lineage is either on the drive of the restore, or on a node that responds.
+func TestRestoreReplacesTheRecoveryThatItFinds(t *testing.T) {
+	tier.Integration(t)
+	for _, responds := range []bool{true, false} {
+		onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+			var w written
+			w.add(t, a)
+			from := backedUp(t, a)
+			a.Kill()
+			recoverAt(t, b)
+			testkit.Must(t, a.Start(t.Context()))
+			awaitSecondary(t, a)
+			b.Kill()
+			opts := backup.RestoreOptions{Replace: true}
+			if time.Sleep(5 * time.Second); responds {
+				loseMetadata(t, b, path.Join(b.Dir, "disk0"))
+			} else {
+				a.Kill()
+				opts.Lost = []string{string(a.Name)}
+			}
+			testkit.Must(t, errors.Join(restoreMachine(t, c, b, from, opts), b.Start(t.Context())))
+			if !responds {
+				testkit.Must(t, a.Start(t.Context()))
+			}
+			awaitSecondary(t, a)
+			w.check(t, a)
+		})
+	}
+}
+
+func restoreMachine(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, from *backup.Backup, opts backup.RestoreOptions) error {
+	host := c.Net.Host(n.Place())
+	defer host.Kill()
+	cfg := config.Default()
+	cfg.DataDir, cfg.Reserve = n.Dir, 1
+	cfg.Node, cfg.Zone, cfg.ClusterListen, cfg.ClusterAdvertise = string(n.Name), string(n.Zone), n.Address, n.Address
+	machines(t, false, 1, 1).Config(&cfg)
+	_, err := core.RestoreMetadata(t.Context(), cfg, core.Env{FS: n.FS(), Dial: host.Dial}, from, opts, nil)
+	return err
 }
 
 func TestRemovedPrimaryWithAnOldCertificateAcknowledgesNothing(t *testing.T) {

@@ -1,0 +1,38 @@
+package multiraft
+
+import (
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/lineage"
+	"cairn/test/testkit/bubble"
+)
+
+func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := startDuo(t)
+		d.h.SetTopology(&cluster.Topology{Format: cluster.Format5})
+		d.h.sides.Store(&mirrorSides{"a": "a", "b": "b"})
+		d.propose(1, "alone")
+		d = d.restart(1, 0, 1)
+		defer d.close()
+		ours := d.h.copyOf(cluster.SystemGroup)
+		recovered := lineage.Copy{Replicas: []cluster.ReplicaID{"b"}, Lineage: lineage.Lineage{}.After(1, "b", 0)}
+		if verdict := d.h.Meet(map[cluster.GroupID]lineage.Copy{cluster.SystemGroup: recovered}, true); verdict != lineage.Loses {
+			t.Errorf("%+v gets %q, want it to stop and keep its write", ours, verdict)
+		}
+		for _, r := range d.h.group(1, false).replicas() {
+			if r.unshared.Load() == 0 {
+				continue
+			}
+			if !r.lacksUnshared("b") {
+				t.Error("the other machine counts as current, want it to be catching up")
+			}
+			r.noteShared(r.unshared.Load())
+		}
+		if time.Sleep(time.Second); d.h.hasUnshared() {
+			t.Error("the mark remains, want none after the write has arrived")
+		}
+	})
+}

@@ -1,0 +1,17 @@
+package conditions
+
+import (
+	"testing"
+
+	"cairn/server/status"
+)
+
+func TestRolledBackNodeReportsItsDriveInsteadOfItsAbsence(t *testing.T) {
+	v := &View{Status: &status.Status{
+		Node: "a", Unsure: "no contact", Nodes: []status.Node{{Name: "a", State: "down"}},
+		Drives: []status.Drive{{Node: "a", Path: "/d", State: "down", OldImage: true, Fault: "an old image", Trouble: "an old image"}},
+	}}
+	if nodes, drives := nodesAway(v), drivesFailing(v); len(nodes) != 0 || len(drives) != 1 {
+		t.Errorf("found %+v and %+v, want only the drive", nodes, drives)
+	}
+}
