@@ -142,7 +142,7 @@ func (r *Resync) filledMeanwhile(ctx context.Context, run *resyncRun, c *chunk, 
 	drive := run.pg.Drives[slot]
 	store := r.cfg.Stores(drive)
 	return store != nil && stripes > 0 && c.found(stripes, &drive)[stripes-1]&(1<<slot) == 0 &&
-		store.ReadAt(ctx, storage.ShardID{PG: run.pg.ID, Chunk: c.id, Stripe: uint16(stripes - 1), Index: uint8(slot)}, 0, nil) == nil
+		probe(ctx, store, storage.ShardID{PG: run.pg.ID, Chunk: c.id, Stripe: uint16(stripes - 1), Index: uint8(slot)}) == nil
 }
 
 // stillListed distinguishes a chunk that was removed since its page was read, which is no error, from one whose headers
