@@ -131,7 +131,7 @@ func (s *stripeRead) bestCopy() int { return max(0, s.bestSource(func(int) bool 
 
 // bestSource returns the best shard for which ok returns true, or -1 if none is reachable. If several are equally good,
 // it returns the nearest one. Among equally near ones, a rebuild reads different ones for each run, so that a repair
-// puts the same load on all drives that can contribute. It makes no difference within its zone.
+// puts the same load on all drives that can contribute.
 func (s *stripeRead) bestSource(ok func(i int) bool) int {
 	best, bestCost := -1, costs*unreachable
 	for n := range s.failures {
@@ -141,7 +141,7 @@ func (s *stripeRead) bestSource(ok func(i int) bool) int {
 		}
 		cost := s.r.cost(s.chunk, i)
 		if s.rebuild && cost < otherZone {
-			cost = 0
+			cost = s.r.rebuildCostInZone(s.chunk, i)
 		}
 		cost += costs * s.r.plane.preference(s.chunk, i)
 		if cost < bestCost {

@@ -251,6 +251,12 @@ func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error
 	return nil
 }
 
+// rebuildCostInZone replaces cost for a shard in this zone. All of them are equally near for a rebuild, unless a link
+// is full. Otherwise, the link to one neighbor would set the pace while those to other zones are idle.
+func (r *reader) rebuildCostInZone(c *readChunk, i int) int {
+	return int(min(r.plane.link(c.group.drives[i].id, r.lane).Backlog/delayStep, costs-1))
+}
+
 // appendAll appends the shards concurrently, so that those for the same drive share a sync.
 func (r *runRebuild) appendAll(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
