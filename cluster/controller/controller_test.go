@@ -700,6 +700,13 @@ func TestReplacedDriveComesBack(t *testing.T) {
 	}
 	swap := func(keep, put string) {
 		t.Helper()
+		n.eventually("the registry, by which the start counts voters, has followed the groups", func() string {
+			reg, err := readRegistry(n.fs, "/data")
+			if err != nil || slices.ContainsFunc(reg.Groups, func(g groupRecord) bool { return len(g.Voters) != 3 }) {
+				return fmt.Sprintf("want three voters in each group, got %+v and %v", reg, err)
+			}
+			return ""
+		})
 		n.stop()
 		if err := n.fs.Rename(n.path(3), "/data/"+keep); err != nil {
 			t.Fatal(err)
