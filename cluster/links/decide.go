@@ -107,6 +107,13 @@ func Unreachable(f Facts) Nodes {
 
 // complete adds nodes to a set until it has an end of every faulty link, those with the most faults first.
 func (f *Facts) complete(cover Nodes) Nodes {
+	costs := map[cluster.NodeID][]int{} // each reads all groups, and sessions wait meanwhile
+	cost := func(id cluster.NodeID) []int {
+		if costs[id] == nil {
+			costs[id] = f.cost(Nodes{id: true})
+		}
+		return costs[id]
+	}
 	for {
 		faults := map[cluster.NodeID]int{}
 		for _, l := range f.Faults {
@@ -118,11 +125,10 @@ func (f *Facts) complete(cover Nodes) Nodes {
 		if len(faults) == 0 {
 			return cover
 		}
+		most := slices.Max(slices.Collect(maps.Values(faults)))
+		maps.DeleteFunc(faults, func(_ cluster.NodeID, n int) bool { return n < most })
 		cover[slices.MinFunc(slices.Sorted(maps.Keys(faults)), func(a, b cluster.NodeID) int {
-			if faults[a] != faults[b] {
-				return faults[b] - faults[a]
-			}
-			return slices.Compare(f.cost(Nodes{a: true}), f.cost(Nodes{b: true}))
+			return slices.Compare(cost(a), cost(b))
 		})] = true
 	}
 }
@@ -234,7 +240,6 @@ func (f *Facts) keepsRedundancy(set Nodes, zones map[cluster.Zone]bool, remains 
 	asked := map[layout]bool{} // placement.Durable is costly
 	for _, pg := range t.PGs {
 		if pg.Closed || asked[layout{pg.Class, pg.Scheme}] || count(pg.Drives, remains) != int(pg.Scheme.K) ||
-			!slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return set[t.Drives[id].Node] }) ||
 			!slices.ContainsFunc(pg.Drives, failedElsewhere) {
 			continue
 		}
