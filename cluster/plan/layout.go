@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"cairn/cluster"
-	"cairn/cluster/loss"
 	"cairn/storage"
 	"cairn/storage/placement"
 )
@@ -41,8 +40,7 @@ func ConfirmedLayout(t *cluster.Topology) cluster.Layout {
 
 // ReviewLayout returns the levels with the layout that a store of format 5 should record unasked. It accepts
 // new drives and newly detected sharing, unless the store has data and they would shrink it, overfill it or lower its
-// protection. Sharing may shrink the store if that raises its protection. ok is false while an active drive has not
-// reported its size and hardware.
+// protection. ok is false while an active drive has not reported its size and hardware.
 func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces placement.Spaces, load func() placement.Load) (next cluster.Protection, ok bool) {
 	r := review{t: t, classes: classes, drives: ShardDrives(t), sizes: map[storage.DriveID]int64{}, load: load, before: t.Protection}
 	now, fresh := t.Protection.Layout, NewDrives(t)
@@ -71,8 +69,6 @@ func ReviewLayout(t *cluster.Topology, classes []storage.StorageClass, spaces pl
 		return next, true
 	case fewerVoters, r.shrinks(unshared), r.onlyNewDrivesShare():
 		return r.before, true
-	case r.raises(next, unshared):
-		return next, true
 	}
 	unshared.Layout.SharingHeld = true
 	return unshared, true
@@ -147,34 +143,6 @@ func (r *review) costsVoters(next cluster.Protection) bool {
 	}
 	was, _ := placement.PlanFor(r.before, storage.Standard, r.drives, false) // without drives, it has no parity
 	return len(r.before.Layout.Waiting) > 0 && spare(next) < min(spare(r.before), int(was.Scheme.M))
-}
-
-// judgedGroups is the number of placement groups of each kind from which a review judges a layout.
-const judgedGroups = 64
-
-// raises reports whether the data fits with next, and then survives more on the real hardware than with unshared.
-func (r *review) raises(next, unshared cluster.Protection) bool {
-	domains := cluster.NewDomains(r.t.SortedDrives())
-	survives := func(p cluster.Protection) placement.Survival {
-		var all loss.Store
-		for _, small := range []bool{false, true} {
-			plan, err := placement.PlanFor(p, storage.Standard, r.drives, small)
-			if err != nil {
-				return placement.NoTolerance()
-			}
-			for _, pg := range placement.BuildPGs(plan, r.drives, judgedGroups) {
-				shards := loss.Quorum{Need: int(pg.Scheme.K)}
-				for _, id := range pg.Drives {
-					d := r.t.Drives[id]
-					shards.Copies = append(shards.Copies, loss.Copy{{Disks: domains.Disks(id), Machine: domains.Machine(d.Node), Zone: d.Zone}})
-				}
-				all = append(all, loss.Data(shards)...)
-			}
-		}
-		return all.Tolerance()
-	}
-	was, is := survives(unshared), survives(next)
-	return is != was && is.And(was) == was && countsAll(r.load(), r.drives) && !r.overfills(next)
 }
 
 // shrinks reports whether next leaves much less space than before, or too little for the stored data.
