@@ -22,11 +22,21 @@ const (
 	mirrorPoll     = 100 * time.Millisecond // for changes of the topology, and for mirrorPatience
 )
 
-// mirrorSides names the machine of each node. It is empty unless the store has exactly two nodes, or two machines.
+// mirrorSides names the machine of each node. It is empty unless the metadata has exactly two nodes, or two machines.
 type mirrorSides map[cluster.NodeID]string
 
 func mirrorSidesOf(t *cluster.Topology) mirrorSides {
 	drives := t.SortedDrives()
+	if sides := sidesOfDrives(drives); sides != nil {
+		return sides
+	}
+	// Drives that wait for a confirmation or leave get no metadata, so two machines may be left with all of it.
+	return sidesOfDrives(slices.DeleteFunc(drives, func(d cluster.Drive) bool {
+		return t.Protection.Layout.Waits(d.ID) || d.Leaving || t.Nodes[d.Node].Leaving
+	}))
+}
+
+func sidesOfDrives(drives []cluster.Drive) mirrorSides {
 	domains, nodes, machines := cluster.NewDomains(drives), mirrorSides{}, mirrorSides{}
 	for _, d := range drives {
 		nodes[d.Node], machines[d.Node] = string(d.Node), domains.Machine(d.Node)

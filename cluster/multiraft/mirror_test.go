@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
+	"cairn/storage"
 	"cairn/test/testkit/bubble"
 )
 
@@ -28,4 +30,20 @@ func TestWritesWaitForEveryMirrorThatStatusCounts(t *testing.T) {
 			time.Sleep(mirrorPatience)
 		}
 	})
+}
+
+func TestThirdMachineWithoutMetadataDoesNotEndTheWait(t *testing.T) {
+	for state, want := range map[string]int{"in use": 0, "held": 2, "leaving": 2} {
+		top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, Nodes: map[cluster.NodeID]cluster.Node{}}
+		for i, node := range []cluster.NodeID{"a", "b", "c"} {
+			id := storage.DriveID{byte(i + 1)}
+			top.Drives[id] = cluster.Drive{ID: id, Node: node, State: cluster.DriveActive}
+		}
+		if top.Nodes["c"] = (cluster.Node{ID: "c", Leaving: state == "leaving"}); state == "held" {
+			top.Protection.Layout.Waiting = []storage.DriveID{{3}}
+		}
+		if sides := mirrorSidesOf(top); len(sides) != want {
+			t.Errorf("with a third machine that is %s, got the sides %v, want %d", state, sides, want)
+		}
+	}
 }

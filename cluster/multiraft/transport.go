@@ -3,7 +3,6 @@ package multiraft
 import (
 	"context"
 	"io"
-	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -143,9 +142,7 @@ func (t receiver) AppendEntries(ctx context.Context, e Envelope, req *raft.Appen
 		if req.Term >= r.raft.CurrentTerm() {
 			r.lastBeat.Store(&receivedBeat{e.From, time.Now()})
 			r.rejoining.CompareAndSwap(true, e.CatchingUp)
-			if r.unshared.Load() != 0 && t.h.replica(e.From) == nil { // a leader has every acknowledged write
-				r.noteShared(math.MaxUint64)
-			}
+			r.noteLeader(e.From)
 		}
 		a, err = r.beat(ctx, req)
 	} else {

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"cairn/cluster"
@@ -110,4 +111,14 @@ func (h *Host) hasUnshared() (has bool) {
 		return !has
 	})
 	return has
+}
+
+// noteLeader removes the mark if the leader is on the other machine, because a leader has every acknowledged write.
+func (r *replica) noteLeader(leader cluster.ReplicaID) {
+	if r.unshared.Load() == 0 {
+		return
+	}
+	if _, other, _ := r.mirrorOf(leader); other {
+		r.noteShared(math.MaxUint64)
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
+	"cairn/storage"
 	"cairn/test/testkit/bubble"
 )
 
@@ -33,6 +34,31 @@ func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 		}
 		if time.Sleep(time.Second); d.h.hasUnshared() {
 			t.Error("the mark remains, want none after the write has arrived")
+		}
+	})
+}
+
+func TestOnlyALeaderOnTheOtherMachineRemovesTheMark(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		d := startDuo(t)
+		defer d.close()
+		near, far := storage.DriveID{0xa2}, storage.DriveID{0xb1}
+		top := &cluster.Topology{Format: cluster.Format5, Drives: map[storage.DriveID]cluster.Drive{near: {Node: "a2"}, far: {Node: "b"}}}
+		top.Groups = map[cluster.GroupID]cluster.Group{1: {Replicas: []cluster.Replica{{ID: "near", Drive: near}, {ID: "far", Drive: far}}}}
+		replicas := d.h.group(1, false).replicas()
+		for _, r := range replicas {
+			top.Drives[r.ds.d.ID] = cluster.Drive{Node: "a1"}
+		}
+		d.h.topology.Store(top)
+		d.h.sides.Store(&mirrorSides{"a1": "a", "a2": "a", "b": "b"})
+		d.propose(1, "alone")
+		for _, leader := range []cluster.ReplicaID{"near", "far"} {
+			for _, r := range replicas {
+				r.noteLeader(leader)
+			}
+			if time.Sleep(time.Second); d.h.hasUnshared() != (leader == "near") {
+				t.Errorf("with the %s leader, the mark is %v, want it to end only with the far one", leader, d.h.hasUnshared())
+			}
 		}
 	})
 }
