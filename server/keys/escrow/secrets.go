@@ -27,7 +27,9 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 	// A cluster without TLS derives the seal key of its objects from the ID of the store.
 	derived := k.isolated() && k.cfg.Settings.InCluster()
 	generated.Encrypts = use.root.Made && !use.root.Operators && !derived || metadata && use.sealKey == ""
-	generated.Exported = k.isExported(use, generated.ID)
+	// The export may be one of an earlier release, which needs a running server. A node cannot start without this secret.
+	mayLack := k.cfg.Settings.InCluster() && k.cfg.Controller.Topology().Format < cluster.Format5
+	generated.Exported = k.isExported(use, generated.ID) && !mayLack
 	if generated.ID == "" { // not read yet
 		generated.ID = "node " + self
 	}

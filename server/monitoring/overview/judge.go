@@ -165,8 +165,14 @@ func (j *judge) metadata(f facts, groups ...status.Group) (all loss.Store) {
 // secrets returns the keys that the whole store needs. A key of only some nodes is lost only with their data
 // directories, without which these nodes count as stopped anyway.
 func (j *judge) secrets(f facts) (all loss.Store) {
+	nodes := 0 // that must report a secret
+	for _, n := range j.status.Nodes {
+		if !n.Silent || !j.isHeld(cluster.NodeID(n.Name)) {
+			nodes++
+		}
+	}
 	for _, s := range j.status.Secrets {
-		if len(s.Nodes) < len(j.status.Nodes) || s.Exported && f&savedKeys == 0 || !s.Exported && f&unsavedKeys == 0 {
+		if len(s.Nodes) < nodes || s.Exported && f&savedKeys == 0 || !s.Exported && f&unsavedKeys == 0 {
 			continue
 		}
 		sources := []loss.Quorum{{Need: 1}}

@@ -194,3 +194,15 @@ func BenchmarkStatusOf432Drives(b *testing.B) {
 		}
 	}
 }
+
+func TestSilentHeldNodeDoesNotHideTheRiskOfKeys(t *testing.T) {
+	s := newJudgedStore(t, 2, "a1")
+	s.putKeysOn(1, 2)
+	top, held := s.Evidence.Topology, storage.DriveID{9}
+	top.Drives[held] = cluster.Drive{ID: held, Node: "b1", Zone: "b", State: cluster.DriveDown}
+	top.Protection.Layout.Waiting = []storage.DriveID{held}
+	s.Nodes = append(s.Nodes, status.Node{Name: "b1", Silent: true})
+	if got := newJudge(s.Evidence, &s.Status).secrets(unsavedKeys); len(got) == 0 {
+		t.Error("no secret is judged, want the one that the only node in use has reported")
+	}
+}
