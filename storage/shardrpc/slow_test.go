@@ -145,6 +145,9 @@ func TestReadsAvoidAFarZone(t *testing.T) {
 		m.limit(netsim.Rule{Latency: netsim.Duration(50 * time.Millisecond)}, far...)
 		all := m.writeAll(8, data)
 		moved, _ := m.moved(far, func() {
+			for i := range all { // one at a time, because simultaneous reads spread over links that are not measured yet
+				m.readAll(all[i:i+1], data, 0, len(data))
+			}
 			for _, r := range [][2]int{{0, len(data)}, {10, 1000}, {400_000, 1000}, {200_000, 700_000}} {
 				m.readAll(all, data, r[0], r[1])
 			}
