@@ -29,6 +29,11 @@ func clockDecisions() map[string]string {
 		"cluster/rpc.exchange":             "it measures clocks",
 		"cluster/rpc.judge":                "it measures clocks",
 
+		// Links and exports of keys.
+		"cluster/links.Review":          inMemory,
+		"cluster/sysstate.excludeNodes": "a wrong clock only makes an excluded node wait longer or shorter for its return",
+		"server/keys/escrow.Record":     "it only rejects a time in the future",
+
 		// History of buckets.
 		"cluster/rangestate.hideOrFree":  "it dates the end of a hidden version, which only rises; whether an end has come follows cluster.Time",
 		"cluster/rangestate.restoreKeys": "a command that comes too early is refused, and changes nothing",
@@ -148,6 +153,7 @@ func clockDecisions() map[string]string {
 
 		// Drives and data.
 		"storage/chunkio.isProgressing":        inMemory,
+		"storage/chunkio.isReceiving":          inMemory,
 		"storage/chunkio.waitOf":               inMemory,
 		"storage/drive.anyShard":               "it picks a shard at random",
 		"storage/drive.dropOld":                "what a late append brings back without its tombstone is an orphan, which scrub removes",
