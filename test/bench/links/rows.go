@@ -150,7 +150,7 @@ func farZoneLatency(ctx context.Context, s *store) (string, error) {
 	s.setLinks(0, 2*time.Millisecond)
 	s.network.SetBetween(s.hosts[:1], s.hosts[1:], wan.Conditions{Delay: 50 * time.Millisecond})
 	var gets, puts []time.Duration
-	for end := time.Now().Add(time.Minute); time.Now().Before(end) || len(gets) < count; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end) || len(gets) < count; time.Sleep(100 * time.Millisecond) {
 		i := len(gets) % count
 		get, getErr := timed(func() error { return s.get(ctx, near, fmt.Sprint("far", i), large) })
 		put, putErr := timed(func() error { return s.put(ctx, near, fmt.Sprint("small", i), small) })
