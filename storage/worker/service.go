@@ -80,6 +80,15 @@ func Fail(ctx context.Context, err error) {
 	}
 }
 
+// AddDone counts units of a long step before it ends. The step must not return them again.
+func AddDone(ctx context.Context, units int64) {
+	if h, ok := ctx.Value(activityKey{}).(*Handle); ok {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.mu.done, h.mu.activity.LastRun = h.mu.done+units, time.Now()
+	}
+}
+
 // Activities returns the activity of all workers and services.
 func (r *Runner) Activities() (all []Activity) {
 	r.mu.Lock()

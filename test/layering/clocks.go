@@ -176,6 +176,7 @@ func clockDecisions() map[string]string {
 		"storage/repair.pickLocked":            inMemory,
 		"storage/repair.ready":                 inMemory,
 		"storage/repair.take":                  inMemory,
+		"storage/walker.*":                     "it only schedules and paces checks, and reports them as late",
 		"storage/vfsx.LogResourceShortage":     inMemory,
 		"server/recovery/verify.unreferenced":  shown,
 

@@ -55,6 +55,7 @@ func layers() map[string]string {
 		"storage/vfsx":         "2a",
 		"storage/worker":       "2a",
 		"cluster/netsim":       "2a",
+		"storage/walker":       "2b",
 		"storage/aside":        "2b",
 		"storage/extent":       "2b",
 		"server/audit/journal": "2b",

@@ -1,0 +1,67 @@
+package walker
+
+import (
+	"context"
+	"time"
+
+	"cairn/storage/retry"
+	"cairn/storage/worker"
+)
+
+// Cursor connects the walk of one part with its Walker. It is safe for concurrent use.
+type Cursor[P any] struct {
+	Part string // its name
+
+	walker *Walker[P]
+	state  *partState[P]
+}
+
+// Position returns the position from which the walk continues.
+func (c *Cursor[P]) Position() P {
+	c.walker.mu.Lock()
+	defer c.walker.mu.Unlock()
+	return c.state.Position
+}
+
+// Advance records that everything before a position is done, and how many units that adds. The caller must not change
+// memory that the position refers to.
+func (c *Cursor[P]) Advance(ctx context.Context, to P, units int64) {
+	c.walker.update(func(*state[P]) { c.state.Position, c.state.Done = to, c.state.Done+units })
+	worker.AddDone(ctx, units)
+}
+
+// Count adds to a counter of the pass. Work that is repeated after an interruption counts again.
+func (c *Cursor[P]) Count(name string, n int64) {
+	c.walker.update(func(s *state[P]) {
+		if s.Counts == nil {
+			s.Counts = map[string]int64{}
+		}
+		s.Counts[name] += n
+	})
+}
+
+const (
+	// ShareMax is the share of the time that a walk takes when it is behind its schedule.
+	ShareMax = 0.25
+	// burst is the work of a pass that needs no rest, so that a small store is done immediately.
+	burst = 5 * time.Second
+	// restMax keeps a suspended machine or a call that hung from causing a rest of days.
+	restMax = 10 * time.Minute
+)
+
+// Rest pauses after work that began at the given time, so that the caller works for Config.Share of the time, or for
+// ShareMax while the pass is behind its schedule. Error: ctx's.
+func (c *Cursor[P]) Rest(ctx context.Context, began time.Time) error {
+	w, took := c.walker, time.Since(began)
+	w.mu.Lock()
+	w.worked += took
+	share, owed := w.cfg.Share, min(took, w.worked-burst)
+	if share > 0 && share < ShareMax && w.behindLocked() {
+		share = ShareMax
+	}
+	w.mu.Unlock()
+	if share > 0 && owed > 0 {
+		retry.Sleep(ctx, min(time.Duration(float64(owed)*(1/share-1)), restMax))
+	}
+	return ctx.Err()
+}
