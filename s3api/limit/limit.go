@@ -19,7 +19,7 @@ type Set struct {
 // Quota is an amount of stored data: a limit, or the usage that counts against it.
 type Quota struct {
 	Bytes   int64 `json:"bytes,omitempty" since:"4"`   // of all versions, and of the parts of unfinished uploads
-	Objects int64 `json:"objects,omitempty" since:"4"` // all versions, without delete markers
+	Objects int64 `json:"objects,omitempty" since:"4"` // all versions, delete markers and unfinished uploads
 }
 
 // Rates are limits per second, for all nodes together.

@@ -45,9 +45,9 @@ func pipe(o *Object) (r io.Reader, stop func()) {
 // copyBytes writes the bytes of a source again and computes the checksums of these algorithms. Copies never share
 // chunks (design rule 14).
 func (s *Store) copyBytes(
-	ctx context.Context, throttle Throttle, to target, src *Object, algs []metapb.ChecksumAlgorithm,
+	ctx context.Context, acct *Account, b *Bucket, to target, src *Object, algs []metapb.ChecksumAlgorithm,
 ) (*stored, []*metapb.Checksum, error) {
-	if throttle != nil { // in advance, so that a delayed copy holds no buffers
+	if throttle := acct.Request.Throttle; throttle != nil { // in advance, so that a delayed copy holds no buffers
 		if err := throttle.AwaitBytes(src.Length); err != nil {
 			return nil, nil, err
 		}
@@ -60,7 +60,7 @@ func (s *Store) copyBytes(
 	}
 	body, stop := pipe(src)
 	defer stop()
-	st, err := s.writeBody(chunkio.Copying(ctx), to, body, src.Length, func(p []byte) {
+	st, err := s.writeBody(chunkio.Copying(ctx), acct, b, to, body, src.Length, func(p []byte) {
 		for _, h := range hashes {
 			h.Write(p)
 		}
@@ -155,9 +155,6 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		if err := s.precheck(ctx, b, in.Key, in.Conditions); err != nil {
 			return err
 		}
-		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(src.Length)); err != nil {
-			return err
-		}
 		enc, seal, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err == nil {
 			err = in.CheckSelf(src, enc)
@@ -169,7 +166,7 @@ func (s *Store) CopyObject(ctx context.Context, acct Account, in *CopyInput) (ou
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, copyAttributes(in, src.Attributes)), in.DefaultClass), acl), enc)
 		alg := copyAlgorithm(in.ChecksumAlgorithm, src)
 		to := target{owner: owner, class: putClass(attrs), seal: seal}
-		st, sums, err := s.copyBytes(ctx, acct.Request.Throttle, to, src, []metapb.ChecksumAlgorithm{alg})
+		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {
 			return err
 		}

@@ -54,14 +54,12 @@ func (s *Store) DeleteObjects(ctx context.Context, acct Account, bucket string, 
 		if err := s.mayWrite(ctx, &b); err != nil {
 			return err
 		}
-		results, err := s.cfg.Meta.Delete(ctx, s.requester(acct), op)
-		if err != nil {
-			return err
-		}
-		for n, i := range sent {
-			out[i] = deleteResult(items[i], results[n])
-		}
-		return nil
+		return s.commitDeletes(ctx, &acct, &b, op, func(n int, r *metapb.RangeResult, rejection error) {
+			i := sent[n]
+			if out[i].Err = rejection; rejection == nil {
+				out[i] = deleteResult(items[i], r)
+			}
+		})
 	})
 	return out, err
 }

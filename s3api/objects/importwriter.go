@@ -56,7 +56,7 @@ func (a *ImportWriter) Write(ctx context.Context, body io.Reader) (md5 string, e
 		return "", err
 	}
 	to := target{owner: storage.Owner{Bucket: a.bucket.ID, Key: a.key, Write: a.s.cfg.Meta.NewWriteID()}, class: putClass(a.row.Attributes), seal: seal}
-	st, err := a.s.writeBody(ctx, to, body, int64(a.row.Size), nil)
+	st, err := a.s.writeBody(ctx, new(Internal(a.bucket.Owner)), &a.bucket, to, body, int64(a.row.Size), nil)
 	if err != nil {
 		return "", err
 	}
@@ -119,7 +119,7 @@ func (a *ImportWriter) WritePart(ctx context.Context, number int, body io.Reader
 	if err != nil {
 		return nil, err
 	}
-	st, err := a.s.writeBody(ctx, to, body, size, nil)
+	st, err := a.s.writeBody(ctx, new(Internal(a.bucket.Owner)), &a.bucket, to, body, size, nil)
 	if err != nil {
 		return nil, err
 	}

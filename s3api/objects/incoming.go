@@ -214,6 +214,7 @@ func (s *Store) replicaEncryption(acct Account, b *Bucket, v *sitepb.Version) *E
 func (s *Store) PutReplica(ctx context.Context, acct Account, bucket string, v *sitepb.Version, body io.Reader) (out *sitepb.Result, err error) {
 	key := storage.Key(v.GetKey())
 	err = s.withReplica(ctx, acct, bucket, v, func(b Bucket, row *metapb.ObjectRow, rights *metapb.ReplicaRights) error {
+		var held reservation
 		if v.WithData {
 			if body == nil {
 				return errOtherBucket("replica", &b)
@@ -225,8 +226,9 @@ func (s *Store) PutReplica(ctx context.Context, acct Account, bucket string, v *
 				return err
 			}
 			defer st.close()
+			held = st.quota
 		}
-		res, err := s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutReplica{PutReplica: &metapb.PutReplicaOp{Bucket: uint64(b.ID), Key: v.Key, Row: row, Rights: rights}}})
+		res, err := s.do(ctx, acct, b, key, held, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutReplica{PutReplica: &metapb.PutReplicaOp{Bucket: uint64(b.ID), Key: v.Key, Row: row, Rights: rights}}})
 		if out, err = replicaResult(res, err); err == nil && out.Outcome == metapb.ReplicaOutcome_REPLICA_NEEDS_DATA && v.Parts > 0 {
 			err = s.replicaUpload(ctx, acct, b, v, row, out)
 		}
@@ -245,15 +247,12 @@ func replicaResult(res *metapb.RangeResult, err error) (*sitepb.Result, error) {
 // writeReplica stores the data of a version, and adds it to its row.
 func (s *Store) writeReplica(ctx context.Context, acct Account, b *Bucket, v *sitepb.Version, row *metapb.ObjectRow, body io.Reader) (*stored, error) {
 	key := storage.Key(v.Key)
-	if err := s.precheckQuota(ctx, &acct, b, key, newReplica(row, int64(row.Size))); err != nil {
-		return nil, err
-	}
 	enc, seal, err := s.encrypt(ctx, acct, b, key, s.replicaEncryption(acct, b, v))
 	if err != nil {
 		return nil, err
 	}
-	to := target{owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(row.Attributes), seal: seal}
-	st, err := s.writeBody(ctx, to, newReplicaBody(body, row.Checksums), int64(row.Size), nil)
+	to := target{owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(row.Attributes), seal: seal, replica: row}
+	st, err := s.writeBody(ctx, &acct, b, to, newReplicaBody(body, row.Checksums), int64(row.Size), nil)
 	if err != nil {
 		return nil, err
 	}

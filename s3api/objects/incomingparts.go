@@ -59,7 +59,7 @@ func (s *Store) replicaUpload(ctx context.Context, acct Account, b Bucket, v *si
 		}
 		w := s.cfg.Meta.NewWriteID()
 		var res *metapb.RangeResult
-		res, err = s.cfg.Meta.Do(ctx, b.ID, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
+		res, err = s.commit(ctx, &acct, &b, key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
 			Bucket: uint64(b.ID), Key: v.Key,
 			Row: &metapb.UploadRow{
 				Format: 1, Nonce: id.Nonce, WriteId: w[:], Owner: b.Owner, Imported: s.hidesReplicaUploads(),
@@ -95,10 +95,7 @@ func (s *Store) PutReplicaPart(ctx context.Context, acct Account, bucket string,
 		if err != nil {
 			return err
 		}
-		if err := s.precheckQuota(ctx, &acct, &b, key, newPart(id.Seq, int(part.Number), int64(part.Size))); err != nil {
-			return err
-		}
-		st, err := s.writeBody(ctx, to, newReplicaBody(body, part.Checksums), int64(part.Size), nil)
+		st, err := s.writeBody(ctx, &acct, &b, to, newReplicaBody(body, part.Checksums), int64(part.Size), nil)
 		if err != nil {
 			return err
 		}
@@ -145,7 +142,7 @@ func (s *Store) CompleteReplica(ctx context.Context, acct Account, bucket string
 		if foreign || id.Nonce != row.Nonce || len(op.Parts) != int(v.Parts) {
 			return errs.New(errs.InvalidPart, "replica", string(key), "the upload does not have the parts of the version")
 		}
-		out, err = replicaResult(s.do(ctx, acct, b, key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}))
+		out, err = replicaResult(s.do(ctx, acct, b, key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}}))
 		return err
 	})
 	return out, err

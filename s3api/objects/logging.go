@@ -79,6 +79,7 @@ func (s *Store) PutLog(ctx context.Context, source, owner, prefix string, in *Pu
 	if acct.Request.JudgedAs, err = s.mayLog(ctx, acct, &b, prefix); err != nil {
 		return err
 	}
-	_, err = s.PutObject(ctx, acct.WithoutQuota(), in)
+	acct.overdraft = true
+	_, err = s.PutObject(ctx, acct, in)
 	return err
 }

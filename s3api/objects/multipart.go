@@ -32,9 +32,6 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 		if err != nil {
 			return err
 		}
-		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(0)); err != nil {
-			return err
-		}
 		enc, _, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err != nil {
 			return err
@@ -42,7 +39,7 @@ func (s *Store) CreateUpload(ctx context.Context, acct Account, in *CreateUpload
 		attrs := encrypted(with(b.classed(s.storableAttributes(&b, in.Attributes), in.DefaultClass), acl), enc)
 		w := s.cfg.Meta.NewWriteID()
 		nonce := uploadNonce(&acct, s.cfg.Meta.Random64())
-		res, err := s.cfg.Meta.Do(ctx, b.ID, in.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
+		res, err := s.commit(ctx, &acct, &b, in.Key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
 			Bucket: uint64(b.ID), Key: []byte(in.Key),
 			Row: &metapb.UploadRow{Format: 1, Nonce: nonce, WriteId: w[:], Owner: ownedBy, Attributes: attrs},
 		}}})
@@ -104,10 +101,7 @@ func (s *Store) UploadPart(ctx context.Context, acct Account, in *UploadPartInpu
 		if err != nil {
 			return err
 		}
-		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newPart(id.Seq, in.Number, in.Body.Size())); err != nil {
-			return err
-		}
-		st, err := s.writeBody(ctx, to, in.Body, in.Body.Size(), tee)
+		st, err := s.writeBody(ctx, &acct, &b, to, in.Body, in.Body.Size(), tee)
 		if err != nil {
 			return err
 		}
@@ -139,7 +133,8 @@ func (s *Store) partTarget(ctx context.Context, acct Account, b *Bucket, key sto
 	}
 	seal, err := s.sealer(ctx, b, key, enc, customer)
 	return target{
-		owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(up.Attributes), part: number, seal: seal,
+		owner: storage.Owner{Bucket: b.ID, Key: key, Write: s.cfg.Meta.NewWriteID()}, class: putClass(up.Attributes), seal: seal,
+		upload: storage.Seq(up.Seq), part: number,
 	}, err
 }
 
@@ -178,7 +173,7 @@ func sumOf(sums []*metapb.Checksum, alg metapb.ChecksumAlgorithm) []byte {
 }
 
 func (s *Store) commitPart(ctx context.Context, acct Account, b Bucket, owner storage.Owner, id storage.UploadID, number int, st *stored, sums []*metapb.Checksum, up *metapb.UploadRow) (*PutOutput, error) {
-	res, err := s.commit(ctx, &acct, &b, owner.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
+	res, err := s.commit(ctx, &acct, &b, owner.Key, st.quota, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutPart{PutPart: &metapb.PutPartOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), UploadSeq: uint64(id.Seq), UploadNonce: id.Nonce,
 		Row: &metapb.PartRow{
 			Format: 1, Number: uint32(number), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag, Checksums: sums, Data: st.data,
@@ -217,10 +212,7 @@ func (s *Store) UploadPartCopy(ctx context.Context, acct Account, in *UploadPart
 		if err != nil {
 			return err
 		}
-		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newPart(id.Seq, in.Number, src.Length)); err != nil {
-			return err
-		}
-		st, sums, err := s.copyBytes(ctx, acct.Request.Throttle, to, src, []metapb.ChecksumAlgorithm{alg})
+		st, sums, err := s.copyBytes(ctx, &acct, &b, to, src, []metapb.ChecksumAlgorithm{alg})
 		if err != nil {
 			return err
 		}
@@ -270,7 +262,7 @@ func (s *Store) CompleteUpload(ctx context.Context, acct Account, in *CompleteIn
 			if err != nil {
 				return err
 			}
-			res, err := s.do(ctx, acct, b, in.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}})
+			res, err := s.do(ctx, acct, b, in.Key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}})
 			if errs.Is(err, errs.Conflict) && try < completeTries {
 				continue // a part was uploaded after the parts were read
 			}

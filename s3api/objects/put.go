@@ -27,10 +27,12 @@ type stored struct {
 	size int64
 
 	staging *chunkio.Staging // nil: the data is inline
+	quota   reservation
 }
 
-// close frees the chunks, unless a command has named them. None may do so afterwards.
+// close frees the chunks and their share of the quota, unless a command has named them. None may do so afterwards.
 func (st *stored) close() {
+	st.quota.release()
 	if st.staging != nil {
 		st.staging.Close()
 	}
@@ -48,11 +50,15 @@ type target struct {
 	class storage.StorageClass
 	part  int     // part number; 0: an object
 	seal  *sealer // nil: they are not encrypted
+
+	// These identify the part or version that a repeated write replaces.
+	upload  storage.Seq
+	replica *metapb.ObjectRow
 }
 
 // writeBody makes the bytes of a body durable and computes their MD5 at the same time. The metadata does not refer to
 // them yet. The caller must close the result, after the command that adds the reference.
-func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size int64, tee func([]byte)) (st *stored, _ error) {
+func (s *Store) writeBody(ctx context.Context, acct *Account, b *Bucket, to target, body io.Reader, size int64, tee func([]byte)) (st *stored, _ error) {
 	owner, class := to.owner, to.class
 	late, _ := body.(LateBody)
 	if late != nil && late.MinSize() == 0 {
@@ -66,6 +72,21 @@ func (s *Store) writeBody(ctx context.Context, to target, body io.Reader, size i
 			return nil, err
 		}
 	}
+	certain := size
+	if late != nil {
+		certain = late.MinSize()
+	}
+	held, err := s.reserveQuota(ctx, acct, b, owner.Key, to.growth(certain))
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if st == nil {
+			held.release()
+		} else {
+			st.quota = held
+		}
+	}()
 	var sum etag
 	var known []byte
 	if to.seal == nil || !to.seal.opaque || size == 0 { // that an object is empty is no secret
@@ -254,13 +275,6 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if err := s.precheck(ctx, b, in.Key, in.Conditions); err != nil {
 			return err
 		}
-		size := in.Body.Size()
-		if late, ok := in.Body.(LateBody); ok && late.MinSize() > 0 {
-			size = late.MinSize()
-		}
-		if err := s.precheckQuota(ctx, &acct, &b, in.Key, newVersion(size)); err != nil {
-			return err
-		}
 		enc, seal, err := s.encrypt(ctx, acct, &b, in.Key, in.Encryption)
 		if err != nil {
 			return err
@@ -271,7 +285,7 @@ func (s *Store) PutObject(ctx context.Context, acct Account, in *PutInput) (out 
 		if in.Body.Size() <= storage.InlineBytesMax {
 			keep = func(p []byte) { small = p }
 		}
-		st, err := s.writeBody(ctx, target{owner: owner, class: putClass(attrs), seal: seal}, body, in.Body.Size(), keep)
+		st, err := s.writeBody(ctx, &acct, &b, target{owner: owner, class: putClass(attrs), seal: seal}, body, in.Body.Size(), keep)
 		if body = nil; small != nil {
 			body = bytes.NewReader(small)
 		}
@@ -351,7 +365,7 @@ func (s *Store) commitPut(ctx context.Context, b Bucket, owner storage.Owner, ow
 	if cluster.Format(s.cfg.Meta.CommandVersion()) >= cluster.Format3 {
 		id = owner.Write[:] // then the object's row also records the command's outcome
 	}
-	res, err := s.do(ctx, acct, b, owner.Key, &metapb.RangeCommand{Id: id, Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
+	res, err := s.do(ctx, acct, b, owner.Key, st.quota, &metapb.RangeCommand{Id: id, Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(owner.Key), Conditions: conditionsPB(cond), Event: uint32(event),
 		Row: &metapb.ObjectRow{
 			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: owner.Write[:], Size: uint64(st.size), Etag: st.etag,

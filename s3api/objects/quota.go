@@ -14,6 +14,9 @@ import (
 
 // Quotas enforces the quotas of buckets and accounts: *quota.Enforcer.
 type Quotas interface {
+	// Reserve returns an error if a write does not fit. Otherwise, it keeps the space from later writes of this node until
+	// release is called, which may be repeated. The write still needs Admit, because other nodes may have used the space.
+	Reserve(ctx context.Context, w QuotaWrite) (release func(), err error)
 	// Admit returns an error if a write does not fit. Otherwise, it reserves the space while it calls commit, and returns
 	// its error. Without commit, it only checks.
 	Admit(ctx context.Context, w QuotaWrite, commit func() error) error
@@ -25,22 +28,25 @@ type QuotaWrite struct {
 	Owner                     string
 	BucketQuota, AccountQuota limit.Quota
 	Adds                      limit.Quota
+	Reserved                  bool // it has passed Reserve
+	Overdraft                 bool // it may exceed the quotas a little, so that full ones do not stop it
 	// Replaces reads how much the write would free at present.
 	Replaces func() (limit.Quota, error)
 }
 
-// WithoutQuota returns the account for records of requests. Clients must not be able to stop them by filling a quota.
+// WithoutQuota returns the account for the audit trail. Clients must not be able to stop it by filling a quota.
 func (a Account) WithoutQuota() Account {
 	a.noQuota = true
 	return a
 }
 
-// growth is what a write adds to a bucket: a version, or a part of an upload. The zero value needs no quota.
+// growth is what a write adds to a bucket: a version, markers, an upload or a part. The zero value needs no quota.
 type growth struct {
 	adds    limit.Quota
 	upload  storage.Seq // of a part
 	part    int
 	replica *metapb.ObjectRow // of a version from another site
+	beside  bool              // it replaces nothing
 }
 
 func newVersion(size int64) growth { return growth{adds: limit.Quota{Bytes: size, Objects: 1}} }
@@ -53,6 +59,22 @@ func newPart(upload storage.Seq, number int, size int64) growth {
 	return growth{adds: limit.Quota{Bytes: size}, upload: upload, part: number}
 }
 
+func (to *target) growth(size int64) growth {
+	if to.part != 0 {
+		return newPart(to.upload, to.part, size)
+	}
+	return newReplica(to.replica, size)
+}
+
+// reservation releases the share of the quotas that a body holds until its commit. It is nil if no quota applies.
+type reservation func()
+
+func (r reservation) release() {
+	if r != nil {
+		r()
+	}
+}
+
 // growthOf returns the most that a command adds.
 func growthOf(cmd *metapb.RangeCommand) (g growth) {
 	switch op := cmd.Op.(type) {
@@ -61,20 +83,17 @@ func growthOf(cmd *metapb.RangeCommand) (g growth) {
 	case *metapb.RangeCommand_PutPart:
 		g = newPart(storage.Seq(op.PutPart.UploadSeq), int(op.PutPart.Row.Number), int64(op.PutPart.Row.Size))
 	case *metapb.RangeCommand_PutReplica:
-		if row := op.PutReplica.Row; len(row.WriteId) > 0 {
+		if row := op.PutReplica.Row; len(row.WriteId) > 0 || row.DeleteMarker && row.RemovedMs == 0 {
 			g = newReplica(row, int64(row.Size))
 		}
-	case *metapb.RangeCommand_CompleteUpload:
-		if len(op.CompleteUpload.Parts) > 0 { // otherwise, the request is a repetition
-			g = newVersion(0) // the parts count already
-			g.replica = op.CompleteUpload.Replica
-		}
+	case *metapb.RangeCommand_CreateUpload: // it counts as its object, so its completion adds nothing
+		g = growth{adds: limit.Quota{Objects: 1}, beside: true}
 	}
 	return g
 }
 
 // commit proposes a command within the quotas. All commands with which clients add data go through it.
-func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storage.Key,
+func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storage.Key, held reservation,
 	cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	w, limited := s.quotaWrite(ctx, acct, b, key, growthOf(cmd))
 	if !limited {
@@ -82,7 +101,9 @@ func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storag
 	}
 	var res *metapb.RangeResult
 	id := b.ID
+	w.Reserved = held != nil
 	err := s.cfg.Quotas.Admit(ctx, w, func() (err error) {
+		held.release() // Admit holds the space now
 		// A client that disconnects must not make the outcome unknown, because the space would stay reserved.
 		res, err = s.cfg.Meta.Do(context.WithoutCancel(ctx), id, key, cmd)
 		return err
@@ -90,21 +111,20 @@ func (s *Store) commit(ctx context.Context, acct *Account, b *Bucket, key storag
 	return res, err
 }
 
-// precheckQuota rejects a write before its body is read. Only the check in commit is decisive.
-func (s *Store) precheckQuota(ctx context.Context, acct *Account, b *Bucket, key storage.Key, g growth) error {
+// reserveQuota takes the share of a body before its first byte is stored.
+func (s *Store) reserveQuota(ctx context.Context, acct *Account, b *Bucket, key storage.Key, g growth) (reservation, error) {
 	if w, limited := s.quotaWrite(ctx, acct, b, key, g); limited {
-		return s.cfg.Quotas.Admit(ctx, w, nil)
+		return s.cfg.Quotas.Reserve(ctx, w)
 	}
-	return nil
+	return nil, nil
 }
 
 // CheckQuota returns an error if copies of this total size do not fit beside all present versions.
 func (r *Reverter) CheckQuota(ctx context.Context, adds limit.Quota) error {
-	w, limited := r.s.quotaWrite(ctx, &Account{ID: r.Bucket.Owner}, &r.Bucket, "", growth{adds: adds})
+	w, limited := r.s.quotaWrite(ctx, &Account{ID: r.Bucket.Owner}, &r.Bucket, "", growth{adds: adds, beside: true})
 	if !limited {
 		return nil
 	}
-	w.Replaces = func() (limit.Quota, error) { return limit.Quota{}, nil }
 	return r.s.cfg.Quotas.Admit(ctx, w, nil)
 }
 
@@ -115,7 +135,7 @@ func (s *Store) quotaWrite(ctx context.Context, acct *Account, b *Bucket, key st
 		return w, false
 	}
 	id := b.ID
-	w = QuotaWrite{Bucket: id, Owner: b.Owner, Adds: g.adds}
+	w = QuotaWrite{Bucket: id, Owner: b.Owner, Adds: g.adds, Overdraft: acct.overdraft || g.replica.GetDeleteMarker()}
 	w.BucketQuota, w.AccountQuota = limit.Quotas(s.currentLimits(ctx, b))
 	if limited = w.BucketQuota != (limit.Quota{}) || w.AccountQuota != (limit.Quota{}); limited {
 		w.Replaces = func() (limit.Quota, error) { return s.replacedBy(ctx, id, key, g) }
@@ -140,6 +160,14 @@ func (s *Store) currentLimits(ctx context.Context, b *Bucket) (bucket, account *
 
 // replacedBy returns the size of the version or part whose place a write would take.
 func (s *Store) replacedBy(ctx context.Context, id storage.BucketID, key storage.Key, g growth) (old limit.Quota, err error) {
+	if g.beside {
+		return old, nil
+	}
+	if g.replica.GetDeleteMarker() {
+		if exists, err := s.objectExists(ctx, id, key); exists || err != nil {
+			return g.adds, err // as in commitDeletes
+		}
+	}
 	err = s.cfg.Meta.Read(ctx, id, key, func(r rangestate.Reader) error {
 		old = limit.Quota{}
 		if g.part != 0 {
@@ -165,7 +193,9 @@ func (s *Store) replacedBy(ctx context.Context, id storage.BucketID, key storage
 		return err
 	})
 	switch errs.KindOf(err) {
-	case errs.NoSuchKey, errs.NoSuchVersion, errs.IsDeleteMarker, errs.NotFound:
+	case errs.IsDeleteMarker:
+		return old, nil
+	case errs.NoSuchKey, errs.NoSuchVersion, errs.NotFound:
 		return limit.Quota{}, nil
 	}
 	return old, err

@@ -98,13 +98,13 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 		return err
 	}
 	c := &reversion{Reverter: r, in: in, src: src, owner: Account{ID: b.Owner}}
-	if err := s.precheckQuota(ctx, &c.owner, b, in.Key, newVersion(int64(src.Row.Size))); err != nil {
-		return err
-	}
 	if err := c.setAttributes(ctx); err != nil {
 		return err
 	}
 	if src.Row.GetData().GetParts() > 0 {
+		if err := r.CheckQuota(ctx, newVersion(int64(src.Row.Size)).adds); err != nil { // before any part is copied
+			return err
+		}
 		return c.copyMultipart(ctx)
 	}
 	write, st, err := c.copyData(ctx, 0, 0, src.Row.Size)
@@ -112,7 +112,7 @@ func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 		return err
 	}
 	defer st.close()
-	_, err = c.commit(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
+	_, err = c.commit(ctx, st.quota, &metapb.RangeCommand{Op: &metapb.RangeCommand_PutObject{PutObject: &metapb.PutObjectOp{
 		Bucket: uint64(b.ID), Key: []byte(in.Key), Conditions: in.Conditions, Event: uint32(notification.ObjectCreatedCopy),
 		Row: &metapb.ObjectRow{
 			Format: 1, Nonce: s.cfg.Meta.Random64(), WriteId: write[:], Size: src.Row.Size, Etag: src.Row.Etag,
@@ -152,12 +152,12 @@ func (c *reversion) setAttributes(ctx context.Context) (err error) {
 	return err
 }
 
-func (c *reversion) commit(ctx context.Context, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (c *reversion) commit(ctx context.Context, held reservation, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	if err := c.Writable(ctx); err != nil {
 		return nil, err
 	}
 	cmd.Requester = c.in.By
-	return c.s.commit(ctx, &c.owner, &c.Bucket, c.in.Key, cmd)
+	return c.s.commit(ctx, &c.owner, &c.Bucket, c.in.Key, held, cmd)
 }
 
 func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint64) (storage.WriteID, *stored, error) {
@@ -166,7 +166,7 @@ func (c *reversion) copyData(ctx context.Context, part uint32, offset, size uint
 	from := &Object{Length: int64(size), send: func(w io.Writer) error {
 		return c.src.Send(chunkio.Copying(ctx), w, int64(offset), int64(size))
 	}}
-	st, _, err := c.s.copyBytes(ctx, nil, to, from, nil)
+	st, _, err := c.s.copyBytes(ctx, &c.owner, &c.Bucket, to, from, nil)
 	return write, st, err
 }
 
@@ -180,7 +180,7 @@ func (c *reversion) copyMultipart(ctx context.Context) error {
 	if err := c.AbortUploads(ctx, c.in.Key, true, up.Nonce); err != nil {
 		return err
 	}
-	res, err := c.commit(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
+	res, err := c.commit(ctx, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CreateUpload{CreateUpload: &metapb.CreateUploadOp{
 		Bucket: uint64(c.Bucket.ID), Key: []byte(c.in.Key), Row: up,
 	}}})
 	if err == nil {
@@ -253,6 +253,6 @@ func (c *reversion) copyParts(ctx context.Context, id storage.UploadID) error {
 	if offset != c.src.Row.Size {
 		return errs.Newf(errs.Corrupt, "restore", string(c.in.Key), "the parts have %d of %d bytes", offset, c.src.Row.Size)
 	}
-	_, err = c.commit(ctx, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}})
+	_, err = c.commit(ctx, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_CompleteUpload{CompleteUpload: op}})
 	return err
 }

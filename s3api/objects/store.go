@@ -297,7 +297,7 @@ func userName(acct Account) string {
 }
 
 // do proposes a command that changes an object for an account; see metaclient.Client.Do.
-func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key, held reservation, cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
 	if cmd.GetPutReplica() == nil && cmd.GetCompleteUpload().GetReplica() == nil {
 		if err := s.mayWrite(ctx, &b); err != nil {
 			return nil, err
@@ -306,7 +306,7 @@ func (s *Store) do(ctx context.Context, acct Account, b Bucket, key storage.Key,
 		cmd.Mirrored = uint64(acct.mirrored)
 	}
 	cmd.Requester = s.requester(acct)
-	return s.commit(ctx, &acct, &b, key, cmd)
+	return s.commit(ctx, &acct, &b, key, held, cmd)
 }
 
 // conditionsPB returns the conditions in the format of a command; nil if there are none.

@@ -37,9 +37,10 @@ type Account struct {
 	Identity    *policy.Identity // caller within the account; nil: the account itself, or an anonymous client if ID is ""
 	Request     Request          // its request; the zero value if there is none
 
-	internal bool             // see Internal
-	mirrored storage.BucketID // see Mirroring
-	noQuota  bool             // see WithoutQuota
+	internal  bool             // see Internal
+	mirrored  storage.BucketID // see Mirroring
+	noQuota   bool             // see WithoutQuota
+	overdraft bool             // see QuotaWrite.Overdraft
 }
 
 // Request contains what authorization uses, and what events report about the request that caused them, in addition to

@@ -162,7 +162,7 @@ func (s *Store) updateIn(ctx context.Context, acct Account, b Bucket, v VersionR
 			return nil, err
 		}
 	}
-	res, err := s.do(ctx, acct, b, v.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_UpdateVersion{UpdateVersion: op}})
+	res, err := s.do(ctx, acct, b, v.Key, nil, &metapb.RangeCommand{Op: &metapb.RangeCommand_UpdateVersion{UpdateVersion: op}})
 	switch {
 	case errs.Is(err, errs.IsDeleteMarker):
 		err = &DeleteMarkerError{VersionID: resultVersion(res), Modified: msTime(res.ModifiedMs), Err: err}

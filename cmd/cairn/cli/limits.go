@@ -94,7 +94,7 @@ type limitsSetCmd struct {
 	Flags         adminFlags  `embed:""`
 	Of            limitsFlags `embed:""`
 	Size          string      `name:"size" placeholder:"SIZE" help:"The quota of bytes, including old versions, history and incomplete uploads."`
-	Objects       string      `name:"objects" placeholder:"N" help:"The quota of objects, including old versions."`
+	Objects       string      `name:"objects" placeholder:"N" help:"The quota of objects, including old versions, delete markers and incomplete uploads."`
 	Buckets       string      `name:"buckets" placeholder:"N" help:"The maximum number of buckets of an account."`
 	BucketSize    string      `name:"bucket-size" placeholder:"SIZE" help:"The default of --size for the buckets of an account."`
 	BucketObjects string      `name:"bucket-objects" placeholder:"N" help:"The default of --objects for the buckets of an account."`

@@ -39,7 +39,10 @@ func (c Counters) Usage(ctx context.Context, first, last storage.BucketID) (map[
 
 // Used returns the part of some counters that counts toward quotas.
 func Used(row *metapb.CounterRow) limit.Quota {
-	return limit.Quota{Bytes: row.GetBytes() + row.GetUploadBytes() + row.GetHiddenBytes(), Objects: row.GetObjects() + row.GetVersions() + row.GetHidden()}
+	return limit.Quota{
+		Bytes:   row.GetBytes() + row.GetUploadBytes() + row.GetHiddenBytes(),
+		Objects: row.GetObjects() + row.GetVersions() + row.GetHidden() + row.GetMarkers() + row.GetUploads(),
+	}
 }
 
 // Sums returns the counters of the buckets with IDs from first to last, for all ranges and classes together.

@@ -5,12 +5,16 @@
 // This is never less than the truth, except for what other gateways have added since. A write that fits costs no
 // request. Only a sum that is newer than the write can reject it, so deletes make room immediately.
 //
+// A body also holds its size while it is received. That keeps later writes out, so that parallel uploads cannot fill
+// the drives before their commits are rejected.
+//
 // Nothing is stored. After a start, the first write waits for a sum. Buckets without writes cause no work.
 package quota
 
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -30,6 +34,10 @@ const (
 	refreshAge = MaxAge / 2
 	// attemptsMax limits how often a write waits for others that have reserved the remaining space.
 	attemptsMax = 20
+
+	// The overdraft is a tenth of a quota, and at least this much.
+	overdraftBytesMin   = 256 << 10
+	overdraftObjectsMin = 100
 )
 
 // Source reads what the store contains.
@@ -67,6 +75,7 @@ type ledger struct {
 	sum       limit.Quota
 	committed limit.Quota // here, since the reading of sum began
 	reserved  limit.Quota // by commits whose outcome is not known yet
+	receiving limit.Quota // by bodies whose commits have not begun
 	readAt    time.Time   // when the reading of sum began; zero: there is no sum
 	mark      uint64      // of the configuration at readAt. After a change, writes may have passed without a quota
 	wantedAt  time.Time   // when a reading was last requested
@@ -95,51 +104,115 @@ func (e *Enforcer) Close() {
 type balance struct {
 	ledger             *ledger
 	quota, sum, atMost limit.Quota
+	ceiling            limit.Quota // the quota, with the overdraft if the write may use it
+}
+
+// balanceFor returns the present state. The caller holds mu.
+func (l *ledger) balanceFor(w *objects.QuotaWrite, quota limit.Quota) balance {
+	b := balance{ledger: l, quota: quota, ceiling: quota, sum: l.sum, atMost: l.sum.Plus(l.committed).Plus(l.reserved)}
+	if !w.Reserved { // among those that have their share, the first commit wins
+		b.atMost = b.atMost.Plus(l.receiving)
+	}
+	if w.Overdraft {
+		b.ceiling = limit.Quota{Bytes: overdrawn(quota.Bytes, overdraftBytesMin), Objects: overdrawn(quota.Objects, overdraftObjectsMin)}
+	}
+	return b
+}
+
+func overdrawn(quota, atLeast int64) int64 {
+	if quota == 0 {
+		return 0
+	}
+	return quota + min(max(quota/10, atLeast), math.MaxInt64-quota)
+}
+
+// Reserve implements objects.Quotas, with the errors of Admit.
+func (e *Enforcer) Reserve(ctx context.Context, w objects.QuotaWrite) (release func(), err error) {
+	balances, err := e.await(ctx, &w, limit.Quota{}, func(balances []balance, net limit.Quota) bool {
+		return e.beginReceiving(&w, balances, net)
+	})
+	if err != nil {
+		return nil, err
+	}
+	held := w.Adds
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		for _, b := range balances {
+			b.ledger.receiving = b.ledger.receiving.Minus(held)
+		}
+		held = limit.Quota{}
+	}, nil
+}
+
+// beginReceiving adds a body to its ledgers if it fits now. Overwrites may add nothing in the end, but take space until
+// then, so parallel bodies must also fit into the quota by themselves.
+func (e *Enforcer) beginReceiving(w *objects.QuotaWrite, balances []balance, net limit.Quota) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, b := range balances {
+		others := b.ledger.receiving.Bytes
+		if !b.ledger.balanceFor(w, b.quota).fits(net) || others > 0 && !fits(b.ceiling.Bytes, others, w.Adds.Bytes) {
+			return false
+		}
+	}
+	for _, b := range balances {
+		b.ledger.receiving = b.ledger.receiving.Plus(w.Adds)
+	}
+	return true
 }
 
 // Admit implements objects.Quotas. Further errors: Unavailable if the usage is not known well enough, and Busy if
-// writes with an unknown outcome have reserved the space.
+// writes in progress or with an unknown outcome have reserved the space.
 //
 // An overwrite reserves its full size before it reads what it replaces. So if that version is deleted meanwhile, no
 // other write can take the same space.
 func (e *Enforcer) Admit(ctx context.Context, w objects.QuotaWrite, commit func() error) error {
-	var held limit.Quota
-	if commit != nil {
-		held = w.Adds
+	if commit == nil {
+		_, err := e.await(ctx, &w, limit.Quota{}, fitsAll)
+		return err
 	}
-	var buffer [2]balance
+	balances, err := e.await(ctx, &w, w.Adds, fitsAll)
+	if err != nil {
+		return err
+	}
+	return e.commit(balances, w.Adds, commit)
+}
+
+// await waits until accept takes the net growth of a write. Unless it fails, the amount held stays reserved.
+func (e *Enforcer) await(ctx context.Context, w *objects.QuotaWrite, held limit.Quota, accept func([]balance, limit.Quota) bool) ([]balance, error) {
 	var readErr error
 	for attempt := range attemptsMax {
-		balances, usable := e.reserve(&w, held, attempt > 0, buffer[:0])
+		balances, usable := e.reserve(w, held, attempt > 0)
 		net := w.Adds
 		if usable && !fitsAll(balances, net) {
 			old, err := w.Replaces()
 			if net = net.Minus(old); err != nil {
 				e.release(balances, held, limit.Quota{})
-				return err
+				return nil, err
 			}
 		}
-		if usable && fitsAll(balances, net) {
-			return e.commit(balances, held, commit)
+		if usable && accept(balances, net) {
+			return balances, nil
 		}
 		e.release(balances, held, limit.Quota{})
 		if readErr != nil {
-			return errs.Wrap(errs.Unavailable, "quota", "", readErr)
+			return nil, errs.Wrap(errs.Unavailable, "quota", "", readErr)
 		}
 		if attempt > 0 && usable {
-			if err := e.exceeded(balances, net); err != nil || commit == nil {
-				return err
+			if err := e.exceeded(balances, net); err != nil {
+				return nil, err
 			}
 			retry.Sleep(ctx, rand.N(time.Duration(attempt)*20*time.Millisecond)) // random, so that one of the competing writes wins
 		}
 		readErr = e.awaitReading(ctx, balances)
 	}
-	return errs.New(errs.Busy, "quota", "", "other writes have reserved the rest of the quota")
+	return nil, errs.New(errs.Busy, "quota", "", "other writes have reserved the rest of the quota")
 }
 
-// reserve adds an amount to the ledgers of a write, and appends their previous state to out. usable reports whether
+// reserve adds an amount to the ledgers of a write, and returns their previous state. usable reports whether
 // their sums are recent enough. waited means that a reading began after the write.
-func (e *Enforcer) reserve(w *objects.QuotaWrite, amount limit.Quota, waited bool, out []balance) (_ []balance, usable bool) {
+func (e *Enforcer) reserve(w *objects.QuotaWrite, amount limit.Quota, waited bool) (out []balance, usable bool) {
 	mark, _ := e.source.ConfigMark()
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -160,7 +233,7 @@ func (e *Enforcer) reserve(w *objects.QuotaWrite, amount limit.Quota, waited boo
 		} else if now.Sub(l.wantedAt) >= refreshAge {
 			e.requestReading(l)
 		}
-		out = append(out, balance{l, quota, l.sum, l.sum.Plus(l.committed).Plus(l.reserved)})
+		out = append(out, l.balanceFor(w, quota))
 		l.reserved = l.reserved.Plus(amount)
 	}
 	return out, usable
@@ -175,15 +248,11 @@ func (e *Enforcer) release(balances []balance, reserved, committed limit.Quota) 
 	}
 }
 
-// commit calls fn, if any. A failed write also counts as committed, which the next reading corrects.
+// commit calls fn. A failed write also counts as committed, which the next reading corrects.
 func (e *Enforcer) commit(balances []balance, reserved limit.Quota, fn func() error) error {
-	if fn == nil {
-		return nil
-	}
 	err := fn()
 	if errs.Is(err, errs.OutcomeUnknown) { // the command can still take effect, until its range rejects it as too late
-		kept := append([]balance(nil), balances...)
-		time.AfterFunc(storage.OutcomeRetention, func() { e.release(kept, reserved, reserved) })
+		time.AfterFunc(storage.OutcomeRetention, func() { e.release(balances, reserved, reserved) })
 	} else {
 		e.release(balances, reserved, reserved)
 	}
@@ -193,9 +262,13 @@ func (e *Enforcer) commit(balances []balance, reserved limit.Quota, fn func() er
 // fits is true for a write that adds nothing, even above the quota.
 func fits(quota, used, adds int64) bool { return quota == 0 || adds <= 0 || adds <= quota-used }
 
+func (b balance) fits(adds limit.Quota) bool {
+	return fits(b.ceiling.Bytes, b.atMost.Bytes, adds.Bytes) && fits(b.ceiling.Objects, b.atMost.Objects, adds.Objects)
+}
+
 func fitsAll(balances []balance, adds limit.Quota) bool {
 	for _, b := range balances {
-		if !fits(b.quota.Bytes, b.atMost.Bytes, adds.Bytes) || !fits(b.quota.Objects, b.atMost.Objects, adds.Objects) {
+		if !b.fits(adds) {
 			return false
 		}
 	}
@@ -205,7 +278,7 @@ func fitsAll(balances []balance, adds limit.Quota) bool {
 // exceeded returns the client's error if the stored data alone leaves no room. The message does not reveal the usage,
 // because the client may only be allowed to write.
 func (e *Enforcer) exceeded(balances []balance, adds limit.Quota) error {
-	const text = "The request would exceed the %s's quota of %d %s. Delete objects, old versions or incomplete uploads." +
+	const text = "The request would exceed the %s's quota of %d %s. Delete objects, old versions, delete markers or incomplete uploads." +
 		" If a bucket keeps history, deleted data counts until its period ends."
 	for _, b := range balances {
 		kind := "bucket"
@@ -213,9 +286,9 @@ func (e *Enforcer) exceeded(balances []balance, adds limit.Quota) error {
 			kind = "account"
 		}
 		switch {
-		case !fits(b.quota.Bytes, b.sum.Bytes, adds.Bytes):
+		case !fits(b.ceiling.Bytes, b.sum.Bytes, adds.Bytes):
 			return s3err.New(e.code, fmt.Sprintf(text, kind, b.quota.Bytes, "bytes"))
-		case !fits(b.quota.Objects, b.sum.Objects, adds.Objects):
+		case !fits(b.ceiling.Objects, b.sum.Objects, adds.Objects):
 			return s3err.New(e.code, fmt.Sprintf(text, kind, b.quota.Objects, "objects"))
 		}
 	}

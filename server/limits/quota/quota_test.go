@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,6 +179,77 @@ func TestManyBucketsShareReadingsAndIdleOnesCauseNone(t *testing.T) {
 		time.Sleep(idleMax + time.Hour)
 		if e.Sweep(); b.readings > 2 || len(e.ledgers) > 0 {
 			t.Errorf("%d readings and %d ledgers, want at most 2 and none", b.readings, len(e.ledgers))
+		}
+	})
+}
+
+func TestBodyHoldsItsShareUntilItsRelease(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		release, err := e.Reserve(t.Context(), b.write(1, 600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * idleMax)
+		e.Sweep()
+		expect(t, "a write into the share", b.put(e, 2, 600), "SlowDown")
+		expect(t, "a write next to it", b.put(e, 3, 400), "")
+		release()
+		release()
+		expect(t, "more than was released", b.put(e, 2, 601), "QuotaExceeded")
+		expect(t, "a write after the release", b.put(e, 2, 600), "")
+	})
+}
+
+func TestParallelBodiesFitIntoTheQuota(t *testing.T) {
+	for _, overwritten := range []int64{0, size} {
+		withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+			b.set(1, overwritten)
+			var wg sync.WaitGroup
+			var admitted atomic.Int64
+			for range 10 {
+				wg.Go(func() {
+					if _, err := e.Reserve(t.Context(), b.write(1, 400)); err == nil {
+						admitted.Add(1)
+					}
+				})
+			}
+			if wg.Wait(); admitted.Load() != 2 {
+				t.Errorf("%d bodies may replace %d bytes at the same time, want 2", admitted.Load(), overwritten)
+			}
+		})
+	}
+}
+
+func TestCommitOfABodyYieldsOnlyToStoredData(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		w := b.write(1, 500)
+		for range 2 {
+			if _, err := e.Reserve(t.Context(), w); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b.set(2, 500) // through another node
+		time.Sleep(MaxAge)
+		w.Reserved = true
+		if err := e.Admit(t.Context(), w, func() error { b.set(3, 500); return nil }); err != nil {
+			t.Errorf("the first commit: got %v, want success", err)
+		}
+		expect(t, "the second commit", s3err.From(e.Admit(t.Context(), w, func() error { return nil })).Code.String(), "QuotaExceeded")
+	})
+}
+
+func TestOverdraftIsBounded(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		for quota, room := range map[int64]int64{size: overdraftBytesMin, 10 << 20: 1 << 20} {
+			b.set(1, quota)
+			time.Sleep(MaxAge)
+			for _, n := range []int64{room, room + 1} {
+				w := b.write(2, n)
+				w.BucketQuota.Bytes, w.Overdraft = quota, true
+				if err := e.Admit(t.Context(), w, nil); (err == nil) != (n == room) {
+					t.Errorf("%d bytes above a quota of %d: got %v, want room for exactly %d", n, quota, err, room)
+				}
+			}
 		}
 	})
 }

@@ -124,7 +124,7 @@ func (e *Enforcer) Sweep() (degraded bool) {
 	now := time.Now()
 	maps.DeleteFunc(e.ledgers, func(_ scope, l *ledger) bool {
 		degraded = degraded || l.degraded && now.Sub(l.wantedAt) < time.Minute
-		return now.Sub(l.wantedAt) > idleMax && l.reserved == limit.Quota{}
+		return now.Sub(l.wantedAt) > idleMax && l.reserved.Plus(l.receiving) == limit.Quota{}
 	})
 	return degraded
 }

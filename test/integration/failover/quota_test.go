@@ -36,10 +36,8 @@ func TestFullQuotaRejectsOnlyGrowth(t *testing.T) {
 		complete := "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + firstElement(c.do("GET "+upload, ""), "ETag") +
 			"</ETag></Part></CompleteMultipartUpload>"
 		c.do("PUT team/empty1", "")
-		c.do("PUT team/empty2", "")
-		c.rejects("POST "+upload, complete, "quota of 3 objects")
+		c.rejects("PUT team/empty2", "", "quota of 3 objects") // the upload counts
 		c.rejects("POST team/c?uploads", "", "quota of 3 objects")
-		c.do("DELETE team/empty2", "")
 		c.do("POST "+upload, complete)
 		c.do("POST "+upload, complete)
 		c.do("PUT team/a", "abcdef")
@@ -55,6 +53,8 @@ func TestFullQuotaRejectsOnlyGrowth(t *testing.T) {
 		c.rejects("PUT team/a", "a", quotaExceeded)
 		c.do("DELETE team/a", "")
 		c.do("DELETE team/a?versionId=null", "")
+		c.rejects("PUT team/a", "a", "quota of 3 objects") // the marker counts
+		c.do("DELETE team/empty1?versionId=null", "")
 		c.do("PUT team/a", "a")
 
 		s.do("limits delete --bucket team")
