@@ -58,35 +58,38 @@ type target struct {
 
 // writeBody makes the bytes of a body durable and computes their MD5 at the same time. The metadata does not refer to
 // them yet. The caller must close the result, after the command that adds the reference.
-func (s *Store) writeBody(ctx context.Context, acct *Account, b *Bucket, to target, body io.Reader, size int64, tee func([]byte)) (st *stored, _ error) {
-	owner, class := to.owner, to.class
+func (s *Store) writeBody(ctx context.Context, acct *Account, b *Bucket, to target, body io.Reader, size int64, tee func([]byte)) (*stored, error) {
+	certain := size
 	late, _ := body.(LateBody)
-	if late != nil && late.MinSize() == 0 {
+	if late != nil && late.MinSize() > 0 {
+		certain = late.MinSize()
+	} else {
 		late = nil
 	}
-	if late == nil && size > storage.PutBytesMax || late != nil && late.MinSize() > storage.PutBytesMax {
-		return nil, errs.Newf(errs.EntityTooLarge, "put", string(owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
+	if certain > storage.PutBytesMax {
+		return nil, errs.Newf(errs.EntityTooLarge, "put", string(to.owner.Key), "The limit is %d bytes in one request.", int64(storage.PutBytesMax))
 	}
 	if s.cfg.CheckCapacity != nil {
-		if err := s.cfg.CheckCapacity(class); err != nil {
+		if err := s.cfg.CheckCapacity(to.class); err != nil {
 			return nil, err
 		}
 	}
-	certain := size
-	if late != nil {
-		certain = late.MinSize()
-	}
-	held, err := s.reserveQuota(ctx, acct, b, owner.Key, to.growth(certain))
+	held, err := s.reserveQuota(ctx, acct, b, to.owner.Key, to.growth(certain))
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if st == nil {
-			held.release()
-		} else {
-			st.quota = held
-		}
-	}()
+	st, err := s.storeBody(ctx, to, body, late, size, tee)
+	if err != nil {
+		held.release()
+		return nil, err
+	}
+	st.quota = held
+	return st, nil
+}
+
+// storeBody is writeBody after its checks. late is the body if its length is not known yet.
+func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late LateBody, size int64, tee func([]byte)) (st *stored, _ error) {
+	owner, class := to.owner, to.class
 	var sum etag
 	var known []byte
 	if to.seal == nil || !to.seal.opaque || size == 0 { // that an object is empty is no secret

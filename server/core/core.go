@@ -246,6 +246,8 @@ type RepairWorkers struct {
 	Sweep     *repair.Sweep
 	Reencoder *repair.Reencoder
 	Relink    *repair.Relink
+
+	Interrupted *repair.Interrupted
 }
 
 // Open creates or opens the store. It returns when the store serves reads and writes. After an error, nothing is
@@ -555,7 +557,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	known := c.Repair.Damage
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
-		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
+		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m, complete),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
 		Scrub: repair.NewScrub(repair.ScrubConfig{
@@ -590,6 +592,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	}{
 		{c.Garbage, worker.Options{Interval: 2 * time.Second, Linger: 200 * time.Millisecond, BackoffMax: 30 * time.Second}},
 		{c.discarder(), worker.Options{Interval: 2 * time.Second, BackoffMax: 10 * time.Second}},
+		{c.Repair.Interrupted, worker.Options{Interval: repair.InterruptedEvery, BackoffMax: time.Minute, Rate: interruptedRate}},
 		{chunkio.UploadRepair{Plane: c.Chunks}, worker.Options{Interval: 5 * time.Second, BackoffMax: 10 * time.Second}},
 		{c.Repair.Rows, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Healer, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
@@ -792,6 +795,7 @@ func (c *Core) Close() error {
 	if c.Objects != nil {
 		c.flushAccesses()
 		c.flushDiscards()
+		c.closeInterrupted()
 		c.quotas.Enforcer.Close()
 	}
 	if c.Usage != nil {

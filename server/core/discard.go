@@ -2,9 +2,11 @@ package core
 
 import (
 	"context"
+	"path/filepath"
 	"time"
 
 	"cairn/cluster/metaclient"
+	"cairn/storage/repair"
 )
 
 // discardsWait is how long a node that stops tries without progress to free the chunks of failed writes.
@@ -26,5 +28,31 @@ func (c *Core) flushDiscards() {
 			c.env.Logger.Warn("chunks of failed writes left to the scrub", "err", err)
 			return
 		}
+	}
+}
+
+const (
+	openWritesName  = "open-writes.json"
+	interruptedRate = 50 // chunks that are checked per second after a crash; each costs a seek
+)
+
+func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Interrupted {
+	return repair.NewInterrupted(repair.InterruptedConfig{
+		Topology: c.Controller.Topology, Stores: c.store, Plane: c.Chunks, Refers: m, Complete: complete,
+		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Logger: c.env.Logger,
+		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
+		Discarding: func() bool {
+			chunks, _ := c.discarder().Left()
+			return chunks > 0
+		},
+	})
+}
+
+func (c *Core) closeInterrupted() {
+	if c.Repair.Interrupted == nil {
+		return
+	}
+	if err := c.Repair.Interrupted.Close(); err != nil {
+		c.env.Logger.Warn("orderly stop not recorded, next start searches for interrupted writes", "err", err)
 	}
 }

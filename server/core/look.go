@@ -40,6 +40,7 @@ func (c *Core) lookHere() *overview.NodeReport {
 	if c.made.Load() { // other nodes may ask earlier
 		l.Repaired, l.Stuck = c.repairing()
 		l.UploadRepairs, _ = chunkio.UploadRepair{Plane: c.Chunks}.Left()
+		l.Interrupted = c.Repair.Interrupted.Bytes()
 		l.Moves = c.moves.Report()
 		l.Leftover = c.Repair.Sweep.Stats().Left
 		lc := c.lifecycleHere()

@@ -265,6 +265,9 @@ type Redundancy struct {
 	GarbageMore   bool       `json:"garbage_more,omitempty"` // as RepairMore
 	GarbageOldest *time.Time `json:"garbage_oldest,omitempty"`
 
+	// InterruptedBytes is the least space on the drives that writes take which a crash has interrupted.
+	InterruptedBytes int64 `json:"interrupted_bytes,omitempty"`
+
 	AtRisk *Risk `json:"at_risk,omitempty"` // absent if unknown
 
 	// Data that was stored with fewer or more drives or zones. It may survive fewer failures than its class should, until

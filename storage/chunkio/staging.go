@@ -41,6 +41,7 @@ func (s *Staging) Close() {
 type stagedChunks struct {
 	mu     sync.Mutex // also guards the chunks
 	chunks map[storage.ChunkID]*stagedChunk
+	ever   int64 // chunks that were staged since the start
 }
 
 // stagedChunk describes the settled stripes of a chunk that no command has named yet.
@@ -75,6 +76,18 @@ func (w *writer) stage(c *chunk) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.chunks[c.id] = &c.staged
+	all.ever++
+}
+
+// StagedChunks returns a new map of the chunks that are staged now, and how many were staged since the start.
+func (p *Plane) StagedChunks() (open map[storage.ChunkID]storage.PGID, ever int64) {
+	p.staged.mu.Lock()
+	defer p.staged.mu.Unlock()
+	open = make(map[storage.ChunkID]storage.PGID, len(p.staged.chunks))
+	for id, c := range p.staged.chunks {
+		open[id] = c.group.pg.ID
+	}
+	return open, p.staged.ever
 }
 
 // extend adds a durable stripe to its chunk. It returns false if the chunk is sealed.

@@ -175,6 +175,7 @@ func clockDecisions() map[string]string {
 		"storage/repair.due":                   inMemory,
 		"storage/repair.pickLocked":            inMemory,
 		"storage/repair.ready":                 inMemory,
+		"storage/repair.search":                "it only selects the chunks about which their ranges are asked",
 		"storage/repair.take":                  inMemory,
 		"storage/walker.*":                     "it only schedules and paces checks, and reports them as late",
 		"storage/vfsx.LogResourceShortage":     inMemory,

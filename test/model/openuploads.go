@@ -28,14 +28,19 @@ func hangUp(c *call) error {
 	if c.choose(2) == 0 {
 		r = u.part(2, r.body)
 	}
-	r.wrapBody = func(body io.Reader) io.Reader {
-		return io.MultiReader(io.LimitReader(body, 3<<19), delayReader(time.Second), iotest.ErrReader(io.ErrClosedPipe))
-	}
+	r.wrapBody = hangingUpAfter(3<<19, time.Second)
 	if _, err := s.send(r); err == nil {
 		c.refute(WrongResponse, "an upload succeeds without the end of its body")
 	}
 	_, err = s.send(u.abort())
 	return err
+}
+
+// hangingUpAfter returns a request.wrapBody that sends some bytes, waits, and closes the connection.
+func hangingUpAfter(bytes int64, wait time.Duration) func(io.Reader) io.Reader {
+	return func(body io.Reader) io.Reader {
+		return io.MultiReader(io.LimitReader(body, bytes), delayReader(wait), iotest.ErrReader(io.ErrClosedPipe))
+	}
 }
 
 // trickle is a body that is slow until hurry is closed.

@@ -2,9 +2,12 @@ package model
 
 import (
 	"fmt"
+	"net/http"
+	"sync"
 	"time"
 
 	"cairn/server/status"
+	"cairn/storage/vfsx"
 )
 
 // unusedShards counts the shards that belong to no version and no upload.
@@ -72,4 +75,42 @@ func leavingNoOrphans(run func(*call) error) func(*call) error {
 		c.refute(SpaceKept, "%s has left %d shards without a row at %s", c.Operation, after.orphans-before.orphans, s.name)
 		return result
 	}
+}
+
+func killInUpload(c *call) error {
+	if !c.site.calm() || c.everDisturbed { // after other faults, the scrub may be the first to find the shards
+		return errSkip
+	}
+	bucket, err := c.site.createScratchBucket()
+	if err != nil {
+		return err
+	}
+	after := oneOf(c, time.Second, 25*time.Second)
+	return c.onMachine(func(m *machine) { c.site.crashDuringUpload(m, bucket, after) })
+}
+
+// crashDuringUpload kills and starts the gateway of an upload. Status must then show the space of its shards.
+func (s *site) crashDuringUpload(m *machine, bucket string, after time.Duration) {
+	const sent = 5 << 19
+	var client sync.WaitGroup
+	client.Go(func() {
+		_, _ = s.send(request{method: http.MethodPut, via: m, bucket: bucket, key: "interrupted", body: content(sent + 1),
+			wrapBody: hangingUpAfter(sent, after+time.Second)}) // it cannot succeed
+	})
+	time.Sleep(after)
+	m.kill((*vfsx.Mem).KillClone)
+	client.Wait()
+	s.startAndWait()
+	s.require(SpaceKept, func() error {
+		n, err := s.countUnusedShards()
+		if err != nil {
+			return err
+		}
+		st, err := s.status()
+		if shown := st.Redundancy.InterruptedBytes; (shown > 0) != (n.orphans > 0) || shown > n.orphans<<20 {
+			return fmt.Errorf("status shows %d bytes for %d shards of interrupted writes", shown, n.orphans)
+		}
+		s.world.logf("the crash has left %d bytes", st.Redundancy.InterruptedBytes)
+		return err
+	})
 }

@@ -1,7 +1,11 @@
 package model
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
+	"strings"
+	"sync"
 	"time"
 
 	"cairn/server/status"
@@ -48,4 +52,70 @@ func fillQuota(c *call) error {
 		c.refute(WrongQuota, "a write of %d bytes with room for %d returns %v", size, size-lacks, err)
 	}
 	return err
+}
+
+// limitedBucket creates a scratch bucket with versions and a quota, and chooses a node, for which the quota is exact.
+func (c *call) limitedBucket(quota string) (bucket string, node *machine, err error) {
+	if !c.site.calm() {
+		return "", nil, errSkip
+	}
+	if bucket, err = c.site.createScratchBucket(); err != nil {
+		return "", nil, err
+	}
+	return bucket, oneOf(c, c.site.machines...), errors.Join(c.site.setVersioning(bucket, "Enabled"), c.do("limits set", "--bucket="+bucket, quota))
+}
+
+// holdQuota checks that an upload has its share of a quota from its first byte until its client hangs up.
+func holdQuota(c *call) error {
+	bucket, node, err := c.limitedBucket(fmt.Sprint("--size=", shardedBytes))
+	if err != nil {
+		return err
+	}
+	small := request{method: http.MethodPut, via: node, bucket: bucket, key: c.Key, body: content(1)}
+	slow := small
+	slow.body, slow.wrapBody = content(shardedBytes), hangingUpAfter(shardedBytes/2, 15*time.Second)
+	var client sync.WaitGroup
+	client.Go(func() { _, _ = c.site.send(slow) }) // it cannot succeed
+	time.Sleep(2 * time.Second)
+	_, during := c.site.send(small)
+	client.Wait()
+	_, after := c.site.send(small)
+	if (during == nil || after != nil) && c.site.calm() {
+		c.refute(WrongQuota, "a write returns %v while an upload holds the quota, and %v afterwards", during, after)
+	}
+	return nil
+}
+
+// overdrawQuota fills a quota with an object and an upload, and its overdraft with markers. Deletes must still work.
+func overdrawQuota(c *call) error {
+	const overdraft = 100
+	bucket, node, err := c.limitedBucket("--objects=2")
+	if err != nil {
+		return err
+	}
+	expect := func(rejections int, r request) response {
+		r.bucket, r.via = bucket, node
+		resp, err := c.site.send(r)
+		got := strings.Count(codeOf(err)+string(resp.body), quotaExceeded)
+		if (got != rejections || got == 0 && err != nil) && c.site.calm() {
+			c.refute(WrongQuota, "%s %s?%s returns %v %s, want %d rejections", r.method, r.key, r.query.Encode(), err, resp.body, rejections)
+		}
+		return resp
+	}
+	batch := func(keys string) request {
+		list := strings.Join(strings.Fields(keys), "</Key></Object><Object><Key>")
+		return request{method: http.MethodPost, query: query("delete", ""), body: []byte("<Delete><Object><Key>" + list + "</Key></Object></Delete>")}
+	}
+	u := &upload{bucket: bucket, key: "upload", size: 100}
+	if err := c.site.sendParts(u, node); err != nil {
+		return err
+	}
+	object := expect(0, request{method: http.MethodPut, key: "object"})
+	expect(1, request{method: http.MethodPost, key: "object", query: query("uploads", "")})
+	expect(0, batch(strings.Repeat("absent ", overdraft)))
+	expect(1, request{method: http.MethodDelete, key: "absent"})
+	expect(2, batch("absent object object"))
+	expect(0, request{method: http.MethodDelete, key: "object", query: query("versionId", object.versionID())})
+	expect(0, u.completion())
+	return nil
 }

@@ -12,6 +12,7 @@ type Script struct {
 	Setup  uint64 // unless 0, the script is only checkSetup with this seed
 	Sites  []SiteSetup
 	Limits Limits
+	Years  int // of use before the first step: see site.age
 	Steps  []Step
 }
 
@@ -82,6 +83,9 @@ func (s Script) String() string {
 	if len(s.Limits) > 0 {
 		fmt.Fprintln(&b, s.Limits)
 	}
+	if s.Years > 0 {
+		fmt.Fprintln(&b, "years", s.Years)
+	}
 	for _, step := range s.Steps {
 		fmt.Fprintln(&b, step)
 	}
@@ -104,6 +108,8 @@ func ParseScript(text string) (Script, error) {
 			err = s.parseSite(line)
 		case strings.HasPrefix(line, "limits "):
 			s.Limits, err = parseLimits(line)
+		case strings.HasPrefix(line, "years "):
+			_, err = fmt.Sscanf(line, "years %d", &s.Years)
 		default:
 			err = s.parseStep(line)
 		}

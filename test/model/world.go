@@ -121,6 +121,9 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event), out
 		if err := errors.Join(s.install(), s.createBuckets()); err != nil {
 			w.violate(NoService, "site %s cannot be installed: %v", s.name, err)
 		}
+		if script.Years > 0 {
+			s.age(script.Years)
+		}
 	}
 	for i, step := range script.Steps {
 		w.runStep(i, step)

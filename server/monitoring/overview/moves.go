@@ -421,6 +421,7 @@ func AddMoves(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, s *st
 	r := &s.Redundancy
 	var leader *NodeReport
 	current := s.Unsure == "" // whether t can be trusted
+	r.InterruptedBytes = interruptedBytes(reports)
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		l := reports[id]
 		r.Repaired += l.Repaired

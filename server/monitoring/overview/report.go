@@ -5,6 +5,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
+	"cairn/storage"
 )
 
 // ReportTimeout is how long another node may take to report its state.
@@ -47,6 +48,8 @@ type NodeReport struct {
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
 	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
+
+	Interrupted map[storage.PGID]int64 `json:"interrupted,omitempty"` // see repair.Interrupted.Bytes
 
 	Lost string `json:"-"` // why the node did not report
 }

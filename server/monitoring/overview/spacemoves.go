@@ -21,6 +21,8 @@ func AddMovesToAdvice(s *status.Status) {
 			"If that work makes no progress, delete some objects so that it can continue."
 	case r.LeftoverBytes > 0 || r.GarbageQueue > 0:
 		first = "The space of deleted, rewritten or moved data returns when it is reclaimed."
+	case r.InterruptedBytes > 0:
+		first = "The space of writes that a crash has interrupted returns after a day: see 'cairn status --all'."
 	default:
 		return
 	}

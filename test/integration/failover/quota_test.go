@@ -149,3 +149,27 @@ func TestReplicaAboveTheQuotaWaitsAtItsSource(t *testing.T) {
 		w.east.root.gets("GET team/large", "largelarge")
 	})
 }
+
+func TestAccessLogsEndWithTheOverdraft(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		s, c := w.west, w.west.root
+		c.do("PUT team", "")
+		c.do("PUT logs", "")
+		c.do("PUT logs?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
+			"Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}]}`)
+		c.do("PUT team?logging", "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket>"+
+			"<TargetPrefix>l/</TargetPrefix></LoggingEnabled></BucketLoggingStatus>")
+		s.do("limits set --bucket logs --size 1")
+		for range 2 {
+			for range 70 { // about 160 KB of logs
+				c.rejects("GET team/"+strings.Repeat("k", 1000), "", "NoSuchKey")
+			}
+			time.Sleep(6 * time.Minute)
+			if n := strings.Count(c.do("GET logs", ""), "<Key>"); n != 1 {
+				t.Errorf("%d objects with logs, want only the first", n)
+			}
+		}
+		s.shows("audit status", "quota")
+	})
+}

@@ -1,0 +1,106 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"testing"
+	"time"
+
+	"cairn/storage"
+	"cairn/test/testkit/bubble"
+)
+
+// crashingNode starts one Interrupted after the other with the same file.
+type crashingNode struct {
+	*world
+	pg         storage.PGID
+	open       map[storage.ChunkID]storage.PGID
+	file       []byte
+	saves      int
+	discarding bool
+	incomplete error
+}
+
+func newCrashingNode() *crashingNode {
+	w := newWorld(3, 1)
+	return &crashingNode{world: w, pg: w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)}
+}
+
+func (n *crashingNode) Load() ([]byte, error) { return n.file, nil }
+
+func (n *crashingNode) Save(b []byte) error {
+	n.file, n.saves = b, n.saves+1
+	return nil
+}
+
+func (n *crashingNode) start(t *testing.T) *Interrupted {
+	n.open = map[storage.ChunkID]storage.PGID{}
+	w := NewInterrupted(InterruptedConfig{
+		Topology: n.Topology, Stores: n.Store, Plane: n, Refers: n, File: n,
+		Complete:   func(context.Context) error { return n.incomplete },
+		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
+		Discarding: func() bool { return n.discarding },
+		NowMS:      func() int64 { return time.Now().UnixMilli() },
+	})
+	settle(t, w)
+	return w
+}
+
+// begin writes 3,000 bytes of shards without a row.
+func (n *crashingNode) begin(key storage.Key) *object {
+	o := n.putBorn(key, n.pg, 1000, 0, time.Now())
+	delete(n.rows, key)
+	n.open[storage.ChunkID(o.data.Chunks[0].Id)] = n.pg
+	return o
+}
+
+func TestInterruptedWritesAreShownUntilTheyAreProvenOrphans(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newCrashingNode()
+		w := n.start(t)
+		expect := func(when string, shown int64, stored int) {
+			t.Helper()
+			time.Sleep(storage.OrphanAge)
+			settle(t, w)
+			if got, chunks := w.Bytes()[n.pg], len(n.Drive(1).Shards()); got != shown || chunks != stored {
+				t.Fatalf("%s: %d bytes shown and %d chunks stored, want %d and %d", when, got, chunks, shown, stored)
+			}
+		}
+		n.begin("recorded")
+		expect("during an upload", 0, 1)
+		n.begin("after the record")
+		late := n.begin("late")
+		w = n.start(t)
+		expect("after a crash", 9000, 3)
+		n.rows["late"] = late
+		w = n.start(t)
+		expect("after a late commit and another crash", 6000, 3)
+		n.timeMS, n.incomplete = time.Now().UnixMilli(), errors.New("rows are missing")
+		expect("without a proof", 6000, 3)
+		n.incomplete = nil
+		expect("with a proof", 0, 1)
+		n.wantWhole(t)
+	})
+}
+
+func TestStartSearchesOnlyIfTheStopHasLeftChunks(t *testing.T) {
+	for _, discarding := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			n := newCrashingNode()
+			w := n.start(t)
+			n.putBorn("key", n.pg, 1000, 0, time.Now())
+			time.Sleep(time.Hour)
+			if settle(t, w); n.saves != 1 {
+				t.Errorf("%d saves without open chunks, want only that of the start", n.saves)
+			}
+			n.discarding = discarding
+			if err := w.Close(); err != nil {
+				t.Fatal(err)
+			}
+			if n.start(t); (n.asked > 0) != discarding {
+				t.Errorf("the start checks %d chunks, want a search: %v", n.asked, discarding)
+			}
+		})
+	}
+}
