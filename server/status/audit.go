@@ -84,6 +84,7 @@ func (a *Audit) Print(w io.Writer, now time.Time) {
 	t := &a.Trail
 	if t.Bucket == "" && t.Target == "" && !t.File {
 		fmt.Fprintln(w, "not recording: to start, run 'cairn audit start --bucket BUCKET' (docs/audit.md)")
+		a.printTroubles(w) // access logs need no trail
 		return
 	}
 	state := "recording every request"
@@ -108,6 +109,10 @@ func (a *Audit) Print(w io.Writer, now time.Time) {
 			terminal.Fprintf(w, "  %s\t%d recorded\t%d delivered\t%d dropped\t%s queued\t%s stored\tlast delivery %s\n", place("", n.Node), n.Records, n.Delivered, n.Dropped, Bytes(n.Waiting), Bytes(n.Kept), last)
 		}
 	})
+	a.printTroubles(w)
+}
+
+func (a *Audit) printTroubles(w io.Writer) {
 	for _, n := range a.Nodes {
 		for _, what := range []string{n.Refusing, n.Trouble, n.AccessTrouble} {
 			if what != "" {
