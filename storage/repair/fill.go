@@ -77,6 +77,9 @@ func (r *Resync) doPage(ctx context.Context, run *resyncRun, until time.Time) (d
 // fill creates the shards of a chunk that the drives lack.
 func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) {
 	f.what = "chunk " + c.id.String()
+	if r.finishRemoval(ctx, run, c) {
+		return f
+	}
 	stripes := c.stripes()
 	lacking, err := r.lacking(ctx, run, c, stripes)
 	if err != nil || len(lacking) == 0 {

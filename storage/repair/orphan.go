@@ -62,3 +62,28 @@ func (o orphans) remove(ctx context.Context, pg *cluster.PG, srcs []*source, c *
 	o.log.Info("orphan removed", "what", chunkName(h.Owner, c.id), "born", msTime(c.id.BirthMS()))
 	return true, nil
 }
+
+// finishRemoval removes a chunk that was deleted while a drive was not in its group, if the position returned before
+// Sweep released the old shards. The proof is the tombstone of another drive, and that no row names the chunk. After an
+// error, the chunk is left to Scrub.
+func (r *Resync) finishRemoval(ctx context.Context, run *resyncRun, c *chunk) (removed bool) {
+	if c.id.BirthMS() < r.cfg.Slots.Topology().KeepMS || // after a restore, no row proves anything
+		slices.ContainsFunc(c.shards, func(sh shard) bool { return !run.targets(sh.src.drive) }) {
+		return false
+	}
+	hasTombstone := func(s *source) bool {
+		return s.err == nil && errs.Is(probe(ctx, s.store, storage.ShardID{PG: run.pg.ID, Chunk: c.id}), errs.Gone)
+	}
+	if !slices.ContainsFunc(run.srcs, hasTombstone) {
+		return false
+	}
+	h, err := c.header(ctx, run.pg.ID, nil)
+	if err != nil {
+		return false
+	}
+	if named, _, err := r.cfg.Refers.Refers(ctx, h.Owner, c.id); named || err != nil {
+		return false
+	}
+	_, err = r.cfg.Plane.Remove(ctx, []*metapb.ChunkRef{refOf(&h, run.pg.Epoch)})
+	return err == nil
+}

@@ -14,7 +14,7 @@
 //
 // They have common rules. "Done" means verified: a shard counts as repaired after Plane.Rebuild has
 // read it back, and only then a row or a slot changes. Repair removes nothing, and the only removal
-// in this package is that of orphans (see Scrub). An item that cannot be repaired is skipped, shown
+// in this package is that of orphans (orphan.go). An item that cannot be repaired is skipped, shown
 // in the status and tried again after a growing back-off, and never delays others. Every worker can
 // be stopped or killed at any time, because all of its work can be repeated.
 //
