@@ -93,7 +93,7 @@ func destroyers() map[string]proof {
 		"cluster/raftlog.encode":          {"entries of the Raft log, and the rows of a replica in it", "Raft replaces entries that were never committed, or drops those whose changes the state has flushed; for a whole replica, see destroy", "cluster/multiraft TestLogIsTruncated"},
 
 		// Shards.
-		"storage/drive.putTombstone":  {"shards of a chunk", "a tombstone that names the chunk is durable; a garbage row names it, no reader holds it, and Relink links no such chunk; or it is an orphan; or Sweep has found it on the drive that took over", "storage/drive TestTombstoneOutlivesFrames"},
+		"storage/drive.putTombstone":  {"shards of a chunk", "a tombstone that names the chunk is durable; a garbage row names it, no reader holds it, and Relink links no such chunk; or it is an orphan; or no row names it and another drive has its tombstone; or Sweep has found it on the drive that took over", "storage/drive TestTombstoneOutlivesFrames"},
 		"storage/drive.clearRange":    {"frames of removed shards, and what a rejected write left", "their removal is durable in the index and in the extents; a rejected write was never acknowledged", "storage/drive TestTombstoneOutlivesFrames"},
 		"storage/drive.freePrefill":   {"zeros after the last frame of an extent", "the writer has put no frame there, or recovery has read the range and found only zeros", "storage/drive TestCrashesLoseNothingInPrefilledExtents"},
 		"storage/drive.cleanSome":     {"rows that say what is to be cleared", "it is cleared and synced", "storage/drive TestModel"},
