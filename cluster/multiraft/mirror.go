@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // Of two machines, the primary has a majority of its own, so Raft commits without the other. A recovery there would
@@ -26,14 +27,11 @@ const (
 type mirrorSides map[cluster.NodeID]string
 
 func mirrorSidesOf(t *cluster.Topology) mirrorSides {
-	drives := t.SortedDrives()
+	drives := placement.DrivesInUse(t)
 	if sides := sidesOfDrives(drives); sides != nil {
 		return sides
 	}
-	// Drives that wait for a confirmation or leave get no metadata, so two machines may be left with all of it.
-	return sidesOfDrives(slices.DeleteFunc(drives, func(d cluster.Drive) bool {
-		return t.Protection.Layout.Waits(d.ID) || d.Leaving || t.Nodes[d.Node].Leaving
-	}))
+	return sidesOfDrives(placement.Staying(t, drives)) // two machines may be left with all the metadata
 }
 
 func sidesOfDrives(drives []cluster.Drive) mirrorSides {

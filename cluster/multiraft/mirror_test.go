@@ -33,7 +33,7 @@ func TestWritesWaitForEveryMirrorThatStatusCounts(t *testing.T) {
 }
 
 func TestThirdMachineWithoutMetadataDoesNotEndTheWait(t *testing.T) {
-	for state, want := range map[string]int{"in use": 0, "held": 2, "leaving": 2} {
+	for state, want := range map[string]int{"in use": 0, "held": 2, "not reviewed yet": 2, "leaving": 2} {
 		top := &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}, Nodes: map[cluster.NodeID]cluster.Node{}}
 		for i, node := range []cluster.NodeID{"a", "b", "c"} {
 			id := storage.DriveID{byte(i + 1)}
@@ -41,6 +41,9 @@ func TestThirdMachineWithoutMetadataDoesNotEndTheWait(t *testing.T) {
 		}
 		if top.Nodes["c"] = (cluster.Node{ID: "c", Leaving: state == "leaving"}); state == "held" {
 			top.Protection.Layout.Waiting = []storage.DriveID{{3}}
+		}
+		if state == "not reviewed yet" {
+			top.Format, top.PGs = cluster.Format5, map[storage.PGID]cluster.PG{1: {Drives: []storage.DriveID{{1}, {2}}}}
 		}
 		if sides := mirrorSidesOf(top); len(sides) != want {
 			t.Errorf("with a third machine that is %s, got the sides %v, want %d", state, sides, want)

@@ -1,59 +1,19 @@
 package plan
 
 import (
-	"slices"
-
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
 )
 
-// VoterCandidates returns the drives that may have copies of the metadata: those that remain, and do not wait for a
-// confirmation. Like shards, copies stay away from a drive that may have joined by mistake.
+// VoterCandidates returns the drives that may have copies of the metadata.
 func VoterCandidates(t *cluster.Topology) []cluster.Drive {
-	return withoutHeld(RemainingDrives(t), t.Protection.Layout.Waits)
-}
-
-// withoutHeld returns the drives that are not held, or all of them if no drive for shards would be left.
-func withoutHeld(drives []cluster.Drive, held func(storage.DriveID) bool) []cluster.Drive {
-	rest := slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return held(d.ID) })
-	if !slices.ContainsFunc(rest, func(d cluster.Drive) bool { return d.HoldsShards() }) {
-		return drives
-	}
-	return rest
-}
-
-// unreviewed returns those of some drives that ReviewLayout may still hold. A drive with a replica is in use already.
-func unreviewed(t *cluster.Topology, drives []cluster.Drive) map[storage.DriveID]bool {
-	fresh := map[storage.DriveID]bool{}
-	for _, d := range drives {
-		if t.Format >= cluster.Format5 && d.HoldsShards() && !slices.Contains(t.Protection.Layout.Confirmed, d.ID) {
-			fresh[d.ID] = true
-		}
-	}
-	for _, pg := range t.PGs {
-		if len(fresh) == 0 { // each group asks in each tick
-			return nil
-		}
-		for _, id := range pg.Drives {
-			if !pg.Temporary {
-				delete(fresh, id)
-			}
-		}
-	}
-	for _, g := range t.Groups {
-		for _, r := range g.Replicas {
-			delete(fresh, r.Drive)
-		}
-	}
-	return fresh
+	return placement.Staying(t, placement.DrivesInUse(t))
 }
 
 // NewView returns the part of a view that follows from the topology, for a group with some replicas.
 func NewView(t *cluster.Topology, replicas []cluster.Replica) *View {
-	drives := VoterCandidates(t)
-	fresh := unreviewed(t, drives)
-	v := viewOn(t, withoutHeld(drives, func(id storage.DriveID) bool { return fresh[id] }))
+	v := viewOn(t, VoterCandidates(t))
 	for _, r := range replicas {
 		if d := t.Drives[r.Drive]; v.Pairs && d.Node != "" && d.State != cluster.DriveRemoved && d.Node != v.Drives[0].Node {
 			v.Pairs = false // until the other node has given its replica away

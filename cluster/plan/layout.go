@@ -139,7 +139,7 @@ func (r *review) costsVoters(next cluster.Protection) bool {
 				voters = append(voters, t.Drives[replica.Drive])
 			}
 		}
-		return len(voters) - placement.VotersNeeded(voters, placement.HasPairs(&t))
+		return len(voters) - placement.VotersNeeded(&t, voters)
 	}
 	was, _ := placement.PlanFor(r.before, storage.Standard, r.drives, false) // without drives, it has no parity
 	return len(r.before.Layout.Waiting) > 0 && spare(next) < min(spare(r.before), int(was.Scheme.M))

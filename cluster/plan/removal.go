@@ -8,6 +8,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // Removal is a node that is being removed with all its drives, or a single drive that is being removed from its node.
@@ -111,7 +112,7 @@ func Replaced(t *cluster.Topology, d *cluster.Drive) bool {
 
 // RemainingDrives returns all drives except leaving drives and drives of leaving nodes.
 func RemainingDrives(t *cluster.Topology) []cluster.Drive {
-	return slices.DeleteFunc(t.SortedDrives(), func(d cluster.Drive) bool { return d.Leaving || t.Nodes[d.Node].Leaving })
+	return placement.Staying(t, t.SortedDrives())
 }
 
 // ShardDrives returns the drives that can receive shards.

@@ -34,7 +34,7 @@ func TestTwoVotersContinueWithOneIfAllDrivesAreOnOneNode(t *testing.T) {
 	top := &cluster.Topology{Nodes: map[cluster.NodeID]cluster.Node{"a": {}}, Drives: map[storage.DriveID]cluster.Drive{{1}: voters[0], {2}: voters[1]}}
 	for state, want := range map[cluster.DriveState]int{cluster.DriveRemoved: 1, cluster.DriveDown: 2} {
 		top.Drives[storage.DriveID{3}] = cluster.Drive{Node: "b", State: state}
-		if got := VotersNeeded(voters, HasPairs(top)); got != want {
+		if got := VotersNeeded(top, voters); got != want {
 			t.Errorf("with a drive on another node that is %s, the group needs %d voters, want %d", state, got, want)
 		}
 	}

@@ -113,21 +113,11 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 	return []storage.DriveID{set[0].ID, set[1].ID}
 }
 
-// HasPairs reports whether two voters on one node can continue with either. That is so if all drives in use are on that
-// node, in a cluster or not.
-func HasPairs(t *cluster.Topology) bool {
-	nodes := map[cluster.NodeID]bool{}
-	for _, d := range t.Drives {
-		if d.State != cluster.DriveRemoved && !t.Protection.Layout.Waits(d.ID) {
-			nodes[d.Node] = true
-		}
-	}
-	return len(nodes) <= 1
-}
-
-// VotersNeeded returns how many of its voters a group needs.
-func VotersNeeded(voters []cluster.Drive, pairs bool) int {
-	if pairs && len(voters) == 2 && voters[0].Node == voters[1].Node {
+// VotersNeeded returns how many of its voters a group needs. Two voters can continue with either if all drives in use
+// are on their node, in a cluster or not.
+func VotersNeeded(t *cluster.Topology, voters []cluster.Drive) int {
+	elsewhere := func(d cluster.Drive) bool { return d.Node != voters[0].Node }
+	if len(voters) == 2 && !elsewhere(voters[1]) && !slices.ContainsFunc(DrivesInUse(t), elsewhere) {
 		return 1
 	}
 	return len(voters)/2 + 1

@@ -20,6 +20,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/vfsx"
 )
 
@@ -48,7 +49,7 @@ const authorityName = "authority"
 func (k *Keeper) sharePlan() (*sharePlan, error) {
 	t := k.cfg.Controller.Topology()
 	p := &sharePlan{store: t.StoreID, saved: savedFiles{Files: map[string][]byte{}, Keys: map[string][][]byte{}}}
-	for _, d := range t.SortedDrives() {
+	for _, d := range placement.DrivesInUse(t) {
 		if here := !k.cfg.Settings.InCluster() || d.Node == k.cfg.Self; here || !k.isolated() {
 			p.drives = append(p.drives, d.ID)
 			if here {
@@ -405,7 +406,7 @@ func (k *Keeper) remoteShares(ctx context.Context, split string) (have int) {
 	k.polledAt = time.Now()
 	t := k.cfg.Controller.Topology()
 	all := k.cfg.NodeReports(ctx, t)
-	for _, d := range t.SortedDrives() {
+	for _, d := range placement.DrivesInUse(t) {
 		if l := all[d.Node]; l != nil && d.Node != k.cfg.Self && l.Shares == split {
 			have++
 		}

@@ -52,6 +52,7 @@ type judge struct {
 	Evidence
 	status  *status.Status
 	domains cluster.Domains
+	used    []cluster.Drive // see placement.DrivesInUse
 	drives  map[storage.DriveID]*status.Drive
 	zones   map[string]cluster.Zone // by disk, for those that have a drive
 	places  map[placeKey]*loss.Place
@@ -64,7 +65,7 @@ type placeKey struct {
 
 func newJudge(e Evidence, s *status.Status) *judge {
 	j := &judge{
-		Evidence: e, status: s, domains: cluster.NewDomains(e.Topology.SortedDrives()),
+		Evidence: e, status: s, domains: cluster.NewDomains(e.Topology.SortedDrives()), used: placement.DrivesInUse(e.Topology),
 		drives: map[storage.DriveID]*status.Drive{}, zones: map[string]cluster.Zone{}, places: map[placeKey]*loss.Place{},
 	}
 	for i := range s.Drives {
@@ -156,7 +157,7 @@ func (j *judge) metadata(f facts, groups ...status.Group) (all loss.Store) {
 				voters = append(voters, c)
 			}
 		}
-		need := placement.VotersNeeded(members, placement.HasPairs(j.Topology))
+		need := placement.VotersNeeded(j.Topology, members)
 		all = append(all, loss.Metadata(loss.Quorum{Copies: voters, Need: need}, replicas)...)
 	}
 	return all

@@ -66,10 +66,10 @@ func hardwareOf(t *cluster.Topology, s *status.Status, spaces placement.Spaces) 
 	return h, nil
 }
 
-// settle takes the leaving drives and nodes away, and puts the voters and the shares of the keys where they belong.
-// voters is their configured number, or 0.
+// settle takes the leaving and held drives and nodes away, and puts the voters and the shares of the keys where they
+// belong. voters is their configured number, or 0.
 func (h *hardware) settle(voters int) {
-	t, s, drives := &h.topology, &h.status, plan.RemainingDrives(&h.topology)
+	t, s, drives := &h.topology, &h.status, plan.VoterCandidates(&h.topology)
 	s.Groups = []status.Group{settledVoters(t, voters)}
 	split, stays := status.KeySplit{Need: len(drives)/2 + 1}, map[string]bool{}
 	for _, d := range drives {

@@ -186,9 +186,7 @@ func (h *hardware) addOutage(t *cluster.Topology, gone map[storage.DriveID]bool,
 			majority.Copies = append(majority.Copies, loss.Copy{j.place(physical, id)})
 		}
 	}
-	takesWorking := slices.ContainsFunc(slices.Collect(maps.Keys(gone)), func(id storage.DriveID) bool {
-		return plan.IsUp(t, id) && !t.Protection.Layout.Waits(id)
-	})
+	takesWorking := slices.ContainsFunc(placement.DrivesInUse(t), func(d cluster.Drive) bool { return gone[d.ID] && plan.IsUp(t, d.ID) })
 	if takesWorking && slices.Concat(store, loss.Metadata(majority, majority.Copies)).After(loss.Loss{}) != loss.Serves {
 		p.Final, p.Refused = true, []string{which + " down, and too few working drives would be left to serve requests: " +
 			"first bring back, replace or remove what is down, or add drives"}

@@ -165,7 +165,7 @@ func hasQuorumWithout(t *cluster.Topology, local []multiraft.GroupStatus, drive 
 				left++
 			}
 		}
-		if g.Leader == "" || left < placement.VotersNeeded(voters, placement.HasPairs(t)) {
+		if g.Leader == "" || left < placement.VotersNeeded(t, voters) {
 			return false
 		}
 	}

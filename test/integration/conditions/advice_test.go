@@ -408,6 +408,10 @@ func advisedStates() []advised {
 			s.halt()
 			s.setting("drives", "[{path: /mnt/a}, {path: /mnt/b}, {path: /mnt/c}, {path: /mnt/d, zone: b}]")
 			s.start()
+			time.Sleep(time.Minute)
+			if _, err := s.fs.Stat("/mnt/d/keys.share"); err == nil {
+				s.Error("the held drive has a share of the keys, want shares only on drives in use")
+			}
 		}},
 		{name: "medium loses a drive", settings: []string{"drives: [{path: /mnt/a, label: ssd}, {path: /mnt/b, label: ssd}, {path: /mnt/c, label: hdd}]"}, before: func(m *machine) {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
