@@ -126,16 +126,9 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *s
 }
 
 // keysStatus returns escrow.Safety for status, or nil if there are no keys or their state cannot be determined now.
-func (c *Core) keysStatus(ctx context.Context) (out *status.Keys) {
+func (c *Core) keysStatus(ctx context.Context) *status.Keys {
 	ctx, cancel := context.WithTimeout(ctx, keysWait)
 	defer cancel()
-	k, err := c.Escrow.Safety(ctx)
-	if err != nil || !k.Created {
-		return nil
-	}
-	out = &status.Keys{Missing: k.Missing, Exposed: k.Exposed, Exported: overview.TimeOf(k.Exported), Unsaved: k.Unsaved}
-	for _, r := range k.Risks {
-		out.Risks = append(out.Risks, status.KeyRisk(r))
-	}
-	return out
+	keys, _ := c.Escrow.Safety(ctx) // nil after an error
+	return keys
 }

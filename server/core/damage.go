@@ -240,10 +240,8 @@ const keysWait = 500 * time.Millisecond
 
 // keysMissing returns why this node cannot decrypt anything, or "" if it can or if that is not known now.
 func (c *Core) keysMissing() string {
-	ctx, cancel := context.WithTimeout(context.Background(), keysWait)
-	defer cancel()
-	keys, err := c.Escrow.Safety(ctx)
-	if err != nil {
+	keys := c.keysStatus(context.Background())
+	if keys == nil {
 		return ""
 	}
 	return keys.Missing

@@ -108,10 +108,10 @@ func (s *service) listKeys(ctx context.Context, _ admin.None) (*admin.KeyList, e
 	for _, r := range cmp.Or(s.core.Status(ctx).Keys, &status.Keys{}).Risks {
 		out.Seal.Risks = append(out.Seal.Risks, fmt.Sprintf("If %s is lost, cairn cannot read %s: %s.", r.Failure, r.Loses, r.Do))
 	}
-	if safety.Exposed != "" {
+	if safety = cmp.Or(safety, &status.Keys{}); safety.Exposed != "" {
 		out.Seal.Risks = append(out.Seal.Risks, strings.ToUpper(safety.Exposed[:1])+safety.Exposed[1:]+".")
 	}
-	out.Seal.Exported, out.Seal.Unsaved = timeOrNil(safety.Exported), safety.Unsaved
+	out.Seal.Exported, out.Seal.Unsaved = safety.Exported, safety.Unsaved
 	keys, _, err := s.core.Keys.Keys(ctx, "", "", keysShownMax)
 	if err != nil {
 		return nil, err

@@ -245,6 +245,8 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 	const what = "data"
 	short := r.AtRisk != nil && r.AtRisk.Objects > 0 // nodes of older releases report that as whole
 	switch {
+	case r.Unreadable > 0:
+		line(what, "UNAVAILABLE: some objects cannot be read now; 'cairn verify' lists them")
 	case short:
 	case r.Whole && r.Checked != nil:
 		line(what, "healthy; last full check: %s", moment(*r.Checked))
@@ -252,7 +254,7 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 		line(what, "healthy: nothing is known to be missing or damaged")
 	}
 	if k := r.AtRisk; k != nil && k.Objects > 0 {
-		if k.BareObjects > 0 {
+		if k.BareObjects > 0 && r.Unreadable == 0 { // otherwise, the count includes the unreadable ones
 			line(what, "AT RISK: %s (%s) may be lost if one more drive fails", about(k.BareObjects, "object"), Bytes(k.BareBytes))
 		}
 		line(what, "DEGRADED: %s (%s) with missing shards or copies", about(k.Objects, "object"), Bytes(k.Bytes))

@@ -113,3 +113,12 @@ func TestBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableObjectsAreNotCalledAtRisk(t *testing.T) {
+	var b strings.Builder
+	s := Status{Ready: true, Redundancy: Redundancy{Unreadable: 1, AtRisk: &Risk{Objects: 3, BareObjects: 3}}}
+	s.Print(&b, time.Now())
+	if got := strings.Join(strings.Fields(b.String()), " "); !strings.Contains(got, "data UNAVAILABLE") || strings.Contains(got, "AT RISK") {
+		t.Errorf("status says %q, want the data to be unavailable instead of at risk", got)
+	}
+}

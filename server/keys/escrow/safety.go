@@ -3,46 +3,27 @@ package escrow
 import (
 	"context"
 	"slices"
-	"time"
 
 	"cairn/cluster"
 	"cairn/s3api/kms"
+	"cairn/server/monitoring/overview"
+	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
-// Safety describes how safe the store's encryption keys are: whether they can be used now, which failures would
-// lose them, and which of them were never exported.
-type Safety struct {
-	Created bool   // there are encryption keys. Without them, nothing is encrypted and nothing can be lost
-	Missing string // why this node cannot open the keys now, and what to do; "" if it can. No encrypted object can be read here until then
-	// Risks has the loss of the operator's seal key, unless that is exported. Status adds those of the hardware.
-	Risks []Risk
-	// Exposed describes how one stolen drive would reveal encrypted objects, and how to prevent it; "": it would not.
-	Exposed  string
-	Exported time.Time // of the last 'cairn keys export' of all keys; zero: never, or not known
-	Unsaved  []string  // IDs of master keys that were created or rotated after that
-}
-
-// Risk is a failure that would permanently lose keys.
-type Risk struct {
-	ID      string // the same for as long as the risk exists, and for all stores, so that alarms can use it
-	Failure string // what would have to fail or be lost, as a noun phrase: "the seal key abcd"
-	Loses   string // what would be unreadable then: "all encrypted objects"
-	Do      string // the one thing that prevents it, as an instruction
-}
-
-// Safety returns how safe the store's encryption keys are. It reads only what this node has in memory and in its
+// Safety returns how safe the store's encryption keys are, or nil if there are none. The only risk in it is the loss of
+// the operator's seal key: status adds those of the hardware. It reads only what this node has in memory and in its
 // copy of the metadata, so that every status can call it.
-func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
+func (k *Keeper) Safety(ctx context.Context) (out *status.Keys, err error) {
 	use, err := k.readUse(ctx)
 	if err != nil {
-		return out, errs.Wrap(errs.KindOf(err), "keys", "", err)
+		return nil, errs.Wrap(errs.KindOf(err), "keys", "", err)
 	}
 	root, metadata := use.root, k.cfg.MetadataEncrypted()
 	if !root.Made && !metadata {
-		return out, nil
+		return nil, nil
 	}
-	out.Created, out.Exported, out.Unsaved = true, use.export.At, use.export.Unsaved
+	out = &status.Keys{Exported: overview.TimeOf(use.export.At), Unsaved: use.export.Unsaved}
 	if root.Made && !root.Opens {
 		out.Missing = "no seal key of this node opens the store's keys: give it the seal key that they are encrypted with (--seal-key-file), or run 'cairn keys import keys.json --passphrase @passphrase.txt' with a saved copy"
 		if _, err := k.cfg.IdentityKeys(); err != nil {
@@ -52,11 +33,12 @@ func (k *Keeper) Safety(ctx context.Context) (out Safety, err error) {
 	}
 	shares := k.state.Load()
 	if use.sealKey != "" && (root.Operators || metadata) && !k.isSealKeyExported(use) {
-		risk := Risk{"seal-key", "your seal key " + root.Fingerprint, "all encrypted objects", "run 'cairn keys export keys.json', and keep the file apart from the drives"}
+		risk := status.KeyRisk{ID: "seal-key", Failure: "your seal key " + root.Fingerprint, Loses: status.Loses(status.Secret{Encrypts: true, Metadata: metadata}),
+			Do: "run 'cairn keys export keys.json', and keep the file apart from the drives"}
 		if metadata {
-			risk.Failure, risk.Loses = "your seal key "+use.sealKey, "all objects and their metadata"
+			risk.Failure = "your seal key " + use.sealKey
 		}
-		out.Risks = []Risk{risk}
+		out.Risks = []status.KeyRisk{risk}
 	}
 	if use.sealKey == "" && shares.drives == 1 {
 		out.Exposed = "the store has only one drive, which therefore has the whole key: whoever takes that drive can read all encrypted objects. Use a seal key of your own (docs/keys.md), or three drives or more"

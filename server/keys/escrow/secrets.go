@@ -26,7 +26,8 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 	}
 	// A cluster without TLS derives the seal key of its objects from the ID of the store.
 	derived := k.isolated() && k.cfg.Settings.InCluster()
-	generated.Encrypts = use.root.Made && !use.root.Operators && !derived || metadata && use.sealKey == ""
+	generated.Metadata = metadata && use.sealKey == ""
+	generated.Encrypts = use.root.Made && !use.root.Operators && !derived || generated.Metadata
 	// The export may be one of an earlier release, which needs a running server. A node cannot start without this secret.
 	mayLack := k.cfg.Settings.InCluster() && k.cfg.Controller.Topology().Format < cluster.Format5
 	generated.Exported = k.isExported(use, generated.ID) && !mayLack
@@ -38,7 +39,7 @@ func (k *Keeper) LocalSecrets() (all []status.Secret) {
 	}
 	if use.sealKey != "" { // the shares are useless without it, even if it does not seal the master keys yet
 		all = append(all, status.Secret{ID: use.sealKey, Name: "your seal key " + use.sealKey, Nodes: []string{self},
-			Disks: map[string]string{self: string(k.sealKeyDisks)}, Exported: k.isSealKeyExported(use), Encrypts: use.root.Made || metadata})
+			Disks: map[string]string{self: string(k.sealKeyDisks)}, Exported: k.isSealKeyExported(use), Encrypts: use.root.Made || metadata, Metadata: metadata})
 	}
 	return all
 }
@@ -57,6 +58,7 @@ func Secrets(reports map[cluster.NodeID]*overview.NodeReport) (all []status.Secr
 			}
 			to := &all[i]
 			to.Nodes, to.Exported, to.Encrypts = append(to.Nodes, s.Nodes...), to.Exported || s.Exported, to.Encrypts || s.Encrypts
+			to.Metadata = to.Metadata || s.Metadata
 			maps.Copy(to.Disks, s.Disks)
 			for _, split := range s.Splits {
 				to.Splits = addShares(to.Splits, split)

@@ -206,3 +206,15 @@ func TestSilentHeldNodeDoesNotHideTheRiskOfKeys(t *testing.T) {
 		t.Error("no secret is judged, want the one that the only node in use has reported")
 	}
 }
+
+func TestKeyRiskOfEncryptedMetadataNamesAllObjects(t *testing.T) {
+	s := newJudgedStore(t, 2, "a1")
+	s.putKeysOn(1, 2)
+	s.Secrets[0].Metadata = true
+	for n := byte(1); n <= 2; n++ {
+		setHardware(s.Evidence.Topology, func(h *cluster.Hardware) { h.Disks, h.DataDir = cluster.Disks(fmt.Sprint("sd", n)), "sd1" }, n)
+	}
+	if keys := s.judged().Keys; keys == nil || len(keys.Risks) != 1 || !strings.HasPrefix(keys.Risks[0].Loses, "all objects") {
+		t.Errorf("the keys are %+v, want a risk to all objects", keys)
+	}
+}

@@ -67,10 +67,7 @@ func (j *judge) addKeyRisks(now facts) {
 	if len(keys.Risks) > 0 { // with a seal key of the operator, that is the risk
 		return
 	}
-	lost, loses := loss.Loss{Disks: dir.Disks}, "all encrypted objects"
-	if !slices.ContainsFunc(j.status.Secrets, func(s status.Secret) bool { return s.Encrypts }) {
-		loses = "the secrets of its users and nodes"
-	}
+	lost, loses := loss.Loss{Disks: dir.Disks}, status.Loses(j.status.Secrets...)
 	switch {
 	case j.secrets(now&^physical).After(lost) == loss.LosesData:
 		if j.status.Keys == nil {
@@ -178,10 +175,10 @@ func (j *judge) weaknesses() []weakness {
 	return slices.DeleteFunc(all, func(w weakness) bool { return !w.present })
 }
 
-// isHeld reports whether all drives of a node wait for a confirmation, so that nothing is stored there.
+// isHeld reports whether a node has drives, but none in use.
 func (j *judge) isHeld(node cluster.NodeID) bool {
-	drives := plan.NodeRemoval(j.Topology, node).Drives
-	return len(drives) > 0 && !slices.ContainsFunc(drives, func(id storage.DriveID) bool { return !j.Topology.Protection.Layout.Waits(id) })
+	there := func(d cluster.Drive) bool { return d.Node == node }
+	return !slices.ContainsFunc(j.used, there) && slices.ContainsFunc(j.Topology.SortedDrives(), there)
 }
 
 // now returns the facts of all weaknesses.

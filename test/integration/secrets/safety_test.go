@@ -29,13 +29,13 @@ func TestKeysSafety(t *testing.T) {
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
 		fs := vfsx.NewMem()
 		c := open(t, fs, false)
-		if s, err := c.Escrow.Safety(t.Context()); err != nil || s.Created {
+		if s, err := c.Escrow.Safety(t.Context()); err != nil || s != nil {
 			t.Errorf("before the first key: %+v, %v", s, err)
 		}
 		if _, err := c.Keys.Create(t.Context(), kms.Spec{}); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := c.Escrow.Safety(t.Context()); err != nil || !s.Created || s.Missing != "" {
+		if s, err := c.Escrow.Safety(t.Context()); err != nil || s == nil || s.Missing != "" {
 			t.Errorf("with its seal key: %+v, %v", s, err)
 		}
 		safe := func(what string, want bool) {
