@@ -146,7 +146,9 @@ func (ds *driveStore) makeSole(r *replica, commands [][]byte) error {
 	now := max(ds.h.nowMS(), r.timeMS.Load())
 	for _, command := range commands {
 		if len(command) > 0 {
-			logs = append(logs, &raft.Log{Index: index + uint64(len(logs)), Term: term, Type: raft.LogCommand, Data: encodeEntry(now, command)})
+			data := encodeEntry(now, command)
+			data[0] = birthFormat // it may repeat a split
+			logs = append(logs, &raft.Log{Index: index + uint64(len(logs)), Term: term, Type: raft.LogCommand, Data: data})
 		}
 	}
 	return view.Extend(term, logs)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	mathrand "math/rand/v2"
+	"slices"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -80,6 +83,8 @@ func (r *assessment) outdatedBounds(id cluster.GroupID, s replicaState) string {
 		}
 	}
 	switch {
+	case len(r.missedSplits(id, s)) > 0:
+		return ""
 	case split:
 		return fmt.Sprintf("the newest copy of group %d is from before the range was last split, so it would serve keys that now belong to another range: bring back one of the others, or restore its data from a backup", id)
 	case s.gen >= rec.Generation || r.lacksOnlyMerge(id, s):
@@ -91,6 +96,51 @@ func (r *assessment) outdatedBounds(id cluster.GroupID, s replicaState) string {
 	return ""
 }
 
+// missedSplits returns the ranges that were split off after a copy's last command, the last keys first, if the copy can
+// create them again. That needs them to have exactly its other keys, and no copies of their own, which would be newer.
+func (r *assessment) missedSplits(id cluster.GroupID, s replicaState) (children []cluster.GroupID) {
+	d := s.outlook.GetRange()
+	if d == nil || d.Frozen != nil || s.outlook.Frozen != nil || s.gen >= r.t.Groups[id].Generation || r.t.Format < cluster.Format5 {
+		return nil // an earlier release would reject the splits, and continue with all the keys
+	}
+	within, covered := r.rangesWithin(d), r.t.Groups[id].Bounds
+	for range within {
+		i := slices.IndexFunc(within, func(g cluster.GroupID) bool { return r.t.Groups[g].Bounds.Start == covered.End })
+		if i < 0 || r.hasReplica(within[i]) {
+			return nil
+		}
+		children, covered.End = slices.Insert(children, 0, within[i]), r.t.Groups[within[i]].Bounds.End
+	}
+	if covered != rangestate.Bounds(d.Start, d.End) {
+		return nil
+	}
+	return children
+}
+
+// hasReplica reports whether any node that responds has a replica of a group, even one that does not run.
+func (r *assessment) hasReplica(id cluster.GroupID) bool {
+	for _, n := range r.nodes {
+		for _, g := range n.Groups {
+			if g.Group == id && slices.ContainsFunc(g.Replicas, func(rep multiraft.ReplicaStatus) bool { return !rep.Drive.IsZero() }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// splitAgain returns the command that creates a recorded range from a copy. The range gets two more voters that never
+// exist, so it serves nothing until its own recovery has banned its former replicas. A pair would continue alone.
+func (r *assessment) splitAgain(s replicaState, child cluster.GroupID, generation uint64) *metapb.RangeCommand {
+	at := r.t.Groups[child].Bounds.Start
+	op := &metapb.SplitOp{Child: uint64(child), At: &metapb.PosPB{Bucket: uint64(at.Bucket), Key: []byte(at.Key)}, Generation: generation, ConfigIndex: s.end.Index + 1}
+	for _, parent := range []string{string(s.ID), "lost-1", "lost-2"} {
+		op.Replicas = append(op.Replicas, &metapb.ChildReplica{Parent: parent, Child: string(cluster.MakeReplicaID(child, mathrand.Uint64())), Voter: true})
+	}
+	op.Replicas[0].Drive = s.Drive[:]
+	return &metapb.RangeCommand{Op: &metapb.RangeCommand_Split{Split: op}}
+}
+
 // lacksOnlyMerge reports whether a copy gets the recorded bounds by taking over a frozen range on its drive.
 func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s replicaState) bool {
 	rec, op := r.t.Groups[id], s.outlook.GetMerge()
@@ -98,8 +148,8 @@ func (r *assessment) lacksOnlyMerge(id cluster.GroupID, s replicaState) bool {
 		rangestate.Bounds(s.outlook.Range.Start, s.outlook.Frozen.End) == rec.Bounds
 }
 
-// toRecordedBounds returns the commands that bring a copy to the recorded generation of its range, if it lacks steps of
-// merges. Below that generation, its later splits and merges would not be published.
+// toRecordedBounds returns the commands that bring a copy to the recorded generation of its range, if it lacks splits
+// or steps of merges. Below that generation, its later splits and merges would not be published.
 func (r *assessment) toRecordedBounds(id cluster.GroupID, s replicaState) (commands [][]byte, err error) {
 	var missing []*metapb.RangeCommand
 	switch recorded := r.t.Groups[id].Generation; {
@@ -109,6 +159,9 @@ func (r *assessment) toRecordedBounds(id cluster.GroupID, s replicaState) (comma
 		op.ConfigIndex = s.end.Index + 1 // see multiraft.Host.Recover
 		missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_Merge{Merge: op}})
 	default:
+		for i, child := range r.missedSplits(id, s) {
+			missing = append(missing, r.splitAgain(s, child, s.gen+uint64(i)))
+		}
 		if f := s.outlook.Range.Frozen; f != nil { // only a thaw leads to a later generation
 			missing = append(missing, &metapb.RangeCommand{Op: &metapb.RangeCommand_Thaw{Thaw: &metapb.ThawOp{Into: f.Into, IntoGeneration: f.IntoGeneration}}})
 		}

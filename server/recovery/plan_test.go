@@ -7,6 +7,9 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
@@ -48,5 +51,26 @@ func TestPlanWithoutAnyMetadataIsNotHealthy(t *testing.T) {
 	plan := r.plan()
 	if _, err := r.nextGroup(plan, nil, true); len(plan.Groups) != 1 || err == nil {
 		t.Errorf("the plan is %+v, and a recovery returns %v, want the system group as lost", plan, err)
+	}
+}
+
+func TestSplitsAreRepeatedOnlyForRangesWithoutACopy(t *testing.T) {
+	middle := &metapb.PosPB{Bucket: 1, Key: []byte("m")}
+	for name, change := range map[string]func(*assessment, *metapb.RangeDescriptor){
+		"":             func(*assessment, *metapb.RangeDescriptor) {},
+		"format 4":     func(r *assessment, _ *metapb.RangeDescriptor) { r.t.Format = cluster.Format4 },
+		"missed merge": func(_ *assessment, d *metapb.RangeDescriptor) { d.End = &metapb.PosPB{Bucket: 2} },
+		"newer copy": func(r *assessment, _ *metapb.RangeDescriptor) {
+			r.nodes = map[cluster.NodeID]metarpc.Standing{"a": {Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{{Drive: storage.DriveID{1}}}}}}}
+		},
+	} {
+		r := &assessment{t: &cluster.Topology{Format: cluster.Format5, Groups: map[cluster.GroupID]cluster.Group{
+			2: {Bounds: rangestate.Bounds(nil, middle), Generation: 2}, 3: {Bounds: rangestate.Bounds(middle, nil), Generation: 1},
+		}}}
+		d := &metapb.RangeDescriptor{Group: 2, Generation: 1}
+		change(r, d)
+		if why := r.outdatedBounds(2, replicaState{gen: 1, outlook: &nodepb.RangeOutlook{Range: d}}); (why == "") != (name == "") {
+			t.Errorf("with the obstacle %q, the refusal is %q, want both or neither", name, why)
+		}
 	}
 }

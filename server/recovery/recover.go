@@ -262,10 +262,14 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 			gone[string(id)] = true
 		}
 	}
+	var unborn []cluster.GroupID // they enter the plan when their parent, which has a lower ID, has created them again
 	for _, id := range r.groups() {
 		left, voters, available, led := r.examineGroup(id)
-		if (led || available > len(voters)/2) && r.blocked[id] == nil {
+		if (led || available > len(voters)/2) && r.blocked[id] == nil || slices.Contains(unborn, id) {
 			continue
+		}
+		if len(left) > 0 {
+			unborn = append(unborn, r.missedSplits(id, left[0])...)
 		}
 		for _, name := range r.blocked[id] {
 			gone[name] = true
@@ -402,6 +406,13 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 		}
 	}
 	wg.Wait()
+	for _, child := range r.missedSplits(id, survivor) {
+		for left := []replicaState(nil); len(left) == 0; left, _, _, _ = to.assess(ctx, r.evidence).examineGroup(child) {
+			if !retry.Sleep(ctx, 200*time.Millisecond) {
+				return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata has not started yet: repeat the command to continue", child)
+			}
+		}
+	}
 	return nil
 }
 
