@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/aside"
@@ -74,18 +77,41 @@ func eraOf(found []SlotState) (era uint64) {
 	return era
 }
 
+// checkNoAbandonedRestore refuses drives of which some have restored metadata, while others were recovered after that
+// restore. Only the operator knows which of the two histories counts.
+func checkNoAbandonedRestore(fsys vfsx.FS, found []SlotState) error {
+	era := eraOf(found)
+	missed := func(f SlotState) bool { return f.State == drive.Formatted && f.Identity.Era < era }
+	if !slices.ContainsFunc(found, missed) {
+		return nil
+	}
+	last, paths := map[bool]uint64{}, map[bool][]string{} // by missed; the ID of a recovery begins with its time
+	for _, f := range found {
+		if m := missed(f); f.Err == nil && f.State == drive.Formatted {
+			last[m], paths[m] = max(last[m], multiraft.Lineages(fsys, f.Path)[cluster.SystemGroup].Last()), append(paths[m], f.Path)
+		}
+	}
+	if last[false] == 0 || last[true] <= last[false] {
+		return nil
+	}
+	return errs.Newf(errs.InvalidArgument, "start", "", "the store has two histories: a backup was restored on %s, and the metadata on %s was recovered later. Disconnect the drives of the history that you give up, and empty them before they return",
+		strings.Join(paths[false], ", "), strings.Join(paths[true], ", "))
+}
+
 // enterEra sets aside the metadata of a drive that was down when the store's metadata was restored from a backup,
 // because such drives could form a majority of the replaced groups. The drive's data stays, and its groups create new
 // replicas there.
 func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) error {
 	ld.mu.Lock()
-	ld.era = max(ld.era, ident.Era)
 	era := ld.era
 	ld.mu.Unlock()
+	if ident.Era > era { // the start has not seen this drive
+		return errs.New(errs.Conflict, "open", s.Path, "the drive has metadata from a restore, and the server has started without it. To keep the present metadata, empty the drive. To use the restored metadata instead, restart the server")
+	}
 	if ident.Era == era {
 		return nil
 	}
-	entry := aside.Name(aside.Restore, ld.cfg.Now())
+	entry := aside.Name(aside.Outdated, ld.cfg.Now())
 	moved, err := aside.Move(fsys, s.Path, entry, metadataDirs()...)
 	if err != nil {
 		return err

@@ -208,7 +208,7 @@ func (s *OfflineStore) resetWitnesses() error {
 	for _, f := range s.witnesses {
 		fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 		if err == nil {
-			_, err = aside.Move(fsys, f.Path, aside.Name(aside.Outdated, s.cfg.Now()), metadataDirs()...)
+			_, err = aside.Move(fsys, f.Path, aside.Name(aside.Spare, s.cfg.Now()), metadataDirs()...)
 		}
 		if err != nil {
 			return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)

@@ -34,23 +34,19 @@ func otherCopies(st GroupStatus, but cluster.ReplicaID, remote bool) (n int) {
 	return n
 }
 
-// mayBeNeeded reports whether a replica that is about to be destroyed must be set aside first.
-func (ds *driveStore) mayBeNeeded(g cluster.GroupID, id cluster.ReplicaID, others int) (bool, error) {
-	if banned := ds.h.outs.has(id); banned || others >= enoughCopies {
-		return banned, nil
-	}
-	filled, err := ds.row(rowKey(g, rowMarker)) // it may be empty, or its state was set aside as corrupt
-	return filled != nil, err
-}
-
 // archiveIfNeeded sets a copy of the drive's stores aside, if a stopped replica may be needed. The caller holds the
 // host's lock.
 func (ds *driveStore) archiveIfNeeded(g cluster.GroupID, id cluster.ReplicaID, others int) error {
-	needed, err := ds.mayBeNeeded(g, id, others)
-	if err != nil || !needed {
+	if ds.h.outs.has(id) {
+		return ds.copyAside(id, aside.Outdated)
+	}
+	if others >= enoughCopies {
+		return nil
+	}
+	if filled, err := ds.row(rowKey(g, rowMarker)); err != nil || filled == nil { // it may be empty, or its state was set aside as corrupt
 		return err
 	}
-	return ds.copyAside(id)
+	return ds.copyAside(id, aside.Spare) // its own group has committed the removal, and so has all its changes
 }
 
 // SetAside sets a copy of a running local replica aside. Errors: NotFound (it does not run here), DriveFailed,
@@ -66,22 +62,22 @@ func (h *Host) SetAside(id cluster.ReplicaID) error {
 		return errs.New(errs.Unavailable, "multiraft.keep", string(id), "the drive is closing")
 	}
 	defer r.ds.users.Leave()
-	return r.ds.copyAside(id)
+	return r.ds.copyAside(id, aside.Outdated)
 }
 
 // copyAside sets a copy of the drive's stores aside, unless an earlier copy has all of the replica. The caller holds
 // the host's lock.
-func (ds *driveStore) copyAside(id cluster.ReplicaID) error {
+func (ds *driveStore) copyAside(id cluster.ReplicaID, why aside.Reason) error {
 	ends, err := ds.logEnds()
 	if err != nil {
 		return err
 	}
-	fs, entry := ds.d.FS, aside.Name(aside.Outdated, ds.h.cfg.Now())
+	fs, entry := ds.d.FS, aside.Name(why, ds.h.cfg.Now())
 	stillThere := func() error { // an operator may have freed it
 		_, err := fs.Stat(ds.path(ds.keptIn))
 		return err
 	}
-	if end, copied := ds.kept[id]; copied && end == ends[id] && ds.call(stillThere) == nil {
+	if end, copied := ds.kept[id]; copied && end == ends[id] && (why == aside.Spare || why == aside.ReasonOf(ds.keptIn)) && ds.call(stillThere) == nil {
 		return nil
 	}
 	err = ds.call(func() error { return fs.RemoveAll(ds.path(copyDir)) }) // of an attempt that was interrupted

@@ -13,6 +13,9 @@ import (
 // recovered, or was recovered already, only the primary has these writes, and must not yield as a mere ancestor. So a
 // leader marks its replica durably before it acknowledges the first of them, and removes the mark when the other
 // machine has received the last (replica.unshared). Writes that were only in flight at a failure leave no mark.
+//
+// The absence of a mark proves nothing: an ancestor that yields always raises an alarm (aside.Outdated). An earlier
+// release ignores the row, so after a rollback it lasts too long at worst.
 
 // unsharedName is the row of the log with the mark. It contains the ID of the replica; that of an earlier replica means
 // nothing.
@@ -29,10 +32,10 @@ func (r *replica) loadUnshared() error {
 	return err
 }
 
-// noteUnshared must succeed before the result of an entry is returned that the other machine lacks. It needs format 5:
-// an earlier release would never remove the mark. Error: OutcomeUnknown.
+// noteUnshared must succeed before the result of an entry is returned that the other machine lacks.
+// Error: OutcomeUnknown.
 func (r *replica) noteUnshared(index uint64, command []byte) error {
-	if c, ok := r.sm.(WriteClassifier); r.h.topology.Load().Format < cluster.Format5 || ok && !c.IsClientWrite(command) {
+	if c, ok := r.sm.(WriteClassifier); ok && !c.IsClientWrite(command) {
 		return nil
 	}
 	r.savingUnshared <- struct{}{}

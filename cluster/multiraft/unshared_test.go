@@ -13,7 +13,7 @@ import (
 func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startDuo(t)
-		d.h.SetTopology(&cluster.Topology{Format: cluster.Format5})
+		d.h.SetTopology(&cluster.Topology{Format: cluster.Format4})
 		d.h.sides.Store(&mirrorSides{"a": "a", "b": "b"})
 		d.propose(1, "alone")
 		d = d.restart(1, 0, 1)

@@ -288,24 +288,30 @@ groups:
         annotations:
           summary: "The drives will be full in {{ $value | humanizeDuration }}"
           action: "Add drives, or delete objects"
-      - alert: CairnDriveRolledBack
-        expr: max by (job, subject) (cairn_condition{condition="drive-rolled-back"}) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "Drive {{ $labels.subject }} was rolled back to an earlier state"
-          action: "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
-      - alert: CairnNodeCloned
-        expr: max by (job, subject) (cairn_condition{condition="node-cloned"}) > 0
-        labels: {severity: warning}
-        annotations:
-          summary: "A clone of node {{ $labels.subject }} was started"
-          action: "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back"
       - alert: CairnFileNotApplied
         expr: max by (job, subject) (cairn_condition{condition="file-not-applied"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.subject }} has not applied the file of --apply"
           action: "'cairn status' and the node's log show the cause. cairn retries temporary failures. Otherwise, correct the file and restart the node"
+      - alert: CairnDriveRolledBack
+        expr: max by (job, subject) (cairn_condition{condition="drive-rolled-back"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Drive {{ $labels.subject }} was rolled back to an earlier state"
+          action: "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
+      - alert: CairnMetadataSetAside
+        expr: max by (job, subject) (cairn_condition{condition="metadata-set-aside"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The metadata in {{ $labels.subject }} may have changes that the store lacks"
+          action: "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/recovery.md. Then run 'cairn aside delete {{ $labels.subject }}'"
+      - alert: CairnNodeCloned
+        expr: max by (job, subject) (cairn_condition{condition="node-cloned"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A clone of node {{ $labels.subject }} was started"
+          action: "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m

@@ -10,7 +10,7 @@ import (
 type SetAside struct {
 	Node    string `json:"node,omitempty"` // absent in a single-node store
 	Path    string `json:"path"`
-	Reason  string `json:"reason"` // "corrupt", "restore", "outdated", "replaced" or "unused"
+	Reason  string `json:"reason"` // "corrupt", "restore", "outdated", "spare", "replaced" or "unused"
 	Bytes   int64  `json:"bytes"`
 	Command string `json:"command"` // that frees it
 }
@@ -45,6 +45,7 @@ func (a *SetAside) text() string {
 		"corrupt":  "corrupt metadata",
 		"restore":  "metadata from before a restore",
 		"outdated": "outdated metadata",
+		"spare":    "spare metadata",
 		"replaced": "files from before a drive was replaced",
 		"unused":   "files of an unused store",
 	}[a.Reason]

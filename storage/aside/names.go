@@ -12,7 +12,8 @@ type Reason string
 const (
 	Corrupt  Reason = "corrupt"  // a store of the metadata could not be read
 	Restore  Reason = "restore"  // a backup has replaced the metadata
-	Outdated Reason = "outdated" // the metadata is from an old image, or its group has continued without it
+	Outdated Reason = "outdated" // the store has continued without this metadata, and may lack its changes: it raises an alarm
+	Spare    Reason = "spare"    // the metadata is proved to have no change that the store lacks
 	Replaced Reason = "replaced" // everything that a directory had before it became a new drive
 	Unused   Reason = "unused"   // a single-node store in which nothing was stored
 )
@@ -44,6 +45,7 @@ func ReasonOf(name string) Reason {
 		Corrupt:  Prefix + `corrupt-` + stamp + `|(state|raftlog)\.corrupt(-2)?`, // the latter are of earlier releases
 		Restore:  Prefix + `metadata-` + stamp + `(\.tmp)?`,                      // an earlier release was interrupted
 		Outdated: Prefix + `outdated-` + stamp,
+		Spare:    Prefix + `spare-` + stamp,
 		Replaced: Prefix + stamp + `Z`,
 		Unused:   `unused-[0-9a-f]{8,}`,
 	} {

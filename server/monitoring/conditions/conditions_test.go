@@ -22,6 +22,7 @@ func TestFound(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	well := status.Status{Ready: true, Nodes: []status.Node{{Name: "a", State: "active"}}, Drives: []status.Drive{{Path: "/d", State: "active", Node: "a"}, {Path: "/old", State: "removed"}},
 		Groups: []status.Group{{ID: 1, Leader: "r"}}, Forecast: &status.CapacityForecast{Until: now.Add(15 * 24 * time.Hour)}, Redundancy: status.Redundancy{AtRisk: &status.Risk{Objects: 3}}, Keys: &status.Keys{},
+		SetAside:    []status.SetAside{{Path: "/d/old", Reason: "spare"}},
 		Replication: []status.Replication{{LagSeconds: 899, Comparison: &status.ReplicationComparison{Differing: 5}}, {LagSeconds: 3000, ThresholdMinutes: 60}, {Paused: true, LagSeconds: 3000, Failed: 1}}}
 	if got := ids(View{Status: &well, Events: &status.Events{Targets: []status.EventLoad{{Target: "t", Kind: "webhook", OldestSeconds: 10}}}, Now: now}); len(got) != 0 {
 		t.Errorf("a store that is well: %q", got)
@@ -39,6 +40,7 @@ func TestFound(t *testing.T) {
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
 		Failover:    &status.Homes{Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
+		SetAside:    []status.SetAside{{Path: "/1/old", Reason: "outdated"}},
 		Import:      &status.Import{Error: "unreachable", Failed: 1},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}

@@ -414,3 +414,13 @@ func ofAssignedClasses(is func(status.ClassMedium) bool) func(*View) []found {
 		return all
 	}
 }
+
+// metadataSetAside reports each directory, so that an acknowledged alarm does not hide the next one.
+func metadataSetAside(v *View) (all []found) {
+	for _, a := range v.Status.SetAside {
+		if a.Reason == "outdated" {
+			all = append(all, found{subject: strings.TrimPrefix(a.Node+":"+a.Path, ":")})
+		}
+	}
+	return all
+}

@@ -9,7 +9,7 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), replicationConditions(), importConditions())
+	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
 }
 
 // ofData returns the conditions of objects and metadata.
@@ -315,18 +315,6 @@ func ofDisks() []Row {
 		Rules: []Rule{{Alert: "CairnRoomEnds", Expr: `min by (job) (cairn_room_seconds) < 14 * 86400`, For: "30m", Summary: "The drives will be full in {{ $value | humanizeDuration }}", Action: "Add drives, or delete objects"}},
 		find:  room,
 	}, {
-		Name: "drive-rolled-back", Severity: status.Warning,
-		When:  "an old snapshot or a copy took the place of a drive. After it has caught up, a notice remains for a day",
-		Title: "Drive %s was rolled back to an earlier state",
-		Do:    "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy",
-		find:  drivesRolledBack,
-	}, {
-		Name: "node-cloned", Severity: status.Warning,
-		When:  "a copy of a running node was started within the last hour",
-		Title: "A clone of node %s was started",
-		Do:    "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back",
-		find:  reported("node-cloned"),
-	}, {
 		Name: "file-not-applied", Severity: status.Warning,
 		When:  "a server could not apply the file of --apply",
 		Title: "Node %s has not applied the file of --apply",
@@ -344,5 +332,28 @@ func ofDisks() []Row {
 		Title: "Data movement is paused",
 		Do:    "cairn rebuilds missing shards, but moves nothing else: 'cairn cluster resume'",
 		find:  func(v *View) []found { return one(v.Status.Paused) },
+	}}
+}
+
+// ofHistories returns the conditions of copies that were put back, left behind or started twice.
+func ofHistories() []Row {
+	return []Row{{
+		Name: "drive-rolled-back", Severity: status.Warning,
+		When:  "an old snapshot or a copy took the place of a drive. After it has caught up, a notice remains for a day",
+		Title: "Drive %s was rolled back to an earlier state",
+		Do:    "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy",
+		find:  drivesRolledBack,
+	}, {
+		Name: "metadata-set-aside", Severity: status.Warning,
+		When:  "a drive has returned after a recovery, restore or rollback, or its metadata differed from the other copies",
+		Title: "The metadata in %s may have changes that the store lacks",
+		Do:    "Check whether clients miss any writes: see \"Metadata that was set aside\" in docs/recovery.md. Then run 'cairn aside delete %s'",
+		find:  metadataSetAside,
+	}, {
+		Name: "node-cloned", Severity: status.Warning,
+		When:  "a copy of a running node was started within the last hour",
+		Title: "A clone of node %s was started",
+		Do:    "cairn has rejected the clone, and 'cairn status' shows its address. Shut it down. If that machine is the original, its log says how to bring it back",
+		find:  reported("node-cloned"),
 	}}
 }

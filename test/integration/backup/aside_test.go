@@ -9,11 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster"
 	"cairn/server/core"
 	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
@@ -116,7 +119,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 				w.want("doc", []byte("after the restore"))
 				w.close()
 				for _, dir := range voters {
-					if entries, err := aside.List(w.fs, dir); len(entries) != 1 || entries[0].Reason != aside.Restore {
+					if entries, err := aside.List(w.fs, dir); len(entries) != 1 || entries[0].Reason != aside.Outdated {
 						t.Errorf("%s has set aside %v (%v), want the metadata from before the restore", dir, entries, err)
 					}
 				}
@@ -128,4 +131,43 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		w := &world{t: t, fs: vfsx.NewMem()}
+		w.open()
+		w.backup("/backup", true)
+		w.close()
+		other := w.fs.KillClone()
+		testkit.Must(t, w.restore(other, "/backup", true))
+		restored := w.drives()[:4]
+		for _, dir := range restored {
+			testkit.Must(t, w.fs.RemoveTree(dir))
+		}
+		time.Sleep(time.Minute)
+		plan, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, nil, true)
+		testkit.Must(t, err)
+		_, err = core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, plan.Lost, false)
+		testkit.Must(t, err)
+		w.open()
+		w.put("doc", []byte("after the recovery"))
+		for _, dir := range restored {
+			_, err := vfs.Clone(other, w.fs, dir, dir, vfs.CloneSync)
+			testkit.Must(t, err)
+		}
+		time.Sleep(time.Minute)
+		w.want("doc", []byte("after the recovery"))
+		w.close()
+		if _, err := harness.Open(t.Context(), w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "two histories") {
+			t.Fatalf("the start returns %v, want a refusal", err)
+		}
+		for _, dir := range restored {
+			testkit.Must(t, w.fs.RemoveTree(dir))
+		}
+		w.open()
+		w.want("doc", []byte("after the recovery"))
+		w.close()
+	})
 }

@@ -25,6 +25,7 @@ func unadvised() map[string]string {
 		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
 		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
+		"metadata-set-aside":   "TestRolledBackNodeCatchesUp follows its advice",
 		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
 		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",

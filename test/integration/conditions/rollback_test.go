@@ -186,6 +186,14 @@ func TestRolledBackNodeCatchesUp(t *testing.T) {
 			t.Errorf("the rollback was reported after %v, want a minute at most", took)
 		}
 		s.caughtUp()
+		time.Sleep(time.Minute) // for its new voters
+		s.until("status lists the old metadata", func() bool { return len(s.status().SetAside) > 0 })
+		for _, old := range s.status().SetAside {
+			id := "metadata-set-aside:b1:" + old.Path
+			_, command, _ := strings.Cut(s.condition(id, true).Text, "Then run ")
+			s.do(strings.Trim(command, "'"))
+			s.condition(id, false)
+		}
 		s.nodes["c1"].halt()
 		time.Sleep(10 * time.Second)
 		if _, err := s.s3("GET", "/photos/later", nil); err != nil {

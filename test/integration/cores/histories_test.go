@@ -419,3 +419,91 @@ func TestEmptiedFirstNodeFoundsNoSecondCluster(t *testing.T) {
 		})
 	}
 }
+
+func startInFormat(t *testing.T, format cluster.Format, drives ...int) *netcluster.Cluster {
+	o := machines(t, false, drives...)
+	o.Tune = func(tune *core.Tuning) { tune.Controller.Format = format }
+	return startMachines(t, o)
+}
+
+func TestFormerPrimaryKeepsItsWritesBeforeTheUpgradeIsFinal(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := startInFormat(t, cluster.Format4, 1, 1)
+		defer end(t, c)
+		a, b := c.Nodes[0], c.Nodes[1]
+		awaitSecondary(t, b)
+		a.Kill()
+		recoverAt(t, b)
+		b.Kill()
+		testkit.Must(t, a.Start(t.Context()))
+		var onlyOnA written
+		if onlyOnA.add(t, a); coreAt(a).Controller.Topology().Format != cluster.Format4 {
+			t.Fatal("the upgrade is final, want format 4")
+		}
+		testkit.Must(t, b.Start(t.Context()))
+		wantSecondHistory(t, a, b, onlyOnA)
+	})
+}
+
+func TestMetadataOfLostNodesIsNeverSetAsideSilently(t *testing.T) {
+	tier.Integration(t)
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startInFormat(t, format, 1, 1, 1)
+			defer end(t, c)
+			lost, survivor := c.Nodes[:2], c.Nodes[2]
+			wantAlarms := func(want int) {
+				t.Helper()
+				time.Sleep(30 * time.Second)
+				all := slices.DeleteFunc(coreAt(survivor).Status(t.Context()).Conditions, func(c status.Condition) bool { return c.Name != "metadata-set-aside" })
+				if len(all) != want {
+					t.Fatalf("in format %d, the alarms are %+v, want %d", format, all, want)
+				}
+			}
+			awaitProtection(t, survivor, "Any one machine")
+			wantAlarms(0)
+			survivor.Kill()
+			new(written).add(t, lost[0])
+			lost[0].Kill()
+			lost[1].Kill()
+			testkit.Must(t, survivor.Start(t.Context()))
+			recoverAt(t, survivor)
+			testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+			wantAlarms(2)
+			for _, n := range c.Nodes {
+				testkit.Must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			}
+			wantAlarms(2)
+		})
+	}
+}
+
+func TestRecoveryRepeatsTheSplitsThatItsCopyHasMissed(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		w.add(t, a)
+		for _, r := range coreAt(b).Controller.Topology().Groups[cluster.FirstRange].Replicas {
+			coreAt(b).Groups.Distrust(r.ID, errors.New("stopped by the test"))
+		}
+		right, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		testkit.Must(t, err)
+		_, err = coreAt(a).Splits.Split(t.Context(), right, cluster.Pos{Bucket: 1, Key: "zz"})
+		testkit.Must(t, err)
+		a.Kill()
+		b.Kill()
+		testkit.Must(t, b.Start(t.Context()))
+		if groups := coreAt(b).Groups.Status(); len(groups) != 2 {
+			t.Fatalf("the survivor has %+v, want it to have missed the splits", groups)
+		}
+		recoverAt(t, b)
+		w.add(t, b)
+		w.check(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		awaitSecondary(t, a)
+		b.Kill()
+		recoverAt(t, a)
+		w.check(t, a)
+	})
+}
