@@ -47,6 +47,8 @@ type request struct {
 	found   location // set with errExists: the location of another frame of the shard
 	at      location // set by the writer: the location of the new frame
 
+	background bool // an append that may use a part of the reserve
+
 	removals   []storage.ChunkRemoval
 	tombstones []extent.Tombstone
 	epochs     []extent.Epoch
@@ -150,10 +152,10 @@ func (d *Drive) do(ctx context.Context, r *request) error {
 // from SetEpochs, and the client retries after the drive was updated.
 func (d *Drive) Append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
 	d.counters.calls.Add(1)
-	return d.append(ctx, h, payload, done)
+	return d.append(ctx, h, payload, done, false)
 }
 
-func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byte, done func()) error {
+func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byte, done func(), background bool) error {
 	err := d.enter()
 	if err == nil {
 		defer d.gate.Leave()
@@ -167,7 +169,7 @@ func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byt
 	}
 	r := d.newRequest(kindAppend)
 	r.id, r.epoch, r.done, r.payload = h.ID, h.Epoch, done, payload
-	r.inRun = d.partOfRun(&h)
+	r.inRun, r.background = d.partOfRun(&h), background
 	r.header = extent.AppendShard(r.header[:0], &h, payload)
 	if err := d.hide(r.header, &h); err != nil {
 		r.bufferDone()
@@ -228,7 +230,7 @@ func (d *Drive) finishAsync(r *request, err error) {
 		h, shown := d.shardOf(r.header)
 		go func() {
 			if shown == nil {
-				shown = d.append(context.Background(), h, payload, nil)
+				shown = d.append(context.Background(), h, payload, nil, false)
 			}
 			then(shown)
 		}()

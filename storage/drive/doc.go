@@ -8,6 +8,7 @@
 //	extents/%08x.extent  shards, tombstones and epochs; the format is package extent's
 //	index/               a Pebble without a WAL with the location of each shard in the extents
 //	index.rebuild        if it exists, the index is corrupt and is rebuilt at the next Open
+//	holes                the holes that were punched last, which recovery completes (holelog.go)
 //	probe                written again and again to measure the speed of the drive (Probe)
 //	raftlog/, state/     of the metadata plane; not touched here
 //
@@ -58,7 +59,8 @@
 // copies the others.
 //
 // An extent with little live data is compacted: its live frames are appended to the open extent,
-// and the file is deleted. A reader that comes too late to a location looks it up again.
+// and the file is deleted. A reader that comes too late to a location looks it up again. The fuller the
+// drive, the less waste it tolerates (reclaim.go).
 //
 // # Releasing
 //

@@ -26,6 +26,7 @@ type Config struct {
 	Dir      string
 	Identity Identity // if DriveID is set and Dir contains another drive, Open returns Foreign
 	Rotating bool     // the drive is a hard disk; this affects only speed and may change between starts
+	Btrfs    bool     // a hole frees no space while any part of the same write is left, whatever the block count says; Open detects it
 
 	Cache     *pebble.Cache     // shared by all Pebble instances of a process; nil: a small separate one
 	FileCache *pebble.FileCache // likewise
@@ -35,14 +36,14 @@ type Config struct {
 	OnFail func(error)      // called once, in a separate goroutine, when the drive fails
 	Now    func() time.Time // wall clock, for the age of tombstones
 
-	ReserveBytes     int64         // the drive rejects appends when less space is free; 0: no reserve
+	ReserveBytes     int64         // the drive rejects appends of clients when less space is free: see writer.room; 0: no reserve
 	ExtentBytes      int64         // size at which an extent is sealed (1 GiB); at least one batch below 4 GiB
 	ExtentFilesMax   int           // maximum number of open extent files (1024); an extent that is read or written in large pieces counts as two. Files in use count, but are not closed
 	QueueMax         int           // maximum number of calls queued for the writer (1024); further calls wait until there is space or their ctx ends
 	BatchBytesMax    int           // maximum size of one write and sync (16 MiB)
 	MemTableBytes    int           // size of a memtable of the index (2 MiB); twice this size is reserved from Cache
 	FlushBytes       int64         // the index is flushed after this many appended bytes, which limits the time of a recovery (256 MiB)
-	FlushAfter       time.Duration // and at the latest this long after the first append that is not flushed (30 s)
+	FlushAfter       time.Duration // and at the latest this long after the first append that is not flushed (24 h: a flush costs more in a larger index)
 	CleanAfter       time.Duration // removals are collected for this long before their holes are punched (5 s)
 	CompactBelow     float64       // an extent is compacted if less than this share of its space is live (0.5)
 	TombstoneTTL     time.Duration // how long the drive remembers removed chunks: storage.TombstoneTTL, never less except in tests
@@ -64,7 +65,7 @@ func (c *Config) setDefaults() error {
 	def(&c.BatchBytesMax, 16<<20)
 	def(&c.MemTableBytes, 2<<20)
 	def(&c.FlushBytes, 256<<20)
-	def(&c.FlushAfter, 30*time.Second)
+	def(&c.FlushAfter, 24*time.Hour)
 	def(&c.CleanAfter, 5*time.Second)
 	def(&c.CompactBelow, 0.5)
 	def(&c.TombstoneTTL, storage.TombstoneTTL)
@@ -190,6 +191,7 @@ func (d *Drive) open() (err error) {
 	if d.proof, err = d.fs.StatID(d.proofAt); err != nil {
 		return failed("drive.open", d.dir, err)
 	}
+	d.cfg.Btrfs = d.cfg.Btrfs || onBtrfs(d.fs, d.proofAt)
 	d.patience.Store(time.Now().Add(d.cfg.CloseWait).UnixNano())
 	// If Pebble cannot continue, it blocks its caller forever. So call it in another goroutine.
 	opened := make(chan error, 1)

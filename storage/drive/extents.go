@@ -26,11 +26,12 @@ type extentState struct {
 
 	touched bool // used by the writer: the row of this extent is written with the current batch
 
-	allocated atomic.Int64 // bytes that the sealed file occupies on the disk; -1: the keeper must query the file system
+	uncleared atomic.Int64 // its rows in the clear queue
 	holes     atomic.Int64 // bytes of the file that occupy no space, as of the last query
 
 	// Used by the keeper.
 	stuckAt   int64     // live bytes when a compaction found frames that it could not move; -1: there was no such compaction
+	movedTo   int64     // offset at which a compaction in parts continues; 0: none is in progress
 	skipUntil time.Time // the last attempt to compact this extent failed; wait until this time
 
 	// Guarded by extents.mu, except refs and used. file changes only while refs is 0.
@@ -81,7 +82,6 @@ func newExtents(max int, open func(uint32) (vfsx.File, error)) *extents {
 // stays open until release.
 func (t *extents) add(number uint32, row extentRow, file vfsx.File) *extentState {
 	e := &extentState{number: number, salt: row.salt, stuckAt: -1, file: file}
-	e.allocated.Store(-1)
 	e.size.Store(row.size)
 	e.live.Store(row.live)
 	e.liveFrames.Store(row.liveFrames)
@@ -321,7 +321,7 @@ func (e *extentState) noteHoles(file vfsx.FileID) {
 	e.holes.Store(max(0, file.Bytes-file.Allocated))
 }
 
-// measureHoles queries the holes of an extent. It ignores an error, because only the statistics need them.
+// measureHoles queries the holes of an extent. It ignores an error, which at worst causes a needless compaction.
 func (d *Drive) measureHoles(e *extentState) {
 	if file, err := d.fs.StatID(d.extentPath(e.number)); err == nil {
 		e.noteHoles(file)

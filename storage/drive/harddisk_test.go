@@ -86,7 +86,7 @@ func TestPrefillLeavesTheReserve(t *testing.T) {
 	cfg := hardDisk(fs)
 	cfg.ReserveBytes = 16 << 20
 	d := told(t, cfg)
-	fs.SetCapacity(fs.Used() + cfg.ReserveBytes + 3<<20)
+	fs.SetCapacity(fs.Used() + cfg.ReserveBytes + 3<<20 + 48<<10) // with the margin that clients leave
 	for chunk := uint64(0); put(d, shardID(1, chunk, 0), 16<<10) == nil; chunk++ {
 	}
 	if s := d.Stats(); s.FreeBytes < cfg.ReserveBytes-64<<10 || s.LiveBytes < 3<<20-64<<10 {

@@ -19,15 +19,13 @@ import (
 )
 
 const (
-	cleanRowsMax   = 64 << 10 // rows of the clear queue per step, 2 MB: each step opens and syncs every extent that has rows
-	moveBytesMax   = 4 << 20
-	oldRowsMax     = 4096 // tombstones checked per step
-	moveHeadroom   = 8 << 20
-	flushWait      = 10 * time.Second
-	compactMinimum = 64 << 10 // bytes that a compaction must reclaim
-	compactRetry   = 10 * time.Minute
-	retryAfter     = time.Minute      // after a failed step
-	shortageRetry  = 10 * time.Second // for an extent that could not be opened for lack of file descriptors
+	cleanRowsMax  = 64 << 10 // rows of the clear queue per step, 2 MB: each step opens and syncs every extent that has rows
+	moveBytesMax  = 4 << 20
+	oldRowsMax    = 4096 // tombstones checked per step
+	flushWait     = 10 * time.Second
+	compactRetry  = 10 * time.Minute
+	retryAfter    = time.Minute      // after a failed step
+	shortageRetry = 10 * time.Second // for an extent that could not be opened for lack of file descriptors
 )
 
 // keeper is the goroutine that does the background work of a drive: it flushes the index, clears removed data, drops
@@ -43,6 +41,7 @@ type keeper struct {
 
 	unflushed atomic.Int64
 	cleared   bool // all dead frames were cleared in this round of compaction
+	punches   bool // the file system is known to support holes
 	due       struct {
 		sync.Mutex
 		flush, clean, old, again, count time.Time // when work is due; zero: no work
@@ -256,14 +255,14 @@ func (k *keeper) cleanSome(from []byte) (next []byte, err error) {
 	if len(rows) == cleanRowsMax {
 		next = clearKey(rows[len(rows)-1].number + 1)
 	}
-	// A crash can leave a partly punched hole, which looks like damage. If the queue is durable, recovery recognizes the
-	// hole and no longer reads there.
-	if err := k.flushNow(); err != nil {
-		return nil, err
-	}
 	slices.SortFunc(rows, func(a, b clearRow) int {
 		return cmp.Or(cmp.Compare(a.extent, b.extent), cmp.Compare(a.off, b.off))
 	})
+	if next != nil || k.d.writeHoleLog(rows) != nil { // the log holds one page
+		if err := k.flushNow(); err != nil {
+			return nil, err
+		}
+	}
 	k.d.counters.clears.Add(1)
 	b := k.d.index.db.NewBatch()
 	defer b.Close()
@@ -298,7 +297,6 @@ func (k *keeper) clearExtent(rows []clearRow) error {
 	if e == nil {
 		return nil // the extent was deleted together with its frames
 	}
-	e.allocated.Store(-1)
 	f, err := k.d.fs.OpenFile(k.d.extentPath(rows[0].extent))
 	if errors.Is(err, os.ErrNotExist) {
 		return k.d.Check()
@@ -307,39 +305,45 @@ func (k *keeper) clearExtent(rows []clearRow) error {
 		return err
 	}
 	defer f.Close()
-	for i := 0; i < len(rows); {
-		off, end := int64(rows[i].off), int64(rows[i].off)+int64(rows[i].bytes)
-		for i++; i < len(rows) && int64(rows[i].off) <= end; i++ {
-			end = max(end, int64(rows[i].off)+int64(rows[i].bytes))
-		}
-		if err := clearRange(f, off, end-off); err != nil {
-			return err
-		}
+	if k.punches, err = clearFrames(f, rows); err != nil {
+		return err
 	}
 	if err := f.SyncData(); err != nil {
 		k.d.Fail(err)
 		return err
 	}
 	k.d.measureHoles(e)
+	e.uncleared.Add(-int64(len(rows)))
 	return nil
+}
+
+// clearFrames clears dead frames that are ordered by offset. It joins neighbors, which share a block.
+func clearFrames(f vfsx.File, rows []clearRow) (punched bool, err error) {
+	for i := 0; i < len(rows) && err == nil; {
+		off, end := int64(rows[i].off), int64(rows[i].off)+int64(rows[i].bytes)
+		for i++; i < len(rows) && int64(rows[i].off) <= end; i++ {
+			end = max(end, int64(rows[i].off)+int64(rows[i].bytes))
+		}
+		punched, err = clearRange(f, off, end-off)
+	}
+	return punched, err
 }
 
 // clearRange overwrites n bytes at off so that they contain no frame. They read as zeros, whether it can punch a hole
 // or not.
-func clearRange(f vfsx.File, off, n int64) error {
-	err := f.PunchHole(off, n)
-	if !errors.Is(err, vfsx.ErrUnsupported) {
-		return err
+func clearRange(f vfsx.File, off, n int64) (punched bool, err error) {
+	if err := f.PunchHole(off, n); !errors.Is(err, vfsx.ErrUnsupported) {
+		return true, err
 	}
 	// On this file system, only compaction reclaims the space.
 	zeros := make([]byte, min(n, 1<<20))
 	for ; n > 0; n, off = n-int64(len(zeros)), off+int64(len(zeros)) {
 		zeros = zeros[:min(n, int64(len(zeros)))]
 		if _, err := f.WriteV(off, [][]byte{zeros}); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // dropOld drops the tombstones that are no longer needed.
@@ -433,23 +437,34 @@ func (k *keeper) compact() error {
 	var empty []*extentState
 	moved := int64(0)
 	k.cleared = false
-	for _, e := range k.candidates() {
+	_, scarce, err := k.space()
+	if err != nil {
+		return err
+	}
+	for _, e := range k.candidates(scarce) {
 		if k.ctx.Err() != nil || k.d.Failed() != nil {
 			return nil
 		}
-		worth, err := k.worth(e)
+		free, scarce, err := k.space()
 		if err != nil {
-			k.skip(e, err)
+			return err
+		}
+		budget := k.moveBudget(e, free)
+		if budget == 0 {
+			k.set(&k.due.again, retryAfter)
 			continue
 		}
-		if !worth {
+		if !k.worth(e, scarce) {
 			continue
 		}
 		moved += e.live.Load()
-		if done, err := k.empty(e); err != nil {
+		if done, err := k.empty(e, budget); err != nil {
 			return err
 		} else if done {
 			empty = append(empty, e)
+		} else if e.movedTo > 0 {
+			k.set(&k.due.again, spaceRetry)
+			break
 		}
 		if moved >= k.d.cfg.FlushBytes {
 			if err := k.unlink(empty); err != nil {
@@ -468,17 +483,15 @@ func (k *keeper) compact() error {
 	return nil
 }
 
-// candidates returns the sealed extents with so little live data that a compaction may be worthwhile, ordered by live
-// data.
-func (k *keeper) candidates() (es []*extentState) {
+// candidates returns the extents whose compaction is worthwhile, ordered by live data.
+func (k *keeper) candidates(scarce bool) (es []*extentState) {
 	now := time.Now()
 	for _, e := range k.d.extents.all() {
 		if wait := e.skipUntil.Sub(now); wait > 0 {
 			k.set(&k.due.again, wait)
 			continue
 		}
-		live := e.live.Load()
-		if e.sealed.Load() && e.stuckAt != live && float64(live) < max(1, k.d.cfg.CompactBelow*float64(e.size.Load())) {
+		if e.stuckAt != e.live.Load() && k.worth(e, scarce) {
 			es = append(es, e)
 		}
 	}
@@ -510,43 +523,17 @@ func (k *keeper) young(e *extentState) int64 {
 	return e.others.Load()
 }
 
-// worth reports whether a compaction of e would reclaim enough space and whether there is enough free space to do it.
-// It queries the allocated size of e from the file system only once after each change.
-func (k *keeper) worth(e *extentState) (bool, error) {
-	if e.missing.Load() {
-		return e.liveFrames.Load() == 0, nil // all its data has been removed, or repaired on other drives
-	}
-	kept := e.live.Load() + k.young(e)
-	if kept == 0 {
-		return true, nil
-	}
-	if float64(kept) >= k.d.cfg.CompactBelow*float64(e.size.Load()) {
-		return false, nil // not worthwhile, even without asking the file system: holes only reduce the allocated size
-	}
-	allocated := e.allocated.Load()
-	if allocated < 0 {
-		id, err := k.d.fs.StatID(k.d.extentPath(e.number))
-		if err != nil {
-			return false, err
-		}
-		allocated = id.Allocated
-		e.allocated.Store(allocated)
-	}
-	if float64(kept) >= k.d.cfg.CompactBelow*float64(allocated) || allocated-kept < min(compactMinimum, k.d.cfg.ExtentBytes/4) {
-		return false, nil
-	}
-	usage, err := k.d.fs.GetDiskUsage(k.d.dir)
-	if err != nil {
+// empty moves about budget bytes of the live data of e to the open extent, and reports whether e is no longer needed.
+// If live data cannot be found or moved, e stays and is skipped until it has less live data.
+func (k *keeper) empty(e *extentState, budget int64) (bool, error) {
+	if err := k.seal(e); err != nil {
 		return false, err
 	}
-	return int64(usage.AvailBytes) > kept+moveHeadroom, nil
-}
-
-// empty moves the live data of e to the open extent and reports whether e is no longer needed. If live data cannot be
-// found or moved, e stays and is skipped until it has less live data.
-func (k *keeper) empty(e *extentState) (bool, error) {
 	if e.liveFrames.Load()+e.others.Load() > 0 && !e.missing.Load() {
-		if err := k.moveAll(e); err != nil {
+		var err error
+		if e.movedTo, err = k.moveFrames(e, budget); e.movedTo > 0 {
+			return false, nil
+		} else if err != nil {
 			if errs.Is(err, errs.NotImplemented) {
 				e.stuckAt = e.live.Load()
 			}
@@ -623,19 +610,23 @@ func (k *keeper) forgetExtents(es []*extentState) error {
 	return b.Commit(pebble.NoSync)
 }
 
-// moveAll appends the live frames of e, and its tombstones and epochs that are still needed, to the open extent.
-func (k *keeper) moveAll(e *extentState) error {
+// moveFrames appends the live frames of e, and its tombstones and epochs that are still needed, to the open extent. It
+// returns the offset at which to continue if the budget is spent, and otherwise 0.
+func (k *keeper) moveFrames(e *extentState, budget int64) (next int64, err error) {
 	a, err := k.d.extents.acquire(e.number)
 	if err != nil || a == nil {
-		return err
+		return 0, err
 	}
 	defer k.d.extents.release(a)
 	m := mover{k: k, e: e, file: a.file}
-	s := extent.NewScanner(a.file, e.salt, fileHeaderBytes, e.size.Load())
-	for {
+	next = max(fileHeaderBytes, e.movedTo)
+	s := extent.NewScanner(a.file, e.salt, next, e.size.Load())
+	var gaps []dead
+	inParts := budget <= k.kept(e)
+	for m.copied < budget && len(gaps) < cleanRowsMax/4 { // frames and gaps must share a page of the queue
 		fr, err := s.Next()
 		if errors.Is(err, io.EOF) {
-			break
+			return 0, m.wait(0)
 		}
 		if err == nil {
 			err = k.ctx.Err()
@@ -643,21 +634,29 @@ func (k *keeper) moveAll(e *extentState) error {
 		if err == nil && fr.Damage == nil {
 			err = m.frame(&fr)
 		}
-		if err != nil {
-			return errors.Join(err, m.wait(0))
+		if fr.Off > next && inParts {
+			gaps = append(gaps, m.gapEdges(next, fr.Off)...)
 		}
+		if err != nil {
+			return 0, errors.Join(err, m.wait(0))
+		}
+		next = fr.Off + fr.Bytes
 	}
-	return m.wait(0)
+	if err := errors.Join(m.wait(0), k.queueGaps(gaps)); err != nil {
+		return 0, err
+	}
+	return next, nil
 }
 
 // mover moves frames through the writer, a limited number of bytes at a time.
 type mover struct {
-	k     *keeper
-	e     *extentState
-	file  vfsx.File
-	sent  []chan error
-	bytes []int
-	total int
+	k      *keeper
+	e      *extentState
+	file   vfsx.File
+	sent   []chan error
+	bytes  []int
+	total  int
+	copied int64 // bytes since the beginning
 }
 
 func (m *mover) frame(fr *extent.Frame) error {
@@ -749,6 +748,7 @@ func (m *mover) tombstones(payload []byte) error {
 
 // send passes r to the writer and waits while too many bytes are in progress.
 func (m *mover) send(r *request, bytes int) error {
+	m.copied += int64(r.bytes())
 	done := make(chan error, 1)
 	go func() { done <- m.k.d.do(m.k.ctx, r) }()
 	m.sent, m.bytes = append(m.sent, done), append(m.bytes, bytes)

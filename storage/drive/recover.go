@@ -98,6 +98,11 @@ func (d *Drive) recover() error {
 		return err
 	}
 	rc := recovery{d: d, w: d.writer}
+	if rc.holes, err = d.readHoleLog(); vfsx.IsShortage(err) {
+		return err
+	} else if err != nil {
+		d.log.Warn("hole log unreadable, deleted data may be reported as damaged", "err", err)
+	}
 	if err := rc.lost(numbers); err != nil {
 		return err
 	}
@@ -140,9 +145,13 @@ func (d *Drive) loadRows() error {
 	if err != nil {
 		return err
 	}
-	return d.index.each([]byte{rowClear}, rowEnd(rowClear), func(k, _ []byte) (bool, error) {
+	return d.index.each([]byte{rowClear}, rowEnd(rowClear), func(k, v []byte) (bool, error) {
 		w.nextClear = clearNumber(k)
-		return true, nil
+		c, err := parseDead(v)
+		if e := d.extents.get(c.extent); e != nil {
+			e.uncleared.Add(1)
+		}
+		return true, err
 	})
 }
 
@@ -170,6 +179,7 @@ func (d *Drive) extentFiles() ([]uint32, error) {
 type recovery struct {
 	d       *Drive
 	w       *writer
+	holes   map[uint32][]loggedHole
 	frames  int
 	skipped int
 }
@@ -198,6 +208,10 @@ func (rc *recovery) extent(number uint32) error {
 			return err
 		}
 	}
+	if err := rc.finishHoles(e, f, fi.Size()); err != nil {
+		return err
+	}
+	d.keeper.set(&d.keeper.due.flush, 0) // otherwise, every crash would add to the next recovery
 	if err := rc.replay(e, f, fi.Size()); err != nil {
 		return err
 	}
@@ -216,7 +230,6 @@ func (rc *recovery) sealed(e *extentState) error {
 	if size := e.size.Load(); id.Bytes < size {
 		rc.d.log.Error("extent file truncated", "extent", e.number, "bytes", id.Bytes, "was", size)
 	}
-	e.allocated.Store(id.Allocated)
 	e.noteHoles(id)
 	return nil
 }

@@ -44,3 +44,12 @@ func TestDrivesShareTheFreeSpaceOfTheirFileSystem(t *testing.T) {
 		})
 	}
 }
+
+// Otherwise, a small drive with a voter stops uploads while the larger ones have space.
+func TestClientsStopShortOfTheReserve(t *testing.T) {
+	const capacity = 5 << 20
+	d, _ := fillToReserve(t, newMem(t), capacity, 3500)
+	if above := d.Stats().FreeBytes - d.cfg.ReserveBytes; above < capacity/400-sectorBytes {
+		t.Errorf("%d bytes are free above the reserve, want %d", above, capacity/400)
+	}
+}

@@ -106,7 +106,7 @@ func (b behind) Append(ctx context.Context, h storage.ShardHeader, payload []byt
 		return err
 	}
 	defer leave()
-	return b.append(ctx, h, payload, done)
+	return b.append(ctx, h, payload, done, true)
 }
 
 // AppendAsync always returns Busy, so that the caller waits for its turn in Append.

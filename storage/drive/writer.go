@@ -10,6 +10,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
+	"cairn/storage/placement"
 	"cairn/storage/vfsx"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,6 +22,9 @@ const (
 	spaceCheckEvery  = time.Second
 	spaceCheckParts  = 64       // a query of the free space is good for one part in this many of the space above the reserve
 	tombstonesMax    = 64 << 10 // entries per frame
+
+	// Repairs and rewrites may use one part in this many of the reserve. Metadata loses functions only below half of it.
+	backgroundReserveParts = 4
 
 	lingerGap = 2 * time.Millisecond  // how long a batch on a hard disk waits for the next shard of a run
 	lingerMax = 20 * time.Millisecond // and for all of them: about the time of another sync
@@ -274,7 +278,7 @@ func (w *writer) ask(id *storage.ShardID) (verdict, error) {
 }
 
 func (w *writer) roomFor(r *request) error {
-	if w.room(int64(r.bytes())) {
+	if w.room(int64(r.bytes()), r.background) {
 		return nil
 	}
 	return errs.New(errs.DriveFull, "drive.append", w.d.dir, "free space is below the reserve")
@@ -289,8 +293,9 @@ func (w *writer) staleEpoch(r *request, told storage.Epoch) error {
 
 // room reports whether n bytes can be appended without using the reserve. Other drives and programs may write to the
 // same file system, so the drive spends only a small part of the free space before it queries it again: at most 64 MiB,
-// for at most a second, and a single shard close to the reserve.
-func (w *writer) room(n int64) bool {
+// for at most a second, and a single shard close to the reserve. Background work may use a part of the reserve, one
+// shard per query.
+func (w *writer) room(n int64, background bool) bool {
 	if w.d.cfg.ReserveBytes <= 0 {
 		return true
 	}
@@ -301,11 +306,20 @@ func (w *writer) room(n int64) bool {
 			return true // the write itself will detect a lack of space
 		}
 		w.spaceAt = now
-		above := int64(usage.AvailBytes) - w.d.cfg.ReserveBytes
+		// Gateways leave the spare space, but know it a second late. At the reserve itself, the next row of a voter on this
+		// drive would stop uploads to all drives.
+		margin := placement.Space{Total: int64(usage.TotalBytes)}.Spare() / 2
+		above := int64(usage.AvailBytes) - w.d.cfg.ReserveBytes - margin
 		w.spaceLeft = min(above, max(n, min(above/spaceCheckParts, spaceCheckBytes)))
+		if background && above < n && n <= above+margin+w.d.cfg.ReserveBytes/backgroundReserveParts {
+			w.spaceLeft = 0
+			return true
+		}
 	}
 	full := w.spaceLeft < n
-	w.d.counters.full.Store(full)
+	if was := w.d.counters.full.Swap(full); full && !was {
+		w.d.keeper.poke() // more extents are worth a compaction now
+	}
 	if !full {
 		w.spaceLeft -= n
 	}
@@ -582,7 +596,8 @@ func (w *writer) cutTail() {
 			return err
 		}
 		cut = true
-		return clearRange(e.file, size, fi.Size()-size)
+		_, err = clearRange(e.file, size, fi.Size()-size)
+		return err
 	})
 	if err == nil && cut {
 		err = e.file.SyncData()
@@ -694,6 +709,9 @@ func (w *writer) kill(pg storage.PGID, e *extentState, was location) error {
 
 func (w *writer) queueDead(p place, bytes int64) error {
 	c := dead{p, uint32(bytes), w.d.cfg.Now().UnixMilli()}
+	if e := w.d.extents.get(p.extent); e != nil {
+		e.uncleared.Add(1)
+	}
 	w.nextClear++
 	w.queued = true
 	return w.rows.Set(clearKey(w.nextClear), c.row(), nil)
@@ -858,7 +876,7 @@ func (w *writer) commitRows() error {
 	return nil
 }
 
-// sealOpen seals the open extent when the drive shuts down.
+// sealOpen seals the open extent between two batches.
 func (w *writer) sealOpen() error {
 	w.rows.Reset()
 	if w.cur != nil {

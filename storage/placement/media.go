@@ -54,8 +54,8 @@ func (s Space) WithHeadroom(t *cluster.Topology, label cluster.Label) Space {
 }
 
 // TightForMetadata reports whether the voters on a drive are about to stop the writes of their groups.
-func (s Space) TightForMetadata() bool { return s.Total > 0 && s.Free+s.Headroom <= s.spare()/2 }
+func (s Space) TightForMetadata() bool { return s.Total > 0 && s.Free+s.Headroom <= s.Spare()/2 }
 
 // FitsMetadata reports whether a drive is far from TightForMetadata even with some more bytes. The distance keeps
 // voters from moving back and forth.
-func (s Space) FitsMetadata(bytes int64) bool { return s.Free+s.Headroom-bytes > 4*s.spare() }
+func (s Space) FitsMetadata(bytes int64) bool { return s.Free+s.Headroom-bytes > 4*s.Spare() }

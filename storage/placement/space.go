@@ -24,11 +24,12 @@ type Spaces map[storage.DriveID]Space
 // is for metadata and removals.
 const spareMax = 512 << 20
 
-func (s Space) spare() int64 { return min(s.Total/200, spareMax) }
+// Spare returns the bytes above the reserve that clients leave free.
+func (s Space) Spare() int64 { return min(s.Total/200, spareMax) }
 
 // ForClients returns the number of bytes that clients may still write. The rest above the reserve is for repair and
 // data movement.
-func (s Space) ForClients() int64 { return max(0, s.Free-s.spare()) }
+func (s Space) ForClients() int64 { return max(0, s.Free-s.Spare()) }
 
 // Full reports whether a drive accepts no more client data.
 func (s Space) Full() bool { return s.Total > 0 && s.ForClients() == 0 }
@@ -36,14 +37,14 @@ func (s Space) Full() bool { return s.Total > 0 && s.ForClients() == 0 }
 // Refuses reports whether a drive lacks the space for a large shard of a client. Writes that do not fit leave the rest
 // unused, so a drive that rejects every upload may never become Full.
 func (s Space) Refuses() bool {
-	return s.Total > 0 && s.ForClients() < max(1, min(s.spare(), storage.ChunkBytesMax))
+	return s.Total > 0 && s.ForClients() < max(1, min(s.Spare(), storage.ChunkBytesMax))
 }
 
 // Out reports whether a drive accepts no more data at all.
 func (s Space) Out() bool { return s.Total > 0 && s.Free+s.Headroom <= 0 }
 
 // NearlyFull reports whether a drive has too little space for new placement groups.
-func (s Space) NearlyFull() bool { return s.Total > 0 && s.Free <= max(s.Total/50, 2*s.spare()) }
+func (s Space) NearlyFull() bool { return s.Total > 0 && s.Free <= max(s.Total/50, 2*s.Spare()) }
 
 // Used returns the used share of a drive, including its reserve: 0 to 1.
 func (s Space) Used() float64 {

@@ -94,8 +94,9 @@ func destroyers() map[string]proof {
 
 		// Shards.
 		"storage/drive.putTombstone":  {"shards of a chunk", "a tombstone that names the chunk is durable; a garbage row names it, no reader holds it, and Relink links no such chunk; or it is an orphan; or no row names it and another drive has its tombstone; or Sweep has found it on the drive that took over", "storage/drive TestTombstoneOutlivesFrames"},
-		"storage/drive.clearRange":    {"frames of removed shards, and what a rejected write left", "their removal is durable in the index and in the extents; a rejected write was never acknowledged", "storage/drive TestTombstoneOutlivesFrames"},
+		"storage/drive.clearRange":    {"frames of removed shards, and what a rejected write left", "their removal is durable in the extents, and in the index or the hole log; the range was read as zeros; a rejected write was never acknowledged", "storage/drive TestTombstoneOutlivesFrames"},
 		"storage/drive.freePrefill":   {"zeros after the last frame of an extent", "the writer has put no frame there, or recovery has read the range and found only zeros", "storage/drive TestCrashesLoseNothingInPrefilledExtents"},
+		"storage/drive.writeHoleLog":  {"the previous hole log", "its holes are synced, or in the new log", "storage/drive TestPartlyPunchedHoleIsNoDamage"},
 		"storage/drive.cleanSome":     {"rows that say what is to be cleared", "it is cleared and synced", "storage/drive TestModel"},
 		"storage/drive.forget":        {"tombstones", "no frame that they cover waits to be cleared, and they are older than TombstoneTTL", "storage/drive TestTombstonesAge"},
 		"storage/drive.unlink":        {"an extent", "nothing in it is alive, and that is durable", "storage/drive TestModel"},

@@ -1,0 +1,110 @@
+package drive
+
+import (
+	"bytes"
+	"math"
+	"time"
+)
+
+const (
+	compactMinimum = 64 << 10 // bytes that a compaction must reclaim
+	sealMinimum    = 16 << 20 // the same for the open extent, unless space is scarce: it costs a file and a flush
+	moveHeadroom   = 8 << 20
+
+	// An extent is compacted if less than this share of its space is live: see Config.CompactBelow.
+	compactBelowBtrfs  = 0.75
+	compactBelowScarce = 0.9 // copies up to nine bytes to free one
+	scarceParts        = 20  // space is scarce if less than one part in this many is free above the reserve
+
+	spaceRetry = 10 * time.Second // until a compaction continues, after the holes for its last part were punched
+)
+
+// space returns the free bytes of the drive, including its reserve.
+func (k *keeper) space() (free int64, scarce bool, err error) {
+	usage, err := k.d.fs.GetDiskUsage(k.d.dir)
+	free = int64(usage.AvailBytes)
+	return free, free-k.d.cfg.ReserveBytes < int64(usage.TotalBytes)/scarceParts, err
+}
+
+// kept returns the bytes that a compaction of e may have to copy.
+func (k *keeper) kept(e *extentState) int64 { return e.live.Load() + k.young(e) }
+
+// worth reports whether a compaction of e would reclaim enough space. It does no I/O.
+func (k *keeper) worth(e *extentState, scarce bool) bool {
+	if e.missing.Load() {
+		return e.liveFrames.Load() == 0 // all its data has been removed, or repaired on other drives
+	}
+	kept, sealed := k.kept(e), e.sealed.Load()
+	if sealed && kept == 0 || e.movedTo > 0 {
+		return true
+	}
+	// Holes may free the space without any copying. Until they are punched, only the clear cases count.
+	punched := e.uncleared.Load() <= 0
+	if !sealed && !punched {
+		return false
+	}
+	occupied, below, minimum := e.size.Load()-e.holes.Load(), k.d.cfg.CompactBelow, min(compactMinimum, k.d.cfg.ExtentBytes/4)
+	if k.d.cfg.Btrfs {
+		occupied, below = e.size.Load(), max(below, compactBelowBtrfs)
+	}
+	if scarce && punched {
+		below = max(below, compactBelowScarce)
+	} else if !sealed {
+		minimum = sealMinimum
+	}
+	return float64(kept) < below*float64(occupied) && occupied-kept >= minimum
+}
+
+// moveBudget returns how many bytes of e a compaction may move now, or 0 if there is no space. If the file system has
+// holes, it frees the moved part of an extent. So a full drive compacts in parts, and keeps half of its reserve.
+func (k *keeper) moveBudget(e *extentState, free int64) int64 {
+	kept, inParts := k.kept(e), k.punches || e.holes.Load() > 0
+	switch {
+	case kept == 0 || e.missing.Load(), free > kept+moveHeadroom && (!inParts || kept <= moveHeadroom):
+		return math.MaxInt64
+	case inParts:
+		return max(0, free-max(k.d.cfg.ReserveBytes/2, compactMinimum)) / 2
+	}
+	return 0
+}
+
+// seal seals e if it is still the open extent.
+func (k *keeper) seal(e *extentState) error {
+	if e.sealed.Load() {
+		return nil
+	}
+	return k.job(func() error {
+		if k.d.writer.cur != e {
+			return nil
+		}
+		return k.d.writer.sealOpen()
+	})
+}
+
+// gapEdges returns the parts of a gap that share a block with the frames around it. It reads them, because a scanner
+// believes what the file system says about holes.
+func (m *mover) gapEdges(from, to int64) (edges []dead) {
+	head := min(to, roundUp(from, sectorBytes))
+	for _, edge := range [][2]int64{{from, head}, {max(head, to-to%sectorBytes), to}} {
+		b := make([]byte, edge[1]-edge[0])
+		if _, err := m.file.ReadAt(b, edge[0]); err == nil && len(b) > 0 && bytes.Equal(b, padding[:len(b)]) {
+			edges = append(edges, dead{place: place{m.e.number, uint32(edge[0])}, bytes: uint32(len(b))})
+		}
+	}
+	return edges
+}
+
+// queueGaps queues ranges that contain only zeros. Together with the moved frames between them, they become one hole,
+// which also frees the blocks that they share.
+func (k *keeper) queueGaps(gaps []dead) error {
+	return k.job(func() error {
+		w := k.d.writer
+		w.rows.Reset()
+		for _, g := range gaps {
+			if err := w.queueDead(g.place, int64(g.bytes)); err != nil {
+				return err
+			}
+		}
+		return w.commitRows()
+	})
+}

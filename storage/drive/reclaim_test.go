@@ -1,0 +1,93 @@
+package drive
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+)
+
+// fillToReserve returns a full drive with a single extent, and the number of its chunks.
+func fillToReserve(t *testing.T, m *vfsx.Mem, capacity int64, shardBytes int) (d *Drive, chunks uint64) {
+	m.SetCapacity(capacity)
+	d = told(t, Config{FS: m, Dir: testDir, ReserveBytes: capacity / 5})
+	for put(d, shardID(1, chunks, 0), shardBytes) == nil {
+		chunks++
+	}
+	return d, chunks
+}
+
+// The holes of shards that are smaller than a block free nothing, and a copy of the others exceeds the reserve.
+func TestFullDriveCompactsInParts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const capacity, shardBytes = 5 << 20, 3500
+		m := newMem(t)
+		d, chunks := fillToReserve(t, m, capacity, shardBytes)
+		before := m.Used()
+		var peak atomic.Int64
+		m.SetHook(func(op vfsx.Op, _ string) error {
+			if op == vfsx.OpPunch {
+				peak.Store(max(peak.Load(), m.Used()))
+			}
+			return nil
+		})
+		for i := uint64(0); i < chunks; i += 4 {
+			testkit.Must(t, remove(d, shardID(1, i, 0)))
+		}
+		time.Sleep(5 * time.Minute)
+		if freed := before - m.Used(); freed < before/6 {
+			t.Errorf("deleting a quarter of %d bytes has freed %d, want at least a sixth", before, freed)
+		}
+		if free := capacity - peak.Load(); free < d.cfg.ReserveBytes/2 {
+			t.Errorf("only %d bytes were free during the compaction, want half of the reserve", free)
+		}
+		crashed := m.CrashClone(1)
+		testkit.Must(t, crashed.RemoveAll(testDir+"/index"))
+		d = told(t, Config{FS: crashed, Dir: testDir})
+		for i := range chunks {
+			if id := shardID(1, i, 0); i%4 > 0 {
+				holds(t, d, id, shardBytes)
+			} else {
+				_, err := read(d, id, 0, 1)
+				wantKind(t, err, errs.Gone)
+			}
+		}
+	})
+}
+
+func TestOnlyBtrfsCompactsAnExtentWithLargeHoles(t *testing.T) {
+	for _, btrfs := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			d := told(t, Config{FS: newMem(t), Dir: testDir, Btrfs: btrfs})
+			for i := range uint64(18) {
+				testkit.Must(t, put(d, shardID(1, i, 0), 1<<20))
+				if i > 0 {
+					testkit.Must(t, remove(d, shardID(1, i, 0)))
+				}
+			}
+			time.Sleep(time.Minute)
+			if compacted := d.extents.get(1) == nil; compacted != btrfs {
+				t.Errorf("the open extent was compacted: %t, want %t", compacted, btrfs)
+			}
+			holds(t, d, shardID(1, 0, 0), 1<<20)
+		})
+	}
+}
+
+func TestBackgroundWorkGetsAQuarterOfTheReserve(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const shardBytes = 20_000
+		d, _ := fillToReserve(t, newMem(t), 4<<20, shardBytes)
+		for id := shardID(2, 0, 0); storage.Behind(d).Append(ctx, header(id), payload(id, shardBytes), nil) == nil; id.Stripe++ {
+			wantKind(t, put(d, shardID(3, 0, 0), shardBytes), errs.DriveFull)
+		}
+		if free, want := d.Stats().FreeBytes, d.cfg.ReserveBytes*3/4; free < want-sectorBytes || free > want+2*shardBytes {
+			t.Errorf("%d bytes are free, want %d", free, want)
+		}
+	})
+}
