@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 )
 
 // SweepConfig is the configuration of a Sweep. All fields except the last ones are required. Zero values are replaced
@@ -33,9 +35,9 @@ type SweepConfig struct {
 	StepTime time.Duration              // duration after which a step ends; default 500 ms
 }
 
-// These values replace SweepConfig.After and Retry on a drive with scarce space, if the group has redundancy. A read
-// that uses an older table then takes other shards, and by that time every node has a newer table or no longer serves
-// clients.
+// These values replace SweepConfig.After and Retry on a drive with scarce space, and for a group whose data is
+// rewritten, if the group has redundancy or was removed. A read that uses an older table then takes other shards, and
+// by that time every node has a newer table or no longer serves clients.
 const (
 	scarceAfter = 5 * time.Second
 	scarceRetry = time.Minute
@@ -51,7 +53,8 @@ const (
 //     one.
 //   - The drive that now has the position lists the shard, too. If it lacks the shard and a row refers to it, Sweep
 //     copies the shard there and reads it back. (In this case, the write was in progress when the position moved.) If
-//     no row refers to it, the shard is released when it is an orphan by the rule of Scrub.
+//     no row refers to it, the shard is released when another drive has a tombstone of its chunk, or when it is an
+//     orphan by the rule of Scrub.
 //
 // In the meantime, the group may return to the drive. Then its epoch has increased, and the drive was notified before
 // any node relies on its contents. So the drive rejects releases with the older epoch.
@@ -99,6 +102,8 @@ type sweepRun struct {
 	next   storage.ChunkID
 	kept   int
 	why    error // the reason for the last shard that was kept
+
+	witnesses []storage.DriveID // drives that may have tombstones; the last one that had any is first
 }
 
 // NewSweep returns a Sweep.
@@ -196,7 +201,7 @@ func (s *Sweep) look(ctx context.Context, t *cluster.Topology) (due []held) {
 			if !ok || x.epoch != epoch {
 				x = sighting{epoch: epoch, since: now}
 			}
-			if seen[h] = x; s.isDue(&x, now, scarce && t.PGs[pg].Scheme.M > 0) {
+			if seen[h] = x; s.isDue(&x, now, t.Gone(pg) || (scarce || t.PGs[pg].Closed) && t.PGs[pg].Scheme.M > 0) {
 				due = append(due, h)
 			}
 		}
@@ -249,7 +254,9 @@ func (s *Sweep) begin(ctx context.Context, table *cluster.Topology, due *[]held)
 		if run.store == nil {
 			continue
 		}
-		if epoch != epochGone {
+		if run.witnesses = slices.Clone(run.drives); epoch == epochGone {
+			run.witnesses = slices.Collect(maps.Keys(table.Drives)) // the table no longer knows the drives of the group
+		} else {
 			// From now on, the drive rejects appends that use an older table.
 			if err := run.store.SetEpochs(ctx, map[storage.PGID]storage.Epoch{h.pg: epoch}); err != nil {
 				s.end(ctx, run, err)
@@ -380,6 +387,9 @@ func (s *Sweep) judge(ctx context.Context, run *sweepRun, c *chunk, lacking []sh
 	}
 	if ref == nil {
 		// This is a write in progress or garbage. The collector does not remove it on this drive.
+		if s.wasRemoved(ctx, run, c.id) {
+			return true, nil
+		}
 		refers, timeMS, err := s.cfg.Refers.Refers(ctx, h.Owner, c.id)
 		if err != nil || refers || timeMS-c.id.BirthMS() <= storage.OrphanAge.Milliseconds() {
 			return false, err
@@ -390,6 +400,26 @@ func (s *Sweep) judge(ctx context.Context, run *sweepRun, c *chunk, lacking []sh
 		return false, errs.Wrap(errs.KindOf(err), "sweep", chunkName(h.Owner, c.id), err)
 	}
 	return true, nil
+}
+
+// wasRemoved reports whether a drive has a tombstone of a chunk. It proves that the chunk was garbage, and that no
+// reader held it.
+func (s *Sweep) wasRemoved(ctx context.Context, run *sweepRun, chunk storage.ChunkID) bool {
+	t := s.cfg.Topology()
+	for i, id := range run.witnesses {
+		store := s.cfg.Stores(id)
+		if store == nil || !active(t, id) {
+			continue
+		}
+		if _, err := headerOf(ctx, store, storage.ShardID{PG: run.pg, Chunk: chunk}); errs.Is(err, errs.Gone) {
+			run.witnesses[0], run.witnesses[i] = id, run.witnesses[0]
+			return true
+		}
+	}
+	if run.epoch == epochGone { // otherwise, every orphan would cost a request to every drive of the store
+		run.witnesses = run.witnesses[:min(len(run.witnesses), placement.ShardsMax)]
+	}
+	return false
 }
 
 // bring copies shards of a chunk that has a reference to the drives that now have their positions and lack them. It
@@ -427,7 +457,7 @@ func copyShard(ctx context.Context, from, to storage.ShardStore, id storage.Shar
 		return err
 	}
 	h.Epoch = epoch
-	if err := to.Append(ctx, h, p, nil); err != nil {
+	if err := storage.Behind(to).Append(ctx, h, p, nil); err != nil {
 		return err
 	}
 	if err := to.ReadAt(ctx, id, 0, back); err != nil {

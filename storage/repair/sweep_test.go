@@ -254,3 +254,31 @@ func TestSweepAnyOrder(t *testing.T) {
 		}
 	})
 }
+
+// The collector does not visit a drive that has left the group.
+func TestSweepSoonReleasesChunksThatWereRewrittenAfterAMove(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(1, 3)
+			id := w.AddPG(storage.Scheme{K: 1, M: 1}, 1, 2)
+			w.putBorn("key", id, 3000, 0, time.Now().Add(-time.Hour))
+			w.move(id, 0, 3)
+			settle(t, resyncer(w))
+			if _, err := w.Remove(t.Context(), w.rows["key"].data.Chunks); err != nil || w.holds(1, id) == 0 {
+				t.Fatalf("got %v, want a removal that misses the former drive", err)
+			}
+			clear(w.rows)
+			w.Update(func(t *cluster.Topology) {
+				pg := t.PGs[id]
+				pg.Closed, t.NextPG = true, id+1
+				if t.PGs[id] = pg; removed {
+					delete(t.PGs, id)
+				}
+			})
+			sweep(t, sweeper(w), 2*time.Minute)
+			if n := w.holds(1, id); n > 0 {
+				t.Errorf("group removed %t: the former drive has %d shards, want none", removed, n)
+			}
+		})
+	}
+}
