@@ -154,7 +154,8 @@ type Plane struct {
 	lagMax    int64
 	hedges    hedgeBudget
 	latest    atomic.Pointer[view]
-	weighing  sync.Mutex   // guards weigh; calls only try to lock it and never wait
+	weighing  sync.Mutex // guards weigh; calls only try to lock it and never wait
+	rewrites  rewritePacer
 	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil
 	drives    sync.Map     // storage.DriveID -> *drive
 	reporting chan struct{}
@@ -252,6 +253,8 @@ type WriteRequest struct {
 	// Digest, if not nil, hashes the body. It is settled when Write returns nil. A layer that encrypts or compresses the
 	// body passes the original bytes to Digest (Show) and does not pass Digest on.
 	Digest Digest
+	// Replaces is the placement group of the data that a rewrite in the background will free, or 0.
+	Replaces storage.PGID
 	// Staging owns the chunks. If it is nil, the returned ones belong to the caller, and others are discarded.
 	Staging *Staging
 }

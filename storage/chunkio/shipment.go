@@ -180,7 +180,7 @@ func (s *shipment) answerLocked(l *slot, err error) {
 		s.why = err // the drive has no problem
 	case errs.Is(err, errs.DriveFull):
 		s.why, s.full = err, true
-		l.drive.refusedAsFull()
+		l.drive.refusedAsFull(s.w.lane)
 	default:
 		s.why = err
 		s.w.avoidLocked(l.drive)

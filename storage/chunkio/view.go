@@ -68,7 +68,8 @@ type drive struct {
 	progress  [2]atomic.Int64 // when it last completed a write, and any request, in ns since Plane.began
 	strikes   atomic.Int32    // number of times it was avoided since its last successful response
 	room      [2]atomic.Int64 // bytes that clients, and background work, may store there, plus one; 0 if unknown
-	refused   atomic.Int64    // it counts as full until this time (Unix ns), because it rejected data as full
+	spare     atomic.Int64    // see placement.Space.Spare
+	refused   [2]atomic.Int64 // it counts as full for clients, and background work, until this time (Unix ns), because it rejected data
 	slow      atomic.Bool     // its node reports that it is much slower than its peers: read others first and do not wait for it in writes
 	spared    atomic.Bool     // it is slow and not much emptier than others: writes do not choose it
 }
@@ -77,7 +78,13 @@ type drive struct {
 // space.
 const fullFor = 5 * time.Second
 
-func (d *drive) refusedAsFull() { d.refused.Store(time.Now().Add(fullFor).UnixNano()) }
+// refusedAsFull records a refusal. A drive that refuses clients may still have space for background work.
+func (d *drive) refusedAsFull(lane direction) {
+	until := time.Now().Add(fullFor).UnixNano()
+	if d.refused[byClient].Store(until); lane >= background {
+		d.refused[byWork].Store(until)
+	}
+}
 
 // lacks reports whether a drive is known to have no space for the given number of bytes.
 func (d *drive) lacks(bytes int64, by int) bool {
@@ -88,10 +95,11 @@ func (d *drive) lacks(bytes int64, by int) bool {
 // full is like lacks, but also returns true if the drive recently rejected data as full. It does not read the clock for
 // drives that never did.
 func (d *drive) full(bytes int64, by int) bool {
-	if d.lacks(bytes, by) {
-		return true
-	}
-	until := d.refused.Load()
+	return d.lacks(bytes, by) || d.refusedLately(by)
+}
+
+func (d *drive) refusedLately(by int) bool {
+	until := d.refused[by].Load()
 	return until != 0 && time.Now().UnixNano() < until
 }
 
@@ -102,6 +110,8 @@ type need struct {
 	length int64
 	by     int // for a client or for background work: see drive.room
 	avoid  []storage.DriveID
+
+	original *original // nil unless the write is a rewrite
 }
 
 // Values of need.by.
@@ -118,7 +128,12 @@ func (n *need) on(g *group) int64 {
 }
 
 // exceeds reports whether a drive of a group lacks the space for its part of the chunk.
-func (n *need) exceeds(g *group, d *drive) bool { return d.full(n.on(g), n.by) }
+func (n *need) exceeds(g *group, d *drive) bool {
+	if n.original != nil {
+		return n.original.excludes(g, d, n.on(g))
+	}
+	return d.full(n.on(g), n.by)
+}
 
 // shun prevents a drive that failed or hangs from being used first for a while. So a node that swallows all packets
 // causes a hedged read only occasionally, not every second.
@@ -220,6 +235,7 @@ func (p *Plane) weigh(v *view) {
 			d.slow.Store(s.Slow)
 			d.spared.Store(s.Slow && s.Used() > used-sparedUntil)
 			d.room[byClient].Store(1 + s.ForClients())
+			d.spare.Store(s.Spare())
 			d.room[byWork].Store(1 + s.Free)
 			if v.topology.Drives[id].HoldsShards() {
 				left += s.ForClients()
@@ -407,9 +423,17 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	if c == nil || len(c.ranks) == 0 {
 		return nil, 0, errs.Newf(errs.Unavailable, "chunkio.write", string(n.class), "no placement group for this storage class")
 	}
+	if n.original != nil {
+		return p.chooseForRewrite(v, c, n)
+	}
 	if best = p.pickByWeight(v, c, n); best != nil {
 		return best, best.all, nil
 	}
+	return p.pickByRank(c, n)
+}
+
+// pickByRank is choose without weights.
+func (p *Plane) pickByRank(c *choice, n *need) (best *group, try uint64, err error) {
 	for _, groups := range c.detours {
 		if best, try = p.pick(groups, n); best != nil {
 			return best, try, nil

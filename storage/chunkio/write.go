@@ -280,7 +280,7 @@ func (w *writer) fillingChunk() (*chunk, error) {
 func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 	p := w.plane
 	want := w.need(length)
-	g, try, err := w.chooseInTime(&want)
+	g, try, err := w.choosePaced(&want)
 	if err != nil {
 		return nil, err
 	}
@@ -302,7 +302,7 @@ func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 func (w *writer) need(length int64) need {
 	n := need{class: w.req.Class, small: length < placement.CopiedBelow(w.req.Class), length: length, by: byClient}
 	if w.lane >= background {
-		n.by = byWork
+		n.by, n.original = byWork, w.plane.view().original(w.req.Replaces)
 	}
 	return n
 }

@@ -268,7 +268,9 @@ func (l *Reencoder) giveUp(ctx context.Context, run *reencodePass, err error) er
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	run.idle++
+	if run.idle++; run.reencoded > 0 { // the space of their originals is about to return
+		run.idle = 1
+	}
 	run.next = time.Now().Add(retry.Delay(reencodeRetryMin, reencodeRetryMax, run.idle))
 	return errs.Wrap(errs.KindOf(err), "lift", fmt.Sprintf("placement group %d", run.pg.ID), err)
 }

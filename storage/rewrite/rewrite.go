@@ -257,7 +257,7 @@ func (w *Rewriter) write(ctx context.Context, j *Job, p *pass, sum hash.Hash) ([
 	wg.Go(func() { to.CloseWithError(p.from.Read(ctx, dst, j.Owner, p.old, 0, p.size)) })
 	fresh, err := p.to.Write(ctx, chunkio.WriteRequest{
 		Owner: j.Owner, Class: j.Class, Size: p.size, Body: r, BirthMS: w.BirthMS, At: p.at, Coded: p.stored,
-		Tee: func(p []byte) { sum.Write(p) }, Staging: &j.staging,
+		Tee: func(p []byte) { sum.Write(p) }, Staging: &j.staging, Replaces: storage.PGID(p.old[0].Pg),
 	})
 	cancel()
 	r.CloseWithError(context.Canceled)

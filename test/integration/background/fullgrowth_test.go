@@ -1,0 +1,47 @@
+package background
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
+)
+
+// A third drive turns two copies into 2+1. Balancing and rewriting run together, and begin without any free space.
+func TestFullMirrorHoldsTwiceAsMuchWithAThirdDrive(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s.openSmall(2)
+		defer func() { s.close() }()
+		body, stored := s.noise(512<<10), 0
+		fill := func() int {
+			for ; ; stored++ {
+				if err := s.b.Put(t.Context(), fmt.Sprint(stored), body); errs.Is(err, errs.DriveFull) {
+					return stored
+				} else if err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		mirrored := fill()
+		s.close()
+		s.openSmall(3)
+		time.Sleep(10 * time.Minute)
+		if grown := fill(); grown < 2*mirrored*95/100 {
+			t.Errorf("two drives held %d objects and three hold %d, want twice as many", mirrored, grown)
+		}
+		for i := range stored {
+			if got, err := s.b.Get(t.Context(), fmt.Sprint(i)); err != nil || !bytes.Equal(got, body) {
+				t.Fatalf("object %d: got %d bytes and error %v, want what was stored", i, len(got), err)
+			}
+		}
+	})
+}
