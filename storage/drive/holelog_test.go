@@ -110,12 +110,11 @@ func TestOccasionalOverwritesDoNotFlushTheIndex(t *testing.T) {
 // Two days include the flushes and compactions of the index. A sync writes at least one sector.
 func TestOverwriteCostsTheSameWithTenTimesTheObjects(t *testing.T) {
 	tier.Release(t)
-	cost := func(objects int) float64 {
-		index, syncs := overwriteCost(t, objects, 19_200)
-		t.Logf("%d objects: %.0f bytes of the index and %.1f syncs for each overwrite", objects, index, syncs)
-		return index + syncs*sectorBytes
-	}
-	if one, ten := cost(30_000), cost(300_000); ten > 1.2*one {
+	one, syncsOfOne := overwriteCost(t, 30_000, 19_200)
+	ten, syncs := overwriteCost(t, 300_000, 19_200)
+	t.Logf("%.0f and %.0f bytes of the index, and %.1f syncs, for each overwrite", one, ten, syncs)
+	one, ten = one+min(syncs, syncsOfOne)*sectorBytes, ten+syncs*sectorBytes // only the small drive compacts an extent
+	if ten > 1.2*one {
 		t.Errorf("an overwrite writes %.0f bytes, and %.0f with ten times the objects, want at most 1.2 times as many", one, ten)
 	}
 }
