@@ -387,7 +387,7 @@ func (s *Sweep) judge(ctx context.Context, run *sweepRun, c *chunk, lacking []sh
 	}
 	if ref == nil {
 		// This is a write in progress or garbage. The collector does not remove it on this drive.
-		if s.wasRemoved(ctx, run, c.id) {
+		if c.id.BirthMS() >= s.cfg.Topology().KeepMS && s.wasRemoved(ctx, run, c.id) { // a restore keeps data without rows
 			return true, nil
 		}
 		refers, timeMS, err := s.cfg.Refers.Refers(ctx, h.Owner, c.id)
