@@ -109,15 +109,19 @@ func defLog(l *slog.Logger) *slog.Logger {
 // without their missing bits, on condition that the write ID and the generation have not changed. Then it drops the
 // row. After a crash between two of these steps, the earlier ones are repeated: the rebuild then finds intact shards.
 //
+// A scan of all rows finds the most urgent ones. If they do not fit into the queue, Rows continues from the last one
+// that did, so its work is linear in the number of rows.
+//
 // If a zone fails, there may be millions of rows that cannot be repaired now. Rows remembers StuckMax of the rows that
 // failed. If more fail, it processes all rows in order of urgency, so that no row delays another. It tries the rows
 // that it does not remember only once per round, and the backoff between rounds grows. A new row is tried immediately.
 type Rows struct {
 	cfg      RowsConfig
-	queue    []Row // remaining rows of the latest scan, in order of urgency
+	queue    []queuedRow // remaining rows of the latest scan, in order of urgency
 	window   window
 	round    round
 	nextLook time.Time
+	fullScan time.Time // until then, the queue is refilled without a scan of all rows
 	version  uint64    // version of the topology at the latest scan
 	places   uint64    // checksum of the part of that topology that determines where shards can be stored
 	placesAt time.Time // when that part changed
@@ -127,6 +131,14 @@ type Rows struct {
 	warner   warner
 	seed     maphash.Seed
 }
+
+// queuedRow is a row with its place in the order of byUrgency.
+type queuedRow struct {
+	Row
+	group cluster.GroupID
+}
+
+func (r *queuedRow) lost() uint32 { return r.Row.Row.GetLost() }
 
 // window contains the results for the rows of the latest scan.
 type window struct {
@@ -139,7 +151,7 @@ type window struct {
 // round is one pass over the rows that are not remembered as failed.
 type round struct {
 	spilled bool      // more rows failed than can be remembered
-	last    Row       // rows up to this urgency were tried in this round
+	last    queuedRow // rows up to this urgency were tried in this round
 	seenMS  int64     // rows later than this were added after the latest scan
 	over    bool      // all rows were tried
 	next    time.Time // earliest start of the next round, if over and spilled are set
@@ -157,12 +169,12 @@ func (o *round) begin(now time.Time) {
 }
 
 // ready reports whether a row that is not remembered as failed may be tried.
-func (o *round) ready(r *Row) bool {
-	return !o.spilled || r.Row.GetAtMs() > o.seenMS || !o.over && byUrgency(*r, o.last) > 0
+func (o *round) ready(r *queuedRow) bool {
+	return !o.spilled || r.Row.Row.GetAtMs() > o.seenMS || !o.over && byUrgency(*r, o.last) > 0
 }
 
 // advance records that the rows of a scan are being tried. cut means that there are more rows.
-func (o *round) advance(queue []Row, newestMS int64, cut bool) {
+func (o *round) advance(queue []queuedRow, newestMS int64, cut bool) {
 	if n := len(queue); n > 0 && (!o.spilled || byUrgency(queue[n-1], o.last) > 0) {
 		o.last = queue[n-1]
 	}
@@ -220,7 +232,7 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 	results := make([]result, len(batch))
 	var wg sync.WaitGroup
 	for i := range batch {
-		wg.Go(func() { results[i] = w.repair(ctx, batch[i]) })
+		wg.Go(func() { results[i] = w.repair(ctx, batch[i].Row) })
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
@@ -237,7 +249,7 @@ func (w *Rows) Step(ctx context.Context) (done int64, more bool, err error) {
 			delete(w.waits, batch[i].ID)
 			continue
 		}
-		w.failed(ctx, &batch[i], r)
+		w.failed(ctx, &batch[i].Row, r)
 	}
 	if len(finished) > 0 {
 		if err := w.cfg.Meta.DropRepair(ctx, finished); err != nil {
@@ -282,37 +294,39 @@ func (w *Rows) endWindow() (more bool) {
 	return false
 }
 
-// look scans all repair rows and queues the most urgent ones that may be tried.
+// look queues the most urgent rows that may be tried.
 func (w *Rows) look(ctx context.Context) error {
 	start := time.Now()
 	t := w.cfg.Topology()
-	if !w.newPlaces(t) && start.Before(w.nextLook) {
+	if w.newPlaces(t) {
+		w.nextLook, w.fullScan = start, start
+	}
+	if start.Before(w.nextLook) {
 		return nil
+	}
+	if w.window.cut && !w.round.over && start.Before(w.fullScan) {
+		if err := w.refill(ctx, t); err != nil || len(w.queue) > 0 {
+			return err
+		}
 	}
 	w.round.begin(start)
 	all, newest, cut := int64(0), int64(0), false
-	var found []Row
+	var found []queuedRow
 	seen := make(map[RowID]bool) // rows that are in stuck
 	for _, g := range w.cfg.Meta.Ranges() {
-		for after := (RowID{}); ; {
-			page, err := w.cfg.Meta.Repairs(ctx, g, after, 1000)
-			if err != nil {
-				return err
-			}
-			for _, r := range page {
-				all++
-				newest = max(newest, r.Row.GetAtMs())
-				if w.ready(t, &r, seen) {
-					found = append(found, r)
-				}
+		err := w.eachRow(ctx, g, RowID{}, func(r queuedRow) bool {
+			all++
+			newest = max(newest, r.Row.Row.GetAtMs())
+			if w.ready(t, &r, seen) {
+				found = append(found, r)
 			}
 			if len(found) > 2*w.cfg.QueueMax {
 				found, cut = mostUrgent(found, w.cfg.QueueMax), true
 			}
-			if len(page) < 1000 {
-				break
-			}
-			after = page[len(page)-1].ID
+			return true
+		})
+		if err != nil {
+			return err
 		}
 	}
 	cut = cut || len(found) > w.cfg.QueueMax
@@ -321,11 +335,58 @@ func (w *Rows) look(ctx context.Context) error {
 	w.stuck.prune(func(id RowID) bool { return seen[id] }) // remove rows that were dropped elsewhere
 	maps.DeleteFunc(w.waits, func(id RowID, _ slots) bool { return !seen[id] })
 	w.window = window{began: start, looked: time.Since(start), cut: cut}
+	w.fullScan = time.Now().Add(max(lookShare*w.window.looked, w.cfg.BackoffMin))
 	w.round.advance(w.queue, newest, cut)
 	if len(w.queue) == 0 { // another scan would not help soon, and is expensive if there are many rows
 		w.endWindow()
 	}
 	return nil
+}
+
+// refill queues the rows that follow the last queued one and are as urgent.
+func (w *Rows) refill(ctx context.Context, t *cluster.Topology) error {
+	start, last, seen := time.Now(), w.round.last, map[RowID]bool{}
+	var found []queuedRow
+	for _, g := range slices.Sorted(slices.Values(w.cfg.Meta.Ranges())) {
+		if g < last.group || len(found) == w.cfg.QueueMax {
+			continue
+		}
+		var after RowID
+		if g == last.group {
+			after = last.ID
+		}
+		err := w.eachRow(ctx, g, after, func(r queuedRow) bool {
+			if r.lost() == last.lost() && w.ready(t, &r, seen) {
+				found = append(found, r)
+			}
+			return len(found) < w.cfg.QueueMax
+		})
+		if err != nil {
+			return err
+		}
+	}
+	w.queue, w.window = found, window{began: start, looked: time.Since(start), cut: true}
+	w.round.advance(found, 0, true)
+	return nil
+}
+
+// eachRow calls fn for the rows of a range after an ID, until fn returns false.
+func (w *Rows) eachRow(ctx context.Context, g cluster.GroupID, after RowID, fn func(queuedRow) bool) error {
+	pageRows := min(w.cfg.QueueMax, 1000)
+	for {
+		page, err := w.cfg.Meta.Repairs(ctx, g, after, pageRows)
+		if err != nil {
+			return err
+		}
+		for _, r := range page {
+			if after = r.ID; !fn(queuedRow{r, g}) {
+				return nil
+			}
+		}
+		if len(page) < pageRows {
+			return nil
+		}
+	}
 }
 
 // newPlaces records the topology and reports whether rows that could not be repaired before should be tried again,
@@ -359,7 +420,7 @@ func (w *Rows) newPlaces(t *cluster.Topology) bool {
 }
 
 // ready reports whether a row may be tried now. It adds rows that are in stuck to seen.
-func (w *Rows) ready(t *cluster.Topology, r *Row, seen map[RowID]bool) bool {
+func (w *Rows) ready(t *cluster.Topology, r *queuedRow, seen map[RowID]bool) bool {
 	if known, ok := w.stuck.ready(r.ID); known {
 		seen[r.ID] = true
 		return ok && !w.waits[r.ID].blocked(t)
@@ -367,16 +428,16 @@ func (w *Rows) ready(t *cluster.Topology, r *Row, seen map[RowID]bool) bool {
 	return w.round.ready(r)
 }
 
-// byUrgency orders rows by the number of lost shards, highest first, and then by age, oldest first.
-func byUrgency(a, b Row) int {
+// byUrgency orders rows by the number of lost shards, highest first, and then as they are stored.
+func byUrgency(a, b queuedRow) int {
 	return cmp.Or(
-		cmp.Compare(b.Row.GetLost(), a.Row.GetLost()), cmp.Compare(a.Row.GetAtMs(), b.Row.GetAtMs()),
+		cmp.Compare(b.lost(), a.lost()), cmp.Compare(a.group, b.group),
 		cmp.Compare(a.ID.Bucket, b.ID.Bucket), cmp.Compare(a.ID.Key, b.ID.Key), cmp.Compare(a.ID.Seq, b.ID.Seq),
 	)
 }
 
 // mostUrgent returns the n most urgent rows. It sorts rows in place.
-func mostUrgent(rows []Row, n int) []Row {
+func mostUrgent(rows []queuedRow, n int) []queuedRow {
 	slices.SortFunc(rows, byUrgency)
 	return rows[:min(n, len(rows))]
 }

@@ -472,3 +472,36 @@ func TestRunnerShowsAFailedRepairUntilItSucceeds(t *testing.T) {
 		}
 	})
 }
+
+func TestRowsAreReadInLinearTimeAndRepairedByUrgency(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const rows, queue = 600, 10
+		w := newWorld(3, 1)
+		pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
+		for i := range rows {
+			w.put(storage.Key(fmt.Sprint(i)), pg, 10, []uint64{0b10, 0b11}[i%2])
+		}
+		pages := 0
+		w.meta = func(call string) error {
+			if call == "repairs" {
+				pages++
+			}
+			return nil
+		}
+		r := NewRows(RowsConfig{Meta: w, Plane: w, Topology: w.Topology, QueueMax: queue})
+		for len(w.repairs) > rows/2 {
+			if _, more, err := r.Step(t.Context()); err != nil || !more {
+				t.Fatalf("the repair pauses with %d rows left: %v", len(w.repairs), err)
+			}
+		}
+		for _, row := range w.repairs {
+			if row.Row.Lost != 1 {
+				t.Fatalf("%v is left, want the urgent half to be repaired first", row.String())
+			}
+		}
+		settle(t, r)
+		if w.wantWhole(t); pages*queue > 4*rows {
+			t.Errorf("read %d rows to repair %d, want at most four times as many", pages*queue, rows)
+		}
+	})
+}
