@@ -1344,6 +1344,119 @@ func (x *QuiesceResponse) GetIncarnation() []byte {
 	return nil
 }
 
+type ShardListSumsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Pg            uint32                 `protobuf:"varint,2,opt,name=pg,proto3" json:"pg,omitempty"`
+	Index         uint32                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardListSumsRequest) Reset() {
+	*x = ShardListSumsRequest{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardListSumsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardListSumsRequest) ProtoMessage() {}
+
+func (x *ShardListSumsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardListSumsRequest.ProtoReflect.Descriptor instead.
+func (*ShardListSumsRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ShardListSumsRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *ShardListSumsRequest) GetPg() uint32 {
+	if x != nil {
+		return x.Pg
+	}
+	return 0
+}
+
+func (x *ShardListSumsRequest) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// ShardListSums is storage.ListSums, as columns.
+type ShardListSums struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Days          []uint64               `protobuf:"varint,1,rep,packed,name=days,proto3" json:"days,omitempty"`
+	Sums          []uint64               `protobuf:"fixed64,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardListSums) Reset() {
+	*x = ShardListSums{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardListSums) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardListSums) ProtoMessage() {}
+
+func (x *ShardListSums) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardListSums.ProtoReflect.Descriptor instead.
+func (*ShardListSums) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ShardListSums) GetDays() []uint64 {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
+func (x *ShardListSums) GetSums() []uint64 {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
 var File_proto_nodepb_shard_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_shard_proto_rawDesc = "" +
@@ -1439,14 +1552,22 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x0eQuiesceRequest\"G\n" +
 	"\x0fQuiesceResponse\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\fR\x04held\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\fR\vincarnation2\xb8\x03\n" +
+	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"R\n" +
+	"\x14ShardListSumsRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x0e\n" +
+	"\x02pg\x18\x02 \x01(\rR\x02pg\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\rR\x05index\"7\n" +
+	"\rShardListSums\x12\x12\n" +
+	"\x04days\x18\x01 \x03(\x04R\x04days\x12\x12\n" +
+	"\x04sums\x18\x02 \x03(\x06R\x04sums2\x81\x04\n" +
 	"\x06Shards\x12I\n" +
 	"\x06Remove\x12\x1e.cairn.node.ShardRemoveRequest\x1a\x1f.cairn.node.ShardRemoveResponse\x12A\n" +
 	"\x04List\x12\x1c.cairn.node.ShardListRequest\x1a\x19.cairn.node.ShardListPage0\x01\x12L\n" +
 	"\tSetEpochs\x12\x1e.cairn.node.ShardEpochsRequest\x1a\x1f.cairn.node.ShardEpochsResponse\x12I\n" +
 	"\x06Header\x12\x1e.cairn.node.ShardHeaderRequest\x1a\x1f.cairn.node.ShardHeaderResponse\x12F\n" +
 	"\x05Sizes\x12\x1d.cairn.node.ShardSizesRequest\x1a\x1e.cairn.node.ShardSizesResponse\x12?\n" +
-	"\x06Digest\x12\x1c.cairn.node.ShardReadRequest\x1a\x17.cairn.node.ShardDigest2M\n" +
+	"\x06Digest\x12\x1c.cairn.node.ShardReadRequest\x1a\x17.cairn.node.ShardDigest\x12G\n" +
+	"\bListSums\x12 .cairn.node.ShardListSumsRequest\x1a\x19.cairn.node.ShardListSums2M\n" +
 	"\aGateway\x12B\n" +
 	"\aQuiesce\x12\x1a.cairn.node.QuiesceRequest\x1a\x1b.cairn.node.QuiesceResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
@@ -1462,38 +1583,40 @@ func file_proto_nodepb_shard_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_shard_proto_rawDescData
 }
 
-var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_nodepb_shard_proto_goTypes = []any{
-	(*ShardID)(nil),             // 0: cairn.node.ShardID
-	(*ShardHeader)(nil),         // 1: cairn.node.ShardHeader
-	(*ShardAppend)(nil),         // 2: cairn.node.ShardAppend
-	(*ShardAppendBatch)(nil),    // 3: cairn.node.ShardAppendBatch
-	(*ShardAck)(nil),            // 4: cairn.node.ShardAck
-	(*ShardAcks)(nil),           // 5: cairn.node.ShardAcks
-	(*ShardDigest)(nil),         // 6: cairn.node.ShardDigest
-	(*ShardReadRequest)(nil),    // 7: cairn.node.ShardReadRequest
-	(*ShardReadHead)(nil),       // 8: cairn.node.ShardReadHead
-	(*ShardRemoval)(nil),        // 9: cairn.node.ShardRemoval
-	(*ShardRemoveRequest)(nil),  // 10: cairn.node.ShardRemoveRequest
-	(*ShardRemoveResponse)(nil), // 11: cairn.node.ShardRemoveResponse
-	(*ShardListRequest)(nil),    // 12: cairn.node.ShardListRequest
-	(*ShardListPage)(nil),       // 13: cairn.node.ShardListPage
-	(*ShardEpoch)(nil),          // 14: cairn.node.ShardEpoch
-	(*ShardEpochsRequest)(nil),  // 15: cairn.node.ShardEpochsRequest
-	(*ShardEpochsResponse)(nil), // 16: cairn.node.ShardEpochsResponse
-	(*ShardHeaderRequest)(nil),  // 17: cairn.node.ShardHeaderRequest
-	(*ShardHeaderResponse)(nil), // 18: cairn.node.ShardHeaderResponse
-	(*ShardSizesRequest)(nil),   // 19: cairn.node.ShardSizesRequest
-	(*ShardSizesResponse)(nil),  // 20: cairn.node.ShardSizesResponse
-	(*QuiesceRequest)(nil),      // 21: cairn.node.QuiesceRequest
-	(*QuiesceResponse)(nil),     // 22: cairn.node.QuiesceResponse
-	(*Error)(nil),               // 23: cairn.node.Error
+	(*ShardID)(nil),              // 0: cairn.node.ShardID
+	(*ShardHeader)(nil),          // 1: cairn.node.ShardHeader
+	(*ShardAppend)(nil),          // 2: cairn.node.ShardAppend
+	(*ShardAppendBatch)(nil),     // 3: cairn.node.ShardAppendBatch
+	(*ShardAck)(nil),             // 4: cairn.node.ShardAck
+	(*ShardAcks)(nil),            // 5: cairn.node.ShardAcks
+	(*ShardDigest)(nil),          // 6: cairn.node.ShardDigest
+	(*ShardReadRequest)(nil),     // 7: cairn.node.ShardReadRequest
+	(*ShardReadHead)(nil),        // 8: cairn.node.ShardReadHead
+	(*ShardRemoval)(nil),         // 9: cairn.node.ShardRemoval
+	(*ShardRemoveRequest)(nil),   // 10: cairn.node.ShardRemoveRequest
+	(*ShardRemoveResponse)(nil),  // 11: cairn.node.ShardRemoveResponse
+	(*ShardListRequest)(nil),     // 12: cairn.node.ShardListRequest
+	(*ShardListPage)(nil),        // 13: cairn.node.ShardListPage
+	(*ShardEpoch)(nil),           // 14: cairn.node.ShardEpoch
+	(*ShardEpochsRequest)(nil),   // 15: cairn.node.ShardEpochsRequest
+	(*ShardEpochsResponse)(nil),  // 16: cairn.node.ShardEpochsResponse
+	(*ShardHeaderRequest)(nil),   // 17: cairn.node.ShardHeaderRequest
+	(*ShardHeaderResponse)(nil),  // 18: cairn.node.ShardHeaderResponse
+	(*ShardSizesRequest)(nil),    // 19: cairn.node.ShardSizesRequest
+	(*ShardSizesResponse)(nil),   // 20: cairn.node.ShardSizesResponse
+	(*QuiesceRequest)(nil),       // 21: cairn.node.QuiesceRequest
+	(*QuiesceResponse)(nil),      // 22: cairn.node.QuiesceResponse
+	(*ShardListSumsRequest)(nil), // 23: cairn.node.ShardListSumsRequest
+	(*ShardListSums)(nil),        // 24: cairn.node.ShardListSums
+	(*Error)(nil),                // 25: cairn.node.Error
 }
 var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.ShardHeader.id:type_name -> cairn.node.ShardID
 	1,  // 1: cairn.node.ShardAppend.header:type_name -> cairn.node.ShardHeader
 	2,  // 2: cairn.node.ShardAppendBatch.appends:type_name -> cairn.node.ShardAppend
-	23, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
+	25, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
 	4,  // 4: cairn.node.ShardAcks.acks:type_name -> cairn.node.ShardAck
 	0,  // 5: cairn.node.ShardReadRequest.id:type_name -> cairn.node.ShardID
 	9,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
@@ -1506,16 +1629,18 @@ var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	17, // 13: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
 	19, // 14: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
 	7,  // 15: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
-	21, // 16: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
-	11, // 17: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
-	13, // 18: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
-	16, // 19: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
-	18, // 20: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
-	20, // 21: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
-	6,  // 22: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
-	22, // 23: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
+	23, // 16: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
+	21, // 17: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
+	11, // 18: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
+	13, // 19: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
+	16, // 20: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
+	18, // 21: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
+	20, // 22: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
+	6,  // 23: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
+	24, // 24: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
+	22, // 25: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
+	18, // [18:26] is the sub-list for method output_type
+	10, // [10:18] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1533,7 +1658,7 @@ func file_proto_nodepb_shard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_shard_proto_rawDesc), len(file_proto_nodepb_shard_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

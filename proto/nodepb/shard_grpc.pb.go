@@ -28,6 +28,7 @@ const (
 	Shards_Header_FullMethodName    = "/cairn.node.Shards/Header"
 	Shards_Sizes_FullMethodName     = "/cairn.node.Shards/Sizes"
 	Shards_Digest_FullMethodName    = "/cairn.node.Shards/Digest"
+	Shards_ListSums_FullMethodName  = "/cairn.node.Shards/ListSums"
 )
 
 // ShardsClient is the client API for Shards service.
@@ -45,6 +46,7 @@ type ShardsClient interface {
 	Header(ctx context.Context, in *ShardHeaderRequest, opts ...grpc.CallOption) (*ShardHeaderResponse, error)
 	Sizes(ctx context.Context, in *ShardSizesRequest, opts ...grpc.CallOption) (*ShardSizesResponse, error)
 	Digest(ctx context.Context, in *ShardReadRequest, opts ...grpc.CallOption) (*ShardDigest, error)
+	ListSums(ctx context.Context, in *ShardListSumsRequest, opts ...grpc.CallOption) (*ShardListSums, error)
 }
 
 type shardsClient struct {
@@ -124,6 +126,16 @@ func (c *shardsClient) Digest(ctx context.Context, in *ShardReadRequest, opts ..
 	return out, nil
 }
 
+func (c *shardsClient) ListSums(ctx context.Context, in *ShardListSumsRequest, opts ...grpc.CallOption) (*ShardListSums, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardListSums)
+	err := c.cc.Invoke(ctx, Shards_ListSums_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ShardsServer is the server API for Shards service.
 // All implementations must embed UnimplementedShardsServer
 // for forward compatibility.
@@ -139,6 +151,7 @@ type ShardsServer interface {
 	Header(context.Context, *ShardHeaderRequest) (*ShardHeaderResponse, error)
 	Sizes(context.Context, *ShardSizesRequest) (*ShardSizesResponse, error)
 	Digest(context.Context, *ShardReadRequest) (*ShardDigest, error)
+	ListSums(context.Context, *ShardListSumsRequest) (*ShardListSums, error)
 	mustEmbedUnimplementedShardsServer()
 }
 
@@ -166,6 +179,9 @@ func (UnimplementedShardsServer) Sizes(context.Context, *ShardSizesRequest) (*Sh
 }
 func (UnimplementedShardsServer) Digest(context.Context, *ShardReadRequest) (*ShardDigest, error) {
 	return nil, status.Error(codes.Unimplemented, "method Digest not implemented")
+}
+func (UnimplementedShardsServer) ListSums(context.Context, *ShardListSumsRequest) (*ShardListSums, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListSums not implemented")
 }
 func (UnimplementedShardsServer) mustEmbedUnimplementedShardsServer() {}
 func (UnimplementedShardsServer) testEmbeddedByValue()                {}
@@ -289,6 +305,24 @@ func _Shards_Digest_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Shards_ListSums_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardListSumsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ShardsServer).ListSums(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Shards_ListSums_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ShardsServer).ListSums(ctx, req.(*ShardListSumsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Shards_ServiceDesc is the grpc.ServiceDesc for Shards service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -315,6 +349,10 @@ var Shards_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Digest",
 			Handler:    _Shards_Digest_Handler,
+		},
+		{
+			MethodName: "ListSums",
+			Handler:    _Shards_ListSums_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

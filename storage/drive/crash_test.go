@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -515,8 +516,10 @@ func audit(d *Drive) error {
 	return d.keeper.job(func() error {
 		type account struct{ bytes, frames int64 }
 		rows := map[uint32]account{}
-		groups := map[storage.PGID]int64{}
+		groups, sums := map[storage.PGID]int64{}, storage.ListSumTable{}
 		err := d.index.each([]byte{rowShard}, rowEnd(rowShard), func(k, v []byte) (bool, error) {
+			id, _ := parseShardKey(k)
+			sums.Add(&id, 1)
 			l, _, err := parseShardRow(v)
 			groups[storage.PGID(keyNumber(k))] += l.frameBytes()
 			a := rows[l.extent]
@@ -531,6 +534,9 @@ func audit(d *Drive) error {
 		}
 		if len(rows) > 0 {
 			err = errors.Join(err, fmt.Errorf("rows of unknown extents: %+v", rows))
+		}
+		if !reflect.DeepEqual(sums, d.sizes.mu.sums) {
+			err = errors.Join(err, fmt.Errorf("checksums of lists %v, rows %v", d.sizes.mu.sums, sums))
 		}
 		if sizes, serr := d.Sizes(ctx); serr != nil || !maps.Equal(sizes, groups) {
 			err = errors.Join(err, fmt.Errorf("sizes %v %w, rows %v", sizes, serr, groups))

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -18,14 +19,15 @@ const (
 	sizesWait    = 2 * time.Second // how long a call of Sizes waits for the count
 )
 
-// sizes contains the bytes that each placement group uses. They are counted once after a start, at the first request,
-// and then kept up to date by the writer. The count uses a snapshot of the rows, taken between two batches, and the
-// writer adds the changes of every later batch.
+// sizes contains the bytes that each placement group uses, and the checksums of its list. They are counted once after a
+// start, at the first request, and then kept up to date by the writer. The count uses a snapshot of the rows, taken
+// between two batches, and the writer adds the changes of every later batch.
 type sizes struct {
 	known chan struct{} // closed when the count is complete
 	mu    struct {
 		sync.Mutex
 		byPG map[storage.PGID]int64 // nil if there was no request yet
+		sums storage.ListSumTable   // likewise
 	}
 }
 
@@ -40,6 +42,44 @@ func (s *sizes) add(pg storage.PGID, bytes int64) {
 	} else {
 		delete(s.mu.byPG, pg)
 	}
+}
+
+func (s *sizes) addToSums(id *storage.ShardID, n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.sums != nil {
+		s.mu.sums.Add(id, n)
+	}
+}
+
+// ListSums implements storage.ListSummer.
+func (d *Drive) ListSums(ctx context.Context, pg storage.PGID, index uint8) (storage.ListSums, error) {
+	if _, err := d.Sizes(ctx); err != nil {
+		return nil, err
+	}
+	if err := d.checkExtentsExist(); err != nil {
+		return nil, err
+	}
+	d.sizes.mu.Lock()
+	defer d.sizes.mu.Unlock()
+	return d.sizes.mu.sums.Of(pg, index), nil
+}
+
+// checkExtentsExist fails if the index has outlived a file with shards.
+func (d *Drive) checkExtentsExist() error {
+	all := d.extents.all()
+	names, err := d.fs.List(filepath.Dir(d.extentPath(0)))
+	if err != nil {
+		return errs.Wrap(errs.Unavailable, "drive.listsums", d.dir, err)
+	}
+	slices.Sort(names)
+	for _, e := range all {
+		path := d.extentPath(e.number)
+		if _, found := slices.BinarySearch(names, filepath.Base(path)); !found && e.liveFrames.Load() > 0 {
+			return errs.New(errs.Corrupt, "drive.listsums", path, "the extent is missing")
+		}
+	}
+	return nil
 }
 
 var _ storage.Sizer = (*Drive)(nil)
@@ -110,7 +150,7 @@ func (k *keeper) count() error {
 			*c = counting{snapshot: k.d.index.db.NewSnapshot(), next: []byte{rowShard}, byPG: map[storage.PGID]int64{}}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.mu.byPG = map[storage.PGID]int64{}
+			s.mu.byPG, s.mu.sums = map[storage.PGID]int64{}, storage.ListSumTable{}
 			return nil
 		})
 		if err != nil {
@@ -119,8 +159,13 @@ func (k *keeper) count() error {
 	}
 	began, rows := time.Now(), 0
 	err := eachOf(c.snapshot, c.next, rowEnd(rowShard), func(key, v []byte) (bool, error) {
+		id, err := parseShardKey(key)
+		if err != nil {
+			return false, err
+		}
+		s.addToSums(&id, 1)
 		l, _, err := parseShardRow(v)
-		c.byPG[storage.PGID(keyNumber(key))] += l.frameBytes()
+		c.byPG[id.PG] += l.frameBytes()
 		if rows++; rows == countRowsMax {
 			c.next = append(slices.Clone(key), 0)
 		}

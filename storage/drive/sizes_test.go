@@ -17,7 +17,7 @@ func TestSizesWhileWritten(t *testing.T) {
 	k := d.keeper
 	testkit.Must(t, k.job(func() error { // the first step, interrupted as after many rows
 		k.counting = counting{snapshot: d.index.db.NewSnapshot(), next: []byte{rowShard}, byPG: map[storage.PGID]int64{}}
-		d.sizes.mu.byPG = map[storage.PGID]int64{}
+		d.sizes.mu.byPG, d.sizes.mu.sums = map[storage.PGID]int64{}, storage.ListSumTable{}
 		return nil
 	}))
 	for i := range uint64(10) {
@@ -39,4 +39,14 @@ func TestSizesWhileWritten(t *testing.T) {
 	testkit.Must(t, d.Close())
 	_, err = d.Sizes(ctx)
 	wantKind(t, err, errs.Closed)
+}
+
+func TestListSumsFailWithoutAnExtent(t *testing.T) {
+	d := told(t, small(newMem(t)))
+	testkit.Must(t, put(d, shardID(1, 1, 0), 100))
+	_, err := counted(d)
+	testkit.Must(t, err)
+	testkit.Must(t, d.fs.Remove(d.extentPath(d.end0().number)))
+	_, err = d.ListSums(ctx, 1, 0)
+	wantKind(t, err, errs.Corrupt)
 }

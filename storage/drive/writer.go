@@ -681,6 +681,7 @@ func (w *writer) putShard(id storage.ShardID, at location, sums []byte, was loca
 		return err
 	}
 	if !replaces {
+		w.d.sizes.addToSums(&id, 1)
 		w.d.extents.count(at.frameBytes(), 1)
 		return nil
 	}
@@ -817,6 +818,11 @@ func (w *writer) putTombstone(s *chunkSearch, t extent.Tombstone) error {
 		if err := w.rows.Delete(key, nil); err != nil {
 			return err
 		}
+		id, err := parseShardKey(key)
+		if err != nil {
+			return err
+		}
+		w.d.sizes.addToSums(&id, -1)
 		e := w.d.extents.get(s.at[i].extent)
 		if e != nil {
 			w.d.extents.count(-s.at[i].frameBytes(), -1)

@@ -53,6 +53,9 @@ type ResyncConfig struct {
 //     drives list, so that an index that survived its extents does not pass for data. (Scrub finds corrupt shards.)
 //  3. It clears the slots at the epoch at which the pass began, if no chunks are left over.
 //
+// After an outage, step 2 covers only the days for which the checksums of the lists differ (storage.ListSums). That
+// depends on no clock, and also finds old shards that a drive has lost while it was away.
+//
 // For each group, the node that has the drive of the first dirty slot with an active drive does this work. While the
 // table changes, two nodes may process the same group. This does no harm, because all steps may be repeated.
 //
@@ -126,6 +129,7 @@ type resyncRun struct {
 	last    bool    // page is the last one
 	left    int     // chunks that were not repaired
 	lastErr error
+	days    dayFilter
 }
 
 // NewResync returns a Resync.
@@ -401,10 +405,16 @@ func (r *Resync) abandon(ctx context.Context, run *resyncRun, err error) error {
 }
 
 func (r *Resync) nextPage(ctx context.Context, run *resyncRun) (err error) {
-	run.page, run.cursor, run.last, err = page(ctx, run.pg.ID, run.srcs, run.cursor, r.cfg.PageMax)
+	run.learnDays(ctx)
+	from, more := run.days.next(run.cursor)
+	if run.last = !more; run.last {
+		return nil
+	}
+	run.page, run.cursor, run.last, err = page(ctx, run.pg.ID, run.srcs, from, r.cfg.PageMax)
 	if err != nil {
 		return err
 	}
+	run.page = slices.DeleteFunc(run.page, run.days.skips)
 	for _, s := range run.srcs {
 		if s.err != nil && run.targets(s.drive) {
 			return s.err

@@ -463,3 +463,34 @@ func TestResyncWaitsForWrites(t *testing.T) {
 		w.wantWhole(t)
 	})
 }
+
+func TestResyncComparesOnlyTheDaysThatDiffer(t *testing.T) {
+	const days = 100
+	for name, c := range map[string]struct {
+		meanwhile func(w *world, pg storage.PGID)
+		compared  int64
+	}{
+		"nothing happened":      {func(*world, storage.PGID) {}, 0},
+		"an object was written": {func(w *world, pg storage.PGID) { w.put("new", pg, 10, 0b10).data.Chunks[0].Missing = 0 }, 1},
+		"an old shard vanished": {func(w *world, _ storage.PGID) { w.Drive(2).Drop(w.Drive(2).Shards()[30].Header.ID) }, 1},
+		"a file vanished":       {func(w *world, _ storage.PGID) { w.Drive(2).Change(w.Drive(2).Shards()[30].Header.ID, rot) }, days},
+		"rolled back or replaced": {func(w *world, pg storage.PGID) {
+			w.Update(func(t *cluster.Topology) { t.PGs[pg].DirtySince[1] = 1 })
+		}, days},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(3, 1)
+			pg := w.AddPG(storage.Scheme{K: 2, M: 1}, 1, 2, 3)
+			for day := range days {
+				w.putBorn(storage.Key(fmt.Sprint(day)), pg, 10, 0, time.Now().AddDate(0, 0, -3-day))
+			}
+			w.SetState(2, cluster.DriveDown)
+			c.meanwhile(w, pg)
+			w.SetState(2, cluster.DriveActive)
+			if compared, _, err := resyncer(w).Step(t.Context()); err != nil || compared != c.compared || w.dirty() != 0 {
+				t.Errorf("%s: compared %d chunks and left %d dirty slots (%v), want %d and none", name, compared, w.dirty(), err, c.compared)
+			}
+			w.wantWhole(t)
+		})
+	}
+}

@@ -173,6 +173,21 @@ func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {
 	return sizes, nil
 }
 
+// ListSums implements storage.ListSummer. A corrupt shard stands for a missing file, as in an empty read.
+func (d *Drive) ListSums(ctx context.Context, pg storage.PGID, index uint8) (storage.ListSums, error) {
+	if err := d.enter(ctx, "sums"); err != nil {
+		return nil, err
+	}
+	table := storage.ListSumTable{}
+	for _, s := range d.Shards() {
+		if s.Corrupt {
+			return nil, errs.New(errs.Corrupt, "sums", s.Header.ID.String(), "")
+		}
+		table.Add(&s.Header.ID, 1)
+	}
+	return table.Of(pg, index), nil
+}
+
 // Release implements storage.Releaser.
 func (d *Drive) Release(ctx context.Context, pg storage.PGID, epoch storage.Epoch, chunks []storage.ChunkID) error {
 	if err := d.enter(ctx, "release"); err != nil {

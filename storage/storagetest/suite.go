@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -19,7 +20,7 @@ func ShardStore(t *testing.T, open func(t *testing.T) storage.ShardStore) {
 	for name, f := range map[string]func(*testing.T, storage.ShardStore){
 		"append and read": suiteAppendRead, "the same twice": suiteTwice, "removal": suiteRemoval, "epochs": suiteEpochs, "list": suiteList,
 		"header": suiteHeader, "asynchronous": suiteAsync, "context": suiteContext, "many at once": suiteMany,
-		"sizes": suiteSizes, "release": suiteRelease,
+		"sizes": suiteSizes, "release": suiteRelease, "list sums": suiteListSums,
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t)
@@ -217,6 +218,35 @@ func suiteHeader(t *testing.T, s storage.ShardStore) {
 	check(t, s.Remove(t.Context(), []storage.ChunkRemoval{{PG: 1, Chunk: h.ID.Chunk}}))
 	_, err = r.Header(t.Context(), h.ID)
 	kind(t, err, errs.Gone)
+}
+
+func suiteListSums(t *testing.T, s storage.ShardStore) {
+	summer, ok := s.(storage.ListSummer)
+	if !ok {
+		t.Skip("no ListSummer")
+	}
+	put := func(h storage.ShardHeader) { check(t, appendShard(t, s, h, bytesOf(h, 100))) }
+	wantEqual := func(want bool, when string) {
+		t.Helper()
+		a, err := summer.ListSums(t.Context(), 1, 0)
+		check(t, err)
+		b, err := summer.ListSums(t.Context(), 2, 1)
+		check(t, err)
+		if maps.Equal(a, b) != want {
+			t.Errorf("%s: got %v and %v, want equal to be %t", when, a, b, want)
+		}
+	}
+	put(header(1, 7, 0, 0))
+	wantEqual(false, "a shard is missing")
+	put(header(2, 7, 0, 1))
+	put(header(2, 7, 0, 1))
+	wantEqual(true, "both positions have their shard")
+	put(header(1, 8, 0, 0))
+	put(header(2, 8, 0, 0))
+	wantEqual(false, "a position has the shard of another")
+	chunk := header(1, 8, 0, 0).ID.Chunk
+	check(t, s.Remove(t.Context(), []storage.ChunkRemoval{{PG: 1, Chunk: chunk}, {PG: 2, Chunk: chunk}}))
+	wantEqual(true, "that chunk was removed")
 }
 
 func suiteSizes(t *testing.T, s storage.ShardStore) {
