@@ -6,10 +6,12 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
+	"cairn/storage/retry"
 )
 
 // FrameInfo describes the frame of a shard in an extent, or a damaged range.
@@ -31,13 +33,27 @@ type FrameInfo struct {
 // the first error of fn and returns it. It also stops at errors that do not concern the bytes themselves (Busy: no file
 // descriptors; Unavailable). fn may keep the info.
 func (d *Drive) Scan(ctx context.Context, fn func(FrameInfo) error) error {
+	return d.ScanFrom(ctx, 0, fn)
+}
+
+// Next returns the position after an intact frame, for ScanFrom. It returns 0 for damage, after which the start of the
+// next frame is not known.
+func (f *FrameInfo) Next() uint64 {
+	if f.Err != nil {
+		return 0
+	}
+	return uint64(f.Extent)<<32 | uint64(f.Off+f.Bytes)
+}
+
+// ScanFrom continues a Scan at a position from FrameInfo.Next. 0 is the beginning.
+func (d *Drive) ScanFrom(ctx context.Context, from uint64, fn func(FrameInfo) error) error {
 	tails, err := d.tails()
 	if err != nil {
 		return err
 	}
-	s := frameScan{d: d, tails: tails, fn: fn}
+	s := frameScan{d: d, tails: tails, fn: fn, rested: time.Now().Add(scanBurst)}
 	moves, limit := d.counters.moves.Load(), d.end0()
-	var pos position
+	pos := position{uint32(from >> 32), int64(uint32(from))}
 	for {
 		e := d.extents.from(pos.number)
 		if e == nil {
@@ -59,7 +75,7 @@ func (d *Drive) Scan(ctx context.Context, fn func(FrameInfo) error) error {
 				return nil
 			}
 			// A compaction has moved frames, perhaps from the part that is not scanned yet to a place after the limit.
-			moves, limit = now, d.end0()
+			moves, limit, s.chasing = now, d.end0(), true
 		}
 		if sealed {
 			pos = position{e.number + 1, fileHeaderBytes}
@@ -102,6 +118,10 @@ type frameScan struct {
 	tails map[place]int64
 	fn    func(FrameInfo) error
 	buf   []byte
+	file  scanBuffer
+
+	rested  time.Time
+	chasing bool // it reads what was written since its start, and would never end if it were slower than the clients
 
 	// Contents of the clear queue for one extent at the last read, and the number of hole-punching steps begun by then.
 	dead   []dead
@@ -127,9 +147,10 @@ func (s *frameScan) extent(ctx context.Context, e *extentState, from, to int64) 
 			Err: errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), errors.Join(err, errors.New("the extent can't be opened")))})
 	}
 	defer s.d.extents.release(a)
-	sc := extent.NewScanner(a.file, e.salt, from, to)
+	s.file = scanBuffer{File: a.file, end: to, buf: s.file.buf[:0]}
+	sc := extent.NewScanner(&s.file, e.salt, from, to)
 	for {
-		if ctx.Err() != nil {
+		if s.rest(ctx); ctx.Err() != nil {
 			return s.d.ctxError(ctx)
 		}
 		fr, err := sc.Next()
@@ -143,6 +164,23 @@ func (s *frameScan) extent(ctx context.Context, e *extentState, from, to int64) 
 			return err
 		}
 	}
+}
+
+// While clients use the drive, a scan takes an eighth of its time, in turns that are long compared with a seek.
+const (
+	scanTurn  = 100 * time.Millisecond
+	scanRest  = 7 * scanTurn
+	scanBurst = 5 * time.Second // before the first rest, so that a small drive needs none
+)
+
+func (s *frameScan) rest(ctx context.Context) {
+	if s.chasing || time.Since(s.rested) < scanTurn {
+		return
+	}
+	if s.d.clients() {
+		retry.Sleep(ctx, scanRest)
+	}
+	s.rested = time.Now()
 }
 
 // frame reports one frame if it is live. It does not hold the gate while fn runs.
@@ -169,7 +207,7 @@ func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 	if live, err := s.present(e, fr, &info); err != nil || !live {
 		return err
 	}
-	cause, err := s.check(e, fr)
+	cause, err := s.check(fr)
 	if err != nil {
 		return errs.Wrap(lossKind(err), "drive.scan", s.d.extentPath(e.number), err)
 	}
@@ -309,15 +347,13 @@ func (s *frameScan) live(info *FrameInfo) (bool, error) {
 
 // check reads the payload and returns the damage that it finds as cause. If err is not nil, nothing is known about the
 // payload.
-func (s *frameScan) check(e *extentState, fr *extent.Frame) (cause, err error) {
+func (s *frameScan) check(fr *extent.Frame) (cause, err error) {
 	n := fr.Header.PayloadLen
 	if cap(s.buf) < n {
 		s.buf = make([]byte, n)
 	}
 	p, off := s.buf[:n], fr.Off+int64(fr.Header.Bytes)
-	e.file.Forget(off, int64(n)) // read from the medium, not from the cache
-	defer e.file.Forget(off, int64(n))
-	if got, err := e.file.ReadAt(p, off); err != nil && got < n {
+	if got, err := s.file.ReadAt(p, off); err != nil && got < n {
 		return err, unlessLost(err)
 	}
 	if extent.Verify(fr.Header.Sums, 0, p) >= 0 {
