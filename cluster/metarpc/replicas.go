@@ -2,6 +2,7 @@ package metarpc
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -212,6 +213,9 @@ func (r *Router) ContentsAt(ctx context.Context, g cluster.GroupID, at uint64) [
 	return out
 }
 
+// contentsTimeout lets a node read a full range at 0.5 MB/s. A call ends much earlier if the node or its drive fails.
+const contentsTimeout = 6 * time.Hour
+
 func (r *Router) contentsOf(ctx context.Context, node cluster.NodeID, g cluster.GroupID, at uint64) ([]multiraft.Content, error) {
 	if node == r.cfg.Self {
 		return r.cfg.Host.ContentsAt(ctx, g, at)
@@ -220,7 +224,12 @@ func (r *Router) contentsOf(ctx context.Context, node cluster.NodeID, g cluster.
 	if err != nil {
 		return nil, err
 	}
-	ans, err := m.Contents(ctx, &nodepb.ContentsRequest{Group: uint64(g), At: at})
+	limited, cancel := context.WithTimeout(ctx, contentsTimeout)
+	defer cancel()
+	ans, err := m.Contents(limited, &nodepb.ContentsRequest{Group: uint64(g), At: at})
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return nil, errs.Newf(errs.Timeout, "metarpc.contents", string(node), "the node has not read group %d within %v", g, contentsTimeout)
+	}
 	if err != nil {
 		return nil, err
 	}
