@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/controller"
@@ -131,11 +132,13 @@ func (r *Relinker) progressText(t *cluster.Topology) string {
 		return ""
 	}
 	text := fmt.Sprintf("the metadata was restored from a backup or recovered: cairn is searching the drives for data that was moved or written again since (%d chunks checked, %d objects linked). Some objects may be unreadable until it is done", s.Checked, s.Linked)
-	switch {
+	switch p := r.worker.Progress(); {
 	case t.Format < cluster.Format3:
 		text += "; it begins when the upgrade is final ('cairn cluster finalize')"
 	case s.Waits:
 		text += "; it waits for drives that are down"
+	case s.Busy && p.Left >= time.Minute:
+		text += fmt.Sprintf("; this pass is %.0f%% done, with about %v left", 100*p.Done, p.Left.Round(time.Minute))
 	}
 	return text
 }

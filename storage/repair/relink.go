@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"cairn/storage/crypt"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
+	"cairn/storage/walker"
 )
 
 // RelinkMeta is the metadata plane as used by Relink. Reads are linearizable. All calls may be repeated.
@@ -48,7 +48,7 @@ type WrittenRow struct {
 	Encryption *metapb.Encryption // of the version, or of the version to which the part belongs
 }
 
-// RelinkConfig is the configuration of a Relink. All fields except Here, Complete, Logger and the numbers are required.
+// RelinkConfig configures a Relink. All fields except Here, Complete, Logger, File and the numbers are required.
 type RelinkConfig struct {
 	Meta     RelinkMeta
 	Keys     RelinkKeys
@@ -62,9 +62,9 @@ type RelinkConfig struct {
 	// for Settle. nil is the same as always false.
 	Complete func(ctx context.Context) bool
 	Logger   *slog.Logger
+	File     walker.File   // keeps the position across restarts
 	PageMax  int           // list entries per drive kept in memory; default 4096
 	HeldMax  int           // chunks kept in memory because their write has others; further chunks are left to other passes; default 100,000
-	StepTime time.Duration // duration after which a step ends; default 500 ms
 	Retry    time.Duration // time before the next pass; default 20 s
 	Settle   time.Duration // see Complete; default 3 min
 }
@@ -86,6 +86,7 @@ type RelinkConfig struct {
 // the others. So a round of passes covers everything, even with little memory.
 type Relink struct {
 	cfg    RelinkConfig
+	walker *walker.Walker[relinkPosition]
 	run    *relinkRun
 	next   time.Time
 	round  relinkRound
@@ -94,8 +95,8 @@ type Relink struct {
 	wait   retry.Backoff // before the next round, if this one fails
 	clean  *relinkRound  // the latest round, if it has neither changed anything nor failed
 	mu     struct {
-		sync.Mutex
-		stats RelinkStats
+		sync.Mutex // during a pass, it also guards round, warner and the pending chunks of run
+		stats      RelinkStats
 	}
 }
 
@@ -123,6 +124,7 @@ type relinkRound struct {
 	failed  error           // why a chunk could not be handled now
 	unsure  []storage.Owner // writes whose data on the drives is incomplete or uncertain; at most unsureTold
 	more    int64           // number of further such writes
+	again   bool            // before an interruption, the round has changed something or failed
 	changes int64           // value of RelinkStats.Linked plus Moved at the start of the round
 }
 
@@ -141,9 +143,9 @@ type relinkRun struct {
 	since       int64
 	drives      []storage.DriveID // drives that were queried
 	holders     map[storage.PGID][]storage.DriveID
-	pgs         []storage.PGID
-	srcs        []*source // for pgs[0]; nil if it has not begun
-	from        storage.ChunkID
+	key         string // identifies the pass in the saved state
+	parts       []walker.Part[relinkPosition]
+	resumed     map[string]int64 // counters of the pass from before an interruption
 	salvageKeys func(crypt.RecoveryKeyName) [][32]byte
 
 	pending map[storage.Owner][]*metapb.ChunkRef // chunks of writes that are not complete yet
@@ -177,10 +179,12 @@ func (r *relinkRun) hold(owner storage.Owner, ref *metapb.ChunkRef, most int) {
 
 // NewRelink returns a Relink.
 func NewRelink(cfg RelinkConfig) *Relink {
-	cfg.PageMax, cfg.StepTime, cfg.Retry = defInt(cfg.PageMax, 4096), defDur(cfg.StepTime, 500*time.Millisecond), defDur(cfg.Retry, 20*time.Second)
+	cfg.PageMax, cfg.Retry = defInt(cfg.PageMax, 4096), defDur(cfg.Retry, 20*time.Second)
 	cfg.Settle, cfg.HeldMax = defDur(cfg.Settle, 3*time.Minute), defInt(cfg.HeldMax, 100_000)
 	cfg.Logger = defLog(cfg.Logger)
-	return &Relink{cfg: cfg, warner: warner{log: cfg.Logger}}
+	r := &Relink{cfg: cfg, warner: warner{log: cfg.Logger}}
+	r.walker = r.newWalker()
+	return r
 }
 
 // Name returns the name of the worker.
@@ -199,7 +203,7 @@ func (r *Relink) count(fn func(*RelinkStats)) {
 	fn(&r.mu.stats)
 }
 
-// Step checks some chunks.
+// Step continues the search, up to the end of a pass.
 func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	t := r.cfg.Topology()
 	idle := t.Relink == 0 && t.KeepMS == 0 || t.Format < cluster.Format3 || r.cfg.Here != nil && !r.cfg.Here()
@@ -209,16 +213,19 @@ func (r *Relink) Step(ctx context.Context) (done int64, more bool, err error) {
 	switch {
 	case idle:
 		r.run = nil
+		if t.Relink == 0 && t.KeepMS == 0 {
+			r.walker.Abandon()
+		}
 		return 0, false, nil
-	case r.run == nil && time.Now().Before(r.next) && r.round.scope.covers(t):
+	case time.Now().Before(r.next) && r.round.scope.covers(t):
 		return 0, false, nil
 	case searched && (t.Relink == 0 || waits):
 		return 0, false, nil
 	case searched:
 		return 0, false, r.finish(ctx)
 	}
-	done, _, err = r.advance(ctx)
-	return done, err == nil, err
+	_, err = r.advance(ctx)
+	return 0, err == nil, err
 }
 
 // searched reports whether another round would find nothing new.
@@ -231,9 +238,11 @@ const searchTries = 5
 
 // Search searches all active drives once more, independently of the worker, and returns its own statistics.
 func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
-	own := NewRelink(r.cfg)
+	cfg := r.cfg
+	cfg.File, cfg.Here = nil, nil
+	own := NewRelink(cfg)
 	for tries := 0; !own.searched(r.cfg.Topology()); {
-		_, failed, err := own.advance(ctx)
+		failed, err := own.advance(ctx)
 		if err = cmp.Or(ctx.Err(), err, failed); err == nil {
 			continue
 		}
@@ -247,34 +256,10 @@ func (r *Relink) Search(ctx context.Context) (RelinkStats, error) {
 	return own.Stats(), nil
 }
 
-// advance continues the search for StepTime, or to the end of a pass. failed is set if a round has ended and must be
-// repeated.
-func (r *Relink) advance(ctx context.Context) (done int64, failed, err error) {
-	if r.run == nil {
-		if r.run, err = r.begin(ctx, r.cfg.Topology()); err != nil {
-			return 0, nil, err
-		}
-	}
-	for start := time.Now(); time.Since(start) < r.cfg.StepTime; {
-		if len(r.run.pgs) == 0 && len(r.run.pending) == 0 {
-			return done, r.end(), nil
-		}
-		pass := r.page
-		if len(r.run.pgs) == 0 {
-			pass = r.settle
-		}
-		n, err := pass(ctx)
-		if done += n; err != nil {
-			r.run, r.next = nil, time.Now().Add(r.cfg.Retry)
-			return done, nil, err
-		}
-	}
-	return done, nil, nil
-}
-
 // begin queries all active drives for the placement groups of which they have data.
 func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, error) {
 	run := &relinkRun{since: t.Relink, drives: upDrives(t), holders: map[storage.PGID][]storage.DriveID{}, pending: map[storage.Owner][]*metapb.ChunkRef{}}
+	groupBytes := map[storage.PGID]int64{}
 	for _, id := range run.drives {
 		sizer, ok := r.cfg.Stores(id).(storage.Sizer)
 		if !ok {
@@ -284,7 +269,8 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 		if err != nil {
 			return nil, err
 		}
-		for pg := range sizes {
+		for pg, n := range sizes {
+			groupBytes[pg] += n
 			run.holders[pg] = append(run.holders[pg], id)
 		}
 	}
@@ -297,7 +283,8 @@ func (r *Relink) begin(ctx context.Context, t *cluster.Topology) (*relinkRun, er
 	if run.salvageKeys, err = r.cfg.Keys.SalvageKeys(); err != nil {
 		return nil, err
 	}
-	run.pgs = slices.Sorted(maps.Keys(run.holders))
+	run.divide(r.round.scope, groupBytes)
+	run.resumed = r.walker.Status().Counts
 	return run, nil
 }
 
@@ -319,6 +306,7 @@ func (r *Relink) newRound(scope relinkScope) {
 // end completes a pass. If that completes a round, it returns the reason why the round has failed, if any.
 func (r *Relink) end() error {
 	r.round.from = r.run.writes[1]
+	r.round.again = r.round.again || r.run.resumed[r.run.key+countUnclean] > 0
 	r.run, r.next = nil, time.Time{}
 	over := r.round
 	r.count(func(s *RelinkStats) { s.Unsure = int64(len(over.unsure)) + over.more })
@@ -328,7 +316,7 @@ func (r *Relink) end() error {
 	switch r.newRound(over.scope); {
 	case over.failed != nil:
 		r.next = time.Now().Add(r.wait.Next())
-	case over.changes == r.round.changes: // otherwise, the changes may have made more data readable
+	case over.changes == r.round.changes && !over.again: // otherwise, the changes may have made more data readable
 		r.clean = &over
 	}
 	return over.failed
@@ -352,26 +340,26 @@ func (r *Relink) finish(ctx context.Context) error {
 }
 
 // settle assembles one write after all its chunks were seen.
-func (r *Relink) settle(ctx context.Context) (done int64, err error) {
-	run := r.run
-	for owner, found := range run.pending {
-		delete(run.pending, owner)
-		w, err := r.cfg.Meta.Written(ctx, owner)
-		var lost, doubtful []*metapb.ChunkRef
-		if err == nil && w.Row != nil {
-			lost, doubtful, err = r.lost(ctx, owner, w.Data)
-		}
-		if err == nil && len(lost)+len(doubtful) > 0 {
-			t := r.cfg.Topology()
-			found = slices.DeleteFunc(found, func(ref *metapb.ChunkRef) bool { _, known := t.PGs[storage.PGID(ref.Pg)]; return !known })
-			var linked bool
-			if linked, err = r.replace(ctx, owner, &w, lost, doubtful, found); err == nil && !linked {
-				r.round.lacks(owner)
-			}
-		}
-		return 1, r.failed(ctx, err, "key", string(owner.Key))
+func (r *Relink) settle(ctx context.Context, owner storage.Owner, found []*metapb.ChunkRef) error {
+	w, err := r.cfg.Meta.Written(ctx, owner)
+	if err != nil || w.Row == nil {
+		return err
 	}
-	return 0, nil
+	lost, doubtful, err := r.lost(ctx, owner, w.Data)
+	if err != nil || len(lost)+len(doubtful) == 0 {
+		return err
+	}
+	t := r.cfg.Topology()
+	found = slices.DeleteFunc(found, func(ref *metapb.ChunkRef) bool { _, known := t.PGs[storage.PGID(ref.Pg)]; return !known })
+	// The result must not depend on which group was faster.
+	slices.SortFunc(found, func(a, b *metapb.ChunkRef) int { return cmp.Or(cmp.Compare(a.Pg, b.Pg), bytes.Compare(a.Id, b.Id)) })
+	linked, err := r.replace(ctx, owner, &w, lost, doubtful, found)
+	if err == nil && !linked {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.round.lacks(owner)
+	}
+	return err
 }
 
 // unsureTold is the maximum number of objects that are logged.
@@ -392,46 +380,12 @@ func (r *Relink) failed(ctx context.Context, err error, args ...any) error {
 		return ctx.Err()
 	}
 	if k := errs.KindOf(err); err != nil && k != errs.Gone && k != errs.NotFound && k != errs.Corrupt {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		r.round.failed = err
 		r.warner.warn(ctx, "failed to link data of restored object, will retry", err, args...)
 	}
 	return nil
-}
-
-// page checks the next chunks of a placement group.
-func (r *Relink) page(ctx context.Context) (done int64, err error) {
-	run := r.run
-	pg := run.pgs[0]
-	if run.srcs == nil {
-		for _, id := range run.holders[pg] {
-			store := r.cfg.Stores(id)
-			if store == nil {
-				return 0, errs.New(errs.Unavailable, "relink", id.Short(), "the drive does not respond")
-			}
-			run.srcs = append(run.srcs, &source{drive: id, store: store})
-		}
-		run.from = storage.ChunkID{}
-	}
-	chunks, next, last, err := page(ctx, pg, run.srcs, run.from, r.cfg.PageMax)
-	if err != nil {
-		return 0, err
-	}
-	for _, s := range run.srcs {
-		if s.err != nil {
-			return 0, s.err
-		}
-	}
-	for i := range chunks {
-		if err := r.failed(ctx, r.look(ctx, pg, chunks, &chunks[i]), "chunk", chunks[i].id, "pg", pg); err != nil {
-			return done, err
-		}
-		done++
-	}
-	r.count(func(s *RelinkStats) { s.Checked += done })
-	if run.from = next; last {
-		run.pgs, run.srcs = run.pgs[1:], nil
-	}
-	return done, nil
 }
 
 // look makes a chunk readable if a row names or needs it. It links a needed chunk to the row of its write if the write
@@ -441,7 +395,12 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 	if first := storage.NewChunkID(r.run.since, 0); known && bytes.Compare(c.id[:], first[:]) < 0 && c.shardsInPlace(&group).enough(c.stripes(), int(group.Scheme.K)) {
 		return nil // it is older than the backup, and has not moved
 	}
-	h, err := c.header(ctx, pg, nil)
+	// Each group prefers another drive, so that all of them work.
+	holders := r.run.holders[pg]
+	h, err := c.header(ctx, pg, func(id storage.DriveID) bool { return id != holders[uint32(pg)%uint32(len(holders))] })
+	if err != nil {
+		h, err = c.header(ctx, pg, nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -457,7 +416,10 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 		return nil
 	}
 	var lost, doubtful []*metapb.ChunkRef
-	if _, held := r.run.pending[h.Owner]; !held || w.Size <= storage.ChunkBytesMax {
+	r.mu.Lock()
+	_, held := r.run.pending[h.Owner]
+	r.mu.Unlock()
+	if !held || w.Size <= storage.ChunkBytesMax {
 		if lost, doubtful, err = r.lost(ctx, h.Owner, w.Data); err != nil || len(lost)+len(doubtful) == 0 {
 			return err
 		}
@@ -476,6 +438,8 @@ func (r *Relink) look(ctx context.Context, pg storage.PGID, all []chunk, c *chun
 			}
 		}
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.run.hold(h.Owner, ref, r.cfg.HeldMax)
 	return nil
 }

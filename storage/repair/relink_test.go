@@ -1,12 +1,19 @@
 package repair
 
 import (
+	"context"
 	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/crypt"
+	"cairn/storage/errs"
+	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
 )
 
@@ -47,5 +54,59 @@ func TestRelinkPasses(t *testing.T) {
 	}
 	if len(seen) != writes {
 		t.Fatalf("%d of %d writes were seen", len(seen), writes)
+	}
+}
+
+// slowRestore is a restored store without rows, where the search needs a second for each chunk.
+type slowRestore struct {
+	RelinkMeta
+	RelinkKeys
+	err   error
+	saved []byte
+}
+
+func (s *slowRestore) Load() ([]byte, error) { return s.saved, nil }
+func (s *slowRestore) Save(b []byte) error   { s.saved = b; return nil }
+
+func (s *slowRestore) SalvageKeys() (func(crypt.RecoveryKeyName) [][32]byte, error) { return nil, nil }
+
+func (s *slowRestore) Written(context.Context, storage.Owner) (WrittenRow, error) {
+	time.Sleep(time.Second)
+	return WrittenRow{}, s.err
+}
+
+func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
+	for name, c := range map[string]struct {
+		failure error // before the restart
+		keepMS  int64 // after it
+		seconds int
+	}{
+		"restart":         {nil, 1, 5},
+		"earlier failure": {errs.New(errs.Unavailable, "", "", "no leader"), 1, 25},
+		"another restore": {nil, 2, 20},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(3, 1)
+			for range 4 {
+				pg := w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3)
+				for i := range 20 {
+					w.put(storage.Key(fmt.Sprint(pg, i)), pg, 10, 0)
+				}
+			}
+			w.Update(func(t *cluster.Topology) { t.Format, t.KeepMS = cluster.Format3, 1 })
+			s := &slowRestore{err: c.failure}
+			cfg := RelinkConfig{Meta: s, Keys: s, File: s, Topology: w.Topology, Stores: w.Store, PageMax: 2}
+			ctx, cancel := context.WithTimeout(t.Context(), 15500*time.Millisecond)
+			defer cancel()
+			if _, _, err := NewRelink(cfg).Step(ctx); err == nil {
+				t.Fatal("want the search to be interrupted")
+			}
+			s.err = nil
+			w.Update(func(t *cluster.Topology) { t.KeepMS = c.keepMS })
+			began, r := time.Now(), NewRelink(cfg)
+			if settle(t, r); r.Stats().Busy || time.Since(began) != time.Duration(c.seconds)*time.Second {
+				t.Errorf("%s: got %+v after %v, want the search to end after %d s", name, r.Stats(), time.Since(began), c.seconds)
+			}
+		})
 	}
 }
