@@ -530,6 +530,7 @@ func (*SetAsideResponse) Descriptor() ([]byte, []int) {
 type ScanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	From          uint64                 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"` // ScanFrame.next of an earlier scan; 0: the beginning
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -569,6 +570,13 @@ func (x *ScanRequest) GetDrive() []byte {
 		return x.Drive
 	}
 	return nil
+}
+
+func (x *ScanRequest) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
 }
 
 type ScanPage struct {
@@ -621,6 +629,7 @@ type ScanFrame struct {
 	Bytes         uint32                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`  // of the shard
 	Where         string                 `protobuf:"bytes,3,opt,name=where,proto3" json:"where,omitempty"`   // extent and offset, for people
 	Error         *Error                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`   // what is wrong with it, if something is
+	Next          uint64                 `protobuf:"varint,5,opt,name=next,proto3" json:"next,omitempty"`    // position after the frame; 0 from 0.4.0, which cannot resume
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +690,13 @@ func (x *ScanFrame) GetError() *Error {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *ScanFrame) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
 }
 
 type LookRequest struct {
@@ -832,16 +848,18 @@ const file_proto_nodepb_status_proto_rawDesc = "" +
 	"\x11FreeAsideResponse\"+\n" +
 	"\x0fSetAsideRequest\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\"\x12\n" +
-	"\x10SetAsideResponse\"#\n" +
+	"\x10SetAsideResponse\"7\n" +
 	"\vScanRequest\x12\x14\n" +
-	"\x05drive\x18\x01 \x01(\fR\x05drive\"9\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\"9\n" +
 	"\bScanPage\x12-\n" +
-	"\x06frames\x18\x01 \x03(\v2\x15.cairn.node.ScanFrameR\x06frames\"\x91\x01\n" +
+	"\x06frames\x18\x01 \x03(\v2\x15.cairn.node.ScanFrameR\x06frames\"\xa5\x01\n" +
 	"\tScanFrame\x12/\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.cairn.node.ShardHeaderR\x06header\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\x12\x14\n" +
 	"\x05where\x18\x03 \x01(\tR\x05where\x12'\n" +
-	"\x05error\x18\x04 \x01(\v2\x11.cairn.node.ErrorR\x05error\"q\n" +
+	"\x05error\x18\x04 \x01(\v2\x11.cairn.node.ErrorR\x05error\x12\x12\n" +
+	"\x04next\x18\x05 \x01(\x04R\x04next\"q\n" +
 	"\vLookRequest\x12\x15\n" +
 	"\x05audit\x18\xd2\x01 \x01(\fR\x05audit\x12(\n" +
 	"\x0ftraffic_seconds\x18\xdc\x01 \x01(\rR\x0etrafficSeconds\x12!\n" +

@@ -15,6 +15,7 @@ import (
 	"cairn/server/limits/quota"
 	"cairn/server/recovery"
 	"cairn/server/recovery/checker"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/repair"
@@ -40,6 +41,9 @@ func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
 }
 
+// Files in the data directory with the positions of interrupted walks. Each is used only with the same drives.
+const verifyName, relinkName = "verify.checkpoint", "relink.json"
+
 // makeRecovery creates the services that check the store and recover its metadata.
 func (c *Core) makeRecovery(m ranges) {
 	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, Logger: c.env.Logger}
@@ -52,6 +56,7 @@ func (c *Core) makeRecovery(m ranges) {
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
 		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
 		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify,
+		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
 			KMS:    kms.Config{Region: region, Root: c.cfg.SealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},
@@ -74,6 +79,7 @@ func (c *Core) makeRecovery(m ranges) {
 // makeRelink creates the worker that links restored objects to their data on the drives.
 func (c *Core) makeRelink(heldMax int) *repair.Relink {
 	cfg := repair.RelinkConfig{Bodies: c.Bodies, Crypt: c.Crypt, Logger: c.env.Logger, HeldMax: heldMax}
+	cfg.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, relinkName), repair.RelinkFileBytesMax}
 	if c.node != nil {
 		cfg.Here = c.leadsSystem
 	}

@@ -20,6 +20,22 @@ type Progress struct {
 	Shards  int64  `json:"shards"`
 	Bytes   int64  `json:"bytes"` // read and checked on drives
 	Found   int64  `json:"found"` // problems so far
+
+	Percent     int   `json:"percent,omitempty"`      // of the drives' data, while they are read
+	SecondsLeft int64 `json:"seconds_left,omitempty"` // estimate until all drives are read; 0: unknown
+	Examined    int64 `json:"examined,omitempty"`     // checks of single chunks after that
+}
+
+// String returns the progress in one line.
+func (p Progress) String() string {
+	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %d problems", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), p.Found)
+	switch {
+	case p.SecondsLeft > 0:
+		return fmt.Sprintf("%s; %d%% done, about %s left", text, p.Percent, span(time.Duration(p.SecondsLeft)*time.Second))
+	case p.Examined > 0:
+		return fmt.Sprintf("%s; %d checks of single chunks", text, p.Examined)
+	}
+	return text
 }
 
 // Report contains the findings of a verification. The store was healthy if Found is 0, and is healthy now if all of

@@ -194,6 +194,8 @@ func clockDecisions() map[string]string {
 		"server/monitoring/overview.TimeToFull":        "a forecast, which begins again",
 		"server/monitoring/overview.load":              "a forecast, which begins again",
 		"server/monitoring/overview.downsample":        "a forecast, which begins again",
+		"server/monitoring/overview.Set":               "only keeps findings for longer",
+		"server/recovery/verify.loadCheckpoint":        "only decides whether drives are read again, and the report says so",
 		"server/core.changeOver":                       inMemory,
 		"server/core.keyServiceTrouble":                shown,
 		"server/events/delivery.timers":                inMemory,

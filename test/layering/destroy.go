@@ -53,7 +53,7 @@ func destroyers() map[string]proof {
 		"server/audit/journal.Settle":        {"the position up to which records were delivered", derived, ""},
 		"server/audit.toFile":                {"nothing: it makes an empty file where there is none", scratch, ""},
 		"server/recovery/verify.close":       {"files of a running check", scratch, ""},
-		"server/recovery/verify.join":        {"files of a running check", scratch, ""},
+		"server/recovery/verify.removeRuns":  {"files of a running check", scratch, ""},
 		"server/recovery/backup.Put":         {"the manifest of an older backup", "all files of the new one are durable, and that of the older one is the one read at the beginning", "server/recovery/backup TestReplace, test/integration/backup TestPowerCutsWhileBackingUp"},
 		"server/recovery/backup.Remove":      {"a file of an older or abandoned backup", "the manifest that is there does not name it, and it is of the backup that was replaced, of this failed one, or too old for one in progress", "server/recovery/backup TestReplace"},
 		"server/history.Token":               {"a truncated purge token", "it encrypts nothing, and the command reads the new one", ""},

@@ -110,7 +110,7 @@ func printProgress(w io.Writer, now func() time.Time) func(status.Progress) {
 	return func(p status.Progress) {
 		if t := now(); t.Sub(last) >= progressEvery {
 			last = t
-			terminal.Fprintf(w, "verify: %s: %d objects, %d shards, %s read, %d problems\n", p.Phase, p.Objects, p.Shards, status.Bytes(p.Bytes), p.Found)
+			terminal.Fprintf(w, "verify: %s\n", p.String())
 		}
 	}
 }

@@ -28,6 +28,14 @@ type FindingsReport struct {
 	At       time.Time        `json:"at,omitzero"` // when it began
 	Problems []status.Problem `json:"problems,omitempty"`
 	More     int64            `json:"more,omitempty"` // not listed
+	// Added are the findings of later verifications. They replace nothing, and count until a check begins after them.
+	Added []DatedProblem `json:"added,omitempty"`
+}
+
+// DatedProblem is a problem with the time at which it was reported.
+type DatedProblem struct {
+	status.Problem
+	At time.Time `json:"at"`
 }
 
 // FindingsBytes limits the file with the problems.
@@ -60,18 +68,38 @@ func (r *FindingsReport) CarryOver(found []status.Problem) []status.Problem {
 	}))
 }
 
-// Update is Set for a check that does not know the findings of other nodes. If it has not reached all rows and found no
-// damage, it is dated so that it supersedes only the earlier check of this node.
-func (f *Findings) Update(began time.Time, found []status.Problem) {
-	last := f.Latest()
-	if slices.ContainsFunc(found, isUnreachedRange) && !slices.ContainsFunc(found, isDamage) {
-		began = last.At.Add(time.Nanosecond)
-	}
-	f.Set(began, last.CarryOver(found))
+// Update records a verification, which does not know the findings of other nodes. Only a complete one replaces earlier
+// findings. Its own are dated at its end, so that a shorter check that began in the meantime does not hide them.
+func (f *Findings) Update(began time.Time, report *status.Report) {
+	found := findingsOf(began, report.Problems)
+	complete := report.Found <= int64(len(report.Problems)) && !slices.ContainsFunc(report.Problems, func(p status.Problem) bool {
+		return p.Unchecked || p.Kind == verify.KindDrive
+	})
+	f.change(func(r *FindingsReport) {
+		at := report.Finished
+		if complete {
+			*r = found
+		} else if !at.After(r.At) {
+			at = r.At.Add(time.Nanosecond)
+		}
+		r.Added = slices.DeleteFunc(r.Added, func(p DatedProblem) bool { return p.Unchecked || slices.Contains(found.Problems, p.Problem) })
+		for _, p := range found.Problems {
+			r.Added = append(r.Added, DatedProblem{p, at})
+		}
+		r.Added = r.Added[max(0, len(r.Added)-2*findingsMax):]
+	})
 }
 
 // Set replaces the known problems with those of a check that began at the given time.
 func (f *Findings) Set(began time.Time, problems []status.Problem) {
+	f.change(func(r *FindingsReport) {
+		later := slices.DeleteFunc(r.Added, func(p DatedProblem) bool { return !p.At.After(began) })
+		*r = findingsOf(began, problems)
+		r.Added = later
+	})
+}
+
+func findingsOf(began time.Time, problems []status.Problem) FindingsReport {
 	var damage, unchecked []status.Problem
 	for _, p := range problems {
 		switch {
@@ -83,11 +111,15 @@ func (f *Findings) Set(began time.Time, problems []status.Problem) {
 		}
 	}
 	all := slices.Concat(damage, unchecked)
-	now := FindingsReport{At: began, Problems: all[:min(len(all), findingsMax)], More: int64(max(0, len(damage)-findingsMax))}
+	return FindingsReport{At: began, Problems: all[:min(len(all), findingsMax)], More: int64(max(0, len(damage)-findingsMax))}
+}
+
+func (f *Findings) change(fn func(*FindingsReport)) {
+	f.Latest() // loads the file
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.loaded, f.mu.is = true, now
-	if b, err := json.Marshal(now); err == nil {
+	fn(&f.mu.is)
+	if b, err := json.Marshal(f.mu.is); err == nil {
 		_ = f.File.Save(b) // if this fails, a restart forgets the problems
 	}
 }
@@ -103,21 +135,39 @@ func (f *Findings) Latest() *FindingsReport {
 		}
 	}
 	out := f.mu.is
-	out.Problems = slices.Clone(out.Problems)
+	out.Problems, out.Added = slices.Clone(out.Problems), slices.Clone(out.Added)
 	return &out
 }
 
-// addFindings adds the problems of the latest check of all nodes. Each check covers the whole store.
-func addFindings(reports []*FindingsReport, r *status.Redundancy) {
+// MergeFindings returns the problems of the latest check of any node, and those that were added since it began. With
+// the latter, At is a moment later, so that it tells the two states apart. Reports may be nil.
+func MergeFindings(reports []*FindingsReport) FindingsReport {
 	var last *FindingsReport
-	for _, l := range reports {
-		if l != nil && (last == nil || l.At.After(last.At)) {
-			last = l
+	var added []DatedProblem
+	for _, r := range reports {
+		if r == nil {
+			continue
+		}
+		if added = append(added, r.Added...); last == nil || r.At.After(last.At) {
+			last = r
 		}
 	}
 	if last == nil {
-		return
+		return FindingsReport{}
 	}
+	out := FindingsReport{At: last.At, Problems: slices.Clone(last.Problems), More: last.More}
+	slices.SortStableFunc(added, func(a, b DatedProblem) int { return a.At.Compare(b.At) })
+	for _, p := range added {
+		if p.At.After(last.At) && !slices.Contains(out.Problems, p.Problem) {
+			out.At, out.Problems = last.At.Add(time.Nanosecond), append(out.Problems, p.Problem)
+		}
+	}
+	return out
+}
+
+// addFindings adds the findings of all nodes.
+func addFindings(reports []*FindingsReport, r *status.Redundancy) {
+	last := MergeFindings(reports)
 	r.MoreFaults += last.More
 	for _, p := range last.Problems {
 		if !p.Unchecked {

@@ -23,7 +23,7 @@ func TestUnavailableMetadataNeitherAddsNorClearsDamage(t *testing.T) {
 		found []status.Problem
 		want  int
 	}{{unavailable, 0}, {damaged, 1}, {unavailable, 1}, {damaged, 1}, {other, 2}, {nil, 0}} {
-		f.Update(time.Unix(int64(i), 0), c.found)
+		verified(&f, int64(i), c.found...)
 		var r status.Redundancy
 		if addFindings([]*FindingsReport{f.Latest()}, &r); len(r.Faults) != c.want || r.MoreFaults != 0 {
 			t.Errorf("check %d: got %d faults and %d more, want %d", i, len(r.Faults), r.MoreFaults, c.want)
@@ -37,9 +37,36 @@ func TestUnavailableMetadataNeitherAddsNorClearsDamage(t *testing.T) {
 func TestCheckWithoutAQuorumHidesNoDamageThatAnotherNodeFound(t *testing.T) {
 	other := &FindingsReport{At: time.Unix(1, 0), Problems: []status.Problem{{Kind: verify.KindContent}}}
 	f := Findings{File: discardedFile{}}
-	f.Update(time.Unix(2, 0), []status.Problem{{Kind: verify.KindMetadata, Unchecked: true}})
+	verified(&f, 2, status.Problem{Kind: verify.KindMetadata, Unchecked: true})
 	var r status.Redundancy
 	if addFindings([]*FindingsReport{f.Latest(), other}, &r); len(r.Faults) != 1 {
 		t.Errorf("got the faults %v, want that of the other node", r.Faults)
+	}
+}
+
+func verified(f *Findings, second int64, found ...status.Problem) {
+	f.Update(time.Unix(second, 0), &status.Report{Finished: time.Unix(second, 1000), Found: int64(len(found)), Problems: found})
+}
+
+func TestIncompleteVerificationNeitherHidesNorRevivesFindings(t *testing.T) {
+	repaired, known, fresh := status.Problem{Kind: verify.KindRow}, status.Problem{Kind: verify.KindOwner}, status.Problem{Kind: verify.KindContent}
+	for _, gap := range []status.Problem{
+		{Kind: verify.KindMetadata, Unchecked: true}, {Kind: verify.KindReplica, Unchecked: true}, {Kind: verify.KindKeys, Unchecked: true}, {Kind: verify.KindDrive},
+	} {
+		a, b := Findings{File: discardedFile{}}, Findings{File: discardedFile{}}
+		want := func(want ...status.Problem) {
+			t.Helper()
+			var r status.Redundancy
+			if addFindings([]*FindingsReport{a.Latest(), b.Latest()}, &r); !slices.Equal(r.Faults, want) {
+				t.Errorf("%s: got the faults %v, want %v", gap.Kind, r.Faults, want)
+			}
+		}
+		verified(&a, 1, repaired)
+		verified(&b, 2, known)
+		verified(&a, 3, gap, fresh)
+		want(known, fresh)
+		verified(&b, 4)
+		verified(&a, 5, gap)
+		want()
 	}
 }

@@ -30,6 +30,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/repair"
+	"cairn/storage/walker"
 )
 
 // Checker checks one store.
@@ -42,6 +43,8 @@ type Checker struct {
 	Findings *overview.Findings
 	Secrets  Secrets
 	Now      func() time.Time
+
+	Checkpoint walker.File // of Verify
 
 	Refers       repair.Referrer
 	Store        func(storage.DriveID) storage.ShardStore
@@ -71,14 +74,9 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	meta := c.newVerifier(repairs)
 	cfg := verify.Config{
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
-		Now: c.Now, Progress: progress, BucketName: c.Meta.BucketNames(ctx), Lead: meta.transferLeader,
+		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
-	}
-	for _, d := range c.Controller.Drives() {
-		cfg.Drives = append(cfg.Drives, verify.Drive{ID: d.ID(), Path: d.Dir(), Store: d, Scan: scanner(d)})
-	}
-	if c.Peers != nil {
-		cfg.Drives = append(cfg.Drives, c.remoteDrives()...)
+		Drives: c.drives(ctx), Checkpoint: c.Checkpoint,
 	}
 	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {
@@ -104,11 +102,13 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 		report = &status.Report{}
 	}
 	if err == nil && !slices.ContainsFunc(report.Problems, verify.LeavesShardsUnchecked) {
-		known.Verified(began, drives)
+		known.Verified(report.Started, drives)
 	}
 	known.Save(true)
 	if err == nil {
-		c.Findings.Update(began, report.Problems)
+		c.Findings.Update(began, report)
+		ctx, cancel := meta.limit(ctx)
+		defer cancel()
 		c.VerifyImport(ctx, report) // an import has its own alarms
 	}
 	return *report, err
@@ -128,11 +128,11 @@ func (c *Checker) setReplicaAside(ctx context.Context, r verify.Replica) error {
 }
 
 // scanner returns a function that reads a drive's frames as the checker needs them.
-func scanner(d *drive.Drive) func(context.Context, func(verify.Frame) error) error {
-	return func(ctx context.Context, fn func(verify.Frame) error) error {
-		return d.Scan(ctx, func(f drive.FrameInfo) error {
+func scanner(d *drive.Drive) func(context.Context, uint64, func(verify.Frame) error) error {
+	return func(ctx context.Context, from uint64, fn func(verify.Frame) error) error {
+		return d.ScanFrom(ctx, from, func(f drive.FrameInfo) error {
 			return fn(verify.Frame{
-				Header: f.Header, Bytes: f.Payload, Where: fmt.Sprintf("extent %d offset %d", f.Extent, f.Off), Err: f.Err,
+				Header: f.Header, Bytes: f.Payload, Where: fmt.Sprintf("extent %d offset %d", f.Extent, f.Off), Next: f.Next(), Err: f.Err,
 			})
 		})
 	}

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/recovery/backup"
 	"cairn/server/recovery/verify"
 	"cairn/storage/errs"
 	"cairn/storage/repair"
@@ -25,6 +25,7 @@ type verifier struct {
 	repairs bool
 	keys    *keySamples
 	buckets bucketRows
+	outage  atomic.Bool // a group has no quorum, see limit
 }
 
 func (c *Checker) newVerifier(repairs bool) *verifier {
@@ -39,17 +40,20 @@ func (v *verifier) Walk(ctx context.Context, at cluster.Pos, fn func(*rangestate
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
 	for range walkTries {
 		var begun bool
-		if out, begun, err = v.walkOnce(ctx, at, fn); err == nil || begun || errs.Is(err, errs.Conflict) || ctx.Err() != nil {
-			break
+		if out, begun, err = v.walkOnce(ctx, at, fn); err == nil || begun || errs.Is(err, errs.Conflict) || ctx.Err() != nil || v.outage.Load() {
+			return out, err
 		}
 		backoff.Wait(ctx)
+	}
+	if verify.Unreachable(err) {
+		v.outage.Store(true)
 	}
 	return out, err
 }
 
 // walkOnce reads a range; begun reports whether fn was called.
 func (v *verifier) walkOnce(ctx context.Context, at cluster.Pos, fn func(*rangestate.Item) error) (out *verify.Range, begun bool, err error) {
-	g, err := v.c.RangeFrom(ctx, &backup.Pos{Bucket: uint64(at.Bucket), Key: []byte(at.Key)})
+	g, err := v.rangeFrom(ctx, at)
 	if err != nil {
 		return nil, false, err
 	}
@@ -146,6 +150,9 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 			r.Err = fmt.Errorf("the replica %s is %s", c.ID, c.State)
 		}
 		out = append(out, r)
+	}
+	if majorityAbsent(out) {
+		v.outage.Store(true)
 	}
 	return out, nil
 }

@@ -126,11 +126,9 @@ func (s throttledVerifier) Walk(ctx context.Context, at cluster.Pos, fn func(*ra
 
 // latestFindings returns the findings of the latest check of any node.
 func (w *MetadataCheck) latestFindings(ctx context.Context) overview.FindingsReport {
-	var last overview.FindingsReport
+	var all []*overview.FindingsReport
 	for _, l := range w.NodeReports(ctx, w.Checker.Controller.Topology()) {
-		if l.Found != nil && l.Found.At.After(last.At) {
-			last = *l.Found
-		}
+		all = append(all, l.Found)
 	}
-	return last
+	return overview.MergeFindings(all)
 }

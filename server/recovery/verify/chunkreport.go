@@ -21,11 +21,6 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 	about := func(kind string, format string, args ...any) {
 		r.problem(r.about(kind, n.owner.Bucket, n.owner.Key, n.version, "%s: "+format, append([]any{what}, args...)...))
 	}
-	r.mu.Lock()
-	for at := range x.unread {
-		r.unread[pg.Drives[at.index]]++
-	}
-	r.mu.Unlock()
 	good := func(at place) bool { return x.good[at] || x.elsewhere[at] }
 	possible := func(at place) bool {
 		return good(at) || x.unread[at] && r.unchecked(pg.Drives[at.index]) || at.index < len(pg.Previous) && r.unchecked(pg.Previous[at.index])
@@ -103,7 +98,7 @@ func (r *run) reportFrames(c *chunk, n *named, ref *metapb.ChunkRef, what string
 				continue
 			}
 			told[f.drive] = true
-			p := r.about(kind, n.owner.Bucket, n.owner.Key, n.version, "%s stripe %d shard %d (%s): %s", what, f.id.Stripe, f.id.Index, f.where, detail(f))
+			p := r.about(kind, n.owner.Bucket, n.owner.Key, n.version, "%s stripe %d shard %d: %s", what, f.id.Stripe, f.id.Index, detail(f))
 			r.problem(r.on(p, r.cfg.Drives[f.drive].ID))
 		}
 	}

@@ -21,43 +21,19 @@ type chunk struct {
 	owners map[[16]byte]storage.Owner
 }
 
-// compare merges the information from rows and frames, chunk by chunk.
-func (r *run) compare(ctx context.Context) error {
-	var c *chunk
-	err := r.scratch.chunks.each(ctx, func(k, v []byte) error {
-		if len(k) < 17 {
-			return errShort
-		}
-		if id := storage.ChunkID(k[:16]); c == nil || c.id != id {
-			if err := r.chunk(ctx, c); err != nil {
-				return err
-			}
-			c = &chunk{id: id, owners: map[[16]byte]storage.Owner{}}
-		}
-		switch k[16] {
-		case 'm':
-			n, err := parseNamed(v)
-			if err != nil {
-				return err
-			}
-			c.rows = append(c.rows, n)
-		case 'f':
-			c.frames = append(c.frames, parseFrame(k, v))
-		case 'o':
-			c.owners[[16]byte(k[17:33])] = parseOwner(v)
-		}
-		return ctx.Err()
-	})
-	if err != nil {
-		return err
-	}
-	return r.chunk(ctx, c)
+// frame is a frame that was found on a drive.
+type frame struct {
+	id     storage.ShardID
+	drive  int // index in Config.Drives
+	bytes  int
+	bad    string // why it cannot be read; "" if it is intact
+	owner  [16]byte
+	layout storage.Layout
 }
 
+// chunk compares the rows that name a chunk with its frames.
 func (r *run) chunk(ctx context.Context, c *chunk) error {
-	if c == nil {
-		return nil
-	}
+	r.count(func(k *counts) { k.examined++ })
 	var live []named
 	garbage := false
 	for _, n := range c.rows {
@@ -68,24 +44,16 @@ func (r *run) chunk(ctx context.Context, c *chunk) error {
 		}
 	}
 	if len(live) == 0 {
-		if garbage {
-			r.count(func(k *counts) { k.awaiting += int64(len(c.frames)) })
-			return nil
-		}
-		return r.unreferenced(ctx, c)
+		return r.garbage(ctx, c)
 	}
 	n := &live[0]
 	if garbage || len(live) > 1 {
 		others := len(c.rows) - 1
 		r.problem(r.about(KindTwice, n.owner.Bucket, n.owner.Key, n.version, "chunk %v is named by %d other rows as well (by garbage: %v)", c.id, others, garbage))
 	}
-	r.count(func(k *counts) {
-		k.chunks++
-		k.shards += int64(layoutOf(n.ref).Stripes() * layoutOf(n.ref).Scheme.Shards())
-		if r.old[storage.PGID(n.ref.Pg)] {
-			k.outgrown++
-		}
-	})
+	if err := r.readFrames(ctx, storage.PGID(n.ref.Pg), c, true); err != nil {
+		return err
+	}
 	pg, ok := r.topo.PGs[storage.PGID(n.ref.Pg)]
 	if ok {
 		if x := r.examine(c, n, n.ref, &pg); x.fine() {
@@ -94,6 +62,28 @@ func (r *run) chunk(ctx context.Context, c *chunk) error {
 		}
 	}
 	return r.recheck(ctx, c, n)
+}
+
+// garbage counts the shards of a chunk that awaits removal. After a split, a version that also names it may be in a
+// range that is examined at another time.
+func (r *run) garbage(ctx context.Context, c *chunk) error {
+	if err := r.readFrames(ctx, storage.PGID(c.rows[0].ref.Pg), c, false); err != nil {
+		return err
+	}
+	r.count(func(k *counts) { k.awaiting += int64(len(c.frames)) })
+	for _, o := range c.owners {
+		if r.unknown(&o) {
+			continue
+		}
+		ref, err := r.cfg.Meta.Ref(ctx, o, c.id)
+		if err != nil && !errs.Is(err, errs.Corrupt) {
+			return err
+		}
+		if ref != nil {
+			r.problem(r.about(KindTwice, o.Bucket, o.Key, "", "chunk %v is named by a garbage row as well", c.id))
+		}
+	}
+	return nil
 }
 
 // place identifies a shard of a chunk.
@@ -116,7 +106,7 @@ type exam struct {
 	owner     []frame        // right place, wrong owner
 	layout    []frame        // right place, wrong layout
 
-	leftover, superseded, moved int64
+	leftover, moved int64
 }
 
 func (x *exam) fine() bool {
@@ -124,8 +114,8 @@ func (x *exam) fine() bool {
 }
 
 func (r *run) countFrames(x *exam) {
-	if x.leftover+x.superseded+x.moved > 0 {
-		r.count(func(k *counts) { k.leftover += x.leftover; k.superseded += x.superseded; k.moved += x.moved })
+	if x.leftover+x.moved > 0 {
+		r.count(func(k *counts) { k.leftover += x.leftover; k.moved += x.moved })
 	}
 }
 
@@ -184,16 +174,13 @@ func (x *exam) add(f *frame, drive storage.DriveID, ref *metapb.ChunkRef, pg *cl
 		x.elsewhere[at] = x.elsewhere[at] || f.bad == "" && f.owner == owner && agrees(f, ref)
 	case f.bad != "":
 		if !x.good[at] {
-			x.missing[at] = lack{f.where + ": " + f.bad, true}
+			x.missing[at] = lack{f.bad, true}
 		}
 	case f.owner != owner:
 		x.owner, x.odd[at] = append(x.owner, *f), true
 	case !agrees(f, ref):
 		x.layout, x.odd[at] = append(x.layout, *f), true
 	default:
-		if _, bad := x.missing[at]; bad || x.good[at] {
-			x.superseded++
-		}
 		x.good[at] = true
 		delete(x.missing, at)
 	}
@@ -259,10 +246,11 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case err != nil && r.partial[pg.Drives[at.index]] && !x.missing[at].corrupt: // the scan may not have reached it
+		case err != nil && !x.missing[at].corrupt:
 			x.unread[at] = true
 			delete(x.missing, at)
-		case err != nil: // it cannot be checked: the result of the scan stays
+			r.count(func(*counts) { r.unread[pg.Drives[at.index]]++ })
+		case err != nil: // it cannot be checked again, so it stays corrupt
 		case bad == nil:
 			x.good[at] = true
 			delete(x.missing, at)
@@ -281,39 +269,29 @@ func (r *run) lookAgain(ctx context.Context, c *chunk, n *named, ref *metapb.Chu
 	return ctx.Err()
 }
 
-var errNoLook = errors.New("verify: nothing to look at")
-
 func header(ctx context.Context, s storage.ShardStore, id storage.ShardID) (storage.ShardHeader, error) {
-	if hr, ok := s.(storage.HeaderReader); ok && s != nil {
+	if hr, ok := s.(storage.HeaderReader); ok {
 		return hr.Header(ctx, id)
 	}
-	return storage.ShardHeader{}, errNoLook
+	return storage.ShardHeader{}, errors.New("the drive cannot read the headers of shards")
 }
 
 // look reads an entire shard from its drive in its current state. bad describes what is wrong with the shard. err means
 // that its state could not be determined.
 func (r *run) look(ctx context.Context, drive storage.DriveID, id storage.ShardID, n *named, ref *metapb.ChunkRef) (bad *lack, err error) {
-	i, ok := r.drives[drive]
-	if !ok || r.cfg.Drives[i].Store == nil {
-		return nil, errNoLook
-	}
-	s := r.cfg.Drives[i].Store
-	h, err := header(ctx, s, id)
-	switch {
-	case err == errNoLook:
-	case err != nil:
-		return wrong(err)
-	case h.Owner != n.owner:
-		return &lack{fmt.Sprintf("its frame says that it belongs to bucket %d key %q", h.Owner.Bucket, string(h.Owner.Key)), false}, nil
-	}
-	left := layoutOf(ref).ShardLen(int(id.Stripe))
-	buf := make([]byte, min(left, 1<<20))
-	for off := 0; off < left; off += len(buf) {
-		if err := s.ReadAt(ctx, id, off, buf[:min(len(buf), left-off)]); err != nil {
-			return wrong(err)
+	err = r.useDrive(ctx, r.drives[drive], func(s storage.ShardStore) error {
+		h, err := header(ctx, s, id)
+		if err == nil && h.Owner != n.owner {
+			bad = &lack{fmt.Sprintf("its frame says that it belongs to bucket %d key %q", h.Owner.Bucket, string(h.Owner.Key)), false}
+			return nil
 		}
-	}
-	return nil, nil
+		if err == nil {
+			err = readShard(ctx, s, id, layoutOf(ref).ShardLen(int(id.Stripe)))
+		}
+		bad, err = wrong(err)
+		return err
+	})
+	return bad, err
 }
 
 // wrong distinguishes a bad shard from a drive that does not respond.
@@ -329,12 +307,6 @@ func wrong(err error) (*lack, error) {
 // replicas, this is the result. A write that ended before its commit looks the same. The only differences are the age
 // of the chunk and whether all of its data exists.
 func (r *run) unreferenced(ctx context.Context, c *chunk) error {
-	for _, o := range c.owners {
-		if r.unknown(&o) {
-			r.count(func(k *counts) { k.unknown += int64(len(c.frames)) })
-			return nil
-		}
-	}
 	// The range's time determines the age of chunks. If a range gets no writes, its time is old, so the later one of it
 	// and the local time is used.
 	age := max(r.timeMS, r.cfg.Now().UnixMilli()) - c.id.BirthMS()
@@ -351,23 +323,9 @@ func (r *run) unreferenced(ctx context.Context, c *chunk) error {
 		})
 		return nil
 	}
-	for _, o := range c.owners {
-		refers, _, err := r.cfg.Meta.Refers(ctx, o, c.id)
-		if errs.Is(err, errs.Corrupt) {
-			r.count(func(k *counts) { k.unknown += int64(len(c.frames)) })
-			return nil // as in recheck
-		}
-		if err != nil {
-			return err
-		}
-		if !refers && !lost && r.cfg.Keeps != nil && r.cfg.Keeps(c.id) {
-			r.count(func(k *counts) { k.kept += int64(len(c.frames)) })
-			return nil
-		}
-		if refers {
-			r.count(func(k *counts) { k.changed++ })
-			return nil
-		}
+	if !lost && r.cfg.Keeps != nil && r.cfg.Keeps(c.id) {
+		r.count(func(k *counts) { k.kept += int64(len(c.frames)) })
+		return nil
 	}
 	if lost {
 		r.reportLostRow(c)
@@ -391,10 +349,15 @@ func (r *run) lacksRows(c *chunk) bool {
 // exists.
 func (r *run) reportLostRow(c *chunk) {
 	for hash, o := range c.owners {
-		if r.named[hash] || len(r.named) >= status.ProblemsMax {
+		r.mu.Lock()
+		first := !r.named[hash] && len(r.named) < status.ProblemsMax
+		if first {
+			r.named[hash] = true
+		}
+		r.mu.Unlock()
+		if !first {
 			continue
 		}
-		r.named[hash] = true
 		r.problem(r.about(KindRowLost, o.Bucket, o.Key, "", "no replica has its row, but its data is still on the drives: copy it with 'cairn salvage get --output DIRECTORY DRIVE...' (docs/recovery.md). A write that was interrupted at its very end looks the same"))
 	}
 }

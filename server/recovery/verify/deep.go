@@ -83,7 +83,7 @@ func (r *run) parity(ctx context.Context, codecs *erasure.Codecs, n *named, ref 
 		whole := true
 		for i, id := range pg.Drives {
 			at, ok := r.drives[id]
-			if !ok || r.cfg.Drives[at].Store == nil {
+			if !ok {
 				return nil
 			}
 			shard := storage.ShardID{PG: pg.ID, Chunk: storage.ChunkID(ref.Id), Stripe: uint16(stripe), Index: uint8(i)}

@@ -182,7 +182,10 @@ func (w *world) Ref(_ context.Context, o storage.Owner, chunk storage.ChunkID) (
 
 func (w *world) Refers(ctx context.Context, o storage.Owner, chunk storage.ChunkID) (bool, int64, error) {
 	ref, err := w.Ref(ctx, o, chunk)
-	return ref != nil, w.timeMS, err
+	garbage := slices.ContainsFunc(w.items, func(it *rangestate.Item) bool {
+		return it.Garbage != nil && storage.ChunkID(it.Garbage.Chunks[0].Id) == chunk
+	})
+	return ref != nil || garbage, w.timeMS, err
 }
 
 func (w *world) Replicas(context.Context) ([]Replica, error) { return w.replicas, nil }
@@ -196,10 +199,10 @@ func (w *world) read(ctx context.Context, _ storage.Owner, refs []*metapb.ChunkR
 	return write(b)
 }
 
-func (w *world) scan(d *storagetest.Drive) func(context.Context, func(Frame) error) error {
-	return func(_ context.Context, fn func(Frame) error) error {
-		for _, s := range d.Shards() {
-			f := Frame{Header: s.Header, Bytes: len(s.Payload), Where: "extent 1 at 4096"}
+func (w *world) scan(d *storagetest.Drive) func(context.Context, uint64, func(Frame) error) error {
+	return func(_ context.Context, from uint64, fn func(Frame) error) error {
+		for i, s := range d.Shards()[from:] {
+			f := Frame{Header: s.Header, Bytes: len(s.Payload), Where: "extent 1 at 4096", Next: from + uint64(i) + 1}
 			if s.Corrupt {
 				f.Err = errs.New(errs.Corrupt, "scan", "", "block 0 does not match its checksum")
 			}
@@ -214,9 +217,17 @@ func (w *world) scan(d *storagetest.Drive) func(context.Context, func(Frame) err
 	}
 }
 
-// check verifies all active drives. live simulates a running server.
-func (w *world) check(t *testing.T, live bool, tune ...func(*Config)) *status.Report {
+// check verifies all active drives.
+func (w *world) check(t *testing.T, tune ...func(*Config)) *status.Report {
 	t.Helper()
+	rep, err := Run(t.Context(), w.config(t, tune...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rep
+}
+
+func (w *world) config(t *testing.T, tune ...func(*Config)) Config {
 	cfg := Config{
 		Topology: w.Topology, Meta: w, TempDir: t.TempDir(), SortBytes: 32 << 10, Deep: true, Read: w.read, Parallel: 1,
 		BucketName: func(storage.BucketID) string { return "photos" },
@@ -229,10 +240,7 @@ func (w *world) check(t *testing.T, live bool, tune ...func(*Config)) *status.Re
 		if w.Topology().Drives[d.ID].State != cluster.DriveActive {
 			continue
 		}
-		x := Drive{ID: d.ID, Path: fmt.Sprintf("/drive-%d", n), Scan: w.scan(d)}
-		if live {
-			x.Store = d
-		}
+		x := Drive{ID: d.ID, Path: fmt.Sprintf("/drive-%d", n), Scan: w.scan(d), Store: d}
 		cfg.Drives = append(cfg.Drives, x)
 	}
 	cfg.Lead = func(_ context.Context, r Replica) error { w.asked = append(w.asked, "lead "+string(r.ID)); return nil }
@@ -243,11 +251,7 @@ func (w *world) check(t *testing.T, live bool, tune ...func(*Config)) *status.Re
 	for _, f := range tune {
 		f(&cfg)
 	}
-	rep, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return rep
+	return cfg
 }
 
 func wantClean(t *testing.T, rep *status.Report) {

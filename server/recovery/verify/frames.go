@@ -2,18 +2,18 @@ package verify
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
+	"slices"
+	"strconv"
 
 	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/walker"
 )
 
-// scan records every live frame of every drive.
+// scan adds every live frame of every drive to the sums.
 func (r *run) scan(ctx context.Context) error {
-	r.unread, r.partial = map[storage.DriveID]int64{}, map[storage.DriveID]bool{}
 	for id, d := range r.topo.Drives {
 		if _, ok := r.drives[id]; !ok && d.State != cluster.DriveRemoved {
 			detail := "the drive was not checked. Bring it or its node back. Only if the drive is permanently lost, put an empty directory in its place to rebuild it"
@@ -23,37 +23,56 @@ func (r *run) scan(ctx context.Context) error {
 			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: detail}, id))
 		}
 	}
-	sem := make(chan struct{}, r.cfg.Parallel)
-	failed := make([]error, len(r.cfg.Drives))
-	var wg sync.WaitGroup
-	for i := range r.cfg.Drives {
-		sem <- struct{}{}
-		wg.Go(func() {
-			failed[i] = r.scanDrive(ctx, i)
-			<-sem
-		})
+	if !r.resumed {
+		r.scanned.Sums.NewestMS = r.newestMS
 	}
-	wg.Wait()
+	var parts []walker.Part[uint64]
+	for i, d := range r.cfg.Drives {
+		parts = append(parts, walker.Part[uint64]{Name: strconv.Itoa(i), Size: d.Bytes})
+	}
+	failed := make([]error, len(r.cfg.Drives))
+	r.scanner = walker.New(walker.Config[uint64]{
+		Name: "verify", Parallel: r.cfg.Parallel, Fixed: true, File: walkerFile{r}, Now: r.cfg.Now,
+		Parts: func(context.Context) ([]walker.Part[uint64], error) { return parts, nil },
+		Walk: func(ctx context.Context, c *walker.Cursor[uint64]) error {
+			i, _ := strconv.Atoi(c.Part)
+			failed[i] = r.scanDrive(ctx, i, c)
+			return failed[i]
+		},
+		End: func(context.Context, map[string]uint64) error { r.scanned.Finished = true; return nil },
+	})
+	if r.scanned.Finished {
+		return nil
+	}
+	r.scanner.Begin()
+	if _ = r.scanner.Run(ctx); ctx.Err() != nil { // any other error is in failed
+		return ctx.Err()
+	}
 	for i, err := range failed {
-		d := &r.cfg.Drives[i]
-		switch {
-		case err == nil:
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case errors.As(err, new(scratchError)):
-			return err
-		default:
-			r.partial[d.ID] = true
-			r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; the rest of the drive was not checked. Bring it back and verify again"}, d.ID))
+		if err != nil {
+			r.reportDrive(r.cfg.Drives[i].ID, err)
 		}
 	}
 	return nil
+}
+
+// reportDrive reports, once, a drive that has failed during the verification.
+func (r *run) reportDrive(id storage.DriveID, err error) {
+	r.mu.Lock()
+	known := r.partial[id]
+	r.partial[id] = true
+	r.mu.Unlock()
+	if !known {
+		r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; the rest of the drive was not checked. Bring it back and verify again"}, id))
+	}
 }
 
 // unchecked reports whether a drive may have shards that the scan has not seen.
 func (r *run) unchecked(id storage.DriveID) bool {
 	_, read := r.drives[id]
 	d, recorded := r.cfg.Topology().Drives[id]
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return recorded && d.State != cluster.DriveRemoved && (!read || r.partial[id])
 }
 
@@ -64,33 +83,41 @@ func (r *run) onDownNode(id storage.DriveID) bool {
 	return !readable && inCluster && node.State == cluster.NodeDown
 }
 
-// scratchError is an error of the scratch data, not of the drive.
-type scratchError struct{ error }
-
-func (e scratchError) Unwrap() error { return e.error }
-
-func (r *run) scanDrive(ctx context.Context, i int) error {
-	var last storage.ChunkID // the last chunk whose owner was recorded
-	var lastOwner storage.Owner
-	return r.cfg.Drives[i].Scan(ctx, func(f Frame) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
+func (r *run) scanDrive(ctx context.Context, i int, c *walker.Cursor[uint64]) error {
+	d, s, at := &r.cfg.Drives[i], &r.scanned, c.Position()
+	return d.Scan(ctx, at, func(f Frame) error {
 		id := f.Header.ID
 		if id.Chunk == (storage.ChunkID{}) {
-			r.problem(r.on(status.Problem{Kind: KindCorrupt, Detail: fmt.Sprintf("%s: written bytes are not a valid frame (%v); the affected shards are reported with their objects", f.Where, f.Err)}, r.cfg.Drives[i].ID))
-			return nil
+			r.reportExtent(d.ID, &f)
+			return ctx.Err()
 		}
-		r.count(func(c *counts) { c.frames++; c.bytes += int64(f.Bytes) })
-		if id.Chunk != last || f.Header.Owner != lastOwner {
-			last, lastOwner = id.Chunk, f.Header.Owner
-			if err := r.scratch.putOwner(id.Chunk, &f.Header.Owner); err != nil {
-				return scratchError{err}
+		hash := uint64(suspectFrame)
+		if f.Err == nil {
+			hash = shardHash(d.ID, &f.Header, f.Bytes)
+		}
+		at = max(at, f.Next)
+		r.count(func(*counts) { // under one lock, so that a checkpoint has the sums of its positions
+			s.Sums.add(s.Sums.frames, id.PG, id.Chunk, hash)
+			s.Frames, s.Bytes, s.NewestMS = s.Frames+1, s.Bytes+int64(f.Bytes), max(s.NewestMS, id.Chunk.BirthMS())
+			if place, known := slices.BinarySearch(s.Holders[id.PG], i); !known {
+				s.Holders[id.PG] = slices.Insert(s.Holders[id.PG], place, i)
 			}
-		}
-		if err := r.scratch.putFrame(i, &f); err != nil {
-			return scratchError{err}
-		}
-		return nil
+			c.Advance(ctx, at, int64(f.Bytes))
+		})
+		return ctx.Err()
 	})
+}
+
+// reportExtent reports a damaged part of an extent. A scan that resumes can find it a second time.
+func (r *run) reportExtent(drive storage.DriveID, f *Frame) {
+	p := r.on(status.Problem{Kind: KindCorrupt, Detail: fmt.Sprintf("%s: written bytes are not a valid frame (%v); the affected shards are reported with their objects", f.Where, f.Err)}, drive)
+	r.mu.Lock()
+	known := slices.Contains(r.scanned.Damaged, p)
+	if !known && len(r.scanned.Damaged) < status.ProblemsMax {
+		r.scanned.Damaged = append(r.scanned.Damaged, p)
+	}
+	r.mu.Unlock()
+	if !known {
+		r.problem(p)
+	}
 }

@@ -27,6 +27,9 @@ func (r *run) walk(ctx context.Context) error {
 				return err
 			}
 			r.count(func(c *counts) { c.rows++ })
+			for n := range references(it) {
+				r.expect(n)
+			}
 			return r.row(it)
 		})
 		switch {
@@ -39,6 +42,9 @@ func (r *run) walk(ctx context.Context) error {
 				r.away = err
 			}
 			at, more = r.unreadable(at, err)
+			if err := r.checkParts(ctx); err != nil {
+				return err
+			}
 			continue
 		}
 		for _, f := range rg.Faults {
@@ -51,6 +57,9 @@ func (r *run) walk(ctx context.Context) error {
 			rangestate.AddCounters(over[of], c)
 		}
 		r.timeMS, r.faulty[rg.Group], ranges[rg.Group] = max(r.timeMS, rg.TimeMS), r.faulty[rg.Group] || r.found() != found, rg
+		if err := r.checkParts(ctx); err != nil {
+			return err
+		}
 		at, more = rg.Bounds.End, rg.Bounds.End != cluster.Pos{}
 	}
 	r.lineage(ranges)

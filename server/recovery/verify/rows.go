@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"iter"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
@@ -60,10 +61,6 @@ func (r *run) row(it *rangestate.Item) error {
 		for _, ref := range it.Garbage.Chunks {
 			if why := refWrong(ref); why != "" {
 				r.problem(r.about(KindRow, it.Bucket, it.Key, "", "a garbage row names a chunk that cannot be: %s", why))
-				continue
-			}
-			if err := r.scratch.putNamed(&named{by: byGarbage, owner: name, ref: ref}); err != nil {
-				return err
 			}
 		}
 	case it.Repair != nil:
@@ -74,6 +71,29 @@ func (r *run) row(it *rangestate.Item) error {
 		return r.putUpload(h, upNull, 0, appendOwner(nil, &name))
 	}
 	return nil
+}
+
+// references returns the valid references of a row to chunks. Each value is overwritten by the next.
+func references(it *rangestate.Item) iter.Seq[*named] {
+	return func(yield func(*named) bool) {
+		n := named{by: byGarbage, owner: storage.Owner{Bucket: it.Bucket, Key: it.Key}}
+		refs, write := it.Garbage.GetChunks(), n.owner.Write[:]
+		switch {
+		case it.Object != nil && !it.Object.DeleteMarker && !rangestate.Remote(it.Object):
+			n.by, n.version, refs, write = byVersion, versionName(it.Object), it.Object.Data.GetChunks(), it.Object.WriteId
+		case it.Part != nil:
+			n.by, n.part, refs, write = byPart, it.Part.Number, it.Part.Data.GetChunks(), it.Part.WriteId
+		}
+		if it.Err != nil || len(write) != len(n.owner.Write) {
+			return
+		}
+		n.owner.Write = storage.WriteID(write)
+		for _, n.ref = range refs {
+			if refWrong(n.ref) == "" && !yield(&n) {
+				return
+			}
+		}
+	}
 }
 
 // versionName returns the version ID that clients see, or "" for the null version.
@@ -149,7 +169,7 @@ func (r *run) part(it *rangestate.Item, h [16]byte) error {
 	return r.data(&n, row.Data, row.Size, row.Etag)
 }
 
-// data records the chunks of a version or part and checks the data in its row.
+// data checks the data in the row of a version or part.
 func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 	sum := d.InlineBytes()
 	for _, ref := range d.GetChunks() {
@@ -158,10 +178,6 @@ func (r *run) data(n *named, d *metapb.Data, size uint64, etag string) error {
 			return nil
 		}
 		sum += ref.ObjectBytes()
-		n.ref = ref
-		if err := r.scratch.putNamed(n); err != nil {
-			return err
-		}
 	}
 	if sum != size || len(d.GetInline()) > 0 && len(d.GetChunks()) > 0 {
 		r.problem(r.about(KindRow, n.owner.Bucket, n.owner.Key, n.version, "its chunks or inline bytes are %d bytes, its size is %d", sum, size))

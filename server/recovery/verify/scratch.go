@@ -11,11 +11,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// scratch is where the two sides are collected and sorted. It is thrown away afterwards. Keys:
+// scratch is where rows are collected and sorted. It is thrown away afterwards. Keys:
 //
-//	chunks:   chunk(16) 'm'                                       a row that names the chunk (named)
-//	          chunk(16) 'f' pg(4) stripe(2) index(1) drive(2)     a frame (frame)
-//	          chunk(16) 'o' owner hash(16)                        an owner that frames name (storage.Owner)
+//	chunks:   chunk(16)                                           a row that names a suspect chunk (named)
 //	uploads:  upload hash(16) 'o'                                 a multipart version (object)
 //	          upload hash(16) 'p' number(4)                       a part row
 //	          upload hash(16) 'q' number(4)                       a part that a manifest names
@@ -101,10 +99,6 @@ type named struct {
 }
 
 func (s *scratch) putNamed(n *named) error {
-	if s.chunks == nil { // only rows are compared
-		return nil
-	}
-	key := append(append(make([]byte, 0, 17), n.ref.Id...), 'm')
 	v := []byte{n.by, byte(len(n.version))}
 	v = append(v, n.version...)
 	v = binary.BigEndian.AppendUint32(v, n.part)
@@ -114,7 +108,7 @@ func (s *scratch) putNamed(n *named) error {
 	if err != nil {
 		return err
 	}
-	return s.chunks.add(key, append(v, ref...))
+	return s.chunks.add(n.ref.Id, append(v, ref...))
 }
 
 func parseNamed(v []byte) (n named, err error) {
@@ -129,60 +123,6 @@ func parseNamed(v []byte) (n named, err error) {
 	n.owner = parseOwner(v[6 : 6+owner])
 	n.ref = &metapb.ChunkRef{}
 	return n, n.ref.UnmarshalVT(v[6+owner:])
-}
-
-// frame is a frame that was found on a drive.
-type frame struct {
-	id     storage.ShardID
-	drive  int // index in Config.Drives
-	bytes  int
-	bad    string // why it cannot be read; "" if it is intact
-	owner  [16]byte
-	layout storage.Layout
-	where  string
-}
-
-func (s *scratch) putFrame(drive int, f *Frame) error {
-	key := make([]byte, 0, 40)
-	key = append(append(key, f.Header.ID.Chunk[:]...), 'f')
-	key = binary.BigEndian.AppendUint32(key, uint32(f.Header.ID.PG))
-	key = binary.BigEndian.AppendUint16(key, f.Header.ID.Stripe)
-	key = append(key, f.Header.ID.Index)
-	key = binary.BigEndian.AppendUint16(key, uint16(drive))
-	bad := ""
-	if f.Err != nil {
-		bad = f.Err.Error()
-	}
-	h := ownerHash(&f.Header.Owner)
-	l := &f.Header.Layout
-	v := make([]byte, 0, 64)
-	v = append(v, h[:]...)
-	v = append(v, l.Scheme.K, l.Scheme.M)
-	v = binary.BigEndian.AppendUint32(v, uint32(l.StripeBytes))
-	v = binary.BigEndian.AppendUint64(v, uint64(l.Length))
-	v = binary.BigEndian.AppendUint32(v, uint32(f.Bytes))
-	v = binary.BigEndian.AppendUint16(v, uint16(min(len(bad), 1<<12)))
-	v = append(v, bad[:min(len(bad), 1<<12)]...)
-	return s.chunks.add(key, append(v, f.Where...))
-}
-
-func parseFrame(k, v []byte) (f frame) {
-	f.id.Chunk = storage.ChunkID(k[:16])
-	f.id.PG = storage.PGID(binary.BigEndian.Uint32(k[17:]))
-	f.id.Stripe, f.id.Index = binary.BigEndian.Uint16(k[21:]), k[23]
-	f.drive = int(binary.BigEndian.Uint16(k[24:]))
-	f.owner = [16]byte(v[:16])
-	f.layout = storage.Layout{Scheme: storage.Scheme{K: v[16], M: v[17]}, StripeBytes: int(binary.BigEndian.Uint32(v[18:])), Length: int64(binary.BigEndian.Uint64(v[22:]))}
-	f.bytes = int(binary.BigEndian.Uint32(v[30:]))
-	n := int(binary.BigEndian.Uint16(v[34:]))
-	f.bad, f.where = string(v[36:36+n]), string(v[36+n:])
-	return f
-}
-
-func (s *scratch) putOwner(chunk storage.ChunkID, o *storage.Owner) error {
-	h := ownerHash(o)
-	key := append(append(append(make([]byte, 0, 33), chunk[:]...), 'o'), h[:]...)
-	return s.chunks.add(key, appendOwner(nil, o))
 }
 
 var errShort = errors.New("verify: scratch data is damaged")

@@ -80,7 +80,7 @@ func (s *sorter) spill() error {
 	return w.close()
 }
 
-// each calls fn once for every record, in the order of their keys. No record can be added after that. fn must not
+// each calls fn once for every record, in the order of their keys. No record can be added until reset. fn must not
 // retain k and v.
 func (s *sorter) each(ctx context.Context, fn func(k, v []byte) error) error {
 	if len(s.runs) == 0 {
@@ -116,7 +116,18 @@ func (s *sorter) join(ctx context.Context) error {
 	if err = errors.Join(err, w.close()); err != nil {
 		return err
 	}
-	for _, path := range from {
+	return removeRuns(from)
+}
+
+// reset empties the sorter, so that records can be added again.
+func (s *sorter) reset() error {
+	runs := s.runs
+	s.data, s.recs, s.runs = s.data[:0], s.recs[:0], nil
+	return removeRuns(runs)
+}
+
+func removeRuns(paths []string) error {
+	for _, path := range paths {
 		if err := os.Remove(path); err != nil {
 			return errs.Wrap(errs.Other, "verify: scratch data", path, err)
 		}

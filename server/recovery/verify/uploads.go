@@ -2,6 +2,7 @@ package verify
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/binary"
@@ -45,7 +46,7 @@ func (r *run) checkParts(ctx context.Context) error {
 		return ctx.Err()
 	})
 	r.upload(u)
-	return err
+	return cmp.Or(err, r.scratch.uploads.reset())
 }
 
 func (u *upload) add(kind byte, n uint32, v []byte) {

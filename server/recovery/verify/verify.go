@@ -2,17 +2,17 @@
 // from the drives, every frame must be intact and belong to something. Starting from the metadata,
 // every version, part and upload must have every shard of every stripe of every chunk, on the right
 // drive, intact, and owned by the right write. The placement groups must follow the zone rule, and
-// the replicas of every range must agree. The package reads the extents, not the drives' indexes,
+// the replicas of every range must agree. The package reads the extents, not only the drives' indexes,
 // and changes no data unless Config.Mend is given.
 //
 // # Steps
 //
 //  1. The replicas of every group are compared. Then every row of every range is read, from the
-//     first key to the last, in one consistent view each. The chunks that rows name and the parts
-//     that they require go to a scratch store. Counters show how many rows there should be.
-//  2. Every live frame of every drive is read, and all its checksums are verified. The location and
-//     the owner of each shard are noted.
-//  3. The notes are sorted by chunk and compared.
+//     first key to the last, in one consistent view each. The shards that rows require are added
+//     to a table of checksums (sums.go). Counters show how many rows there should be.
+//  2. All drives are read at the same time, and all checksums of every live frame are verified. The
+//     intact frames are added to a second table. This step resumes (checkpoint.go).
+//  3. Where the tables differ, the chunks are suspect, and are examined one by one.
 //  4. The placement groups are audited.
 //  5. With Deep, the data is read back as well: ETags are computed again, and parity from data.
 //
@@ -27,11 +27,10 @@
 //
 // # Cost
 //
-// Every byte on the drives is read once (twice and more with Deep). Memory is limited: SortBytes
-// and about a quarter more for chunks, as much for uploads and, with Deep, for contents, and some
-// 10 MiB to merge what did not fit. By default, that is about 100 MiB, or 140 MiB with Deep.
-// Scratch data needs some 150 bytes for each shard in TempDir, and up to 64 times SortBytes more
-// while it is merged.
+// Every byte on the drives is read once, and suspect chunks a second time. The tables need 16 MiB.
+// The multipart uploads and the references to suspect chunks are sorted one range at a time, with
+// SortBytes of memory each. The rest goes to TempDir, which so needs about the size of one range at
+// most. Only Deep needs space for every object.
 package verify
 
 import (
@@ -49,6 +48,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/walker"
 )
 
 // Meta is the part of the metadata plane that the checker uses.
@@ -101,18 +101,19 @@ type Frame struct {
 	Header storage.ShardHeader // zero: a part without a frame, for the reason in Err
 	Bytes  int                 // of the shard
 	Where  string              // extent and offset, for people
+	Next   uint64              // position from which a scan can continue after it; 0: unknown
 	Err    error               // a checksum does not match, or the part is damaged
 }
 
 // Drive is a drive whose frames can be read.
 type Drive struct {
-	ID   storage.DriveID
-	Path string // for people
+	ID    storage.DriveID
+	Path  string // for people
+	Bytes int64  // estimated size of its shards, for the progress; 0: unknown
 	// Scan calls fn for every live frame, which is read from the extents and verified, and for every damaged part. An
-	// error from fn ends the scan.
-	Scan func(ctx context.Context, fn func(Frame) error) error
-	// Store reads single shards again. It should be a storage.HeaderReader. It is nil if nothing can have changed after
-	// the scan (the directories of a stopped process).
+	// error from fn ends the scan. from is 0 or a Frame.Next.
+	Scan func(ctx context.Context, from uint64, fn func(Frame) error) error
+	// Store reads single shards again. It must be a storage.HeaderReader.
 	Store storage.ShardStore
 }
 
@@ -135,7 +136,8 @@ type Config struct {
 	Keeps      func(storage.ChunkID) bool    // reports chunks that are kept even though no row names them; nil: there are none
 	Grace      time.Duration                 // maximum age of a chunk that no row names; default storage.OrphanAge and an hour
 	Now        func() time.Time              // default time.Now
-	Parallel   int                           // drives read at the same time; default 4
+	Parallel   int                           // drives read and chunks examined at the same time; default: one for each drive
+	Checkpoint walker.File                   // lets an interrupted verification resume; nil: it starts over
 	Progress   func(status.Progress)         // called at intervals, never concurrently; nil: not called
 
 	// Deep also computes ETags and parity again, with Read (compress.Plane.Read through a writer).
@@ -191,9 +193,6 @@ func Run(ctx context.Context, cfg Config) (*status.Report, error) {
 	if cfg.Grace <= 0 {
 		cfg.Grace = storage.OrphanAge + time.Hour
 	}
-	if cfg.Parallel <= 0 {
-		cfg.Parallel = 4
-	}
 	if cfg.SortBytes <= 0 {
 		cfg.SortBytes = sortBytes
 	}
@@ -205,7 +204,17 @@ func Run(ctx context.Context, cfg Config) (*status.Report, error) {
 	for _, id := range r.outgrown(r.topo) {
 		r.old[id] = true
 	}
+	r.unread, r.partial, r.failed = map[storage.DriveID]int64{}, map[storage.DriveID]bool{}, map[storage.DriveID]error{}
+	r.began = time.Now()
+	r.begin()
 	err := r.all(ctx)
+	if err != nil {
+		_ = r.saveCheckpoint() // without it, the next verification repeats more
+	} else if r.saved {
+		if err := cfg.Checkpoint.Save(nil); err != nil {
+			r.note("the saved position could not be removed, so the next verification may continue this one: %v", err)
+		}
+	}
 	r.finish()
 	return r.report, err
 }
@@ -226,12 +235,8 @@ func Rows(ctx context.Context, cfg Config) (found []status.Problem, err error) {
 	if r.scratch, err = openScratch(cfg.TempDir, sortBytes/4, false); err != nil {
 		return nil, err
 	}
-	r.scratch.chunks = nil
 	if err = r.walk(ctx); err == nil {
 		err = r.away
-	}
-	if err == nil {
-		err = r.checkParts(ctx)
 	}
 	return r.report.Problems, errors.Join(err, r.scratch.close())
 }
@@ -242,30 +247,38 @@ type run struct {
 	topo    *cluster.Topology // at the start
 	old     map[storage.PGID]bool
 	drives  map[storage.DriveID]int
-	partial map[storage.DriveID]bool // drives whose scan has failed
 	scratch *scratch
 	away    error // why a range could not be read, unless it is damaged
 
-	mu     sync.Mutex // protects the following fields
-	report *status.Report
-	counts counts
-	blind  []cluster.Bounds          // ranges that could not be read, so that the state of their data is unknown
-	short  map[storage.BucketID]bool // buckets that have lost rows
-	faulty map[cluster.GroupID]bool  // groups with problems in their rows
-	odd    []odd                     // replicas that differ from the others of their group
-	named  map[[16]byte]bool         // owners of data without a row that were already reported
-	unread map[storage.DriveID]int64 // shards expected on drives that were not read
-	timeMS int64                     // latest range time seen
-	phase  string
-	told   time.Time // time of the last progress report
+	newestMS       int64 // latest birth of a chunk that a row names
+	scanner        *walker.Walker[uint64]
+	resumed        bool
+	saved          bool // Config.Checkpoint is not empty
+	began, savedAt time.Time
+
+	mu      sync.Mutex // protects the following fields
+	report  *status.Report
+	counts  counts
+	scanned checkpoint
+	partial map[storage.DriveID]bool  // drives that were not read completely
+	failed  map[storage.DriveID]error // drives from which single shards cannot be read
+	blind   []cluster.Bounds          // ranges that could not be read, so that the state of their data is unknown
+	short   map[storage.BucketID]bool // buckets that have lost rows
+	faulty  map[cluster.GroupID]bool  // groups with problems in their rows
+	odd     []odd                     // replicas that differ from the others of their group
+	named   map[[16]byte]bool         // owners of data without a row that were already reported
+	unread  map[storage.DriveID]int64 // shards expected on drives that were not read
+	timeMS  int64                     // latest range time seen
+	phase   string
+	told    time.Time // time of the last progress report
 }
 
 // counts contains the numbers of the report.
 type counts struct {
 	objects, versions, markers, parts, uploads, rows, inline int64
-	chunks, shards, frames, bytes, logical, hidden           int64
+	chunks, shards, examined, logical, hidden                int64
 	keptYoung                                                int64 // of young: scrub keeps them after a recovery or restore
-	awaiting, young, leftover, superseded, changed, outgrown int64
+	awaiting, young, leftover, changed, outgrown             int64
 	moved, kept, unknown, wholeYoung                         int64
 	repairs, garbage, replicas, groups                       int64
 }
@@ -283,7 +296,7 @@ func (r *run) all(ctx context.Context) (err error) {
 		phase string
 		do    func(context.Context) error
 	}{
-		{"replicas", r.checkReplicas}, {"metadata", r.walk}, {"drives", r.scan}, {"comparing", r.compare}, {"parts", r.checkParts},
+		{"replicas", r.checkReplicas}, {"metadata", r.walk}, {"drives", r.scan}, {"comparing", r.compare},
 		{"placement groups", r.audit}, {"replicas", r.reportReplicas}, {"content", r.deep},
 	} {
 		r.setPhase(step.phase)
@@ -315,9 +328,15 @@ func (r *run) count(fn func(*counts)) {
 	if now := time.Now(); now.Sub(r.told) >= progressEvery {
 		r.told = now
 		c := &r.counts
-		r.cfg.Progress(status.Progress{
-			Phase: r.phase, Objects: c.objects + c.versions, Chunks: c.chunks, Shards: c.frames, Bytes: c.bytes, Found: r.report.Found,
-		})
+		p := status.Progress{
+			Phase: r.phase, Objects: c.objects + c.versions, Chunks: c.chunks, Shards: r.scanned.Frames, Bytes: r.scanned.Bytes,
+			Examined: c.examined, Found: r.report.Found,
+		}
+		if r.phase == "drives" && r.scanner != nil {
+			s := r.scanner.Status()
+			p.Percent, p.SecondsLeft = int(100*s.Done), int64(s.Left.Seconds())
+		}
+		r.cfg.Progress(p)
 	}
 }
 
@@ -375,7 +394,7 @@ func (r *run) finish() {
 	}{
 		{"objects", c.objects}, {"noncurrent versions", c.versions}, {"delete markers", c.markers}, {"versions in history", c.hidden}, {"parts", c.parts},
 		{"uploads in progress", c.uploads}, {"rows", c.rows}, {"chunks", c.chunks}, {"shards", c.shards},
-		{"frames on drives", c.frames}, {"bytes on drives", c.bytes}, {"shards awaiting removal", c.awaiting},
+		{"frames on drives", r.scanned.Frames}, {"bytes on drives", r.scanned.Bytes}, {"shards awaiting removal", c.awaiting},
 		{"young shards", c.young}, {"replicas", c.replicas},
 	} {
 		rep.Counts = append(rep.Counts, status.Count{What: x.what, N: x.n})
@@ -391,7 +410,6 @@ func (r *run) finish() {
 		{c.kept, "shards are from before the metadata was restored, and no row names them: 'cairn salvage list DRIVE...' lists them, and 'cairn salvage release' deletes them"},
 		{c.leftover, "shards are past the end of a chunk whose write continued in another placement group; they are deleted with the chunk"},
 		{c.moved, "shards are intact on their new drives; their previous drives reclaim the space automatically"},
-		{c.superseded, "frames are older copies of shards that were written again"},
 		{c.outgrown, "chunks are intact, but in the layout of an earlier set of drives; cairn rewrites them automatically, and 'cairn status' shows how many remain"},
 		{c.changed, "suspected problems disappeared on a second check: objects changed during the check"},
 	} {

@@ -33,27 +33,25 @@ func countOf(rep *status.Report, what string) int64 {
 }
 
 func TestClean(t *testing.T) {
-	for _, live := range []bool{true, false} {
-		w := newWorld()
-		var last status.Progress
-		wantClean(t, w.check(t, live, func(c *Config) { c.Progress = func(p status.Progress) { last = p } })) // an empty store
-		w.fill()
-		rep := w.check(t, live, func(c *Config) { c.Progress = func(p status.Progress) { last = p } })
-		wantClean(t, rep)
-		for what, want := range map[string]int64{
-			"objects": 26, "noncurrent versions": 2, "delete markers": 1, "parts": 4, "uploads in progress": 1, "chunks": 29,
-			"shards awaiting removal": 3, "young shards": 30, "replicas": 3,
-		} {
-			if n := countOf(rep, what); n != want {
-				t.Errorf("%d %s, want %d", n, what, want)
-			}
+	w := newWorld()
+	var last status.Progress
+	wantClean(t, w.check(t, func(c *Config) { c.Progress = func(p status.Progress) { last = p } })) // an empty store
+	w.fill()
+	rep := w.check(t, func(c *Config) { c.Progress = func(p status.Progress) { last = p } })
+	wantClean(t, rep)
+	for what, want := range map[string]int64{
+		"objects": 26, "noncurrent versions": 2, "delete markers": 1, "parts": 4, "uploads in progress": 1, "chunks": 29,
+		"shards awaiting removal": 3, "young shards": 30, "replicas": 3,
+	} {
+		if n := countOf(rep, what); n != want {
+			t.Errorf("%d %s, want %d", n, what, want)
 		}
-		if len(w.bad) != 0 || last.Phase != "content" || last.Objects != 28 || last.Bytes == 0 {
-			t.Errorf("%v, %+v", w.bad, last)
-		}
-		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "past the end") {
-			t.Errorf("%s", notes)
-		}
+	}
+	if len(w.bad) != 0 || last.Phase != "content" || last.Objects != 28 || last.Bytes == 0 {
+		t.Errorf("%v, %+v", w.bad, last)
+	}
+	if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "past the end") {
+		t.Errorf("%s", notes)
 	}
 }
 
@@ -66,7 +64,7 @@ func TestGroupNotKnownYet(t *testing.T) {
 	behind := *newest
 	behind.PGs, behind.NextPG = map[storage.PGID]cluster.PG{}, 1
 	known := &behind
-	wantClean(t, w.check(t, true, func(c *Config) {
+	wantClean(t, w.check(t, func(c *Config) {
 		c.Topology = func() *cluster.Topology { return known }
 		c.Renew = func(context.Context) error { known = newest; return nil }
 	}))
@@ -84,6 +82,8 @@ func (w *world) shard(it *rangestate.Item, stripe, index int) (*storagetest.Driv
 
 func rot(s *storagetest.Shard) { s.Corrupt = true }
 
+func heal(s *storagetest.Shard) { s.Corrupt = false }
+
 // pack converts x to an object whose chunk stores fewer bytes than the object has.
 func pack(x *rangestate.Item, raw uint64) {
 	ref := x.Object.Data.Chunks[0]
@@ -96,7 +96,7 @@ func TestCompressed(t *testing.T) {
 	w := newWorld()
 	w.fill()
 	pack(w.put("packed", w.coded, 3000, 0), 9000)
-	wantClean(t, w.check(t, true, func(c *Config) { c.Deep = false }))
+	wantClean(t, w.check(t, func(c *Config) { c.Deep = false }))
 	for what, plant := range map[string]func(x *rangestate.Item){
 		"not shorter":     func(x *rangestate.Item) { pack(x, 3000) },
 		"too long":        func(x *rangestate.Item) { pack(x, storage.ChunkBytesMax+1) },
@@ -107,7 +107,7 @@ func TestCompressed(t *testing.T) {
 	} {
 		w := newWorld()
 		plant(w.put("x", w.coded, 3000, 0))
-		rep := w.check(t, false, func(c *Config) { c.Deep = false })
+		rep := w.check(t, func(c *Config) { c.Deep = false })
 		if len(rep.Problems) == 0 || rep.Problems[0].Kind != KindRow {
 			t.Errorf("%s: %v", what, rep.Problems)
 		}
@@ -146,6 +146,13 @@ func TestDefects(t *testing.T) {
 			d.Drop(id)
 			other.Put(s[i])
 		}, []string{KindWrongDrive, KindMissing}},
+		"no shard left": {func(w *world, x *rangestate.Item) { w.Remove(t.Context(), x.Object.Data.Chunks) }, []string{KindLost, KindMissing, KindContent}},
+		"shard in another group": {func(w *world, x *rangestate.Item) {
+			d, id := w.shard(x, 0, 0)
+			h, _ := d.Header(t.Context(), id)
+			h.ID.PG = w.copied
+			d.Put(storagetest.Shard{Header: h, Payload: noise(10)})
+		}, []string{KindWrongDrive}},
 		"wrong owner": {func(w *world, x *rangestate.Item) {
 			d, id := w.shard(x, 0, 0)
 			d.Change(id, func(s *storagetest.Shard) { s.Header.Owner.Write[3]++ })
@@ -218,16 +225,11 @@ func TestDefects(t *testing.T) {
 		}, []string{KindRow}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, live := range []bool{true, false} {
-				w := newWorld()
-				w.fill()
-				c.plant(w, w.put("x", w.coded, 3000, 0))
-				rep := w.check(t, live)
-				if name == "parity wrong" && !live { // it needs the shards a second time
-					continue
-				}
-				wantOnly(t, rep, "x", c.kinds...)
-			}
+			w := newWorld()
+			w.fill()
+			c.plant(w, w.put("x", w.coded, 3000, 0))
+			rep := w.check(t)
+			wantOnly(t, rep, "x", c.kinds...)
 		})
 	}
 }
@@ -238,7 +240,7 @@ func TestNamesDriveAndHeals(t *testing.T) {
 	x := w.put("x", w.coded, 3000, 0)
 	d, id := w.shard(x, 2, 0)
 	d.Change(id, rot)
-	rep := w.check(t, true)
+	rep := w.check(t)
 	if p := rep.Problems[0]; p.Drive != "/drive-1" || p.Zone != "a" || !strings.Contains(p.Detail, "stripe 2") {
 		t.Errorf("%+v", p)
 	}
@@ -264,7 +266,7 @@ func TestReplicas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld()
 			c.plant(w.replicas)
-			rep := w.check(t, true)
+			rep := w.check(t)
 			if rep.Found != c.found {
 				t.Fatalf("%d problems: %v", rep.Found, rep.Problems)
 			}
@@ -300,12 +302,12 @@ func TestReplaceReplicas(t *testing.T) {
 			w.fill()
 			w.replicas[1].Hash = []byte("other")
 			c.plant(w)
-			rep := w.check(t, true, mend)
+			rep := w.check(t, mend)
 			if got := strings.Join(w.asked, ","); got != c.want || (rep.Repaired == 1) != (name == "sound") {
 				t.Errorf("%s; %v", got, rep.Problems)
 			}
 			w.asked = nil
-			if w.check(t, true); strings.Join(w.asked, ",") != "lead r0" { // which replica is read changes no data
+			if w.check(t); strings.Join(w.asked, ",") != "lead r0" { // which replica is read changes no data
 				t.Errorf("without being asked to: %v", w.asked)
 			}
 		})
@@ -316,11 +318,11 @@ func TestReplaceReplicas(t *testing.T) {
 func TestLostRows(t *testing.T) {
 	w := newWorld()
 	w.fill() // with a write in progress
-	wantClean(t, w.check(t, true))
+	wantClean(t, w.check(t))
 	w.drop(w.put("lost", w.coded, 3000, 0))
-	wantClean(t, w.check(t, true)) // it could belong to a write in progress
+	wantClean(t, w.check(t)) // it could belong to a write in progress
 	w.over = map[rangestate.CounterOf]*metapb.CounterRow{{Bucket: 1, Class: "STANDARD"}: {Objects: 1, Bytes: 3000}, {Bucket: 2, Class: "STANDARD"}: {}}
-	rep := w.check(t, true)
+	rep := w.check(t)
 	wantOnly(t, rep, "", KindRowLost)
 	text := fmt.Sprint(rep.Problems)
 	if !strings.Contains(text, `photos/"lost"`) || !strings.Contains(text, "of 1 objects, 3000 bytes") || rep.Found != 3 {
@@ -328,7 +330,7 @@ func TestLostRows(t *testing.T) {
 	}
 	w = newWorld()
 	w.over = map[rangestate.CounterOf]*metapb.CounterRow{{Bucket: 1, Class: "STANDARD"}: {Objects: -1}}
-	rep = w.check(t, true)
+	rep = w.check(t)
 	if rep.Found != 1 || !strings.Contains(rep.Problems[0].Detail, "the counter is wrong") {
 		t.Errorf("%v", rep.Problems)
 	}
@@ -346,20 +348,20 @@ func TestRanges(t *testing.T) {
 			t.Groups[r.Group] = cluster.Group{ID: r.Group, Bounds: r.Bounds}
 		}
 	})
-	rep := w.check(t, true)
+	rep := w.check(t)
 	if rep.Found != 1 || !strings.Contains(rep.Problems[0].Detail, "group 3 does not know group 4") {
 		t.Errorf("%v", rep.Problems)
 	}
 	w.ranges[1].Children = map[cluster.GroupID]bool{4: true}
-	wantClean(t, w.check(t, true))
+	wantClean(t, w.check(t))
 	old := time.Now().Add(-2 * storage.OrphanAge).UnixMilli()
 	w.Write(storage.Owner{Bucket: 6, Key: "x", Write: w.next()}, w.coded, old, noise(10), 0)
-	wantOnly(t, w.check(t, true), "x", KindUnreferenced)
+	wantOnly(t, w.check(t), "x", KindUnreferenced)
 	w.ranges = slices.Delete(w.ranges, 1, 2)
-	rep = w.check(t, true)
+	rep = w.check(t)
 	wantOnly(t, rep, "", KindMetadata)
 	for kind, want := range map[errs.Kind]bool{errs.Unavailable: true, errs.NotLeader: true, errs.Corrupt: false} {
-		got := w.check(t, true, func(c *Config) { c.Meta = failingWalk{c.Meta, kind} }).Problems[0]
+		got := w.check(t, func(c *Config) { c.Meta = failingWalk{c.Meta, kind} }).Problems[0]
 		if got.Kind != KindMetadata || got.Unchecked != want || !LeavesShardsUnchecked(got) {
 			t.Errorf("%v: want unchecked to be %t: %s", kind, want, got)
 		}
@@ -391,7 +393,7 @@ func TestNullVersions(t *testing.T) {
 		case "version":
 			w.drop(version)
 		}
-		rep := w.check(t, true)
+		rep := w.check(t)
 		if missing == "" {
 			wantClean(t, rep)
 			continue
@@ -413,10 +415,10 @@ func TestMovedAway(t *testing.T) {
 		w.Drive(6).Put(all[i]) // a drive outside the group
 		if damaged {
 			d.Change(id, rot)
-			wantOnly(t, w.check(t, true), "x", KindCorrupt, KindWrongDrive)
+			wantOnly(t, w.check(t), "x", KindCorrupt, KindWrongDrive)
 			continue
 		}
-		rep := w.check(t, true)
+		rep := w.check(t)
 		wantOnly(t, rep, "")
 		if notes := strings.Join(rep.Notes, "\n"); !strings.Contains(notes, "1 shards are intact on their new drives") {
 			t.Error(notes)
@@ -429,7 +431,7 @@ func TestDriveDown(t *testing.T) {
 	w := newWorld()
 	w.fill()
 	w.SetState(1, cluster.DriveDown)
-	rep := w.check(t, true)
+	rep := w.check(t)
 	wantOnly(t, rep, "", KindDrive)
 	if rep.Found != 1 || !strings.Contains(strings.Join(rep.Notes, "\n"), "were not checked") {
 		t.Fatalf("%v\n%v", rep.Problems, rep.Notes)
@@ -440,11 +442,11 @@ func TestDriveDown(t *testing.T) {
 func TestDriveFails(t *testing.T) {
 	w := newWorld()
 	w.fill()
-	rep := w.check(t, true, func(c *Config) {
+	rep := w.check(t, func(c *Config) {
 		scan := c.Drives[2].Scan
-		c.Drives[2].Scan = func(ctx context.Context, fn func(Frame) error) error {
+		c.Drives[2].Scan = func(ctx context.Context, from uint64, fn func(Frame) error) error {
 			n := 0
-			err := scan(ctx, func(f Frame) error {
+			err := scan(ctx, from, func(f Frame) error {
 				if n++; n > 5 {
 					return errors.New("input/output error")
 				}
@@ -461,13 +463,13 @@ func TestDriveFails(t *testing.T) {
 func TestDamagedRange(t *testing.T) {
 	w := newWorld()
 	w.fill()
-	rep := w.check(t, true, func(c *Config) {
+	rep := w.check(t, func(c *Config) {
 		scan := c.Drives[2].Scan
-		c.Drives[2].Scan = func(ctx context.Context, fn func(Frame) error) error {
+		c.Drives[2].Scan = func(ctx context.Context, from uint64, fn func(Frame) error) error {
 			if err := fn(Frame{Where: "extent 1 at 4096", Err: errs.New(errs.Corrupt, "", "", "header checksum")}); err != nil {
 				return err
 			}
-			return scan(ctx, fn)
+			return scan(ctx, from, fn)
 		}
 	})
 	wantOnly(t, rep, "", KindCorrupt)
@@ -479,7 +481,7 @@ func TestDamagedRange(t *testing.T) {
 func TestZoneRule(t *testing.T) {
 	w := newWorld()
 	w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 4, 2) // two copies in zone a
-	wantOnly(t, w.check(t, true), "", KindZone)
+	wantOnly(t, w.check(t), "", KindZone)
 }
 
 // TestChangesMeanwhile: objects are written, deleted, overwritten and repaired between and during the two scans. None
@@ -515,7 +517,7 @@ func TestChangesMeanwhile(t *testing.T) {
 			}
 		}
 		w.walked, w.scanned = change, change
-		rep := w.check(t, true)
+		rep := w.check(t)
 		if rep.Found != 0 {
 			t.Fatalf("round %d: %v", round, rep.Problems)
 		}
@@ -567,7 +569,7 @@ func TestNodeDown(t *testing.T) {
 	w := newWorld()
 	w.fill()
 	w.SetState(1, cluster.DriveDown)
-	rep := w.check(t, true, func(c *Config) {
+	rep := w.check(t, func(c *Config) {
 		top := *c.Topology()
 		for _, d := range top.Drives {
 			if d.State == cluster.DriveDown {
@@ -594,7 +596,7 @@ func TestUnreachableReplicaIsNotDamaged(t *testing.T) {
 		for i := range stopped {
 			w.replicas[i].Err = errs.New(errs.Unavailable, "rpc", "b1", "connection refused")
 		}
-		rep := w.check(t, true)
+		rep := w.check(t)
 		if len(rep.Problems) == 0 {
 			t.Errorf("%d stopped: the check is clean", stopped)
 		}
@@ -614,11 +616,12 @@ func TestUncheckedDrivesLoseNothing(t *testing.T) {
 		for n := byte(1); down && n <= 5; n++ {
 			w.SetState(n, cluster.DriveDown)
 		}
-		rep := w.check(t, false, func(c *Config) {
+		rep := w.check(t, func(c *Config) {
 			c.Deep = false
 			c.OnLost = func(o storage.Owner, _ *metapb.ChunkRef, why string) { t.Errorf("%s is lost: %s", o.Key, why) }
 			for i := range len(c.Drives) - 1 {
-				c.Drives[i].Scan = func(context.Context, func(Frame) error) error { return errors.New("the drive is not open") }
+				w.Drives[c.Drives[i].ID].Fail = func(string) error { return errors.New("the drive is not open") }
+				c.Drives[i].Scan = func(context.Context, uint64, func(Frame) error) error { return errors.New("the drive is not open") }
 			}
 		})
 		if rep.Found == 0 || len(w.bad) > 0 || slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind != KindDrive }) {

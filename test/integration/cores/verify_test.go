@@ -1,13 +1,17 @@
 package cores
 
 import (
+	"fmt"
 	"sync"
 	"testing"
 	"time"
 
 	"cairn/server/recovery/verify"
+	"cairn/server/status"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -38,5 +42,34 @@ func TestVerifyDoesNotReportMovingReplicasAsDamaged(t *testing.T) {
 			})
 		}
 		nodes.Wait()
+	})
+}
+
+func TestVerifyWithoutAQuorumEndsSoonAndFindsNoDamage(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, DrivesPerNode: 1, Seed: seed.Of(t), Plaintext: true, Logf: t.Logf})
+		testkit.Must(t, cores.Start(t.Context(), c))
+		defer end(t, c)
+		first := c.Nodes[0].Process().(cores.Node).Core
+		time.Sleep(time.Minute) // the metadata spreads
+		b, err := harness.MakeBucket(t.Context(), first, "bucket")
+		testkit.Must(t, err)
+		for i := range 20 {
+			testkit.Must(t, b.Put(t.Context(), fmt.Sprint(i), make([]byte, 5000)))
+		}
+		for _, n := range c.Nodes[1:] {
+			n.Kill()
+		}
+		began := time.Now()
+		report, err := first.Verify(t.Context(), false, func(p status.Progress) { t.Log(time.Since(began), p) })
+		if took := time.Since(began); err != nil || report.Found == 0 || took > time.Minute {
+			t.Errorf("got %d problems after %v (%v), want an incomplete result within a minute", report.Found, took, err)
+		}
+		for _, p := range report.Problems {
+			if !p.Unchecked && p.Kind != verify.KindDrive {
+				t.Errorf("want no damage, got %v", p)
+			}
+		}
 	})
 }
