@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/storage"
 	"cairn/test/testkit/bubble"
 )
@@ -38,6 +39,7 @@ func (n *crashingNode) start(t *testing.T) *Interrupted {
 	n.open = map[storage.ChunkID]storage.PGID{}
 	w := NewInterrupted(InterruptedConfig{
 		Topology: n.Topology, Stores: n.Store, Plane: n, Refers: n, File: n,
+		Table:      func(context.Context) (*cluster.Topology, error) { return n.Topology(), nil },
 		Complete:   func(context.Context) error { return n.incomplete },
 		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
 		Discarding: func() bool { return n.discarding },
@@ -71,7 +73,13 @@ func TestInterruptedWritesAreShownUntilTheyAreProvenOrphans(t *testing.T) {
 		expect("during an upload", 0, 1)
 		n.begin("after the record")
 		late := n.begin("late")
+		for d := range byte(3) {
+			n.Drive(d + 1).Fail = func(string) error { return errors.New("not connected yet") }
+		}
 		w = n.start(t)
+		for d := range byte(3) {
+			n.Drive(d + 1).Fail = nil
+		}
 		expect("after a crash", 9000, 3)
 		n.rows["late"] = late
 		w = n.start(t)
