@@ -32,7 +32,9 @@ func ReadAhead(ctx context.Context) int {
 
 // RunVerifier is an optional capability of a ShardStore, for background work.
 type RunVerifier interface {
-	// VerifyRun reads a shard and the rest of its run from the medium, at most count shards. It returns how many
+	// SortByLocation puts shards into the order in which the medium reads them fastest.
+	SortByLocation(shards []ShardInfo)
+	// VerifyRun reads the first shards with their headers from the medium, about RunBytes at most. It returns how many
 	// consecutive ones it has found intact. That says nothing about the next one, and a store may always return 0.
-	VerifyRun(ctx context.Context, id ShardID, count int) int
+	VerifyRun(ctx context.Context, shards []ShardInfo) int
 }

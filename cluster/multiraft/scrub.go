@@ -19,14 +19,15 @@ type Damage struct {
 	store *raftlog.Engine
 }
 
-// Scrub reads all tables of the logs and states of this process from their drives, and returns the stores in which a
+// Scrub reads all tables of the log and state of a drive from its disk. Damaged then returns the stores in which a
 // checksum is wrong. It changes nothing, so the replicas continue. It calls rest after each table. Error: ctx's.
-func (h *Host) Scrub(ctx context.Context, rest func()) (found []Damage, err error) {
+func (h *Host) Scrub(ctx context.Context, drive storage.DriveID, rest func()) error {
 	for _, ds := range h.openDrives() {
-		damage, _ := ds.scrub(ctx, rest)
-		found = append(found, damage...)
+		if ds.d.ID == drive {
+			ds.scrub(ctx, rest)
+		}
 	}
-	return found, ctx.Err()
+	return ctx.Err()
 }
 
 // Intact scrubs without a pause, and returns the running replicas whose drives it has read completely without finding

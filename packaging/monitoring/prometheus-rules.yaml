@@ -85,6 +85,13 @@ groups:
         annotations:
           summary: "The medium of {{ $labels.subject }} has too few drives"
           action: "The class uses all drives until its medium can give its protection level and has room for its data. Add drives of its medium, correct their labels, or run 'cairn media {{ $labels.subject }}=any'"
+      - alert: CairnCheckLate
+        expr: max by (job, subject) (cairn_condition{condition="check-late"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "A background check is late"
+          action: "Damage can stay unnoticed until the check ends. Bring back or replace drives that are down or slow. If clients keep the drives busy, add drives"
       - alert: CairnKeysMissing
         expr: max by (job, subject) (cairn_condition{condition="keys-missing"}) > 0
         for: 30s

@@ -233,6 +233,9 @@ type Core struct {
 	foreignKeys    objects.Keys                                    // see Tuning.Keys
 	openKeyService func(*kms.ExternalService) (kms.Wrapper, error) // see Tuning.OpenKeyService
 	keyFilesMu     sync.Mutex                                      // held while a key that seals secrets is read or created, see localSealKey
+
+	metadataScrub *checker.MetadataScrub
+	metadataCheck *checker.MetadataCheck
 }
 
 // RepairWorkers are the parts of package repair.
@@ -333,6 +336,8 @@ const (
 	clockName, damageName, foundName = "clock.json", "damage.json", "found.json"
 	scrubName, roomName              = "scrub.json", "room.json"
 	metadataDamageName               = "metadata-damage.json"
+	metadataScrubName                = "metadata-scrub.json"
+	metadataCheckName, censusName    = "metadata-check.json", "census.json"
 )
 
 // writeBuffers is the total size of the write buffers of a drive's log, state and index. Each of these stores has two:
@@ -560,10 +565,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m, complete),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
-		Scrub: repair.NewScrub(repair.ScrubConfig{
-			Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Complete: complete, Damage: known,
-			Progress: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, scrubName), 64 << 10}, Logger: log, Now: rangeTime, PageMax: tune.PageRows,
-		}),
+		Scrub:  c.makeScrub(m, complete, rangeTime, tune.PageRows),
 		Sweep: repair.NewSweep(repair.SweepConfig{
 			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, PageMax: tune.PageRows,
 		}),
@@ -582,10 +584,11 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	if err := c.makeAudit(tune.OpenTarget); err != nil {
 		return err
 	}
+	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, checker.FirstScrubDelay)
+	c.metadataScrub, c.metadataCheck = checker.NewMetadataScrub(&c.Checker.Node, c.walkFile(metadataScrubName), scrubAfter), c.makeMetadataCheck()
 	if !tune.Workers {
 		return nil
 	}
-	scrubAfter := cmp.Or(tune.ScrubMetadataAfter, checker.FirstScrubDelay)
 	for _, w := range []struct {
 		worker  worker.Worker
 		options worker.Options
@@ -597,7 +600,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Repair.Rows, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Healer, worker.Options{Interval: 30 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Resync, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
-		{c.Repair.Scrub, worker.Options{Interval: time.Hour, Pace: c.scrubPace()}},
+		{c.Repair.Scrub, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Sweep, worker.Options{Interval: 5 * time.Second}},
 		{c.Repair.Relink, worker.Options{Interval: 2 * time.Second, BackoffMax: time.Minute}},
 		{c.Repair.Reencoder, worker.Options{Interval: 3 * time.Second, BackoffMax: time.Minute}},
@@ -607,11 +610,11 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.quotas, worker.Options{Interval: limits.WatchInterval, BackoffMax: limits.WatchInterval}},
 		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
-		{&checker.MetadataScrub{Node: &c.Checker.Node, Delay: scrubAfter}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
+		{c.metadataScrub, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{c.Aside, worker.Options{Interval: recovery.AsideInterval}},
-		{c.makeMetadataCheck(), worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
+		{c.metadataCheck, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Damage, worker.Options{Interval: 10 * time.Second}},
-		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute, Rate: censusRate}},
+		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMin: 5 * time.Second, BackoffMax: 30 * time.Second}},
 		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
 		{c.Splits, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
@@ -689,27 +692,6 @@ func (c *Core) wakeOnChange(ctx context.Context) {
 				h.Wake()
 			}
 		}
-	}
-}
-
-// scrubPaceEvery is how often the rate of scrub is adjusted to the amount of data on the drives.
-const scrubPaceEvery = 10 * time.Minute
-
-// scrubPace returns a function that returns the rate at which scrub reads all data of this node in the time of one
-// pass. The function is not safe for concurrent use.
-func (c *Core) scrubPace() func() float64 {
-	var rate float64
-	var at time.Time
-	return func() float64 {
-		if now := time.Now(); at.IsZero() || now.Sub(at) > scrubPaceEvery {
-			var bytes, shards int64
-			for _, d := range c.Controller.Drives() {
-				b, n := d.Held()
-				bytes, shards = bytes+b, shards+n
-			}
-			rate, at = repair.ScrubRate(bytes, shards, repair.ScrubPassEvery), now
-		}
-		return rate
 	}
 }
 

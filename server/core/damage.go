@@ -22,16 +22,15 @@ func (c *Core) makeKnown(m ranges) {
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.DamageFileBytesMax},
 	})
 	c.found.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, foundName), overview.FindingsBytes}
-	cfg := repair.CensusConfig{Damage: c.Repair.Damage, Named: &named{c: c}, Topology: c.Controller.Topology, Stores: c.store, Refers: m, Now: c.env.Now}
+	cfg := repair.CensusConfig{
+		Damage: c.Repair.Damage, Named: func() repair.Named { return &named{c: c} }, Topology: c.Controller.Topology, Stores: c.store, Refers: m,
+		Chunks: c.estimateChunks, Progress: c.walkFile(censusName), Now: c.env.Now,
+	}
 	if c.node != nil {
-		cfg.Here = c.leadsSystem
+		cfg.Here, cfg.Peers = c.leadsSystem, c.censusSnapshots
 	}
 	c.Repair.Census = repair.NewCensus(cfg)
 }
-
-// censusRate is the maximum number of chunks that the census checks per second: ten million objects take some hours,
-// and about a tenth of a core.
-const censusRate = 1000
 
 // named lists the chunks that versions and uploads name, bucket by bucket: see repair.Named. It supports one walk at a
 // time.
@@ -69,7 +68,7 @@ func (n *named) listOnce(ctx context.Context) error {
 
 // Named returns the chunks of one page of versions, no matter which node leads their range.
 func (n *named) Named(ctx context.Context, after repair.Cursor) (chunks []repair.NamedChunk, next repair.Cursor, err error) {
-	if after == (repair.Cursor{}) {
+	if after == (repair.Cursor{}) || n.buckets == nil {
 		if err := n.list(ctx); err != nil {
 			return nil, after, err
 		}
@@ -213,6 +212,7 @@ func (c *Core) damageHere() *overview.DamageReport {
 	for id, r := range s.Rot {
 		l.Rot[id.String()] = r.Places
 	}
+	l.Walks, l.Census = c.walksHere(), c.Repair.Census.Snapshot()
 	st := c.Repair.Scrub.Stats()
 	l.Scrub = status.Scrub{
 		Node: string(c.nodeID()), Began: overview.TimeOf(st.PassStarted), Ended: overview.TimeOf(st.PassEnded), GroupsDone: st.PGsDone, Groups: st.PGs,

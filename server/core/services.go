@@ -87,9 +87,9 @@ func (c *Core) makeRelink(heldMax int) *repair.Relink {
 }
 
 func (c *Core) makeMetadataCheck() *checker.MetadataCheck {
-	return &checker.MetadataCheck{
-		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, NodeReports: c.looks,
-	}
+	return checker.NewMetadataCheck(checker.MetadataCheckConfig{
+		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, NodeReports: c.looks, File: c.walkFile(metadataCheckName),
+	})
 }
 
 // unreferenced is Checker.Unreferenced for the controller, which starts before the checker exists.

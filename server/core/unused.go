@@ -46,7 +46,7 @@ func (c *Core) setUnusedAside(ctx context.Context, joins bool) error {
 		return nil
 	}
 	// The store's drives come first, see controller.IsArchived.
-	names := []string{"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName, roomName, openWritesName, metadataDamageName, vfsx.FileKeysName}
+	names := []string{"zone-a", escrow.UsersKey().Name, escrow.EventsKey().Name, escrow.MetadataKey().Name, clockName, damageName, foundName, scrubName, roomName, openWritesName, metadataDamageName, metadataScrubName, metadataCheckName, censusName, vfsx.FileKeysName}
 	if credentials { // otherwise they stay: they may have been copied from another node
 		names = append(names, config.CredentialsFile)
 	}

@@ -286,6 +286,7 @@ type Redundancy struct {
 	DamagedShards int64        `json:"damaged_shards"`        // found missing or corrupt, and not repaired yet
 	Unreadable    int          `json:"unreadable_groups"`     // placement groups in use with fewer drives up than a read needs
 	Scrub         []Scrub      `json:"scrub,omitempty"`       // by node
+	Walks         []Walk       `json:"walks,omitempty"`       // passes in progress
 }
 
 // LostObject is an object with a version that cannot be read completely.
@@ -300,7 +301,7 @@ type LostObject struct {
 type Scrub struct {
 	Node        string     `json:"node"`
 	Began       *time.Time `json:"began,omitempty"` // the current pass; absent between passes
-	GroupsDone  int        `json:"groups_done"`     // placement groups that this pass has read
+	GroupsDone  int        `json:"groups_done"`     // the progress of this pass, as a part of Groups
 	Groups      int        `json:"groups"`
 	BadNow      int64      `json:"bad_now"` // shards that this pass found missing or corrupt
 	RepairedNow int64      `json:"mended_now"`

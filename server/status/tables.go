@@ -148,6 +148,7 @@ func (s *Status) printDetails(w io.Writer) {
 	terminal.Fprintf(w, "  repair: %s in placement groups to rebuild, %s with missed writes, %s repaired since the start\n",
 		count(r.DirtySlots, "position"), atLeast(r.RepairQueue, r.RepairMore, "chunk"), count(int(r.Repaired), "shard"))
 	s.printScrub(w)
+	s.printWalks(w)
 	garbage := atLeast(r.GarbageQueue, r.GarbageMore, "removal")
 	if r.GarbageQueue == 1 {
 		terminal.Fprintf(w, "  garbage: %s has to be reclaimed\n", garbage)

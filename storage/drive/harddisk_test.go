@@ -149,13 +149,23 @@ func TestVerifyRunStopsAtDamage(t *testing.T) {
 		d := told(t, hardDisk(fs))
 		appendInterleaved(t, d, 1, runLength+4)
 		first := shardID(1, 1, 0)
-		if got := d.VerifyRun(ctx, first, 64); got != runLength {
+		var shards []storage.ShardInfo
+		for stripe := runLength + 3; stripe >= 0; stripe-- {
+			shards = append(shards, storage.ShardInfo{ID: shardID(1, 1, stripe)})
+		}
+		d.SortByLocation(shards)
+		if got := d.VerifyRun(ctx, shards); got != runLength {
 			t.Errorf("%d shards are intact, want the run of %d", got, runLength)
 		}
 		at := d.locateRun(first, 64)[5]
 		d.withExtent(at.extent, func(f vfsx.File) { testkit.Must(t, f.PunchHole(int64(at.off)+10_000, 100)) })
-		if got := d.VerifyRun(ctx, first, 64); got != 5 {
+		if got := d.VerifyRun(ctx, shards); got != 5 {
 			t.Errorf("%d shards are intact, want the 5 before the damage", got)
+		}
+		at = d.locateRun(first, 64)[2]
+		testkit.Must(t, fs.XorByte(d.extentPath(at.extent), int64(at.off)+60, 1))
+		if got := d.VerifyRun(ctx, shards); got != 2 {
+			t.Errorf("%d shards are intact, want the 2 before the damaged header", got)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -205,8 +206,37 @@ func (d *Drive) acquireHead() (release func()) {
 
 var _ storage.RunVerifier = (*Drive)(nil)
 
+// SortByLocation implements storage.RunVerifier for hard disks.
+func (d *Drive) SortByLocation(shards []storage.ShardInfo) {
+	if !d.cfg.Rotating || d.enter() != nil {
+		return
+	}
+	defer d.gate.Leave()
+	places := make(map[storage.ShardID]place, len(shards))
+	for _, sh := range shards {
+		at, _, _ := d.index.location(appendShardKey(nil, &sh.ID)) // the read will report an error
+		places[sh.ID] = at.place
+	}
+	slices.SortFunc(shards, func(a, b storage.ShardInfo) int {
+		x, y := places[a.ID], places[b.ID]
+		return cmp.Or(cmp.Compare(x.extent, y.extent), cmp.Compare(x.off, y.off))
+	})
+}
+
+// locateNeighbors returns the locations of the first shards, as far as they make a run without a seek.
+func (d *Drive) locateNeighbors(shards []storage.ShardInfo) (run []location) {
+	for i, sh := range shards {
+		at, ok, err := d.index.location(appendShardKey(nil, &sh.ID))
+		if err != nil || !ok || i > 0 && (len(spansOf([]location{run[i-1], at})) > 1 || at.off-run[0].off >= storage.RunBytes) {
+			break
+		}
+		run = append(run, at)
+	}
+	return run
+}
+
 // VerifyRun implements storage.RunVerifier for hard disks.
-func (d *Drive) VerifyRun(ctx context.Context, id storage.ShardID, count int) (intact int) {
+func (d *Drive) VerifyRun(ctx context.Context, shards []storage.ShardInfo) (intact int) {
 	if !d.cfg.Rotating {
 		return 0
 	}
@@ -219,7 +249,7 @@ func (d *Drive) VerifyRun(ctx context.Context, id storage.ShardID, count int) (i
 		return 0
 	}
 	defer d.gate.Leave()
-	run := d.locateRun(id, count)
+	run := d.locateNeighbors(shards)
 	spans := spansOf(run)
 	forget := func() {
 		for _, s := range spans {
@@ -235,10 +265,10 @@ func (d *Drive) VerifyRun(ctx context.Context, id storage.ShardID, count int) (i
 	var buf []byte
 	for _, at := range run {
 		buf = slices.Grow(buf[:0], int(at.payload))[:at.payload]
-		if d.read(&id, 0, buf, verified) != nil {
+		id := shards[intact].ID
+		if _, err := d.Header(ctx, id); err != nil || d.read(&id, 0, buf, verified) != nil {
 			break
 		}
-		id.Stripe++
 		intact++
 	}
 	return intact

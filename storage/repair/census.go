@@ -1,13 +1,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/storage/syncx"
+	"cairn/storage/walker"
 )
 
 // NamedChunk is a chunk with its owner.
@@ -21,7 +26,8 @@ type NamedChunk struct {
 // Named iterates over all chunks to which rows refer.
 type Named interface {
 	// Named returns the chunks of some rows after a place, and the place from which to continue. The zero place comes
-	// before all others, and is returned at the end. The caller may keep places, but not beyond a restart.
+	// before all others, and is returned at the end. A place without a key is the end of its bucket, and one
+	// without a sequence is before its key.
 	Named(ctx context.Context, after Cursor) (chunks []NamedChunk, next Cursor, err error)
 }
 
@@ -33,44 +39,102 @@ type Cursor struct {
 	Upload bool // Seq is an upload's
 }
 
-// CensusConfig is the configuration of a Census. All fields except Here and Now are required.
+// CensusConfig is the configuration of a Census. The fields up to Refers are required.
 type CensusConfig struct {
 	Damage   *DamageRegistry
-	Named    Named
+	Named    func() Named // returns a new iteration
 	Topology func() *cluster.Topology
 	Stores   Stores
 	Refers   Referrer
-	Here     func() bool      // whether this node does the census for the entire store; nil means yes
-	Now      func() time.Time // wall clock; default time.Now
-	Every    time.Duration    // time from the end of a pass to the next one; default ScrubPassEvery
+	Here     func() bool                    // whether this node runs the census for the entire store; nil means yes
+	Peers    func(context.Context) [][]byte // returns the Snapshot of the other nodes
+	Chunks   func(context.Context) int64    // estimates the size of a pass
+	Progress Progress                       // nil: a restart begins a new pass
+	Now      func() time.Time               // wall clock; default time.Now
+	Every    time.Duration                  // period of the passes; default ScrubPassEvery
 }
 
 // Census is the worker that checks for every object whether the shards from which it is read exist. Scrub and Resync
 // use the lists of the drives, so they cannot notice a chunk without any remaining shard. A pass runs whenever
 // placement groups got other drives and these have been filled, because only then can entire chunks be lost. Otherwise,
-// passes are as frequent as those of scrub. Census reads only the headers of the first stripe and no data.
+// passes are as frequent as those of scrub. For each chunk, Census reads one header, and looks for k shards of
+// the first stripe in the drives' indexes.
+//
+// The parts of its walk are the intervals of keys that the ranges had when the pass began. If drives change meanwhile,
+// the pass continues, so that every object has its turn. But only the next one counts as a check of the new drives.
 type Census struct {
 	cfg    CensusConfig
-	at     Cursor
-	chunks []NamedChunk
-	last   bool
-	under  bool   // a pass is in progress
-	drives uint64 // the drives when the pass began, see DrivesOf
-	unsure bool   // the pass has met a chunk whose state depends on drives that did not respond
-	next   time.Time
+	walker *walker.Walker[censusPosition]
+	turns  syncx.KeyedMutex[storage.DriveID]
+	here   bool      // in the latest step
+	copied time.Time // when Peers was last called
 }
+
+// censusPosition is the position of a pass in one interval of keys.
+type censusPosition struct {
+	At     savedCursor  `json:"at"`
+	End    *savedCursor `json:"end,omitempty"`   // nil: after the last key
+	Again  *savedCursor `json:"again,omitempty"` // before the first chunk that depends on drives that did not respond
+	Drives uint64       `json:"drives"`          // DrivesOf when the pass began
+}
+
+// savedCursor is a Cursor for JSON, which would change a string that is not UTF-8.
+type savedCursor struct {
+	Bucket storage.BucketID `json:"bucket"`
+	Key    []byte           `json:"key,omitempty"`
+	Seq    storage.Seq      `json:"seq,omitempty"`
+	Upload bool             `json:"upload,omitempty"`
+}
+
+// endsBefore reports whether a key is beyond the interval.
+func (p *censusPosition) endsBefore(bucket storage.BucketID, key storage.Key) bool {
+	return p.End != nil && cmp.Or(cmp.Compare(bucket, p.End.Bucket), cmp.Compare(key, storage.Key(p.End.Key))) >= 0
+}
+
+const (
+	censusPartsMax = 16        // each keeps a page of chunks in memory
+	censusCopyTime = time.Hour // the most work that is repeated if the node that runs the census fails
+)
 
 // NewCensus returns a Census.
 func NewCensus(cfg CensusConfig) *Census {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	if cfg.Here == nil {
+		cfg.Here = func() bool { return true }
+	}
 	cfg.Every = defDur(cfg.Every, ScrubPassEvery)
-	return &Census{cfg: cfg}
+	c := &Census{cfg: cfg, copied: time.Now()}
+	c.walker = walker.New(walker.Config[censusPosition]{
+		Name: "census", Period: cfg.Every, Share: walker.ShareUsual, File: cfg.Progress, Now: cfg.Now,
+		Fixed: true, Parts: c.parts, Ready: c.ready, Walk: c.walk, End: c.end,
+	})
+	return c
 }
 
 // Name returns the name of the worker.
-func (c *Census) Name() string { return "census" }
+func (c *Census) Name() string { return c.walker.Name() }
+
+// Status returns the progress, if this node runs the census.
+func (c *Census) Status() walker.Status {
+	if !c.cfg.Here() {
+		return walker.Status{}
+	}
+	return c.walker.Status()
+}
+
+// Snapshot returns the position from which another node may continue. There is none while this node knows of lost
+// chunks: the other node would skip them, and their records could get lost with this one.
+func (c *Census) Snapshot() []byte {
+	running := func() bool { return !c.walker.Status().Began.IsZero() }
+	before := running()
+	b, err := c.walker.Snapshot()
+	if s := c.cfg.Damage.Summary(); err != nil || (before || running()) && len(s.Damage) > 0 && s.Damage[0].Lost {
+		return nil
+	}
+	return b
+}
 
 // DrivesOf returns a checksum of the drives of all placement groups. It changes if a drive was replaced, rolled
 // back, or removed without a replacement. It also changes with a restore or a recovery, whose rows may name shards
@@ -108,82 +172,131 @@ func filling(t *cluster.Topology) bool {
 // searching reports whether Relink may still find data that rows lack.
 func searching(t *cluster.Topology) bool { return t.Relink != 0 && t.Format >= cluster.Format3 }
 
-// censusRetry is the time after which a pass is repeated that could not check every chunk.
-const censusRetry = 30 * time.Second
-
-// censusStep is the number of chunks after which a step ends.
-const censusStep = 64
-
-// Step checks some chunks.
-func (c *Census) Step(ctx context.Context) (done int64, more bool, err error) {
-	t := c.cfg.Topology()
-	drives := DrivesOf(t)
-	if c.cfg.Here != nil && !c.cfg.Here() || searching(t) {
-		c.under = false
-		return 0, false, nil
-	}
-	if !c.under || drives != c.drives {
-		l := c.cfg.Damage.looked()
-		if filling(t) || time.Now().Before(c.next) || len(t.PGs) == 0 || l.Drives == drives && min(cluster.Ago(l.Counted, c.cfg.Now()), cluster.Ago(l.Verified, c.cfg.Now())) < c.cfg.Every {
-			return 0, false, nil
+// Step implements worker.Worker.
+func (c *Census) Step(ctx context.Context) (int64, bool, error) {
+	here := c.cfg.Here()
+	if c.cfg.Peers != nil && (here && !c.here || !here && time.Since(c.copied) >= censusCopyTime) {
+		for _, snapshot := range c.cfg.Peers(ctx) {
+			c.walker.Adopt(snapshot)
 		}
-		c.under, c.drives, c.at, c.chunks, c.last, c.unsure = true, drives, Cursor{}, nil, false, false
+		c.copied = time.Now()
 	}
-	for done < censusStep {
-		if len(c.chunks) == 0 {
-			if c.last {
-				if c.under = false; c.unsure {
-					c.next = time.Now().Add(censusRetry)
-				} else {
-					c.cfg.Damage.counted(c.drives)
-				}
-				c.cfg.Damage.Save(true)
-				return done, false, nil
-			}
-			if c.chunks, c.at, err = c.cfg.Named.Named(ctx, c.at); err != nil {
-				return done, false, err
-			}
-			c.last = c.at == Cursor{}
-			if done++; len(c.chunks) == 0 {
-				continue
-			}
-		}
-		if err := c.count(ctx, t, &c.chunks[0]); err != nil {
-			return done, false, err
-		}
-		c.chunks = c.chunks[1:]
-		done++
+	if c.here = here; here && c.needsPass() {
+		c.walker.Begin()
+	} else if here {
+		c.walker.Abandon()
 	}
-	return done, true, nil
+	return 0, false, c.walker.Run(ctx)
 }
 
-// count checks whether the shards that reads use exist for a chunk. If one is missing, it checks what is left.
-func (c *Census) count(ctx context.Context, t *cluster.Topology, n *NamedChunk) error {
-	x := examiner{topology: t, stores: c.cfg.Stores, refers: c.cfg.Refers}
-	d, unsure := x.examine(ctx, n.Owner, n.Ref, (1<<n.Ref.K-1)&^n.Ref.Missing)
-	if ctx.Err() != nil || d.Shards == 0 && !d.Lost && (unsure == nil || x.readable(ctx, n.Owner, n.Ref)) {
-		return ctx.Err()
+// needsPass reports whether neither a pass nor a verification has checked the present drives within the period.
+func (c *Census) needsPass() bool {
+	t, l := c.cfg.Topology(), c.cfg.Damage.looked()
+	old := func(at time.Time) bool { return cluster.Ago(at, c.cfg.Now()) >= c.cfg.Every }
+	return len(t.PGs) > 0 && (l.Drives != DrivesOf(t) || old(l.Verified) && (old(l.Counted) || c.walker.Due()))
+}
+
+func (c *Census) ready() bool {
+	t := c.cfg.Topology()
+	return c.cfg.Here() && !searching(t) && c.needsPass() && (c.walker.Status().Parts > 0 || !filling(t))
+}
+
+// parts cuts the keys at the starts of ranges. Each part ends where the next one begins, so they cover all keys even if
+// the topology is outdated.
+func (c *Census) parts(ctx context.Context) ([]walker.Part[censusPosition], error) {
+	t, starts := c.cfg.Topology(), []cluster.Pos{{}}
+	for _, g := range t.Groups {
+		starts = append(starts, g.Bounds.Start)
 	}
+	slices.SortFunc(starts, cluster.Pos.Compare)
+	starts = slices.Compact(starts)
+	parts, drives := make([]walker.Part[censusPosition], min(len(starts), censusPartsMax)), DrivesOf(t)
+	var size int64
+	if c.cfg.Chunks != nil {
+		size = c.cfg.Chunks(ctx) / int64(len(parts))
+	}
+	for i := range parts {
+		start := starts[i*len(starts)/len(parts)]
+		at := savedCursor{Bucket: start.Bucket, Key: []byte(start.Key)}
+		parts[i] = walker.Part[censusPosition]{Name: fmt.Sprint(i), Size: size, Start: censusPosition{At: at, Drives: drives}}
+		if i > 0 {
+			parts[i-1].Start.End = &at
+		}
+		if i > 0 && start.Key == "" {
+			parts[i].Start.At.Bucket-- // the end of the bucket before
+		}
+	}
+	return parts, nil
+}
+
+func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]) error {
+	pos, named := cursor.Position(), c.cfg.Named()
+	for {
+		began, at := time.Now(), pos.At
+		chunks, next, err := named.Named(ctx, Cursor{at.Bucket, storage.Key(at.Key), at.Seq, at.Upload})
+		if err = cmp.Or(err, cursor.Rest(ctx, began)); err != nil {
+			return err
+		}
+		chunks = slices.DeleteFunc(chunks, func(n NamedChunk) bool { return pos.endsBefore(n.Owner.Bucket, n.Owner.Key) })
+		suspects := c.suspects(ctx, cursor, chunks)
+		for i := range suspects {
+			began := time.Now()
+			known, err := c.count(ctx, &suspects[i])
+			if err = cmp.Or(err, cursor.Rest(ctx, began)); err != nil {
+				return err
+			}
+			if !known && pos.Again == nil {
+				pos.Again = &at
+			}
+		}
+		if len(suspects) > 0 {
+			c.cfg.Damage.Save(true) // before the position, or a crash would lose the findings
+		}
+		if next != (Cursor{}) && !pos.endsBefore(next.Bucket, next.Key) {
+			pos.At = savedCursor{next.Bucket, []byte(next.Key), next.Seq, next.Upload}
+			cursor.Advance(ctx, pos, int64(len(chunks)))
+			continue
+		}
+		if pos.Again == nil {
+			cursor.Advance(ctx, pos, int64(len(chunks)))
+			return nil
+		}
+		pos.At, pos.Again = *pos.Again, nil
+		cursor.Advance(ctx, pos, 0)
+		return errs.New(errs.Unavailable, "census", "", "some objects cannot be checked until their drives respond")
+	}
+}
+
+func (c *Census) end(_ context.Context, last map[string]censusPosition) error {
+	drives := DrivesOf(c.cfg.Topology())
+	for _, pos := range last {
+		if pos.Drives != drives {
+			return nil
+		}
+	}
+	c.cfg.Damage.counted(drives)
+	c.cfg.Damage.Save(true)
+	return nil
+}
+
+// count checks what is left of a chunk, and records its damage. known is false if it may be lost, depending on drives
+// that did not respond.
+func (c *Census) count(ctx context.Context, n *NamedChunk) (known bool, err error) {
 	// The chunk may have been removed or moved since its row was read.
 	ref, err := c.cfg.Refers.Ref(ctx, n.Owner, storage.ChunkID(n.Ref.Id))
 	if err != nil || ref == nil {
-		return err
+		return true, err
 	}
-	x.topology = c.cfg.Topology()
-	d, unsure = x.confirm(ctx, n.Owner, ref, 1<<(ref.K+ref.M)-1)
-	if !d.Lost && (d.Shards != 0 || unsure != nil) && !x.readable(ctx, n.Owner, ref) {
-		c.unsure = true
-	}
-	if d.Shards == 0 && !d.Lost {
-		return ctx.Err()
-	}
+	x := examiner{topology: c.cfg.Topology(), stores: c.cfg.Stores, refers: c.cfg.Refers}
+	d, unsure := x.confirm(ctx, n.Owner, ref, 1<<(ref.K+ref.M)-1)
+	known = d.Lost || d.Shards == 0 && unsure == nil || x.readable(ctx, n.Owner, ref)
 	pg := x.topology.PGs[storage.PGID(ref.Pg)]
-	if !d.Lost && slices.ContainsFunc(indexesOf(d.Shards), func(i int) bool { return pg.DirtySince[i] != 0 }) {
-		return nil // Resync repairs it
+	leftToResync := slices.ContainsFunc(indexesOf(d.Shards), func(i int) bool { return isDirty(&pg, i) })
+	if d.Lost || d.Shards != 0 && !leftToResync {
+		d.Repair = true
+		c.cfg.Damage.Found(d)
 	}
-	d.Repair = true
-	c.cfg.Damage.Found(d)
-	return ctx.Err()
+	return known, ctx.Err()
 }
 
 // readable reports whether drives that respond have enough shards of the first stripe of a chunk.

@@ -20,7 +20,7 @@ func (w *world) Named(_ context.Context, after Cursor) ([]NamedChunk, Cursor, er
 	defer w.mu.Unlock()
 	var keys []storage.Key
 	for key := range w.rows {
-		if key > after.Key {
+		if key > after.Key || key == after.Key && after.Seq == 0 {
 			keys = append(keys, key)
 		}
 	}
@@ -29,7 +29,7 @@ func (w *world) Named(_ context.Context, after Cursor) ([]NamedChunk, Cursor, er
 		return nil, Cursor{}, nil
 	}
 	o := w.rows[keys[0]]
-	return []NamedChunk{{Owner: storage.Owner{Bucket: 1, Key: keys[0], Write: o.write}, Ref: o.data.Chunks[0]}}, Cursor{Key: keys[0]}, nil
+	return []NamedChunk{{Owner: storage.Owner{Bucket: 1, Key: keys[0], Write: o.write}, Ref: o.data.Chunks[0]}}, Cursor{Bucket: 1, Key: keys[0], Seq: o.seq}, nil
 }
 
 func (w *world) known(file Progress) *DamageRegistry {
@@ -57,7 +57,7 @@ func TestCensusFindsWhatNoDriveLists(t *testing.T) {
 
 		file := &memProgress{}
 		k := w.known(file)
-		c := NewCensus(CensusConfig{Damage: k, Named: w, Topology: w.Topology, Stores: w.Store, Refers: w})
+		c := NewCensus(CensusConfig{Damage: k, Named: func() Named { return w }, Topology: w.Topology, Stores: w.Store, Refers: w})
 		settle(t, c)
 		s := k.Summary()
 		if len(s.Damage) != 2 || !s.Damage[0].Lost || s.Damage[0].Owner.Key != "lost" || s.Damage[1].Lost || s.Counted.IsZero() || s.Drives != DrivesOf(w.Topology()) {
@@ -197,12 +197,11 @@ func TestCensusWithoutDrivesDoesNotCount(t *testing.T) {
 		id.Index = 1
 		w.Drive(2).Drop(id)
 		k, stores := w.known(nil), Stores(func(storage.DriveID) storage.ShardStore { return nil })
-		c := NewCensus(CensusConfig{Damage: k, Named: w, Topology: w.Topology, Stores: func(id storage.DriveID) storage.ShardStore { return stores(id) }, Refers: w})
+		c := NewCensus(CensusConfig{Damage: k, Named: func() Named { return w }, Topology: w.Topology, Stores: func(id storage.DriveID) storage.ShardStore { return stores(id) }, Refers: w})
 		if _, _, _ = c.Step(t.Context()); !k.Summary().Counted.IsZero() || len(k.Summary().Damage) != 0 {
 			t.Fatalf("no drive has responded: %+v", k.Summary())
 		}
 		stores = w.Store
-		time.Sleep(censusRetry)
 		settle(t, c)
 		if s := k.Summary(); s.Counted.IsZero() || len(s.Damage) != 1 || !s.Damage[0].Lost {
 			t.Errorf("want one lost chunk: %+v", s)

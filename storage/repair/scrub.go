@@ -12,6 +12,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
+	"cairn/storage/walker"
 )
 
 // ScrubConfig is the configuration of a Scrub. Topology, Stores, Local, Plane and Refers are required. Zero values are
@@ -27,16 +29,17 @@ type ScrubConfig struct {
 	Progress  Progress        // nil: a restart begins a new pass
 	Logger    *slog.Logger
 	Now       func() time.Time // wall clock, used to estimate ages before querying a range; default time.Now
-	PassEvery time.Duration    // time from the end of a pass to the next one; default ScrubPassEvery
-	StepBytes int64            // approximate number of bytes after which a step ends; default 4 MiB
-	PageMax   int              // list entries per drive kept in memory; default 4096
+	PassEvery time.Duration    // period of the passes; default ScrubPassEvery
+	PageMax   int              // shards per drive that are sorted and read together; default 4096
 	StuckMax  int              // maximum number of remembered damaged chunks; default 1000
+	// Held returns the contents of a local drive, which set the pace. nil: only the share of the time limits it.
+	Held func(storage.DriveID) (bytes, shards int64)
 }
 
 // Scrub is the worker that slowly reads every shard on this node's drives, so that corruption is found while there is
 // enough redundancy to repair it. It also finds shards that no drive lists any more (for example, a frame skipped in
-// recovery), and orphans. Its steps count bytes, plus a small amount for each shard. The runner should limit it to
-// ScrubRate.
+// recovery), and orphans. Each drive is a part of its walk: it first reads its own shards, and then compares the lists
+// of some of its placement groups.
 //
 // # Orphans
 //
@@ -49,27 +52,29 @@ type ScrubConfig struct {
 //     together (Complete).
 //   - The frames on all drives that list the chunk have the same owner.
 type Scrub struct {
-	cfg   ScrubConfig
-	state progress
-	saved time.Time
-	pos   *scrubPos
-	buf   []byte
-	bad   *stuck[chunkKey]
-	mu    struct {
+	*walker.Walker[scrubPosition]
+	cfg ScrubConfig
+	bad *stuck[scrubKey]
+	mu  struct {
 		sync.Mutex
 		stats ScrubStats
 	}
 }
 
+// scrubKey is a chunk with a problem, and the drive with the bad shard, if any.
+type scrubKey struct {
+	chunk storage.ChunkID
+	drive storage.DriveID
+}
+
 // ScrubStats contains statistics for status pages. The counts begin at the start of the process.
 type ScrubStats struct {
 	Bytes, Shards, Chunks int64
-	BadShards             int64 // corrupt, or listed but missing
-	MissingShards         int64 // referenced, but not listed by any drive
-	Healed                int64 // bad and missing shards that were repaired
-	OrphansRemoved        int64 // in chunks
-	Passes                int64
-	PGsDone, PGs          int       // in the current pass
+	BadShards             int64     // corrupt, or listed but missing
+	MissingShards         int64     // referenced, but not listed by any drive
+	Healed                int64     // bad and missing shards that were repaired
+	OrphansRemoved        int64     // in chunks
+	PGsDone, PGs          int       // the progress of the current pass, as a part of this node's placement groups
 	PassStarted           time.Time // start of the current pass; zero between passes
 	PassEnded             time.Time // end of the latest pass; zero if there was none
 	Pass, LastPass        ScrubPass // findings of the current pass so far, and of the latest one
@@ -77,38 +82,36 @@ type ScrubStats struct {
 
 // ScrubPass contains the findings of a pass.
 type ScrubPass struct {
-	Shards int64 `json:"shards"` // shards read
-	Bad    int64 `json:"bad"`    // corrupt or missing shards
-	Healed int64 `json:"healed"` // bad shards that were repaired
+	Shards int64 // shards read
+	Bad    int64 // corrupt or missing shards
+	Healed int64 // bad shards that were repaired
 }
 
-// scrubPos is the position of a pass within a placement group.
-type scrubPos struct {
-	pg   cluster.PG
-	srcs []*source
-	page []chunk
-	next storage.ChunkID
-	last bool
+// Names of the findings in the file.
+const countShards, countBad, countHealed = "shards", "bad", "healed"
+
+// scrubPosition is the position of a pass on one drive.
+type scrubPosition struct {
+	UntilMS int64           `json:"until_ms"` // see isNew
+	Read    bool            `json:"read"`     // all shards have been read
+	PG      storage.PGID    `json:"pg"`       // all groups before it have been compared
+	Chunk   storage.ChunkID `json:"chunk"`    // all chunks before it have been read, or compared in PG
 }
 
-// ScrubPassEvery is the maximum duration of a pass, and also the time from its end to the next pass. So every shard is
-// read once in twice this time.
+// ScrubPassEvery is the time from the start of a pass to the next one.
 const ScrubPassEvery = 14 * 24 * time.Hour
 
 // scrubRateMin makes a pass over a small amount of data take much less time than that.
 const scrubRateMin = 2 << 20
 
 // ScrubRate returns the rate, in units per second, at which a pass over the given number of shards and bytes takes at
-// most the time every. The runner decides how much of this rate is possible while clients use the drives.
+// most the time every.
 func ScrubRate(bytes, shards int64, every time.Duration) float64 {
 	return max(scrubRateMin, float64(bytes+shards*scrubShardCost)/every.Seconds())
 }
 
 // scrubShardCost is added for each shard, because a lookup costs about as much as reading this number of bytes.
 const scrubShardCost = 8 << 10
-
-// scrubPiece is the number of bytes read from a shard at a time.
-const scrubPiece = 1 << 20
 
 // NewScrub returns a Scrub.
 func NewScrub(cfg ScrubConfig) *Scrub {
@@ -117,14 +120,12 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 	}
 	cfg.Logger = defLog(cfg.Logger)
 	cfg.PassEvery = defDur(cfg.PassEvery, ScrubPassEvery)
-	cfg.StepBytes = int64(defInt(int(cfg.StepBytes), 4<<20))
 	cfg.PageMax = defInt(cfg.PageMax, 4096)
 	cfg.StuckMax = defInt(cfg.StuckMax, 1000)
-	s := &Scrub{cfg: cfg, buf: make([]byte, scrubPiece), bad: newStuck[chunkKey](cfg.StuckMax, time.Minute, time.Minute)}
-	s.state = loadProgress(cfg.Progress, cfg.Logger)
-	s.mu.stats.PassEnded = msTime(s.state.PassEndedMS)
-	s.mu.stats.PassStarted = msTime(s.state.PassStartedMS)
-	s.mu.stats.Pass, s.mu.stats.LastPass = s.state.Pass, s.state.LastPass
+	s := &Scrub{cfg: cfg, bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
+	s.Walker = walker.New(walker.Config[scrubPosition]{
+		Name: "scrub", Period: cfg.PassEvery, Share: walker.ShareMax, File: cfg.Progress, Now: cfg.Now, Parts: s.parts, Walk: s.walk,
+	})
 	return s
 }
 
@@ -135,217 +136,18 @@ func msTime(ms int64) time.Time {
 	return time.UnixMilli(ms)
 }
 
-// Name returns the name of the worker.
-func (s *Scrub) Name() string { return "scrub" }
-
 // Stats returns the current statistics.
 func (s *Scrub) Stats() ScrubStats {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.mu.stats
-}
-
-// Problems returns the damaged chunks that could not be repaired, oldest problem first.
-func (s *Scrub) Problems() []Problem { return s.bad.list() }
-
-// Step verifies a few megabytes.
-func (s *Scrub) Step(ctx context.Context) (done int64, more bool, err error) {
-	now := s.cfg.Now()
-	if s.state.PassStartedMS == 0 {
-		if s.state.PassEndedMS != 0 && cluster.Ago(msTime(s.state.PassEndedMS), now) < s.cfg.PassEvery {
-			return 0, false, nil
-		}
-		s.state = progress{PassStartedMS: now.UnixMilli(), PassEndedMS: s.state.PassEndedMS, LastPass: s.state.LastPass}
-		s.publish()
-	}
-	for done < s.cfg.StepBytes {
-		if s.pos == nil && !s.nextPG() {
-			s.state = progress{PassEndedMS: s.cfg.Now().UnixMilli(), LastPass: s.Stats().Pass}
-			s.publish()
-			return done, false, s.save(true)
-		}
-		if len(s.pos.page) == 0 {
-			if s.pos.last {
-				s.pos, s.state.PG, s.state.Chunk = nil, s.state.PG+1, storage.ChunkID{}
-				if err := s.save(false); err != nil {
-					return done, false, err
-				}
-				continue
-			}
-			if err := s.nextPage(ctx); err != nil {
-				return done, false, err
-			}
-			continue
-		}
-		c := &s.pos.page[0]
-		n, err := s.check(ctx, c)
-		done += n
-		if ctx.Err() != nil {
-			return done, false, ctx.Err()
-		}
-		s.note(c, err)
-		s.pos.page = s.pos.page[1:]
-		if s.state.Chunk = s.pos.next; len(s.pos.page) > 0 {
-			s.state.Chunk = s.pos.page[0].id
-		}
-		if err := s.save(false); err != nil {
-			return done, false, err
-		}
-	}
-	return done, true, nil
-}
-
-// publish updates the status of the pass.
-func (s *Scrub) publish() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.state.PassStartedMS == 0 && !s.mu.stats.PassStarted.IsZero() {
-		s.mu.stats.Passes++
-	}
-	s.mu.stats.PassStarted, s.mu.stats.PassEnded = msTime(s.state.PassStartedMS), msTime(s.state.PassEndedMS)
-	s.mu.stats.Pass, s.mu.stats.LastPass = s.state.Pass, s.state.LastPass
-}
-
-// nextPG moves to the next group that has a drive on this node, starting with the group in the state.
-func (s *Scrub) nextPG() bool {
-	t := s.cfg.Topology()
-	var ids []storage.PGID
-	for id, pg := range t.PGs {
-		if slices.ContainsFunc(slices.Concat(pg.Drives, pg.Previous), s.cfg.Local) {
-			ids = append(ids, id)
-		}
-	}
-	slices.Sort(ids)
-	i, _ := slices.BinarySearch(ids, s.state.PG)
-	s.mu.Lock()
-	s.mu.stats.PGsDone, s.mu.stats.PGs = i, len(ids)
+	st := s.mu.stats
 	s.mu.Unlock()
-	if i == len(ids) {
-		return false
+	findings := func(n map[string]int64) ScrubPass { return ScrubPass{n[countShards], n[countBad], n[countHealed]} }
+	w := s.Status()
+	st.PassStarted, st.PassEnded, st.Pass, st.LastPass = w.Began, w.Ended, findings(w.Counts), findings(w.LastCounts)
+	if st.PGsDone = st.PGs; !w.Began.IsZero() {
+		st.PGsDone = int(w.Done * float64(st.PGs))
 	}
-	if ids[i] != s.state.PG {
-		s.state.PG, s.state.Chunk = ids[i], storage.ChunkID{}
-	}
-	pg := t.PGs[ids[i]]
-	s.pos = &scrubPos{pg: pg, srcs: sources(t, &pg, s.cfg.Stores), next: s.state.Chunk}
-	return true
-}
-
-func (s *Scrub) nextPage(ctx context.Context) (err error) {
-	p := s.pos
-	// The table may have changed since the pass entered the group.
-	t := s.cfg.Topology()
-	pg, ok := t.PGs[p.pg.ID]
-	if !ok {
-		p.last, p.page = true, nil
-		return nil
-	}
-	p.pg, p.srcs = pg, sources(t, &pg, s.cfg.Stores)
-	p.page, p.next, p.last, err = page(ctx, pg.ID, p.srcs, p.next, s.cfg.PageMax)
-	return err
-}
-
-func (s *Scrub) note(c *chunk, err error) {
-	s.mu.Lock()
-	s.mu.stats.Chunks++
-	s.mu.Unlock()
-	k := chunkKey{s.pos.pg.ID, c.id}
-	if err == nil {
-		s.bad.clear(k)
-		return
-	}
-	s.bad.failed(k, "chunk "+c.id.String(), err)
-	s.cfg.Logger.Error("scrub: damaged chunk", "chunk", c.id, "pg", k.pg, "err", err)
-}
-
-// check verifies this node's shards of a chunk, rebuilds bad and missing ones, and removes the chunk if it is an
-// orphan. Unless ctx has ended, an error concerns only this chunk.
-func (s *Scrub) check(ctx context.Context, c *chunk) (cost int64, err error) {
-	p := s.pos
-	var bad uint64
-	intact := 0 // of the next shards
-	for i, sh := range c.shards {
-		if !s.cfg.Local(sh.src.drive) {
-			continue
-		}
-		id := storage.ShardID{PG: p.pg.ID, Chunk: c.id, Stripe: sh.stripe, Index: sh.index}
-		if v, ok := sh.src.store.(storage.RunVerifier); ok && intact == 0 {
-			intact = v.VerifyRun(ctx, id, consecutive(c.shards[i:]))
-		}
-		if intact > 0 {
-			intact--
-			cost += int64(sh.bytes) + scrubShardCost
-			s.countIntact(sh)
-			continue
-		}
-		n, err := s.read(ctx, sh, id)
-		cost += n + scrubShardCost
-		switch k := errs.KindOf(err); {
-		case err == nil:
-		case ctx.Err() != nil:
-			return cost, ctx.Err()
-		case k == errs.Gone:
-			return cost, nil
-		case (k == errs.Corrupt || k == errs.NotFound) && s.belongs(sh):
-			bad |= 1 << sh.index
-			s.add(func(st *ScrubStats) { st.BadShards++; st.Pass.Bad++ })
-			if k == errs.Corrupt {
-				s.cfg.Damage.RecordCorruption(sh.src.drive, c.id, int(sh.index))
-			}
-		}
-	}
-	missing := s.missing(c, c.stripes())
-	age := time.Duration(s.cfg.Now().UnixMilli()-c.id.BirthMS()) * time.Millisecond
-	old := age > storage.OrphanAge && s.responsible(c)
-	if bad|missing == 0 && !old {
-		return cost, nil
-	}
-	h, err := c.header(ctx, p.pg.ID, nil)
-	if err != nil {
-		return cost, err
-	}
-	if bad|missing != 0 {
-		ref, err := s.cfg.Refers.Ref(ctx, h.Owner, c.id)
-		if err != nil {
-			return cost, err
-		}
-		if ref != nil {
-			return cost, s.heal(ctx, c, &h, ref, bad)
-		}
-	}
-	if !old {
-		return cost, nil
-	}
-	refers, timeMS, err := s.cfg.Refers.Refers(ctx, h.Owner, c.id)
-	if err != nil || refers {
-		return cost, err
-	}
-	return cost, s.orphan(ctx, c, &h, timeMS)
-}
-
-// heal rebuilds the bad shards of a chunk that has a reference, and its missing shards within the length in the
-// reference.
-func (s *Scrub) heal(ctx context.Context, c *chunk, h *storage.ShardHeader, ref *metapb.ChunkRef, bad uint64) error {
-	missing := s.missing(c, stripesOf(ref)) &^ bad
-	lack := int64(len(indexesOf(missing)))
-	s.add(func(st *ScrubStats) { st.MissingShards += lack; st.Pass.Bad += lack })
-	indexes := indexesOf(bad | missing)
-	if len(indexes) == 0 {
-		return nil
-	}
-	err := s.cfg.Plane.Rebuild(ctx, h.Owner, ref, indexes)
-	if errs.Is(err, errs.Gone) {
-		return nil
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			s.cfg.Damage.Found(Damage{Owner: h.Owner, Chunk: c.id, Shards: bad | missing, Repair: true, Why: err.Error()})
-		}
-		return errs.Wrap(errs.KindOf(err), "scrub", fmt.Sprintf("%s shards %v", chunkName(h.Owner, c.id), indexes), err)
-	}
-	s.add(func(st *ScrubStats) { st.Healed += int64(len(indexes)); st.Pass.Healed += int64(len(indexes)) })
-	s.cfg.Logger.Info("scrub: repaired shards", "what", chunkName(h.Owner, c.id), "shards", indexes)
-	return nil
+	return st
 }
 
 func (s *Scrub) add(fn func(*ScrubStats)) {
@@ -354,82 +156,137 @@ func (s *Scrub) add(fn func(*ScrubStats)) {
 	fn(&s.mu.stats)
 }
 
-// read reads an entire shard, which verifies its checksums.
-func (s *Scrub) read(ctx context.Context, sh shard, id storage.ShardID) (n int64, err error) {
-	read := sh.src.store.ReadAt
-	if m, ok := sh.src.store.(storage.MediumReader); ok {
-		read = m.ReadMedium
+// Problems returns the damaged chunks that could not be repaired, oldest problem first.
+func (s *Scrub) Problems() []Problem {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(s.bad.list(), func(p Problem) bool {
+		again := seen[p.What]
+		seen[p.What] = true
+		return again
+	})
+}
+
+// note records the result of the work on a chunk, and reports whether it has failed.
+func (s *Scrub) note(ctx context.Context, k scrubKey, err error) (failed bool) {
+	if err == nil || errs.Is(err, errs.Gone) {
+		s.bad.clear(k)
+		return false
 	}
-	for off := 0; off < sh.bytes; off += scrubPiece {
-		p := s.buf[:min(scrubPiece, sh.bytes-off)]
-		if err := read(ctx, id, off, p); err != nil {
-			return n, err
+	if ctx.Err() == nil {
+		s.bad.failed(k, "chunk "+k.chunk.String(), err)
+		s.cfg.Logger.Error("scrub: damaged chunk", "chunk", k.chunk, "err", err)
+	}
+	return true
+}
+
+// parts returns the drives of this node that are in a placement group.
+func (s *Scrub) parts(context.Context) (parts []walker.Part[scrubPosition], _ error) {
+	t := s.cfg.Topology()
+	local, placed, groups := map[storage.DriveID]bool{}, map[storage.DriveID]bool{}, map[storage.PGID]bool{}
+	for id, d := range t.Drives {
+		if d.State != cluster.DriveRemoved && s.cfg.Local(id) {
+			local[id] = true
 		}
-		n += int64(len(p))
 	}
-	s.countIntact(sh)
-	return n, nil
-}
-
-func (s *Scrub) countIntact(sh shard) {
-	s.add(func(st *ScrubStats) { st.Bytes += int64(sh.bytes); st.Shards++; st.Pass.Shards++ })
-}
-
-// consecutive returns how many of the first shards have the same drive and index, and consecutive stripes.
-func consecutive(shards []shard) int {
-	first := shards[0]
-	for n, sh := range shards {
-		if sh.src != first.src || sh.index != first.index || int(sh.stripe) != int(first.stripe)+n {
-			return n
-		}
-	}
-	return len(shards)
-}
-
-// belongs reports whether the shard's position still belongs to its drive. The page may have been read long ago, and
-// Sweep may have released the shard since.
-func (s *Scrub) belongs(sh shard) bool {
-	pg := s.cfg.Topology().PGs[s.pos.pg.ID]
-	return int(sh.index) < len(pg.Drives) && pg.Drives[sh.index] == sh.src.drive
-}
-
-// missing returns the slots that are not dirty and whose drive is reachable and on this node, but does not list the
-// slot's shard for all these stripes. It returns none for a chunk that may still be in the process of being written.
-func (s *Scrub) missing(c *chunk, stripes int) (bits uint64) {
-	if s.cfg.Now().UnixMilli()-c.id.BirthMS() <= writeTimeMax.Milliseconds() {
-		return 0
-	}
-	for i, drive := range s.pos.pg.Drives {
-		counted := slices.ContainsFunc(s.pos.srcs, func(x *source) bool { return x.drive == drive && x.err == nil })
-		dirty := i < len(s.pos.pg.DirtySince) && s.pos.pg.DirtySince[i] != 0
-		if !counted || dirty || !s.cfg.Local(drive) {
-			continue // Resync handles dirty slots
-		}
-		for _, have := range c.found(stripes, &drive) {
-			if have&(1<<i) == 0 {
-				bits |= 1 << i
+	for _, pg := range t.PGs {
+		for _, id := range slices.Concat(pg.Drives, pg.Previous) {
+			if local[id] {
+				placed[id], groups[pg.ID] = true, true
 			}
 		}
 	}
-	return bits
+	s.add(func(st *ScrubStats) { st.PGs = len(groups) })
+	for id := range placed {
+		p := walker.Part[scrubPosition]{
+			Name: id.String(), Start: scrubPosition{UntilMS: s.cfg.Now().UnixMilli()}, Away: !active(t, id) || s.cfg.Stores(id) == nil,
+		}
+		if s.cfg.Held != nil {
+			bytes, shards := s.cfg.Held(id)
+			p.Size = bytes + shards*scrubShardCost
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
 }
 
-// responsible reports whether this node must query the range about the chunk. The node with the first drive in the
-// group's order that lists the chunk does so. Otherwise, the range would get k+m times as many queries.
-func (s *Scrub) responsible(c *chunk) bool {
-	for _, src := range s.pos.srcs {
-		if slices.ContainsFunc(c.shards, func(sh shard) bool { return sh.src == src }) {
-			return s.cfg.Local(src.drive)
+// driveScrub is the walk over one drive.
+type driveScrub struct {
+	*Scrub
+	cursor *walker.Cursor[scrubPosition]
+	pos    scrubPosition
+	drive  storage.DriveID
+	store  storage.ShardStore
+	buf    []byte
+}
+
+func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) error {
+	d := &driveScrub{Scrub: s, cursor: cursor, pos: cursor.Position()}
+	if unhex(d.drive[:], cursor.Part) {
+		d.store = s.cfg.Stores(d.drive)
+	}
+	if d.store == nil {
+		return errs.New(errs.Unavailable, "scrub", d.drive.Short(), "the drive does not respond")
+	}
+	if err := d.readShards(ctx); err != nil {
+		return err
+	}
+	return d.compareGroups(ctx)
+}
+
+// groups returns the placement groups that may have shards on the drive, in order.
+func (d *driveScrub) groups() (ids []storage.PGID) {
+	for id, pg := range d.cfg.Topology().PGs {
+		if slices.Contains(pg.Drives, d.drive) || slices.Contains(pg.Previous, d.drive) {
+			ids = append(ids, id)
 		}
 	}
-	return false
+	slices.Sort(ids)
+	return ids
 }
 
-// orphan removes a chunk if it is old enough. The range of its owner contained no reference to it at timeMS.
-func (s *Scrub) orphan(ctx context.Context, c *chunk, h *storage.ShardHeader, timeMS int64) error {
-	removed, err := orphans{s.cfg.Plane, s.cfg.Complete, s.cfg.Logger}.remove(ctx, &s.pos.pg, s.pos.srcs, c, h, timeMS)
-	if removed {
-		s.add(func(st *ScrubStats) { st.OrphansRemoved++ })
+// isNew reports whether a chunk was written after the pass began. It is left to the next one, because clients can write
+// faster than scrub reads.
+func (d *driveScrub) isNew(c chunk) bool { return d.skipNew(c.id) != c.id }
+
+// skipNew returns the first ID from id on that is not new. A chunk from the future is not: a wrong clock has dated it.
+func (d *driveScrub) skipNew(id storage.ChunkID) storage.ChunkID {
+	if id.BirthMS() <= d.pos.UntilMS {
+		return id
 	}
-	return err
+	if future := d.cfg.Now().Add(time.Hour).UnixMilli(); id.BirthMS() < future {
+		return storage.NewChunkID(future, 0)
+	}
+	return id
+}
+
+// rest keeps the share of the drive's time, and spreads the pass over its period. Error: ctx's.
+func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) error {
+	if err := d.cursor.Rest(ctx, began); err != nil || d.cfg.Held == nil {
+		return err
+	}
+	bytes, shards := d.cfg.Held(d.drive)
+	rate := ScrubRate(bytes, shards, walker.Target(d.cfg.PassEvery))
+	if d.cursor.Behind() {
+		rate *= 2
+	}
+	retry.Sleep(ctx, time.Duration(float64(units)/rate*float64(time.Second))-time.Since(began))
+	return ctx.Err()
+}
+
+// heal rebuilds shards of a chunk.
+func (d *driveScrub) heal(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, shards uint64) error {
+	id, indexes := storage.ChunkID(ref.Id), indexesOf(shards)
+	if len(indexes) == 0 {
+		return nil
+	}
+	if err := d.cfg.Plane.Rebuild(ctx, owner, ref, indexes); err != nil {
+		if ctx.Err() == nil && !errs.Is(err, errs.Gone) {
+			d.cfg.Damage.Found(Damage{Owner: owner, Chunk: id, Shards: shards, Repair: true, Why: err.Error()})
+		}
+		return errs.Wrap(errs.KindOf(err), "scrub", fmt.Sprintf("%s shards %v", chunkName(owner, id), indexes), err)
+	}
+	d.add(func(st *ScrubStats) { st.Healed += int64(len(indexes)) })
+	d.cursor.Count(countHealed, int64(len(indexes)))
+	d.cfg.Logger.Info("scrub: repaired shards", "what", chunkName(owner, id), "shards", indexes)
+	return nil
 }

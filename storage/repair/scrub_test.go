@@ -18,7 +18,7 @@ import (
 
 func scrubber(w *world) *Scrub {
 	all := func(storage.DriveID) bool { return true }
-	return NewScrub(ScrubConfig{Topology: w.Topology, Stores: w.Store, Local: all, Plane: w, Refers: w, PageMax: 16, StepBytes: 64 << 10})
+	return NewScrub(ScrubConfig{Topology: w.Topology, Stores: w.Store, Local: all, Plane: w, Refers: w, PageMax: 16})
 }
 
 func TestScrubHeals(t *testing.T) {
@@ -45,7 +45,7 @@ func TestScrubHeals(t *testing.T) {
 	settle(t, s)
 	w.wantWhole(t)
 	st := s.Stats()
-	if damaged == 0 || st.BadShards == 0 || st.MissingShards == 0 || st.Healed == 0 || st.Passes != 1 || st.Chunks != 60 || len(s.Problems()) != 0 {
+	if damaged == 0 || st.BadShards == 0 || st.MissingShards == 0 || st.Healed == 0 || st.PassEnded.IsZero() || st.Chunks != 60 || len(s.Problems()) != 0 {
 		t.Fatalf("%d damaged, %+v, %+v", damaged, st, s.Problems())
 	}
 	if w.asked < len(spoiled) || w.asked > len(spoiled)+2 { // plus the two that were moved
@@ -172,76 +172,97 @@ func (p *memProgress) Save(b []byte) error   { p.b = slices.Clone(b); return nil
 func TestScrubAfterAWrongClock(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ahead := 300 * 24 * time.Hour
-		s := scrubber(fillWorld())
-		s.cfg.PassEvery, s.cfg.Now = 24*time.Hour, func() time.Time { return time.Now().Add(ahead) }
-		pass := func() (steps int) {
-			for more := true; more; steps++ {
-				var err error
-				if _, more, err = s.Step(t.Context()); err != nil {
-					t.Fatal(err)
-				}
+		cfg := scrubber(fillWorld()).cfg
+		cfg.PassEvery, cfg.Now = 24*time.Hour, func() time.Time { return time.Now().Add(ahead) }
+		s := NewScrub(cfg)
+		wantPasses := func(when string, n int64) {
+			if settle(t, s); s.Stats().Chunks != 60*n {
+				t.Errorf("%s: %d chunks, want %d passes over 60", when, s.Stats().Chunks, n)
 			}
-			return steps
 		}
-		first := pass()
-		if again := pass(); first < 2 || again != 1 {
-			t.Fatalf("%d steps, and %d at once", first, again)
-		}
+		wantPasses("at first", 1)
+		wantPasses("right after it", 1)
 		ahead = 0
-		if n := pass(); n != first {
-			t.Errorf("%d steps once the clock is right, want %d", n, first)
-		}
+		wantPasses("once the clock is right", 2)
 		time.Sleep(time.Hour)
-		if n := pass(); n != 1 {
-			t.Errorf("%d steps an hour later: passes have a distance", n)
+		wantPasses("an hour later", 2)
+	})
+}
+
+// slowScrub returns a store with 100 shards on each of three drives, whose reads take a second.
+func slowScrub() (*world, ScrubConfig) {
+	w := newWorld(3, 1)
+	pgs := []storage.PGID{w.AddPG(storage.Scheme{K: 1, M: 2}, 1, 2, 3), w.AddPG(storage.Scheme{K: 1, M: 2}, 3, 1, 2)}
+	for i := range 100 {
+		w.put(storage.Key(fmt.Sprint(i)), pgs[i%2], 100, 0)
+	}
+	for _, d := range w.Drives {
+		d.Fail = func(method string) error {
+			if method == "read" {
+				time.Sleep(time.Second)
+			}
+			return nil
+		}
+	}
+	cfg := scrubber(w).cfg
+	cfg.Progress = &memProgress{}
+	return w, cfg
+}
+
+func TestScrubReadsDrivesInParallelForAQuarterOfTheTime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, cfg := slowScrub()
+		began := time.Now()
+		if settle(t, NewScrub(cfg)); time.Since(began).Round(time.Minute/2) != 390*time.Second {
+			t.Errorf("the pass took %v, want about 400 s", time.Since(began))
 		}
 	})
 }
 
-// TestScrubResumes checks that a pass continues after a restart, and that there is an interval between passes.
+// TestScrubResumes checks that a pass continues after a restart without the chunks that were written meanwhile, and
+// that there is an interval between passes.
 func TestScrubResumes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		w := fillWorld()
-		p := &memProgress{}
-		newOne := func() *Scrub {
-			s := scrubber(w)
-			s.cfg.StepBytes = 1
-			s.cfg.PassEvery = time.Hour
-			s.cfg.Progress = p
-			s.state = loadProgress(p, s.cfg.Logger)
-			return s
+		w, cfg := slowScrub()
+		restart := func() ScrubStats {
+			s := NewScrub(cfg)
+			settle(t, s)
+			return s.Stats()
 		}
-		seen := int64(0)
-		s := newOne()
-		for range 300 {
-			time.Sleep(saveEvery)
-			_, more, err := s.Step(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !more {
-				break
-			}
-			if seen++; seen%9 == 0 {
-				s = newOne()
-			}
+		interrupt(t, NewScrub(cfg), 200*time.Second)
+		w.putBorn("new", 1, 100, 0, time.Now())
+		w.putBorn("wrong clock", 1, 100, 0, time.Now().AddDate(1, 0, 0))
+		if st := restart(); st.Shards > 160 || st.LastPass.Shards != 303 || st.Chunks != 101 {
+			t.Fatalf("want the second half of 303 shards: %+v", st)
 		}
-		if seen < 60 || seen > 75 { // 60 chunks; the last one is repeated after each of about 7 restarts
-			t.Fatalf("%d steps", seen)
-		}
-		s = newOne()
-		settle(t, s)
-		if s.Stats().Chunks != 0 {
+		if restart().Shards != 0 {
 			t.Fatal("a pass began too early")
 		}
-		time.Sleep(time.Hour)
-		settle(t, s)
-		if s.Stats().Chunks != 60 {
-			t.Fatalf("%+v", s.Stats())
+		time.Sleep(ScrubPassEvery)
+		if st := restart(); st.Shards != 306 {
+			t.Fatalf("want all 306 shards: %+v", st)
 		}
-		p.b = []byte(fmt.Sprintf(`{"format":%d`, progressFormat))
-		if newOne().state != (progress{}) {
+		cfg.Progress = &memProgress{[]byte(`{"pass_ended_ms":`)}
+		if restart().Shards != 306 {
 			t.Fatal("garbled progress was believed")
+		}
+	})
+}
+
+func TestScrubDoesNotEndWithoutADrive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, cfg := slowScrub()
+		for _, failing := range []string{"list", "read"} {
+			w.Drive(2).Fail = func(method string) error {
+				if method == failing {
+					return errs.New(errs.DriveFailed, "", "", "broken")
+				}
+				return nil
+			}
+			s := NewScrub(cfg)
+			if _, _, err := s.Step(t.Context()); err == nil || !s.Stats().PassEnded.IsZero() || s.Stats().Pass.Shards != 200 {
+				t.Errorf("%s fails: want an open pass with the other drives done: %+v, %v", failing, s.Stats(), err)
+			}
 		}
 	})
 }
@@ -269,7 +290,7 @@ func TestScrubOnlyLocal(t *testing.T) {
 		s := scrubber(w)
 		s.cfg.Local = func(id storage.DriveID) bool { return id == w.Drive(n).ID }
 		settle(t, s)
-		if st := s.Stats(); st.Bytes != 10000 || st.Shards != 10 || (n == 1) != (w.asked == 10) {
+		if st := s.Stats(); st.Bytes != 10000 || st.Shards != 10 || (n == 2) != (w.asked == 10) {
 			t.Fatalf("drive %d: %+v, asked %d times", n, st, w.asked)
 		}
 	}

@@ -175,6 +175,17 @@ func TestSweepGoneGroup(t *testing.T) {
 	})
 }
 
+// heldReads is a drive whose reads wait until a channel is closed.
+type heldReads struct {
+	*storagetest.Drive
+	until <-chan struct{}
+}
+
+func (d heldReads) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	<-d.until
+	return d.Drive.ReadAt(ctx, id, off, p)
+}
+
 // TestSweepBesideScrub checks that scrub finds no damage if it uses a list that it read before the drive released its
 // shards.
 func TestSweepBesideScrub(t *testing.T) {
@@ -184,15 +195,22 @@ func TestSweepBesideScrub(t *testing.T) {
 		for i := range 5 {
 			w.put(storage.Key(fmt.Sprint(i)), pg, 1000, 0)
 		}
+		w.AddPG(storage.Scheme{K: 1}, 1) // so that the drive stays in the pass
 		sc := scrubber(w)
-		sc.cfg.StepBytes = 1
-		if _, more, err := sc.Step(t.Context()); !more || err != nil {
-			t.Fatal(more, err)
-		}
+		released, ended := make(chan struct{}), make(chan error)
+		sc.cfg.Stores = func(id storage.DriveID) storage.ShardStore { return heldReads{w.Drives[id], released} }
+		go func() {
+			_, _, err := sc.Step(t.Context())
+			ended <- err
+		}()
+		time.Sleep(time.Second)
 		w.move(pg, 0, 4)
 		settle(t, resyncer(w))
 		sweep(t, sweeper(w), time.Hour)
-		settle(t, sc)
+		close(released)
+		if err := <-ended; err != nil {
+			t.Fatal(err)
+		}
 		if st := sc.Stats(); w.holds(1, pg) != 0 || st.BadShards != 0 || st.Chunks != 5 {
 			t.Fatalf("%d shards are left, scrub: %+v", w.holds(1, pg), st)
 		}

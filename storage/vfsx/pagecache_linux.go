@@ -15,6 +15,7 @@ const (
 // ReadAhead starts to read n bytes at off into the page cache. It does not wait for them.
 func ReadAhead(f File, off, n int64) {
 	if f.Fd() == vfs.InvalidFd {
+		_ = f.Prefetch(off, n)
 		return
 	}
 	off, n = off-off%directAlign, n+off%directAlign

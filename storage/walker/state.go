@@ -80,6 +80,10 @@ func (w *Walker[P]) load() {
 		w.Adopt(b)
 		w.dirty = false
 	}
+	if w.state.BeganMS != 0 && w.state.ChangedMS == 0 { // up to 0.4.0, a pass had no parts, so it starts over
+		w.Abandon()
+		w.Begin()
+	}
 }
 
 // save only reports a failure, because a full data directory must not stop the search for damage.

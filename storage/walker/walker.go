@@ -58,7 +58,8 @@ type Walker[P any] struct {
 	mu     sync.Mutex
 	state  state[P]
 	dirty  bool          // state differs from the file
-	worked time.Duration // in this pass and process, by all parts
+	worked time.Duration // by all parts, since the walk was last idle
+	active time.Time     // when the latest rest ends
 }
 
 const (
@@ -81,11 +82,14 @@ func (w *Walker[P]) Name() string { return w.cfg.Name }
 
 // Step implements worker.Worker: it begins a pass once in each period, and calls Run.
 func (w *Walker[P]) Step(ctx context.Context) (int64, bool, error) {
-	if w.cfg.Period > 0 && w.periodOver(cmp.Or(w.state.LastBeganMS, w.state.EndedMS)) {
+	if w.Due() {
 		w.Begin()
 	}
 	return 0, false, w.Run(ctx)
 }
+
+// Due reports whether no pass that began within the period has ended.
+func (w *Walker[P]) Due() bool { return w.periodOver(cmp.Or(w.state.LastBeganMS, w.state.EndedMS)) }
 
 func (w *Walker[P]) periodOver(sinceMS int64) bool {
 	return w.cfg.Period > 0 && cluster.Ago(time.UnixMilli(sinceMS), w.cfg.Now()) >= w.cfg.Period
@@ -94,7 +98,7 @@ func (w *Walker[P]) periodOver(sinceMS int64) bool {
 // Begin begins a pass, unless one is in progress.
 func (w *Walker[P]) Begin() {
 	if w.state.BeganMS == 0 {
-		w.update(func(s *state[P]) { s.BeganMS, w.worked = w.cfg.Now().UnixMilli(), 0 })
+		w.update(func(s *state[P]) { s.BeganMS = w.cfg.Now().UnixMilli() })
 	}
 }
 

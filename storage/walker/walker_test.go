@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"cairn/storage/retry"
+	"cairn/test/testkit/bubble"
 )
 
 type memFile struct{ b atomic.Pointer[[]byte] }
@@ -35,7 +35,7 @@ func simulate(t *testing.T, parts int, test func(*testing.T, *fixture)) {
 		f.parts = append(f.parts, Part[int]{Name: fmt.Sprint(i), Size: 100})
 	}
 	f.Config = Config[int]{Period: time.Hour, File: &memFile{}, Walk: f.walk, Parts: func(context.Context) ([]Part[int], error) { return f.parts, nil }}
-	synctest.Test(t, func(t *testing.T) { test(t, f) })
+	bubble.Test(t, func(t *testing.T) { test(t, f) })
 }
 
 func (f *fixture) walk(ctx context.Context, c *Cursor[int]) error {
@@ -139,6 +139,15 @@ func TestAnotherNodeContinuesWithTheSameFixedParts(t *testing.T) {
 			if err := w.Run(t.Context()); err != nil || f.visits.Load() != 200 {
 				t.Errorf("%d visits, want 200: %v", f.visits.Load(), err)
 			}
+		}
+	})
+}
+
+func TestFileOfAReleasedScrubKeepsItsLastPass(t *testing.T) {
+	simulate(t, 1, func(t *testing.T, f *fixture) {
+		_ = f.File.Save([]byte(`{"format":1,"pg":7,"chunk":"00","pass_started_ms":9,"pass_ended_ms":5,"last_pass":{"shards":3}}`))
+		if s := New(f.Config).Status(); s.Late || s.Began.IsZero() || s.Ended.UnixMilli() != 5 || s.LastCounts["shards"] != 3 {
+			t.Errorf("want a new pass, and the results of the last one: %+v", s)
 		}
 	})
 }

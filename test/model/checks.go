@@ -54,6 +54,7 @@ const (
 	NeedlessRecovery  Check = "needless-recovery" // a store that has lost nothing does not serve without 'cairn recover'
 	NoProgress        Check = "no-progress"       // a request fails although there is no fault
 	StuckQueue        Check = "stuck-queue"       // events or replication wait without a reason
+	StuckWalk         Check = "stuck-walk"        // a pass of the scrub or the census does not end
 	SlowLinkFails     Check = "slow-link-fails"   // a request fails although links are only slow or full
 	NotExpired        Check = "not-expired"       // a version stays although a lifecycle rule is due
 	SpaceKept         Check = "space-kept"        // shards stay that belong to no version and no upload

@@ -131,7 +131,7 @@ type exploration struct {
 func (e *exploration) requireChecks(t *testing.T) {
 	for _, check := range []Check{
 		FalseTolerance, NoProgress, StuckQueue, NotExpired, SpaceKept, NotDurable, NotLinearizable, WrongRace, WrongResponse, WrongEvent,
-		ZoneOutage, interruptedStep,
+		ZoneOutage, StuckWalk, interruptedStep,
 	} {
 		if e.counts[string(check)] == 0 {
 			t.Errorf("want some history to reach %q, got only %v", check, e.counts)

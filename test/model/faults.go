@@ -278,7 +278,7 @@ func loseNode(c *call) error {
 	return nil
 }
 
-// scrub starts a pass of the scrub, which otherwise comes every four weeks.
+// scrub starts a pass of the scrub, which otherwise comes every two weeks.
 func scrub(c *call) error {
 	return c.onMachine(func(m *machine) {
 		m.stop()

@@ -32,6 +32,7 @@ func (w *world) requireProgress() {
 		s.checkQueues()
 		s.checkEvents()
 		s.checkOrphans()
+		s.checkWalks()
 	}
 	for _, s := range w.stores() {
 		s.checkWrites()

@@ -96,6 +96,18 @@ func votersBehind(v *View) (all []found) {
 	return all
 }
 
+const lateCheckAdvice = "Damage can stay unnoticed until the check ends. Bring back or replace drives that are down or slow. If clients keep the drives busy, add drives"
+
+// lateChecks returns one condition for all walks and nodes, because they usually have the same cause.
+func lateChecks(v *View) []found {
+	late := slices.DeleteFunc(slices.Clone(v.Status.Redundancy.Walks), func(w status.Walk) bool { return !w.Late })
+	if len(late) == 0 {
+		return nil
+	}
+	oldest := slices.MinFunc(late, func(a, b status.Walk) int { return a.Began.Compare(b.Began) })
+	return []found{{text: "The " + oldest.Progress() + ". " + lateCheckAdvice}}
+}
+
 func repairStuck(v *View) []found {
 	s := v.Status
 	if s.Redundancy.Repairing == "" {

@@ -9,7 +9,7 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
+	return slices.Concat(ofData(), ofChecks(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
 }
 
 // ofData returns the conditions of objects and metadata.
@@ -99,6 +99,17 @@ func ofData() []Row {
 		Title: "The medium of %s has too few drives",
 		Do:    "The class uses all drives until its medium can give its protection level and has room for its data. Add drives of its medium, correct their labels, or run 'cairn media %s=any'",
 		find:  ofAssignedClasses(func(c status.ClassMedium) bool { return c.Unmet }),
+	}}
+}
+
+// ofChecks returns the conditions of the background checks.
+func ofChecks() []Row {
+	return []Row{{
+		Name: "check-late", Severity: status.Warning, After: time.Hour,
+		When:  "a pass of the scrub or the census has taken more than 14 days, or a check of the metadata more than a day",
+		Title: "A background check is late",
+		Do:    lateCheckAdvice,
+		find:  lateChecks,
 	}}
 }
 

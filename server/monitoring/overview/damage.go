@@ -2,6 +2,7 @@ package overview
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,6 +26,8 @@ type DamageReport struct {
 	Counted  time.Time           `json:"counted,omitzero"`
 	Drives   uint64              `json:"drives,omitempty"`
 	Scrub    status.Scrub        `json:"scrub"`
+	Walks    []status.Walk       `json:"walks,omitempty"`
+	Census   json.RawMessage     `json:"census,omitempty"` // see repair.Census.Snapshot
 }
 
 // LostChunk is a chunk with too few shards left.
@@ -100,8 +103,9 @@ func AddDamage(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport, name
 			verified, counted = latest(verified, d.Verified), latest(counted, d.Counted)
 		}
 		scrubbed = scrubbed && d.Scrub.Ended != nil
-		r.Scrub = append(r.Scrub, d.Scrub)
+		r.Scrub, r.Walks = append(r.Scrub, d.Scrub), append(r.Walks, d.Walks...)
 	}
+	slices.SortFunc(r.Walks, func(a, b status.Walk) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
 	slices.SortFunc(r.Scrub, func(a, b status.Scrub) int { return cmp.Compare(a.Node, b.Node) })
 	slices.Sort(r.NotKnown)
 	var withoutFile int64 // a check may have found the same ones

@@ -17,65 +17,86 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
-	"cairn/storage/retry"
+	"cairn/storage/walker"
 )
 
 // MetadataScrub is the worker that reads all blocks of the metadata on this node's drives. Requests and MetadataCheck
 // read only the leaders' replicas, so damage of the others would stay unnoticed until they are needed.
+// Each drive is a part of its walk, and is read as a whole, because compactions keep replacing its tables.
 type MetadataScrub struct {
-	Node    *Node
-	Delay   time.Duration // see FirstScrubDelay
-	next    time.Time     // zero before the first step
-	retryAt time.Time     // earliest time for another attempt to replace known damage
+	*walker.Walker[storage.DriveID]
+	node     *Node
+	first    time.Time         // of the first pass after the start; zero once it has begun
+	retryAt  time.Time         // earliest time for another attempt to replace known damage
+	replaced []storage.DriveID // in this step
 }
 
-// FirstScrubDelay is the time from a start to the first scrub, so that a node that restarts daily is scrubbed, too.
+// FirstScrubDelay is the time from a start to the first scrub, which finds what has happened while the node was down.
 const FirstScrubDelay = 15 * time.Minute
 
-// Name implements worker.Worker.
-func (*MetadataScrub) Name() string { return "metadata scrub" }
+// NewMetadataScrub returns a MetadataScrub. For delay, see FirstScrubDelay.
+func NewMetadataScrub(n *Node, file walker.File, delay time.Duration) *MetadataScrub {
+	w := &MetadataScrub{node: n, first: time.Now().Add(delay)}
+	w.Walker = walker.New(walker.Config[storage.DriveID]{
+		Name: "metadata scrub", Period: checkInterval, Share: walker.ShareUsual, File: file, Parts: w.parts, Walk: w.walk, End: w.replaceDamaged,
+	})
+	return w
+}
 
 // Step implements worker.Worker.
-func (w *MetadataScrub) Step(ctx context.Context) (_ int64, _ bool, err error) {
-	n, resumed := w.Node, time.Now()
-	var replaced []storage.DriveID
-	defer func() { err = errors.Join(err, n.recordDamage(replaced)) }()
-	if w.next.IsZero() {
-		w.next = resumed.Add(w.Delay)
-	}
+func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
+	n, now := w.node, time.Now()
+	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due())
 	// The scrubs of IntactReplicas find damage, too.
-	if resumed.Before(w.next) && (resumed.Before(w.retryAt) || len(n.Groups.Damaged()) == 0) && len(n.unconfirmedDamage()) == 0 {
-		return 0, false, nil
+	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
+		w.first = time.Time{}
+		w.Begin()
 	}
-	found, err := n.Groups.Scrub(ctx, func() {
-		retry.Sleep(ctx, pauseFactor*time.Since(resumed))
-		resumed = time.Now()
+	w.replaced = nil
+	err := w.Run(ctx)
+	return 0, false, errors.Join(err, n.recordDamage(w.replaced))
+}
+
+func (w *MetadataScrub) parts(context.Context) (parts []walker.Part[storage.DriveID], _ error) {
+	for id := range w.node.Groups.Scrubbed() {
+		parts = append(parts, walker.Part[storage.DriveID]{Name: id.String(), Start: id})
+	}
+	return parts, nil
+}
+
+func (w *MetadataScrub) walk(ctx context.Context, cursor *walker.Cursor[storage.DriveID]) error {
+	began := time.Now()
+	return w.node.Groups.Scrub(ctx, cursor.Position(), func() {
+		_ = cursor.Rest(ctx, began) // Scrub returns the same error
+		began = time.Now()
 	})
-	if err != nil {
-		return 0, false, err
-	}
-	w.next = time.Now().Add(checkInterval)
+}
+
+// replaceDamaged discards the damaged stores that the other replicas can replace.
+func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage.DriveID) error {
+	n := w.node
+	found := n.Groups.Damaged()
 	if len(found) == 0 {
-		return 0, false, nil
+		return nil
 	}
-	_ = n.recordDamage(nil) // now, because the other nodes may take an hour. The deferred call reports a failure
+	_ = n.recordDamage(nil) // now, because the other nodes may take an hour. Step reports a failure
 	w.retryAt = time.Now().Add(recheckInterval)
 	// Another node may be about to discard its own store, so only replicas that were just read count.
 	intact, err := n.IntactReplicas(ctx)
 	if err != nil {
-		return 0, false, err
+		return err
 	}
 	for _, d := range found {
 		if hasQuorumWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
 			n.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
-			replaced = append(replaced, d.Drive)
+			w.replaced = append(w.replaced, d.Drive)
 			continue
 		}
 		// The rest of the store is still readable, and may be the only copy.
 		n.Logger.Error("metadata damaged, and too few intact replicas are available to replace it: back up the metadata, and bring back missing drives", "drive", d.Drive.Short(), "err", d.Err)
 	}
-	return int64(len(found)), false, nil
+	return nil
 }
 
 // remoteScrubTimeout limits the time in which another node reads all of its metadata without a pause.

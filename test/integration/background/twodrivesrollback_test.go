@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/server/core"
 	"cairn/storage/aside"
 	"cairn/storage/vfsx"
@@ -258,7 +259,7 @@ func TestTwoDrivesHealAfterDamageAndAbsence(t *testing.T) {
 		if now := s.replicas(); !slices.Equal(now, before) {
 			t.Errorf("the replicas are %v, want %v to catch up", now, before)
 		}
-		found, err := s.Groups.Scrub(t.Context(), func() {})
+		found, err := s.scrubMetadata()
 		if err != nil || len(found) != 1 {
 			t.Fatalf("the scrub finds %v (%v), want one damaged store", found, err)
 		}
@@ -307,7 +308,7 @@ func TestMetadataScrubKeepsTheLastCopies(t *testing.T) {
 		s.damageTable(1, "raftlog")
 		s.damageTable(2, "raftlog")
 		time.Sleep(30 * time.Minute)
-		if found, err := s.Groups.Scrub(t.Context(), func() {}); err != nil || len(found) != 2 || s.voters() != 2 {
+		if found, err := s.scrubMetadata(); err != nil || len(found) != 2 || s.voters() != 2 {
 			t.Errorf("the scrub finds %v (%v) and leaves %d voters, want two damaged stores that continue", found, err, s.voters())
 		}
 	})
@@ -396,4 +397,14 @@ func (s *few) slowOpen(i int) {
 		}
 		return nil
 	})
+}
+
+// scrubMetadata returns the damaged stores of all drives.
+func (s *few) scrubMetadata() ([]multiraft.Damage, error) {
+	for id := range s.Groups.Scrubbed() {
+		if err := s.Groups.Scrub(s.Context(), id, func() {}); err != nil {
+			return nil, err
+		}
+	}
+	return s.Groups.Damaged(), nil
 }

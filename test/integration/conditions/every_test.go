@@ -33,6 +33,7 @@ func unadvised() map[string]string {
 		"metadata-behind":      "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
 		"node-excluded":        "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
 		"link-failing":         "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
+		"check-late":           "it ends without a command: TestLateScrubIsReportedUntilItEnds in test/integration/background",
 		"node-cloned":          "it ends without a command: TestCloneIsReported",
 		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
