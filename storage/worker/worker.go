@@ -52,9 +52,6 @@ type Options struct {
 	BackoffMin time.Duration // after the first consecutive error; default 1 s
 	BackoffMax time.Duration // maximum; default 5 min
 	Rate       float64       // maximum units per second; 0 is unlimited
-	// Pace, if not nil, returns the rate after each step and replaces Rate. Use it for work whose amount
-	// changes. It must be cheap.
-	Pace func() float64
 }
 
 func (o *Options) setDefaults() {
@@ -322,9 +319,6 @@ func (h *Handle) waitAllowed(ctx context.Context) bool {
 // owed returns the minimum duration of a step of done units at the current rate limit.
 func (h *Handle) owed(done int64) time.Duration {
 	rate := h.opts.Rate
-	if h.opts.Pace != nil {
-		rate = h.opts.Pace()
-	}
 	if rate <= 0 {
 		return 0
 	}

@@ -131,23 +131,6 @@ func TestBackoffBounds(t *testing.T) {
 	}
 }
 
-// TestPace checks that the rate follows the amount of work.
-func TestPace(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		r := New(Config{})
-		defer r.Stop()
-		f := &fake{name: "f", step: func(context.Context, int64) (int64, bool, error) { return 10, true, nil }}
-		var rate atomic.Int64
-		rate.Store(100)
-		add(t, r, f, Options{Rate: 1, Pace: func() float64 { return float64(rate.Load()) }})
-		time.Sleep(9950 * time.Millisecond)
-		wantSteps(t, f, 100)
-		rate.Store(10)
-		time.Sleep(20 * time.Second)
-		wantSteps(t, f, 120)
-	})
-}
-
 func TestRateAndETA(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := New(Config{})
