@@ -154,6 +154,7 @@ type Plane struct {
 	lagMax    int64
 	hedges    hedgeBudget
 	latest    atomic.Pointer[view]
+	preparing sync.Mutex // held while a view is built
 	weighing  sync.Mutex // guards weigh; calls only try to lock it and never wait
 	rewrites  rewritePacer
 	left      atomic.Int64 // bytes that clients may still store on all drives together; valid if view.weighed is not nil

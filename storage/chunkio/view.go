@@ -168,6 +168,13 @@ func (p *Plane) view() *view {
 	if v := p.latest.Load(); v != nil && v.topology == t {
 		return v
 	}
+	p.preparing.Lock() // otherwise, every request that meets a new topology would prepare it
+	defer p.preparing.Unlock()
+	t = p.cfg.Topology()
+	if v := p.latest.Load(); v != nil && v.topology == t {
+		return v
+	}
+	quorumOf := placement.QuorumsOf(t)
 	v := &view{plane: p, topology: t, groups: make(map[storage.PGID]*group, len(t.PGs))}
 	for id, pg := range t.PGs {
 		n := pg.Scheme.Shards()
@@ -176,7 +183,7 @@ func (p *Plane) view() *view {
 		}
 		g := &group{pg: pg, all: 1<<n - 1, drives: make([]*drive, n)}
 		g.pg.ID = id
-		g.quorum = placement.NewQuorum(t, &g.pg)
+		g.quorum = quorumOf(&g.pg)
 		for i, id := range pg.Drives {
 			g.drives[i] = p.drive(id)
 			if t.Drives[id].State == cluster.DriveActive {

@@ -47,13 +47,30 @@ type Quorum struct {
 const ShardsMax = 32
 
 // NewQuorum returns the rule for a group.
-func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
+func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum { return newQuorum(t, pg, t.ZoneDown) }
+
+// QuorumsOf returns NewQuorum for many groups of one topology. It examines each zone once, because proving that a zone
+// is down takes a pass over all drives. The function is not safe for concurrent use.
+func QuorumsOf(t *cluster.Topology) func(*cluster.PG) Quorum {
+	known := map[cluster.Zone]bool{}
+	isDown := func(z cluster.Zone) bool {
+		down, ok := known[z]
+		if !ok {
+			down = t.ZoneDown(z)
+			known[z] = down
+		}
+		return down
+	}
+	return func(pg *cluster.PG) Quorum { return newQuorum(t, pg, isDown) }
+}
+
+func newQuorum(t *cluster.Topology, pg *cluster.PG, isDown func(cluster.Zone) bool) Quorum {
 	n := min(pg.Scheme.Shards(), len(pg.Drives), ShardsMax)
 	all := uint64(1)<<n - 1
 	q := Quorum{k: int(pg.Scheme.K), all: all}
-	zoneDown := q.divide(t, pg.Drives[:n], ZoneDomain)
+	zoneDown := q.divide(t, pg.Drives[:n], ZoneDomain, isDown)
 	if !q.zoneSafe(all) && HasLevel(t, pg.Class) {
-		zoneDown = q.divide(t, pg.Drives[:n], NodeDomain)
+		zoneDown = q.divide(t, pg.Drives[:n], NodeDomain, isDown)
 	}
 	alive := bits.OnesCount64(q.alive)
 	if class, scheme := pg.Class, pg.Scheme; alive == q.k && n > q.k {
@@ -74,7 +91,7 @@ func NewQuorum(t *cluster.Topology, pg *cluster.PG) Quorum {
 
 // divide records which shards are active, and which share a domain. It reports whether one of their zones, or nodes, is
 // recorded as down.
-func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain) (down bool) {
+func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain, isDown func(cluster.Zone) bool) (down bool) {
 	q.count, q.zones = 0, [ShardsMax]uint64{}
 	var names [ShardsMax]string
 	for i, id := range drives {
@@ -93,7 +110,7 @@ func (q *Quorum) divide(t *cluster.Topology, drives []storage.DriveID, by Domain
 		if z < 0 {
 			z, names[q.count] = q.count, name
 			q.count++
-			down = down || by == ZoneDomain && t.ZoneDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == cluster.NodeDown
+			down = down || by == ZoneDomain && isDown(d.Zone) || by == NodeDomain && t.Nodes[d.Node].State == cluster.NodeDown
 		}
 		q.zones[z] |= 1 << i
 	}
