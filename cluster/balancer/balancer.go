@@ -26,12 +26,14 @@ type Ranges interface {
 	Split(ctx context.Context, g cluster.GroupID, at cluster.Pos) (cluster.GroupID, error)
 	Merge(ctx context.Context, g cluster.GroupID) error
 	Fill(g cluster.GroupID) float64
+	BytesMax() int64
 }
 
 // Placer knows the topology and moves voters: *controller.Controller.
 type Placer interface {
 	Topology() *cluster.Topology
 	MayLead(storage.DriveID) bool
+	VoterView(*cluster.Topology) *plan.View
 	MoveVoter(cluster.GroupID, plan.Swap)
 }
 
@@ -75,6 +77,7 @@ type Balancer struct {
 	periodStart time.Time                         // start of the current period; Step only
 	swapped     time.Time                         // when a voter was last asked to move; Step only
 	surveyed    time.Time                         // when distances were last measured; Step only
+	turn        int                               // see plan.Loads; Step only
 	history     map[cluster.GroupID]*rangeHistory // empty unless the system group is led here; Step only
 	mu          struct {
 		sync.Mutex

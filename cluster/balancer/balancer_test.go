@@ -61,6 +61,8 @@ func (w *world) Split(_ context.Context, id cluster.GroupID, at cluster.Pos) (cl
 func (w *world) Merge(context.Context, cluster.GroupID) error                             { w.merges++; return w.refusal }
 func (w *world) TransferLeader(context.Context, cluster.GroupID, cluster.ReplicaID) error { return nil }
 func (w *world) Fill(cluster.GroupID) float64                                             { return 0 }
+func (w *world) BytesMax() int64                                                          { return 0 }
+func (w *world) VoterView(*cluster.Topology) *plan.View                                   { return nil }
 func (w *world) Topology() *cluster.Topology                                              { return &w.topology }
 func (w *world) MayLead(storage.DriveID) bool                                             { return true }
 func (w *world) MoveVoter(cluster.GroupID, plan.Swap)                                     {}

@@ -32,6 +32,7 @@ type rangeHistory struct {
 	idle    time.Time // last time it was idle; initially, seen
 	moved   time.Time // last move or failed step
 	refused time.Time // when it last could not be merged into the range before it
+	size    float64   // see plan.RangeLoad
 }
 
 // loadReport is the load of a range according to the node that leads it.
@@ -118,6 +119,9 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]loadRe
 	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
 	l.TwoNodes = plan.Primary(t, plan.VoterCandidates(t)) != ""
 	l.Swapping = now.Sub(b.swapped) < swapVisibleAfter
+	if b.turn++; !t.Paused {
+		l.View, l.RangeBytes, l.Turn = b.cfg.Placer.VoterView(t), b.cfg.Ranges.BytesMax(), b.turn
+	}
 	b.mu.Lock()
 	splitOff := maps.Clone(b.mu.splitOff)
 	b.mu.Unlock()
@@ -140,9 +144,12 @@ func (b *Balancer) loads(t *cluster.Topology, reports map[cluster.GroupID]loadRe
 		} else {
 			h.busy = now
 		}
+		if r.Fill != 1 { // exactly 1 means that it is being counted
+			h.size = r.Fill
+		}
 		_, byLoad := splitOff[id]
 		l.Ranges = append(l.Ranges, plan.RangeLoad{
-			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill, Distant: r.Distant,
+			Group: g, Leader: r.node, Writes: r.Writes, Reads: r.Reads, Divisible: r.Divisible, Fill: r.Fill, Size: h.size, Distant: r.Distant,
 			InCooldown: now.Sub(h.moved) < b.cfg.Cooldown, Sustained: now.Sub(h.idle) >= b.cfg.CopyAfter,
 			Held: !byLoad && now.Sub(h.seen) < b.cfg.HoldFor || now.Sub(h.refused) < b.cfg.MergeAfter,
 		})

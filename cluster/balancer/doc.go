@@ -1,5 +1,5 @@
 // Package balancer distributes the load of object metadata over the nodes. It splits busy ranges, moves their leaders
-// and voters, and merges ranges whose load is gone.
+// and voters, and merges ranges whose load is gone. It also spreads large ranges over the drives.
 //
 // Every node counts the requests to the ranges that it leads and samples their keys (Meter). The leader of the system
 // group collects the rates once per period, asks package plan what to do, and sends each step to the range's leader.

@@ -1130,7 +1130,8 @@ func TestRandomChurn(t *testing.T) {
 					clear(contents)
 					for _, p := range m.alive() {
 						_ = p.host.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
-							data, err := sysstate.EncodeTopology(r)
+							u, err := sysstate.ReadUpdate(r, nil)
+							data, _ := u.Rows.MarshalVT()
 							contents[string(data)] = p.n.id
 							return err
 						})

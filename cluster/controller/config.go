@@ -50,6 +50,7 @@ type Groups interface {
 	DestroyReplica(out multiraft.Removal) error
 	TransferLeader(ctx context.Context, g cluster.GroupID, to cluster.ReplicaID) error
 	LeaderOf(g cluster.GroupID) (cluster.ReplicaID, bool)
+	Leads(g cluster.GroupID) (term uint64, ok bool)
 	Status() []multiraft.GroupStatus
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)

@@ -34,6 +34,7 @@ type localDrives struct {
 	// publishing is full while epochs are pushed and a topology is published, or a drive is added to stores. It is not a
 	// mutex, because its holder waits for drives.
 	publishing chan struct{}
+	part       atomic.Pointer[localPart] // see localPartOf
 
 	regMu          sync.Mutex    // held over writing the registry
 	regPoke        chan struct{} // wakes registryLoop
@@ -151,8 +152,8 @@ func (ld *localDrives) isStartRecorded(s *slot) bool {
 
 // recordedDrive is the drive that the topology has in the slot, and that is not open in another one.
 func (ld *localDrives) recordedDrive(t *cluster.Topology, s *slot) (cluster.Drive, bool) {
-	for _, d := range t.SortedDrives() {
-		if d.Node == ld.cfg.Node && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
+	for _, d := range ld.localPartOf(t).drives {
+		if d.State != cluster.DriveRemoved && d.Path == s.name && !ld.openElsewhere(d.ID, s) {
 			return d, true
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -23,7 +22,7 @@ func (ld *localDrives) refresh(ctx context.Context) {
 	err := ld.cfg.Groups.ReadLocal(cluster.SystemGroup, func(r pebble.Reader) error {
 		st, err := sysstate.Store(r)
 		if err == nil && st.Version > t.Version {
-			t, err = sysstate.Topology(r)
+			t, err = ld.view.localCache.Read(r)
 		}
 		return err
 	})
@@ -92,6 +91,7 @@ func (ld *localDrives) pushEpochs(t *cluster.Topology, slots []*slot, wait time.
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	var wg sync.WaitGroup
+	local := ld.localPartOf(t)
 	for _, s := range slots {
 		ld.mu.Lock()
 		d, id, known := s.drv, s.id, s.epochs
@@ -100,9 +100,9 @@ func (ld *localDrives) pushEpochs(t *cluster.Topology, slots []*slot, wait time.
 			continue
 		}
 		news := map[storage.PGID]storage.Epoch{}
-		for _, pg := range t.PGs {
-			if (slices.Contains(pg.Drives, id) || slices.Contains(pg.Previous, id)) && known[pg.ID] < pg.Epoch {
-				news[pg.ID] = pg.Epoch
+		for pg, epoch := range local.epochsOf(id) {
+			if known[pg] < epoch {
+				news[pg] = epoch
 			}
 		}
 		if len(news) == 0 {

@@ -31,7 +31,7 @@ type reconciler struct {
 }
 
 // refreshIntervalMin is the minimum time between two reads of the topology. During a removal or a rebuild, hundreds of
-// its rows change one after the other, and each read covers them all. A single change is seen immediately.
+// its rows change one after the other, and each version wakes the workers. A single change is seen immediately.
 const refreshIntervalMin = 20 * time.Millisecond
 
 // topologyLoop publishes the topology. It waits for no leader of the system group: others may have one, and store what
@@ -120,8 +120,8 @@ func (rc *reconciler) reconcile(ctx context.Context) (all bool) {
 	t := rc.view.Topology()
 	self, known := t.Nodes[rc.cfg.Node]
 	down := known && self.State != cluster.NodeActive // then its drives are down as well, until its next session begins
-	for _, d := range t.SortedDrives() {
-		if d.Node != rc.cfg.Node || ctx.Err() != nil {
+	for _, d := range rc.drives.localPartOf(t).drives {
+		if ctx.Err() != nil {
 			continue
 		}
 		s, open := rc.drives.slotOf(d.ID)

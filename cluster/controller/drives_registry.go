@@ -40,10 +40,8 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 // recordsOf are a topology's drives of this node.
 func (ld *localDrives) recordsOf(t *cluster.Topology) []driveRecord {
 	var recs []driveRecord
-	for _, d := range t.Drives {
-		if d.Node == ld.cfg.Node {
-			recs = append(recs, driveRecord{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
-		}
+	for _, d := range ld.localPartOf(t).drives {
+		recs = append(recs, driveRecord{ID: d.ID, IDText: d.ID.String(), Zone: d.Zone, Path: d.Path, Label: d.Label, State: d.State, Retired: retired(t, d.ID)})
 	}
 	slices.SortFunc(recs, func(a, b driveRecord) int { return strings.Compare(a.IDText, b.IDText) })
 	return recs

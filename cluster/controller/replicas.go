@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -36,14 +37,15 @@ type replicaManager struct {
 	results chan moveResult                 // the results of moves
 
 	// Only groupLoop uses these.
-	moving        map[cluster.GroupID]plan.Move   // moves in progress
-	avoided       map[groupDrive]time.Time        // drives on which no replica could be created, and when
-	stopped       map[cluster.ReplicaID]time.Time // replicas that stopped on working drives, and when
-	missing       map[cluster.ReplicaID]time.Time // replicas that are recorded on drives here but do not exist, and since when
-	strays        map[cluster.ReplicaID]int       // how many times in a row a replica here was not recorded
-	leading       map[cluster.GroupID]leaderTerm  // groups whose leader is here
-	transferredAt map[cluster.GroupID]time.Time   // see moveLeaderOffSlowDrive
-	paired        bool                            // see allowPairs
+	moving        map[cluster.GroupID]plan.Move     // moves in progress
+	avoided       map[groupDrive]time.Time          // drives on which no replica could be created, and when
+	stopped       map[cluster.ReplicaID]time.Time   // replicas that stopped on working drives, and when
+	missing       map[cluster.ReplicaID]time.Time   // replicas that are recorded on drives here but do not exist, and since when
+	strays        map[cluster.ReplicaID]int         // how many times in a row a replica here was not recorded
+	leading       map[cluster.GroupID]leaderTerm    // groups whose leader is here
+	transferredAt map[cluster.GroupID]time.Time     // see moveLeaderOffSlowDrive
+	settled       map[cluster.GroupID]*plan.Settled // of groups whose leader is here
+	paired        bool                              // see allowPairs
 }
 
 func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives) *replicaManager {
@@ -51,7 +53,7 @@ func newReplicaManager(e *env, view *clusterView, l *lease, drives *localDrives)
 		env: e, view: view, lease: l, drives: drives, swaps: map[cluster.GroupID]swapRequest{},
 		moving: map[cluster.GroupID]plan.Move{}, results: make(chan moveResult, movesMax), avoided: map[groupDrive]time.Time{},
 		stopped: map[cluster.ReplicaID]time.Time{}, missing: map[cluster.ReplicaID]time.Time{}, strays: map[cluster.ReplicaID]int{},
-		leading: map[cluster.GroupID]leaderTerm{}, transferredAt: map[cluster.GroupID]time.Time{},
+		leading: map[cluster.GroupID]leaderTerm{}, transferredAt: map[cluster.GroupID]time.Time{}, settled: map[cluster.GroupID]*plan.Settled{},
 	}
 }
 
@@ -60,8 +62,7 @@ const (
 	removeTimeout  = time.Minute      // bounds the removal of one
 	avoidDriveFor  = 30 * time.Second // no replica of a group is made on a drive so long after one could not be made there
 
-	movesMax  = 64 // groups that change at the same time
-	copiesMax = 4  // of these, groups that get a new replica
+	movesMax = 64 // groups that change at the same time
 )
 
 // moveResult is the outcome of a group's move.
@@ -118,29 +119,30 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 				rm.moveLeaderOffSlowDrive(ctx, st)
 			}
 		}
+		maps.DeleteFunc(rm.settled, func(g cluster.GroupID, _ *plan.Settled) bool {
+			_, leads := rm.cfg.Groups.Leads(g)
+			return !leads
+		})
 		maps.DeleteFunc(rm.avoided, func(_ groupDrive, since time.Time) bool { return time.Since(since) >= avoidDriveFor })
 	}
 }
 
 // withRecordedDrives returns the members of a group with their drives: Raft knows ids only, the topology the drives.
 func withRecordedDrives(recorded, members []cluster.Replica) []cluster.Replica {
-	out := slices.Clone(members)
-	for i := range out {
-		if !out[i].Drive.IsZero() {
-			continue
-		}
-		for _, r := range recorded {
-			if r.ID == out[i].ID {
-				out[i].Drive = r.Drive
-			}
-		}
-	}
-	for i := range out {
-		for _, r := range recorded {
-			out[i].Lost = out[i].Lost || r.ID == out[i].ID && r.Lost
-		}
+	out, records := slices.Clone(members), replicasByID(recorded)
+	for i, m := range out {
+		out[i].Drive, out[i].Lost = cmp.Or(m.Drive, records[m.ID].Drive), m.Lost || records[m.ID].Lost
 	}
 	return out
+}
+
+// replicasByID indexes replicas, of which the system group has one on every node.
+func replicasByID(replicas []cluster.Replica) map[cluster.ReplicaID]cluster.Replica {
+	byID := make(map[cluster.ReplicaID]cluster.Replica, len(replicas))
+	for _, r := range replicas {
+		byID[r.ID] = r
+	}
+	return byID
 }
 
 // reconcileGroup begins at most one move in a group, unless one is under way, and has its replicas recorded.
@@ -172,9 +174,9 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			v.Avoid[k.drive] = true
 		}
 	}
-	state := map[cluster.ReplicaID]multiraft.ReplicaState{}
+	state, current := map[cluster.ReplicaID]multiraft.ReplicaState{}, map[cluster.ReplicaID]bool{}
 	for _, r := range st.Replicas {
-		state[r.ID] = rm.effectiveState(&r)
+		state[r.ID], current[r.ID] = rm.effectiveState(&r), !r.CatchingUp && !r.Unreachable
 		if r.State != multiraft.ReplicaAway && !slices.ContainsFunc(members, func(m cluster.Replica) bool { return m.ID == r.ID }) {
 			v.Strays = append(v.Strays, cluster.Replica{ID: r.ID, Drive: r.Drive})
 		}
@@ -194,15 +196,14 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 			v.Avoid[m.Drive] = true // it cannot catch up now
 		}
 		here := rm.cfg.Cluster == nil || t.Drives[m.Drive].Node == rm.cfg.Node
-		current := slices.ContainsFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool { return r.ID == m.ID && !r.CatchingUp && !r.Unreachable })
-		v.Members = append(v.Members, plan.Member{Replica: m, CatchingUp: !current, Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
+		v.Members = append(v.Members, plan.Member{Replica: m, CatchingUp: !current[m.ID], Lost: m.Lost || here && rm.isLost(m, state[m.ID], v.Usable(m.Drive))})
 	}
 	next := rm.nextMove(v, g)
 	if next == (plan.Move{}) {
 		rm.recordReplicas(ctx, rec, members, subject)
 		return
 	}
-	if !next.Add.IsZero() && rm.copiesInProgress() >= copiesMax {
+	if !next.Add.IsZero() && rm.copiesInProgress() >= plan.CopiesMax {
 		return
 	}
 	rm.moving[g] = next
@@ -211,7 +212,10 @@ func (rm *replicaManager) reconcileGroup(ctx context.Context, st multiraft.Group
 
 // nextMove returns the next move of a group. It measures the group only if that is about to be copied.
 func (rm *replicaManager) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
-	next := v.Next(g == cluster.SystemGroup && rm.cfg.Cluster != nil)
+	if rm.settled[g] == nil {
+		rm.settled[g] = &plan.Settled{}
+	}
+	next := rm.settled[g].Next(v, g == cluster.SystemGroup && rm.cfg.Cluster != nil)
 	if !v.ByMedium || next.Add.IsZero() || g == cluster.SystemGroup {
 		return next
 	}
@@ -221,7 +225,7 @@ func (rm *replicaManager) nextMove(v *plan.View, g cluster.GroupID) plan.Move {
 			return err
 		}
 		bytes, err := view.DiskBytes()
-		v.CopyBytes = (copiesMax + 1) * int64(bytes) // other groups may be copied to the drive at the same time
+		v.CopyBytes = plan.CopySpace(int64(bytes))
 		return err
 	})
 	return v.Next(false)
@@ -357,17 +361,7 @@ func (rm *replicaManager) putReplicas(ctx context.Context, rec cluster.Group, re
 	return err
 }
 
-func sameReplicas(a, b []cluster.Replica) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for _, r := range a {
-		if !slices.Contains(b, r) {
-			return false
-		}
-	}
-	return true
-}
+func sameReplicas(a, b []cluster.Replica) bool { return maps.Equal(replicasByID(a), replicasByID(b)) }
 
 // A group that was recovered (multiraft.Host.Recover) continues without some replicas that may return. At first, these
 // are known only on the node on which the group was recovered. The group's leader has them recorded together with the

@@ -29,7 +29,10 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 		return
 	}
 	for _, r := range st.Replicas {
-		if rec, ok := recordedReplica(rm.view.Topology(), st.Group, r.ID); ok && !rec.Lost && !r.Drive.IsZero() {
+		if r.Drive.IsZero() {
+			continue
+		}
+		if rec, ok := recordedReplica(rm.view.Topology(), st.Group, r.ID); ok && !rec.Lost {
 			_, open := rm.drives.slotOf(r.Drive)
 			if rm.isLost(rec, rm.effectiveState(&r), open) {
 				rm.reportLost(ctx, st.Group, r.ID, r.Err)

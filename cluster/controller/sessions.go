@@ -196,10 +196,17 @@ func (ss *sessions) compareClocks(asked time.Time, took time.Duration, clocks ma
 	}
 }
 
-// knownClocks returns the clock readings that this node has received.
+// clocksMax is the number of other nodes' clocks in one session. With all of them, the leader's traffic would grow with
+// the square of the nodes. Each session has a random sample, and nodes remember earlier ones.
+const clocksMax = 32
+
+// knownClocks returns this node's clock, and up to clocksMax readings that it has received.
 func (ss *sessions) knownClocks() map[string]int64 {
 	clocks := map[string]int64{}
 	for id, t := range ss.cfg.Groups.Clocks() {
+		if len(clocks) == clocksMax {
+			break
+		}
 		clocks[string(id)] = t.UnixMilli()
 	}
 	clocks[string(ss.cfg.Node)] = ss.cfg.Now().UnixMilli()

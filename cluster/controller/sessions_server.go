@@ -76,8 +76,12 @@ func (s memberServer) Session(ctx context.Context, req *nodepb.SessionRequest) (
 
 func (s memberServer) Topology(ctx context.Context, req *nodepb.TopologyRequest) (resp *nodepb.TopologyResponse, err error) {
 	resp = &nodepb.TopologyResponse{}
-	encode := func(r pebble.Reader) (err error) {
-		resp.Topology, err = sysstate.EncodeTopology(r)
+	encode := func(r pebble.Reader) error {
+		u, err := sysstate.ReadUpdate(r, req.Since)
+		if err == nil {
+			resp.Partial, resp.Tag = u.Partial, u.Tag
+			resp.Topology, err = u.Rows.MarshalVT()
+		}
 		return err
 	}
 	if req.Local {

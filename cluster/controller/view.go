@@ -11,6 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/metaclient"
 	"cairn/cluster/plan"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -25,6 +26,10 @@ type clusterView struct {
 	peers    peerTable
 	spaces   usageCache
 	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
+
+	// The local copy of the system group lags behind its leader, so each has its own cache.
+	localCache, leaderCache sysstate.TopologyCache
+	baseView                atomic.Pointer[topologyView] // see replicaView
 
 	identity  NodeIdentity                 // changed by the start and topologyLoop only
 	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
@@ -222,9 +227,25 @@ func (cv *clusterView) hasLocalReplica(g cluster.GroupID) bool {
 	return false
 }
 
+// topologyView is the plan.NewView of a topology, which all groups share.
+type topologyView struct {
+	topology *cluster.Topology
+	view     *plan.View
+}
+
+// VoterView returns the view of a new group.
+func (cv *clusterView) VoterView(t *cluster.Topology) *plan.View {
+	return cv.replicaView(t, nil, func(id storage.DriveID) bool { return plan.IsUp(t, id) })
+}
+
 // replicaView returns the view of a group with some replicas, without its members.
 func (cv *clusterView) replicaView(t *cluster.Topology, replicas []cluster.Replica, usable func(storage.DriveID) bool) *plan.View {
-	v := plan.NewView(t, replicas)
+	base := cv.baseView.Load()
+	if base == nil || base.topology != t {
+		base = &topologyView{t, plan.NewView(t, nil)}
+		cv.baseView.Store(base)
+	}
+	v := base.view.ForReplicas(t, replicas)
 	v.Avoid, v.Want, v.Usable = map[storage.DriveID]bool{}, cv.cfg.Voters, usable
 	v.Now, v.GraceMS = cv.cfg.Groups.Time(), cv.cfg.VoterGrace.Milliseconds()
 	v.ByNode = v.ByNode && cv.cfg.Cluster != nil

@@ -169,12 +169,7 @@ func (cv *clusterView) leadsSystem() (term uint64, ok bool) {
 	if cv.systemLeader() != cv.cfg.Node {
 		return 0, false
 	}
-	for _, st := range cv.cfg.Groups.Status() {
-		if st.Group == cluster.SystemGroup {
-			return st.Term, st.Local
-		}
-	}
-	return 0, false
+	return cv.cfg.Groups.Leads(cluster.SystemGroup)
 }
 
 // LeadsSystem reports whether this node leads the system group.

@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
@@ -28,7 +29,7 @@ func (cv *clusterView) readTopology(ctx context.Context) (t *cluster.Topology, e
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	err = cv.meta.SysRead(ctx, func(r pebble.Reader) error {
-		t, err = sysstate.Topology(r)
+		t, err = cv.leaderCache.Read(r)
 		return err
 	})
 	return t, err
@@ -125,7 +126,7 @@ func (cv *clusterView) fetchTopology(ctx context.Context) (t *cluster.Topology, 
 		to := cv.systemLeader()
 		if to == cv.cfg.Node {
 			err = cv.readAsLeader(ctx, func(r pebble.Reader) (err error) {
-				t, err = sysstate.Topology(r)
+				t, err = cv.leaderCache.Read(r)
 				return err
 			})
 		} else {
@@ -150,9 +151,15 @@ func (cv *clusterView) requestTopology(ctx context.Context, to cluster.NodeID) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	resp, err := nodepb.NewMemberClient(conn).Topology(ctx, &nodepb.TopologyRequest{})
-	if err != nil {
-		return nil, err
-	}
-	return sysstate.DecodeTopology(resp.Topology)
+	return cv.leaderCache.Fetch(func(since []byte) (sysstate.Update, error) {
+		resp, err := nodepb.NewMemberClient(conn).Topology(ctx, &nodepb.TopologyRequest{Since: since})
+		if err != nil {
+			return sysstate.Update{}, err
+		}
+		u := sysstate.Update{Rows: &metapb.SysTopology{}, Partial: resp.Partial, Tag: resp.Tag}
+		if err := u.Rows.UnmarshalVT(resp.Topology); err != nil {
+			return u, errs.Wrap(errs.Corrupt, "topology", string(to), err)
+		}
+		return u, nil
+	})
 }

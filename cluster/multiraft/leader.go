@@ -25,6 +25,20 @@ func (h *Host) LeaderOf(id cluster.GroupID) (cluster.ReplicaID, bool) {
 	return l, l != ""
 }
 
+// Leads returns Term and Local of a group's status, without the cost of listing all groups and their members.
+func (h *Host) Leads(id cluster.GroupID) (term uint64, ok bool) {
+	g := h.group(id, false)
+	if g == nil {
+		return 0, false
+	}
+	r := g.leader.Load()
+	if r == nil {
+		return 0, false
+	}
+	term = r.readTerm.Load()
+	return term, term != 0
+}
+
 // LeaderHint returns the leader that a NotLeader error names, even if the error was received over the network.
 func LeaderHint(err error) (cluster.ReplicaID, bool) {
 	for err != nil {

@@ -13,7 +13,12 @@ func VoterCandidates(t *cluster.Topology) []cluster.Drive {
 
 // NewView returns the part of a view that follows from the topology, for a group with some replicas.
 func NewView(t *cluster.Topology, replicas []cluster.Replica) *View {
-	v := viewOn(t, VoterCandidates(t))
+	return viewOn(t, VoterCandidates(t)).ForReplicas(t, replicas)
+}
+
+// ForReplicas returns a copy of the view of a new group, for a group with some replicas. Both share their Drives.
+func (v *View) ForReplicas(t *cluster.Topology, replicas []cluster.Replica) *View {
+	v = new(*v)
 	for _, r := range replicas {
 		if d := t.Drives[r.Drive]; v.Pairs && d.Node != "" && d.State != cluster.DriveRemoved && d.Node != v.Drives[0].Node {
 			v.Pairs = false // until the other node has given its replica away

@@ -39,6 +39,7 @@ type RangeLoad struct {
 	Writes, Reads float64  // per second
 	Divisible     bool     // see SplitKey
 	Fill          float64  // size as a share of the limit at which it splits
+	Size          float64  // the last Fill that was counted; 0 if there is none
 	Distant       []string // nodes that are too far away to lead it
 
 	InCooldown bool // its leader or a voter was moved recently, or a step has failed
@@ -69,6 +70,10 @@ type Loads struct {
 	Threshold float64                    // the load that one node leads before ranges split
 	Swapping  bool                       // a Swap was requested that the ranges may not show yet
 	TwoNodes  bool                       // the store has a Primary
+
+	View       *View // of a new group; nil: no voter moves because of size
+	RangeBytes int64 // size of a range whose Fill is 1, at most
+	Turn       int   // rises with each plan, so that a limited search reaches all ranges
 }
 
 // Swap replaces the voter on one drive with a voter on another one.
@@ -99,6 +104,9 @@ func (l *Loads) Steps() []Step {
 	}
 	if len(b.steps) == 0 {
 		b.merge()
+	}
+	if len(b.steps) == 0 {
+		b.spreadBySize()
 	}
 	return b.steps
 }
@@ -403,15 +411,20 @@ func (b *loadPlanner) merge() {
 func (b *loadPlanner) align(r, with *RangeLoad) (Step, bool) {
 	for _, from := range r.Replicas {
 		for _, to := range with.Replicas {
-			s := Step{Group: r.ID, Swap: Swap{from.Drive, to.Drive}}
-			if with.on(from.Drive) || r.on(to.Drive) || !b.MayLead(to.Drive) || !b.keepsSpread(r, s.Swap) {
-				continue
+			s := Swap{from.Drive, to.Drive}
+			if !with.on(from.Drive) && !r.on(to.Drive) && b.MayLead(to.Drive) && b.keepsSpread(r, s) {
+				return b.swapStep(r, s), true
 			}
-			if others := b.successors(r); b.Drives[from.Drive].Node == r.Leader && len(others) > 0 {
-				s.Lead = others[0]
-			}
-			return s, true
 		}
 	}
 	return Step{}, false
+}
+
+// swapStep returns the step for a swap that may replace the leader.
+func (b *loadPlanner) swapStep(r *RangeLoad, s Swap) Step {
+	step := Step{Group: r.ID, Swap: s}
+	if others := b.successors(r); b.Drives[s.From].Node == r.Leader && len(others) > 0 {
+		step.Lead = others[0]
+	}
+	return step
 }

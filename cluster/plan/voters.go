@@ -30,7 +30,7 @@ type View struct {
 	Primary cluster.NodeID             // see Primary
 	Now     cluster.Time               // the time of the store
 	GraceMS int64                      // a drive that has been down for so many milliseconds counts as lost
-	Swap    Swap                       // requested because of load; zero: none
+	Swap    Swap                       // requested because of load or size; zero: none
 	Layout  cluster.Layout
 
 	ByMedium  bool // see VotersByMedium; the other two fields matter only if it is set
@@ -150,14 +150,14 @@ func (v *View) plan() Move {
 	host := map[storage.DriveID]bool{}
 	for _, m := range v.Members {
 		zone, known := zoneOf[m.Drive]
-		d, isDown := down[m.Drive]
+		d := down[m.Drive]
 		switch {
 		case !m.Voter:
 			// A crash or a timeout has interrupted its move.
 			return Move{Remove: m.ID, Why: "it never became a voter"}
 		case !known:
 			m.Lost = true
-		case isDown && v.Now.ReachedMS(d.DownSinceMS+v.GraceMS):
+		case v.isOverdue(&d):
 			m.Lost = true
 		}
 		host[m.Drive] = true
@@ -264,11 +264,11 @@ func (v *View) candidate(ideal []storage.DriveID, host map[storage.DriveID]bool,
 }
 
 // surplus returns the voter that is needed least: in the zone with the most voters, on a drive that is down, shares
-// its disk, is slow or is not ideal.
+// its disk, is slow, is being swapped or is not ideal.
 func (v *View) surplus(good []Member, ideal []storage.DriveID, used map[cluster.Zone]int, zoneOf map[storage.DriveID]cluster.Zone) cluster.ReplicaID {
 	worst, worstCost, set := good[0], []int(nil), v.drivesOf(good)
 	for i, m := range good {
-		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.onDiskOf(set[i], set), v.rank(set[i]), oneIf(!slices.Contains(ideal, m.Drive))}
+		cost := []int{used[zoneOf[m.Drive]], oneIf(!v.Usable(m.Drive)), v.onDiskOf(set[i], set), v.rank(set[i]), oneIf(m.Drive == v.Swap.From), oneIf(!slices.Contains(ideal, m.Drive))}
 		if slices.Compare(cost, worstCost) > 0 {
 			worst, worstCost = m, cost
 		}
@@ -285,8 +285,10 @@ func oneIf(b bool) int {
 
 // drive returns one of v.Drives, or the zero value.
 func (v *View) drive(id storage.DriveID) (d cluster.Drive) {
-	if i := slices.IndexFunc(v.Drives, func(d cluster.Drive) bool { return d.ID == id }); i >= 0 {
-		d = v.Drives[i]
+	for i := range v.Drives {
+		if v.Drives[i].ID == id {
+			return v.Drives[i]
+		}
 	}
 	return d
 }
@@ -403,25 +405,31 @@ func (v *View) spread(good []Member, want int, host map[storage.DriveID]bool) Mo
 func (v *View) beginSwap(set []cluster.Drive, byID map[storage.DriveID]cluster.Drive, host map[storage.DriveID]bool) Move {
 	from := slices.IndexFunc(set, func(d cluster.Drive) bool { return d.ID == v.Swap.From })
 	to, known := byID[v.Swap.To]
-	if from < 0 || !known || host[to.ID] || !v.Usable(to.ID) || v.Avoid[to.ID] {
+	if from < 0 || !known || host[to.ID] || !v.allowsSwap(set, from, to) {
 		return Move{}
+	}
+	return Move{Add: to.ID, Why: "the load or size of the ranges has changed"}
+}
+
+// allowsSwap reports whether a drive without a replica may replace set[from] among the drives of the voters.
+func (v *View) allowsSwap(set []cluster.Drive, from int, to cluster.Drive) bool {
+	if !v.Usable(to.ID) || v.Avoid[to.ID] || v.rankOfNew(to) > v.rank(set[from]) {
+		return false
 	}
 	after := slices.Clone(set)
 	after[from] = to
-	if v.imbalance(after) > v.imbalance(set) || v.rankOfNew(to) > v.rank(set[from]) || v.onDiskOf(to, after) > v.onDiskOf(set[from], set) ||
-		slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) }) {
-		return Move{}
-	}
-	return Move{Add: to.ID, Why: "the load of the ranges has changed"}
+	return v.imbalance(after) <= v.imbalance(set) && v.onDiskOf(to, after) <= v.onDiskOf(set[from], set) &&
+		!slices.ContainsFunc(set, func(d cluster.Drive) bool { return !v.Usable(d.ID) })
 }
 
 // promote changes a move that adds a voter: if the same node has a follower, that becomes the voter, because it already
 // has the state. A follower on a slower drive does not: it would be the next voter to be removed.
 func (v *View) promote(m Move, follow []Member) Move {
 	to := v.drive(m.Add)
+	onNode := slices.DeleteFunc(slices.Clone(v.Drives), func(d cluster.Drive) bool { return d.Node != to.Node })
 	for _, f := range follow {
-		for _, d := range v.Drives {
-			if d.ID == f.Drive && d.Node == to.Node && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Avoid[d.ID] {
+		for _, d := range onNode {
+			if d.ID == f.Drive && v.rank(d) <= v.rankOfNew(to) && !f.Lost && v.Usable(d.ID) && !v.Avoid[d.ID] {
 				return Move{Add: d.ID, As: f.ID, Why: m.Why}
 			}
 		}

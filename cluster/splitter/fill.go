@@ -14,6 +14,9 @@ func (s *Splitter) Fill(g cluster.GroupID) float64 {
 	return 1
 }
 
+// BytesMax returns the size at which a range splits.
+func (s *Splitter) BytesMax() int64 { return s.cfg.BytesMax }
+
 // publishFills updates what Fill returns.
 func (s *Splitter) publishFills() {
 	fills := map[cluster.GroupID]float64{}

@@ -70,11 +70,11 @@ func TestRotateCA(t *testing.T) {
 	s.ok(step(&metapb.StepCAOp{Renewed: "n2"}))
 	s.ok(&metapb.LeaveNodeOp{Node: "n3", Leaving: true})
 	s.ok(&metapb.RemoveNodeOp{Node: "n3"})
-	data, err := EncodeTopology(s.db)
+	u, err := ReadUpdate(s.db, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if far, err := DecodeTopology(data); err != nil || string(far.Authority.Before) != "cert 1" || len(far.Authority.Waiting) != 0 {
+	if far, err := u.apply(nil); err != nil || string(far.Authority.Before) != "cert 1" || len(far.Authority.Waiting) != 0 {
 		t.Errorf("%+v, %v", far.Authority, err)
 	}
 	s.ok(step(&metapb.StepCAOp{End: true}))

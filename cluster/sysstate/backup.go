@@ -101,7 +101,7 @@ func Restored(k, value []byte, era cluster.Era, keepMS, relinkMS int64, set func
 	var row message
 	change := func() {}
 	switch k[1] {
-	case kindGroup:
+	case kindGroup, kindChange:
 		return nil
 	case kindStore:
 		st := &metapb.SysStore{}

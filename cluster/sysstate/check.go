@@ -68,12 +68,13 @@ func rowName(k []byte) string {
 		kindStore: "the store's row", kindClock: "the clock", kindNode: "node", kindToken: "join token", kindCA: "the cluster CA", kindDrive: "drive", kindPG: "placement group",
 		kindGroup: "metadata group", kindBucket: "bucket", kindName: "name of bucket", kindOwner: "owner of bucket", kindPending: "mark of changed bucket", kindLifecycle: "mark of lifecycle rules of bucket",
 		kindTarget: "event target", kindNamed: "mark of event target", kindIdentity: "identity", kindGone: "deleted bucket", kindOutcome: "outcome", kindAge: "age of outcome",
+		kindChange: "change of the topology",
 	}
 	name, rest := names[k[1]], k[2:]
 	switch k[1] {
 	case kindStore, kindClock, kindCA:
 		return name
-	case kindPG:
+	case kindPG, kindChange:
 		if len(rest) == 4 {
 			return fmt.Sprint(name, " ", binary.BigEndian.Uint32(rest))
 		}
@@ -118,6 +119,9 @@ func (c *checking) row(k, v []byte) error {
 		return (&metapb.SysIdentity{}).UnmarshalVT(v)
 	case kindGone:
 		return (&metapb.SysGone{}).UnmarshalVT(v)
+	case kindChange:
+		_, err := decodeChange(v)
+		return err
 	case kindDrive:
 		return c.drive(v)
 	case kindPG:

@@ -15,6 +15,7 @@
 //	S d [drive 16]           SysDrive, with its start counter
 //	S p [pg 4]               SysPG
 //	S g [group 8]            SysGroup
+//	S v [version mod 512, 4] the keys of the rows that this version of the topology has changed; from format 5 on
 //	S b [bucket 8]           SysBucket
 //	S n [name]               bucket id by name
 //	S o [len 1][owner][name] bucket id by owner and name
@@ -62,7 +63,8 @@
 // certificates of the previous one are valid for, and finally removes that one.
 //
 // Every command that changes nodes, drives, placement groups or groups raises SysStore.version by
-// one. Buckets and start counters do not.
+// one. Buckets and start counters do not. Readers with a TopologyCache decode only the rows that
+// have changed since their version.
 //
 // # Settings of buckets
 //

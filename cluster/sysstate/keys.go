@@ -31,6 +31,7 @@ const (
 	kindNamed     = 'f'
 	kindIdentity  = 'i'
 	kindGone      = 'h'
+	kindChange    = 'v'
 )
 
 // nameBytesMax limits the length of the names of buckets, owners, regions, zones, nodes and labels. pathBytesMax limits

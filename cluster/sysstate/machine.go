@@ -104,7 +104,11 @@ func applyOne(b *pebble.Batch, e *cluster.Entry) (*metapb.SysResult, error) {
 	if t.late() {
 		return t.finish(refuse(errs.TooLate, "the command was issued too long ago to know whether it is a repeat, or ahead of the group's time"))
 	}
+	offset := len(b.Repr())
 	res, err := t.finish(t.run())
+	if err == nil {
+		err = t.recordChange(e, offset)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -75,6 +75,8 @@ type sim struct {
 	m  *Machine
 	n  int // number of commands so far, from which IDs are generated
 	ms int64
+
+	format cluster.Format // of the commands of do; 0: the first
 }
 
 func newSim(t testing.TB) *sim {
@@ -114,7 +116,9 @@ func (s *sim) apply(cmd *metapb.SysCommand) *metapb.SysResult {
 func (s *sim) do(op any) *metapb.SysResult {
 	s.t.Helper()
 	s.n++
-	return s.apply(command(s.n, op))
+	cmd := command(s.n, op)
+	cmd.Version = max(cmd.Version, uint32(s.format))
+	return s.apply(cmd)
 }
 
 func (s *sim) ok(op any) *metapb.SysResult {

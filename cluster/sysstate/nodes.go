@@ -2,7 +2,6 @@ package sysstate
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -14,7 +13,7 @@ import (
 )
 
 const (
-	nodesMax       = 1024 // of a store, including removed ones
+	nodesMax       = 1024 // of a store
 	tokensMax      = 1024 // recorded at once
 	addressesMax   = 16   // of a node
 	tokenBytesMin  = 16
@@ -173,12 +172,8 @@ func (t *tx) addNode(op *metapb.AddNodeOp) error {
 	case cur != nil && cur.State != uint32(cluster.NodeRemoved):
 		return refuse(errs.Conflict, "there is a node %q already, in zone %s: choose another name; if it is this one, start it with the data folder it had", n.Id, cur.Zone)
 	}
-	count := 0
-	if err := rows(t.b, kindNode, newNode, func(*metapb.SysNode) error { count++; return nil }); err != nil {
+	if err := t.checkNodeLimit(n.Id); err != nil {
 		return err
-	}
-	if cur == nil && count >= nodesMax {
-		return refuse(errs.InvalidArgument, "a cluster has at most %d nodes, removed ones included", nodesMax)
 	}
 	tok.UsedBy, tok.UsedMs = n.Id, t.now
 	if err := put(t.b, tokenKey(op.Token), tok); err != nil {
@@ -189,6 +184,27 @@ func (t *tx) addNode(op *metapb.AddNodeOp) error {
 	n.State, n.DownSinceMs, n.JoinedMs, n.Leaving, n.Incarnation = uint32(cluster.NodeDown), t.now, t.now, false, nil
 	t.moved = true
 	return put(t.b, nodeKey(n.Id), n)
+}
+
+// countsRemoved reports whether removed nodes and drives count toward the limits, as they do before format 5.
+func (t *tx) countsRemoved() bool { return t.cmd.Version < uint32(cluster.Format5) }
+
+// checkNodeLimit rejects a joining node if the cluster is full.
+func (t *tx) checkNodeLimit(id string) error {
+	others := 0
+	err := rows(t.b, kindNode, newNode, func(n *metapb.SysNode) error {
+		if n.Id != id && (n.State != uint32(cluster.NodeRemoved) || t.countsRemoved()) {
+			others++
+		}
+		return nil
+	})
+	switch {
+	case err != nil || others < nodesMax:
+		return err
+	case t.countsRemoved():
+		return refuse(errs.InvalidArgument, "a cluster has at most %d nodes, removed ones included", nodesMax)
+	}
+	return refuse(errs.InvalidArgument, "a cluster can have at most %d nodes: first remove one with 'cairn cluster leave'", nodesMax)
 }
 
 func (t *tx) nodeStarted(op *metapb.NodeStartedOp) error {
@@ -473,75 +489,4 @@ func Node(r pebble.Reader, id cluster.NodeID) (*metapb.SysNode, error) {
 func CA(r pebble.Reader) ([]byte, error) {
 	c, err := CARow(r)
 	return c.Sealed, err
-}
-
-// EncodeTopology encodes the topology at one point in time, for a node that has no copy of the system group. NotFound:
-// the store has not been created yet.
-func EncodeTopology(r pebble.Reader) ([]byte, error) {
-	r, done := frozen(r)
-	defer done()
-	st, err := Store(r)
-	if err != nil {
-		return nil, err
-	}
-	out := &metapb.SysTopology{Store: st}
-	if out.Nodes, err = Nodes(r); err != nil {
-		return nil, err
-	}
-	if out.Ca, err = publicCA(r); err != nil {
-		return nil, err
-	}
-	err = errors.Join(
-		rows(r, kindDrive, func() *metapb.SysDrive { return &metapb.SysDrive{} }, func(d *metapb.SysDrive) error {
-			out.Drives = append(out.Drives, d)
-			return nil
-		}),
-		rows(r, kindPG, func() *metapb.SysPG { return &metapb.SysPG{} }, func(pg *metapb.SysPG) error {
-			out.Pgs = append(out.Pgs, pg)
-			return nil
-		}),
-		rows(r, kindGroup, func() *metapb.SysGroup { return &metapb.SysGroup{} }, func(g *metapb.SysGroup) error {
-			out.Groups = append(out.Groups, g)
-			return nil
-		}))
-	if err != nil {
-		return nil, err
-	}
-	return out.MarshalVT()
-}
-
-// DecodeTopology decodes the output of EncodeTopology. Error: Corrupt.
-func DecodeTopology(data []byte) (*cluster.Topology, error) {
-	in := &metapb.SysTopology{}
-	if err := in.UnmarshalVT(data); err != nil {
-		return nil, errs.Wrap(errs.Corrupt, "sysstate", "topology", err)
-	}
-	t := emptyTopology(in.GetStore())
-	t.Authority = authorityFromRow(in.Ca)
-	for _, n := range in.Nodes {
-		c := NodeFromRow(n)
-		t.Nodes[c.ID] = c
-	}
-	for _, d := range in.Drives {
-		c, err := driveFromRow(d)
-		if err != nil {
-			return nil, err
-		}
-		t.Drives[c.ID] = c
-	}
-	for _, pg := range in.Pgs {
-		c, err := PGFromRow(pg)
-		if err != nil {
-			return nil, err
-		}
-		t.PGs[c.ID] = c
-	}
-	for _, g := range in.Groups {
-		c, err := GroupFromRow(g)
-		if err != nil {
-			return nil, err
-		}
-		t.Groups[c.ID] = c
-	}
-	return t, nil
 }

@@ -275,25 +275,6 @@ func TestCertificateAuthority(t *testing.T) {
 }
 
 // The transmitted topology is equal to the recorded one.
-func TestTopologyOnTheWire(t *testing.T) {
-	s := newCluster(t)
-	s.ok(&metapb.LeaveNodeOp{Node: "n2", Leaving: true})
-	data, err := EncodeTopology(s.db)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := DecodeTopology(data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := s.topology(); fmt.Sprintf("%+v", got) != fmt.Sprintf("%+v", want) {
-		t.Fatalf("%+v\n%+v", got, want)
-	}
-	if _, err := DecodeTopology([]byte{0xff}); !errs.Is(err, errs.Corrupt) {
-		t.Fatal(err)
-	}
-}
-
 // Every visible change of buckets creates a new configuration count, and a repetition returns the count of the first
 // execution.
 func TestConfigCount(t *testing.T) {

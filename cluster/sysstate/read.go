@@ -62,52 +62,6 @@ func frozen(r pebble.Reader) (pebble.Reader, func()) {
 	return s, func() { _ = s.Close() } // fails only if closed twice
 }
 
-// Topology returns the whole topology at one point in time. NotFound: the store has not been created yet.
-func Topology(r pebble.Reader) (*cluster.Topology, error) {
-	r, done := frozen(r)
-	defer done()
-	st, err := Store(r)
-	if err != nil {
-		return nil, err
-	}
-	t := emptyTopology(st)
-	ca, err := publicCA(r)
-	if err != nil {
-		return nil, err
-	}
-	t.Authority = authorityFromRow(ca)
-	err = rows(r, kindNode, func() *metapb.SysNode { return &metapb.SysNode{} }, func(n *metapb.SysNode) error {
-		c := NodeFromRow(n)
-		t.Nodes[c.ID] = c
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = rows(r, kindDrive, func() *metapb.SysDrive { return &metapb.SysDrive{} }, func(d *metapb.SysDrive) error {
-		c, err := driveFromRow(d)
-		t.Drives[c.ID] = c
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = rows(r, kindPG, func() *metapb.SysPG { return &metapb.SysPG{} }, func(pg *metapb.SysPG) error {
-		p, err := PGFromRow(pg)
-		t.PGs[p.ID] = p
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	err = rows(r, kindGroup, func() *metapb.SysGroup { return &metapb.SysGroup{} }, func(g *metapb.SysGroup) error {
-		c, err := GroupFromRow(g)
-		t.Groups[c.ID] = c
-		return err
-	})
-	return t, err
-}
-
 // driveFromRow decodes a drive.
 func driveFromRow(d *metapb.SysDrive) (cluster.Drive, error) {
 	id, ok := driveID(d.Id)

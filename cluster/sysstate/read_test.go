@@ -14,7 +14,7 @@ import (
 // follower do. Each response must be from a single point in time.
 func TestReadsWhileRowsChange(t *testing.T) {
 	s := newSim(t)
-	if _, err := EncodeTopology(s.db); err != nil {
+	if _, err := Topology(s.db); err != nil {
 		t.Fatal(err)
 	}
 	var name, account, pending, topology int

@@ -223,20 +223,27 @@ func (t *tx) live(id storage.DriveID) error {
 	return err
 }
 
-// slotTaken rejects a new drive if another one is recorded in the same place.
+// slotTaken rejects a new drive if another one is recorded in the same place, or at the limit of drives. but is the
+// drive that it replaces.
 func (t *tx) slotTaken(d *metapb.SysDrive, but []byte) error {
 	n := 0
 	err := rows(t.b, kindDrive, func() *metapb.SysDrive { return &metapb.SysDrive{} }, func(o *metapb.SysDrive) error {
-		n++
-		if o.State != uint32(cluster.DriveRemoved) && o.Node == d.Node && o.Path == d.Path && !sameDrive(o.Id, but) {
+		stays := o.State != uint32(cluster.DriveRemoved) && !sameDrive(o.Id, but)
+		if stays || t.countsRemoved() {
+			n++
+		}
+		if stays && o.Node == d.Node && o.Path == d.Path {
 			return refuse(errs.Conflict, "drive %x is recorded at %s: replace it instead", o.Id, d.Path)
 		}
 		return nil
 	})
-	if err == nil && n >= drivesMax {
-		err = refuse(errs.InvalidArgument, "a store has at most %d drives, removed ones included", drivesMax)
+	switch {
+	case err != nil || n < drivesMax:
+		return err
+	case t.countsRemoved():
+		return refuse(errs.InvalidArgument, "a store has at most %d drives, removed ones included", drivesMax)
 	}
-	return err
+	return refuse(errs.InvalidArgument, "a store can have at most %d drives: first remove one with 'cairn drive retire'", drivesMax)
 }
 
 func (t *tx) putDrive(d *metapb.SysDrive) error {

@@ -25,7 +25,7 @@ func Use(r pebble.Reader, own func(key string) bool) (proof string, err error) {
 	for ; it.Valid(); it.Next() {
 		key := it.Key()
 		identity, ok := strings.CutPrefix(string(key), string(identityKey("")))
-		if ok && own(identity) || !ok && len(key) > 1 && slices.Contains([]byte{kindStore, kindClock, kindDrive, kindPG, kindGroup, kindOutcome, kindAge, kindGone}, key[1]) {
+		if ok && own(identity) || !ok && len(key) > 1 && slices.Contains([]byte{kindStore, kindClock, kindDrive, kindPG, kindGroup, kindOutcome, kindAge, kindGone, kindChange}, key[1]) {
 			continue
 		}
 		return rowName(key), nil

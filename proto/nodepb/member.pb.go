@@ -900,6 +900,7 @@ func (x *DriveSpace) GetDisk() string {
 type TopologyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Local         bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	Since         []byte                 `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"` // the tag of the version that the caller has; earlier releases ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -941,9 +942,19 @@ func (x *TopologyRequest) GetLocal() bool {
 	return false
 }
 
+func (x *TopologyRequest) GetSince() []byte {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+// TopologyResponse is a sysstate.Update.
 type TopologyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Topology      []byte                 `protobuf:"bytes,1,opt,name=topology,proto3" json:"topology,omitempty"`
+	Topology      []byte                 `protobuf:"bytes,1,opt,name=topology,proto3" json:"topology,omitempty"` // an encoded cairn.meta SysTopology
+	Partial       bool                   `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"`
+	Tag           []byte                 `protobuf:"bytes,3,opt,name=tag,proto3" json:"tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -981,6 +992,20 @@ func (*TopologyResponse) Descriptor() ([]byte, []int) {
 func (x *TopologyResponse) GetTopology() []byte {
 	if x != nil {
 		return x.Topology
+	}
+	return nil
+}
+
+func (x *TopologyResponse) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *TopologyResponse) GetTag() []byte {
+	if x != nil {
+		return x.Tag
 	}
 	return nil
 }
@@ -1544,11 +1569,14 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btakes_us\x18\x04 \x03(\x04R\atakesUs\x12\x12\n" +
 	"\x04slow\x18\x05 \x01(\bR\x04slow\x12\x1a\n" +
 	"\bheadroom\x18\x06 \x01(\x04R\bheadroom\x12\x12\n" +
-	"\x04disk\x18\a \x01(\tR\x04disk\"'\n" +
+	"\x04disk\x18\a \x01(\tR\x04disk\"=\n" +
 	"\x0fTopologyRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\".\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\fR\x05since\"Z\n" +
 	"\x10TopologyResponse\x12\x1a\n" +
-	"\btopology\x18\x01 \x01(\fR\btopology\",\n" +
+	"\btopology\x18\x01 \x01(\fR\btopology\x12\x18\n" +
+	"\apartial\x18\x02 \x01(\bR\apartial\x12\x10\n" +
+	"\x03tag\x18\x03 \x01(\fR\x03tag\",\n" +
 	"\x12AwaitConfigRequest\x12\x16\n" +
 	"\x06config\x18\x01 \x01(\x04R\x06config\"\x15\n" +
 	"\x13AwaitConfigResponse\"C\n" +

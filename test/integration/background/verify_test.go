@@ -313,6 +313,7 @@ func stateKinds() map[string]stateKind {
 		"system o": {garbled: noName, missing: "owner of bucket"},
 		"system p": {all: true, garbled: `row "Sp`, missing: "which is not known"},
 		"system r": {garbled: "outcome", missing: "would run twice"},
+		"system v": {elsewhere: "sysstate.TestCacheReadsEverythingIfChangesAreUnknown", harmless: "nodes read the whole topology"},
 		"system s": {garbled: `row "Ss`, missing: "the store is not initialised"},
 		"system t": {garbled: emptyMark, missing: "age of outcome"},
 	}
