@@ -667,6 +667,8 @@ func TestWorkPerShard(t *testing.T) {
 				}
 			},
 			func() {
+				// The number of tables that a lookup reads must not depend on the timing of Pebble's compactions.
+				testkit.Must(t, d.index.db.Compact(ctx, []byte{0}, []byte{0xff}, false))
 				testkit.Must(t, d.Close())
 				d = nil
 				d = told(t, cfg)
