@@ -26,7 +26,8 @@ type request struct {
 	bodyDelay           time.Duration // after the header
 	form                form
 
-	wrapBody func(io.Reader) io.Reader // if not nil, the request may take another repairTimeout
+	wrapBody    func(io.Reader) io.Reader // if not nil, the request may take another repairTimeout
+	afterHeader func()                    // if not nil, it runs before the body of the response is read
 }
 
 func (r request) through(m *machine) request {
@@ -100,6 +101,9 @@ func (s *site) send(r request) (response, error) {
 		return response{}, err
 	}
 	defer resp.Body.Close()
+	if r.afterHeader != nil {
+		r.afterHeader()
+	}
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return response{}, err

@@ -6,11 +6,13 @@
 //
 //	script.go, generate.go   a history as data, and the history of a seed
 //	generaterestores.go      histories with many restores of a bucket; restorecounts.go counts them
+//	generaterounds.go        histories with one fault at a time, after which nothing may be missing
+//	exact*.go                a bucket whose every response, listing, count, event and lifecycle action is predicted
 //	operations.go            the table of everything that can happen; most other files implement its rows
 //	reference.go, grants.go  what each site must and must not have; they import nothing of cairn
 //	audit.go, claims.go      the checks of invariants and of claims; checks.go names them
 //	responses.go, events.go  predicted responses and events; forms.go varies the requests
-//	bursts.go, races.go      concurrent clients
+//	bursts.go, races.go      concurrent clients; interleavings.go holds one activity while another one runs
 //	interruptions.go         faults inside a step; outages.go checks what clusters promise during faults
 //	durability.go            a power failure at the moment of a response
 //	setups.go                generated hardware with shared disks and hosts, and each loss that status allows

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"time"
 
+	"cairn/cluster/netsim"
 	"cairn/storage/vfsx"
 )
 
@@ -19,6 +21,9 @@ func (c *call) runAndCutPower(run func(*call) error) error {
 	var claim tolerance
 	if st, err := s.status(); err == nil && s.calm() { // otherwise, the write itself may lower the protection
 		claim = parseProtection(st.Protection.Text)
+	}
+	if s.layout.cluster {
+		defer s.delayNode(draw(c, s.machines...))()
 	}
 	s.lateSyncs.Store(true)
 	err := run(c)
@@ -53,6 +58,13 @@ func (s *site) auditCopy(bucket string) error {
 		}
 	}
 	return s.auditAccess()
+}
+
+// delayNode lets a response overtake what the other nodes send to a machine, unless the response waits for it.
+func (s *site) delayNode(m *machine) (end func()) {
+	w, before := s.world, s.world.rules
+	w.setRules(append(slices.Clone(before), netsim.Rule{From: "zone:" + s.name, To: "node:" + m.host, OneWay: true, Latency: netsim.Duration(300 * time.Millisecond)}))
+	return func() { w.setRules(before) }
 }
 
 // delaySync lets other goroutines overtake a sync, on some disks for longer than on others. A sync takes no simulated

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +25,9 @@ type objectEvent struct {
 	bucket, key, name string
 	VersionID         string
 	Size              int
-	Sequencer         string
+	Sequencer, ETag   string
+	at                time.Time
+	class             string // after a transition
 }
 
 // eventSink is an event target that records what it accepts. It is safe for concurrent use.
@@ -41,21 +44,34 @@ func (s *site) openEventTarget(t *metapb.SysTarget) (target.Target, error) {
 	return &eventSink{}, nil
 }
 
-// Send fails in the middle of every fourth batch.
+// Send fails in the middle of every fourth batch, unless that tests a new rule.
 func (k *eventSink) Send(_ context.Context, batch []target.Message) (accepted int, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.sends++; k.sends%4 == 0 {
+	if k.sends++; k.sends%4 == 0 && batch[0].Key != "" {
 		batch, err = batch[:len(batch)/2], errors.New("the target is busy")
 	}
 	for _, m := range batch {
 		var body struct {
-			Records []struct{ S3 struct{ Object objectEvent } }
+			Records []struct {
+				EventTime time.Time
+				S3        struct {
+					Object struct {
+						objectEvent
+						Key string
+					}
+				}
+				LifecycleEventData struct {
+					TransitionEventData struct{ DestinationStorageClass string }
+				}
+			}
 		}
 		_ = json.Unmarshal(m.Body, &body) // tests and alarms have no records
 		for _, record := range body.Records {
-			e := record.S3.Object
-			e.bucket, e.key, e.name = m.Bucket, m.Key, m.Event
+			e := record.S3.Object.objectEvent
+			e.key, _ = url.QueryUnescape(record.S3.Object.Key) // an invalid key matches no change
+			e.bucket, e.name, e.at = m.Bucket, m.Event, record.EventTime
+			e.class = record.LifecycleEventData.TransitionEventData.DestinationStorageClass
 			k.events = append(k.events, e)
 		}
 	}

@@ -286,3 +286,37 @@ func scrub(c *call) error {
 		c.site.startAndWait()
 	})
 }
+
+// destroyDrives destroys as many drives as the store has promised to survive.
+func destroyDrives(c *call) error {
+	err := errSkip
+	for destroyDrive(c) == nil {
+		err = nil
+	}
+	return err
+}
+
+// rotDrive damages all data on a drive, as far apart as leaves most headers intact. Clients must not notice, and one
+// verification must repair the rest.
+func rotDrive(c *call) error {
+	const spacing = 3001 // bytes
+	s := c.site
+	x, err := c.newExactClient()
+	if err != nil {
+		return err
+	}
+	d, ok := c.pickDrive()
+	if !ok || !s.calm() || !s.allowDamage(d) {
+		return errSkip
+	}
+	for _, name := range d.files(path.Join(d.mountPoint, "extents")) {
+		info, err := d.mem.Stat(name)
+		for offset := int64(2 * spacing); err == nil && offset < info.Size(); offset += spacing {
+			err = d.mem.XorByte(name, offset, 1)
+		}
+	}
+	if x.auditVersions(); x.err != nil {
+		c.refute(FalseTolerance, "only %v is corrupt, but a read fails with %v", d, x.err)
+	}
+	return c.do("verify", "--repair")
+}

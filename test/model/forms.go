@@ -22,9 +22,10 @@ import (
 
 // form is how a client signs a request and protects its body. It never changes the meaning of the request.
 type form struct {
-	signature signature
-	region    string // empty: that of the store
-	checksum  string // a key of checksums; empty: Content-MD5
+	signature  signature
+	region     string // empty: that of the store
+	checksum   string // a key of checksums; empty: Content-MD5
+	onlySigned bool   // the body has no checksum
 }
 
 type signature int
@@ -66,7 +67,7 @@ func (r request) encode(req *http.Request) {
 	}
 	h.Write(r.body)
 	sum, body := base64.StdEncoding.EncodeToString(h.Sum(nil)), r.body
-	if r.form.signature != trailer && r.form.signature != signedPolicy && (r.method == http.MethodPut || r.method == http.MethodPost) {
+	if !r.form.onlySigned && r.form.signature != trailer && r.form.signature != signedPolicy && (r.method == http.MethodPut || r.method == http.MethodPost) {
 		req.Header.Set(name, sum)
 	}
 	signer := sigv4.NewVerifier()

@@ -20,8 +20,16 @@ const oldStore = "old"
 
 func siteNames() []string { return []string{"west", "east", "north"} }
 
-// Generate returns the history of a seed. Every fourth one has a cluster with faults of its machines and its network.
+// Generate returns the history of a seed. Every third one consists of rounds.
 func Generate(seed uint64) Script {
+	if seed%3 == 0 {
+		return roundsHistory(seed / 3)
+	}
+	return mixedHistory(seed - seed/3)
+}
+
+// mixedHistory lets faults overlap. Every fourth one has a cluster with faults of its machines and its network.
+func mixedHistory(seed uint64) Script {
 	var g *generator
 	if seed%4 == 0 {
 		g = clusterHistory(seed / 4)

@@ -90,7 +90,7 @@ func TestKnownFailureExcusesOnlyItsOwnKind(t *testing.T) {
 
 func TestSeedsGiveTheSameScriptsAndUseEveryOperationAndLayout(t *testing.T) {
 	used := map[string]bool{}
-	for seed := range uint64(400) {
+	for seed := range uint64(600) {
 		script := Generate(seed)
 		for _, word := range traits(script) {
 			used[word] = true
@@ -119,7 +119,7 @@ func TestSeedsGiveTheSameScriptsAndUseEveryOperationAndLayout(t *testing.T) {
 func TestSeedsMixMergesWithEveryAccidentOnSmallAndLargeStores(t *testing.T) {
 	met := map[[2]string]bool{}
 	for seed := range uint64(500) {
-		if script := Generate(seed); len(script.Sites) == 1 && slices.Contains(traits(script), "merge") {
+		if script := mixedHistory(seed); len(script.Sites) == 1 && slices.Contains(traits(script), "merge") {
 			for _, name := range operationsIn(script) {
 				met[[2]string{script.Sites[0].Layout, name}] = true
 			}

@@ -50,7 +50,8 @@ const (
 	clocks        = "clocks"
 	quotas        = "quotas"
 	bucketHistory = "bucket history"
-	longOutages   = "long outages" // only in GenerateRestores
+	longOutages   = "long outages"  // only in GenerateRestores
+	singleFaults  = "single faults" // only in roundsHistory
 )
 
 // Features of which any history can get a few steps, in addition to its own.
@@ -75,7 +76,7 @@ func operations() []operation {
 	for i := range clients {
 		clients[i].toPrimary = true
 	}
-	return slices.Concat(clients, operatorOperations(), siteOperations(), faultOperations())
+	return slices.Concat(clients, operatorOperations(), siteOperations(), faultOperations(), roundOperations())
 }
 
 func clientOperations() []operation {
@@ -249,6 +250,21 @@ func faultOperations() []operation {
 		{name: "snapshot-site", feature: siteImages, weight: 2, run: takeSnapshot},
 		{name: "revert-site", feature: siteImages, weight: 3, run: revertSite, disruptive: true},
 		{name: "clone-site", feature: siteImages, weight: 1, run: cloneSite, disruptive: true},
+	}
+}
+
+func roundOperations() []operation {
+	return []operation{
+		{name: "exact-requests", feature: singleFaults, run: sendExactRequests},
+		{name: "exact-rules", feature: singleFaults, run: applyExactRules},
+		{name: "exact-audit", feature: singleFaults, run: auditExactly},
+		{name: "disable-encryption", feature: singleFaults, run: disableEncryption},
+		{name: "burst-across-resets", feature: singleFaults, run: burstAcrossResets},
+		{name: "read-at-isolated-nodes", feature: singleFaults, run: readAtIsolatedNodes},
+		{name: "delete-during-download", feature: singleFaults, run: deleteDuringDownload},
+		{name: "race-transition", feature: singleFaults, run: raceTransition},
+		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
+		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 	}
 }
 

@@ -86,10 +86,13 @@ func giveUpPrimary(c *call) error {
 	}
 	primary, other := s.machines[i], s.machines[1-i]
 	const lastKey = "before-the-failure"
+	endDelay := s.delayNode(other)
+	defer endDelay()
 	if _, err := s.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: lastKey, body: content(100)}); err != nil {
 		return err
 	}
 	primary.kill((*vfsx.Mem).KillClone)
+	endDelay()
 	time.Sleep(takeoverTime)
 	primary.lost, s.snapshot = true, savepoint{}
 	err = s.recoverMetadata()

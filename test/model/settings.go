@@ -174,3 +174,12 @@ func awaitMerge(c *call) error {
 	}
 	return nil
 }
+
+// disableEncryption restarts a site so that new buckets store plain objects, which only checksums protect.
+func disableEncryption(c *call) error {
+	c.site.plainObjects = true
+	for _, m := range c.site.machines {
+		m.stop()
+	}
+	return settle(c)
+}

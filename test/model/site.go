@@ -77,6 +77,7 @@ type site struct {
 	countdown        atomic.Pointer[countdown] // of the current step
 	lateSyncs        atomic.Bool               // see delaySync
 	bursts           burstHistory
+	exact            *exactBucket // nil: the next step creates one
 	sink             eventSink
 	subscriptions    map[string]*subscription // by bucket
 	reportedOrphans  int64                    // shards that leavingNoOrphans has found
