@@ -29,13 +29,13 @@ func (k *keeper) space() (free int64, scarce bool, err error) {
 // kept returns the bytes that a compaction of e may have to copy.
 func (k *keeper) kept(e *extentState) int64 { return e.live.Load() + k.young(e) }
 
-// worth reports whether a compaction of e would reclaim enough space. It does no I/O.
+// worth reports whether a compaction of e would reclaim enough space, or remove damage. It does no I/O.
 func (k *keeper) worth(e *extentState, scarce bool) bool {
 	if e.missing.Load() {
 		return e.liveFrames.Load() == 0 // all its data has been removed, or repaired on other drives
 	}
 	kept, sealed := k.kept(e), e.sealed.Load()
-	if sealed && kept == 0 || e.movedTo > 0 {
+	if sealed && kept == 0 || e.movedTo > 0 || e.damaged.Load() {
 		return true
 	}
 	// Holes may free the space without any copying. Until they are punched, only the clear cases count.

@@ -194,6 +194,8 @@ func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 		if dead || err != nil {
 			return err
 		}
+		e.damaged.Store(true)
+		s.d.keeper.set(&s.d.keeper.due.again, retryAfter)
 		info.Err = errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), fr.Damage)
 		return s.fn(info)
 	}

@@ -318,5 +318,6 @@ func rotDrive(c *call) error {
 	if x.auditVersions(); x.err != nil {
 		c.refute(FalseTolerance, "only %v is corrupt, but a read fails with %v", d, x.err)
 	}
+	defer time.Sleep(time.Minute) // until the drive rewrites the damaged files
 	return c.do("verify", "--repair")
 }
