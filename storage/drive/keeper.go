@@ -467,10 +467,8 @@ func (k *keeper) compact() error {
 			break
 		}
 		if moved >= k.d.cfg.FlushBytes {
-			if err := k.unlink(empty); err != nil {
-				return err
-			}
-			empty, moved = nil, 0
+			k.poke() // all candidates can take hours, and holes and flushes must not wait for that
+			break
 		}
 	}
 	if len(empty) == 0 {

@@ -11,6 +11,8 @@ const (
 	sealMinimum    = 16 << 20 // the same for the open extent, unless space is scarce: it costs a file and a flush
 	moveHeadroom   = 8 << 20
 
+	sealReserveParts = 64 // if space is scarce, one part in this many of the reserve is enough for the open extent
+
 	// An extent is compacted if less than this share of its space is live: see Config.CompactBelow.
 	compactBelowBtrfs  = 0.75
 	compactBelowScarce = 0.9 // copies up to nine bytes to free one
@@ -49,6 +51,9 @@ func (k *keeper) worth(e *extentState, scarce bool) bool {
 	}
 	if scarce && punched {
 		below = max(below, compactBelowScarce)
+	}
+	if !sealed && scarce {
+		minimum = max(minimum, min(sealMinimum, k.d.cfg.ReserveBytes/sealReserveParts))
 	} else if !sealed {
 		minimum = sealMinimum
 	}

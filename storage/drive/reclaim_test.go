@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -88,6 +89,57 @@ func TestBackgroundWorkGetsAQuarterOfTheReserve(t *testing.T) {
 		}
 		if free, want := d.Stats().FreeBytes, d.cfg.ReserveBytes*3/4; free < want-sectorBytes || free > want+2*shardBytes {
 			t.Errorf("%d bytes are free, want %d", free, want)
+		}
+	})
+}
+
+func TestDeleteFreesSpaceDuringALongCompaction(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const chunks, shardBytes = 100, 50_000
+		m := newMem(t)
+		d := told(t, Config{FS: m, Dir: testDir, Btrfs: true, ExtentBytes: 256 << 10, FlushBytes: 64 << 10})
+		for i := range uint64(chunks) {
+			testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
+		}
+		m.SetHook(func(op vfsx.Op, path string) error {
+			if op == vfsx.OpRemove && strings.Contains(path, extentsName) {
+				time.Sleep(10 * time.Second) // the time for each extent
+			}
+			return nil
+		})
+		time.Sleep(time.Second)
+		for i := uint64(0); i < chunks; i += 2 {
+			testkit.Must(t, remove(d, shardID(1, i, 0)))
+		}
+		time.Sleep(20 * time.Second)
+		before := d.counters.clears.Load()
+		testkit.Must(t, remove(d, shardID(1, chunks-1, 0)))
+		time.Sleep(time.Minute)
+		if d.counters.clears.Load() == before {
+			t.Error("no hole was punched, want one within a minute of the delete")
+		}
+		time.Sleep(10 * time.Minute)
+		for number := range uint32(19) {
+			if d.extents.get(number) != nil {
+				t.Errorf("extent %d is left, want the compaction to continue", number)
+			}
+		}
+	})
+}
+
+// Each compaction flushes the index, whose cost grows with the store.
+func TestNearlyFullLargeDriveKeepsItsOpenExtentForLittleWaste(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		m.SetCapacity(1 << 30)
+		d := told(t, Config{FS: m, Dir: testDir, ReserveBytes: 1000 << 20})
+		for i := range uint64(100) {
+			testkit.Must(t, put(d, shardID(1, i+1, 0), 3500))
+			testkit.Must(t, remove(d, shardID(1, i, 0)))
+			time.Sleep(9 * time.Second)
+		}
+		if flushes := d.index.db.Metrics().Flush.Count; d.extents.get(1) == nil {
+			t.Errorf("100 small overwrites have compacted the open extent, with %d flushes, want no compaction", flushes)
 		}
 	})
 }
