@@ -110,7 +110,8 @@ type balance struct {
 // balanceFor returns the present state. The caller holds mu.
 func (l *ledger) balanceFor(w *objects.QuotaWrite, quota limit.Quota) balance {
 	b := balance{ledger: l, quota: quota, ceiling: quota, sum: l.sum, atMost: l.sum.Plus(l.committed).Plus(l.reserved)}
-	if !w.Reserved { // among those that have their share, the first commit wins
+	// Among those that have their share, the first commit wins. Logs that waited for a slow upload would be dropped.
+	if !w.Reserved && !w.Overdraft {
 		b.atMost = b.atMost.Plus(l.receiving)
 	}
 	if w.Overdraft {

@@ -253,3 +253,17 @@ func TestOverdraftIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowOverwriteDoesNotStopAccessLogs(t *testing.T) {
+	withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+		b.set(1, 6<<20)
+		upload, log := b.write(1, 6<<20), b.write(2, 100)
+		upload.BucketQuota.Bytes, log.BucketQuota.Bytes, log.Overdraft = 10<<20, 10<<20, true
+		if _, err := e.Reserve(t.Context(), upload); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.Reserve(t.Context(), log); err != nil {
+			t.Errorf("a log at 60%% of the quota: got %v, want success", err)
+		}
+	})
+}
