@@ -117,6 +117,20 @@ func (r *assessment) missedSplits(id cluster.GroupID, s replicaState) (children 
 	return children
 }
 
+// drivesGivenUp names the drives of responding nodes that may have newer copies of the ranges that the copies of their
+// parent create again.
+func (r *assessment) drivesGivenUp(children []cluster.GroupID, parent []replicaState) (names []string) {
+	for _, child := range children {
+		for _, rep := range r.t.Groups[child].Replicas {
+			n, known := r.nodes[r.t.Drives[rep.Drive].Node]
+			if known && n.Err == nil && !slices.ContainsFunc(parent, func(s replicaState) bool { return s.Drive == rep.Drive }) {
+				names = append(names, r.driveName(rep.Drive))
+			}
+		}
+	}
+	return names
+}
+
 // hasReplica reports whether any node that responds has a replica of a group, even one that does not run.
 func (r *assessment) hasReplica(id cluster.GroupID) bool {
 	for _, n := range r.nodes {

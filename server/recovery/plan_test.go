@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"cairn/cluster"
@@ -72,5 +73,29 @@ func TestSplitsAreRepeatedOnlyForRangesWithoutACopy(t *testing.T) {
 		if why := r.outdatedBounds(2, replicaState{gen: 1, outlook: &nodepb.RangeOutlook{Range: d}}); (why == "") != (name == "") {
 			t.Errorf("with the obstacle %q, the refusal is %q, want both or neither", name, why)
 		}
+	}
+}
+
+func TestRepeatedSplitNamesTheDrivesThatItGivesUp(t *testing.T) {
+	middle, here := &metapb.PosPB{Bucket: 1, Key: []byte("m")}, storage.DriveID{1}
+	r := &assessment{t: &cluster.Topology{
+		Format: cluster.Format5,
+		Drives: map[storage.DriveID]cluster.Drive{here: {Node: "a", Path: "/1"}, {2}: {Node: "a", Path: "/2"}, {3}: {Node: "a", Path: "/3"}},
+		Groups: map[cluster.GroupID]cluster.Group{
+			2: {Bounds: rangestate.Bounds(nil, middle), Generation: 2, Replicas: []cluster.Replica{{ID: "lost", Drive: storage.DriveID{2}, Voter: true}}},
+			3: {Bounds: rangestate.Bounds(middle, nil), Generation: 1, Replicas: []cluster.Replica{
+				{ID: "unborn", Drive: here, Voter: true}, {ID: "moved", Drive: storage.DriveID{3}, Voter: true},
+			}},
+		},
+	}}
+	r.nodes = map[cluster.NodeID]metarpc.Standing{"a": {
+		Groups: []multiraft.GroupStatus{{Group: 1, Local: true}, {Group: 2, Replicas: []multiraft.ReplicaStatus{
+			{ID: "left", Drive: here, Member: true, Voter: true, State: multiraft.ReplicaRunning}, {ID: "lost", Member: true, Voter: true},
+		}}},
+		Ends:     map[cluster.ReplicaID]multiraft.End{"left": {}},
+		Outlooks: map[cluster.ReplicaID]*nodepb.RangeOutlook{"left": {Range: &metapb.RangeDescriptor{Group: 2}}},
+	}}
+	if lost := strings.Join(r.plan().Lost, ","); lost != "a:/2,a:/3" {
+		t.Errorf("the plan gives up %s, want a:/2, and a:/3 with the only copy of the new range", lost)
 	}
 }

@@ -269,7 +269,11 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 			continue
 		}
 		if len(left) > 0 {
-			unborn = append(unborn, r.missedSplits(id, left[0])...)
+			children := r.missedSplits(id, left[0])
+			unborn = append(unborn, children...)
+			for _, name := range r.drivesGivenUp(children, left) {
+				gone[name] = true
+			}
 		}
 		for _, name := range r.blocked[id] {
 			gone[name] = true
