@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -77,25 +78,38 @@ func eraOf(found []SlotState) (era uint64) {
 	return era
 }
 
-// checkNoAbandonedRestore refuses drives of which some have restored metadata, while others were recovered after that
-// restore. Only the operator knows which of the two histories counts.
-func checkNoAbandonedRestore(fsys vfsx.FS, found []SlotState) error {
-	era := eraOf(found)
+// checkNoAbandonedRestore refuses drives of which some have restored metadata, while the store has continued on others:
+// these were recovered after the restore, or the data directory has not seen the restore and relies on them. Only the
+// operator knows which of the two histories counts.
+func checkNoAbandonedRestore(cfg *Config, state *StartupState) error {
+	era := eraOf(state.Slots)
 	missed := func(f SlotState) bool { return f.State == drive.Formatted && f.Identity.Era < era }
-	if !slices.ContainsFunc(found, missed) {
+	if !slices.ContainsFunc(state.Slots, missed) {
 		return nil
+	}
+	recorded, err := checkRestored(cfg)
+	if err != nil {
+		return err
 	}
 	last, paths := map[bool]uint64{}, map[bool][]string{} // by missed; the ID of a recovery begins with its time
-	for _, f := range found {
+	for _, f := range state.Slots {
 		if m := missed(f); f.Err == nil && f.State == drive.Formatted {
-			last[m], paths[m] = max(last[m], multiraft.Lineages(fsys, f.Path)[cluster.SystemGroup].Last()), append(paths[m], f.Path)
+			last[m], paths[m] = max(last[m], multiraft.Lineages(cfg.FS, f.Path)[cluster.SystemGroup].Last()), append(paths[m], f.Path)
 		}
 	}
-	if last[false] == 0 || last[true] <= last[false] {
+	reliedOn := recorded < era && state.registry != nil && slices.ContainsFunc(state.Slots, func(f SlotState) bool {
+		votes := func(g groupRecord) bool { return slices.Contains(g.Voters, f.Identity.DriveID.String()) }
+		return missed(f) && f.HoldReason == "" && slices.ContainsFunc(state.registry.Groups, votes)
+	})
+	if !reliedOn && (last[false] == 0 || last[true] <= last[false]) {
 		return nil
 	}
-	return errs.Newf(errs.InvalidArgument, "start", "", "the store has two histories: a backup was restored on %s, and the metadata on %s was recovered later. Disconnect the drives of the history that you give up, and empty them before they return",
-		strings.Join(paths[false], ", "), strings.Join(paths[true], ", "))
+	advice := "Disconnect the drives of the history that you give up, and empty them before they return"
+	if recorded >= era { // the file alone would set the other history aside
+		advice += ". If you give up the restore, also delete " + filepath.Join(cfg.DataDir, restoreName)
+	}
+	return errs.Newf(errs.InvalidArgument, "start", "", "the store has two histories: a backup was restored on %s, and the store has continued without it on %s. %s",
+		strings.Join(paths[false], ", "), strings.Join(paths[true], ", "), advice)
 }
 
 // enterEra sets aside the metadata of a drive that was down when the store's metadata was restored from a backup,
@@ -106,7 +120,7 @@ func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) er
 	era := ld.era
 	ld.mu.Unlock()
 	if ident.Era > era { // the start has not seen this drive
-		return errs.New(errs.Conflict, "open", s.Path, "the drive has metadata from a restore, and the server has started without it. To keep the present metadata, empty the drive. To use the restored metadata instead, restart the server")
+		return errs.New(errs.Conflict, "open", s.Path, "the drive has metadata from a restore, and the server has started without it. To keep the present metadata, empty the drive. To use the restored metadata instead, restart the server with only the restored drives")
 	}
 	if ident.Era == era {
 		return nil

@@ -34,7 +34,7 @@ func (ld *localDrives) fence(fsys vfsx.FS, dir string, id storage.DriveID) (vfsx
 // openFound opens the formatted drives, side by side. One that fails to open is
 // left to its loop, if the metadata plane can do without.
 func (ld *localDrives) openFound(state *StartupState) error {
-	if err := checkNoAbandonedRestore(ld.cfg.FS, state.Slots); err != nil {
+	if err := checkNoAbandonedRestore(&ld.cfg, state); err != nil {
 		return err
 	}
 	ld.mu.Lock() // other nodes may ask already

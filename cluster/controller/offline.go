@@ -76,6 +76,9 @@ func (s *OfflineStore) open() error {
 	if err != nil {
 		return err
 	}
+	if err := checkNoAbandonedRestore(&s.cfg, state); err != nil {
+		return err
+	}
 	era = max(era, eraOf(state.Slots))
 	var open, held []SlotState
 	for _, f := range state.Slots {

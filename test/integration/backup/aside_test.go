@@ -163,6 +163,12 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 		if _, err := harness.Open(t.Context(), w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "two histories") {
 			t.Fatalf("the start returns %v, want a refusal", err)
 		}
+		const marker = "/data/restore.json"
+		testkit.Must(t, vfs.CopyAcrossFS(other, marker, w.fs, marker))
+		if _, err := core.RecoverStopped(t.Context(), w.settings(), core.Env{FS: w.fs}, nil, true); err == nil || !strings.Contains(err.Error(), "delete "+marker) {
+			t.Fatalf("a recovery returns %v, want a refusal that names the record of the restore", err)
+		}
+		testkit.Must(t, w.fs.Remove(marker))
 		for _, dir := range restored {
 			testkit.Must(t, w.fs.RemoveTree(dir))
 		}
@@ -170,4 +176,31 @@ func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 		w.want("doc", []byte("after the recovery"))
 		w.close()
 	})
+}
+
+func TestDriveThatWasRestoredElsewhereDoesNotReplaceTheStore(t *testing.T) {
+	tier.Integration(t)
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		bubble.Test(t, func(t *testing.T) {
+			w := &world{t: t, fs: vfsx.NewMem(), tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = format, true }}
+			w.open()
+			w.backup("/backup", true)
+			w.close()
+			other, restored := w.fs.KillClone(), w.drives()[0]
+			testkit.Must(t, w.restore(other, "/backup", true))
+			testkit.Must(t, w.fs.RemoveTree(restored))
+			w.open()
+			w.put("doc", []byte("after the backup"))
+			w.close()
+			_, err := vfs.Clone(other, w.fs, restored, restored, vfs.CloneSync)
+			testkit.Must(t, err)
+			if _, err := harness.Open(t.Context(), w.options(w.fs)); err == nil || !strings.Contains(err.Error(), "two histories") {
+				t.Fatalf("in format %d, the start returns %v, want a refusal", format, err)
+			}
+			testkit.Must(t, w.fs.RemoveTree(restored))
+			w.open()
+			w.want("doc", []byte("after the backup"))
+			w.close()
+		})
+	}
 }
