@@ -1,7 +1,9 @@
 package multiraft
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -119,7 +121,7 @@ func (r *replica) putOut() {
 			return
 		}
 		defer ds.users.Leave()
-		if err := ds.saveOut(r.h.outs.add(r.g.id, []cluster.ReplicaID{r.id})); err != nil {
+		if err := errors.Join(ds.forgetIfAllBanned(), ds.saveOut(r.h.outs.add(r.g.id, []cluster.ReplicaID{r.id}))); err != nil {
 			r.h.cfg.Logger.Warn("failed to record on the drive that a replica is banned, the next start will detect it again", "replica", r.id, "err", err)
 		}
 		if !r.h.lockAdmin(ds) {
@@ -136,6 +138,30 @@ func (r *replica) putOut() {
 			ds.setLost(r.g.id, r.id, why)
 		}
 	})
+}
+
+// forgetIfAllBanned makes a drive of a cluster forget the starts and checkpoints of other drives, like an empty one, if
+// no replica relies on them any more. The recovery may have continued with an old image. To reject that now would leave
+// the group without any copy.
+func (ds *driveStore) forgetIfAllBanned() error {
+	ds.mu.Lock()
+	relies := slices.ContainsFunc(slices.Collect(maps.Values(ds.mu.replicas)), func(r *replica) bool { return !ds.h.outs.has(r.id) })
+	ds.mu.Unlock()
+	if relies || ds.h.cfg.Remote == nil {
+		return nil
+	}
+	ds.checkpoints.mu.Lock()
+	clear(ds.checkpoints.witnessed)
+	ds.checkpoints.unsaved = true
+	ds.checkpoints.mu.Unlock()
+	ds.starts.meeting.Lock()
+	defer ds.starts.meeting.Unlock()
+	for log := range *ds.starts.seen.Swap(&map[uint64]Start{}) {
+		if err := ds.log.SetMeta(fmt.Sprintf("%s%016x", seenPrefix, log), nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (ds *driveStore) saveOut(row outRow) error {

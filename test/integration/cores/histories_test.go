@@ -507,3 +507,23 @@ func TestRecoveryRepeatsTheSplitsThatItsCopyHasMissed(t *testing.T) {
 		w.check(t, a)
 	})
 }
+
+func TestFormerPrimaryDoesNotRejectARecoveredSnapshot(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		var w written
+		w.add(t, a)
+		putBack := snapshotOf(t, b, func(string) bool { return true })
+		awaitSecondary(t, b)
+		a.Kill()
+		putBack()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		w.add(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		awaitSecondary(t, a)
+		testkit.Must(t, errors.Join(a.Stop(), b.Stop(), b.Start(t.Context()), a.Start(t.Context())))
+		awaitSecondary(t, a)
+		w.check(t, a)
+	})
+}
