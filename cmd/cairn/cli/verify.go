@@ -42,6 +42,9 @@ func (v *verifyCmd) Run(ctx context.Context, d Deps) error {
 		return usage(errors.New("--repair needs the running server: remove --offline"))
 	}
 	report, err := v.verify(ctx, &cfg, d)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("the verification was interrupted. Run it again to get a result")
+	}
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}

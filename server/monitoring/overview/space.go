@@ -99,7 +99,7 @@ func adviceText(kind placement.Domain, names []string, drives, domains int) stri
 	case drives == 1:
 		return fmt.Sprintf("To get space, delete objects, or add %d drives: a second drive adds a copy, but no space.", n)
 	case kind == placement.NoDomain:
-		return fmt.Sprintf("To get space, delete objects, or add %d drives: fewer add no space, because each object needs several drives.", n)
+		return fmt.Sprintf("To get space, delete objects, or add %d drives: fewer add no space unless cairn can first move data to them.", n)
 	case n == 1:
 		return fmt.Sprintf("To get space, delete objects, or add a drive to %s %s.", place, names[0])
 	case n <= domains:
