@@ -55,7 +55,7 @@ func (c *Core) makeRecovery(m ranges) {
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
 		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
-		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify,
+		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status,
 		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},

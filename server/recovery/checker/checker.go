@@ -53,6 +53,7 @@ type Checker struct {
 	EachRow      func(context.Context, cluster.GroupID, func(key, value []byte) error) error
 	InHistory    func(context.Context, storage.Owner) bool
 	IsEmpty      func(context.Context, *cluster.PG) bool
+	Status       func(context.Context) status.Status
 	VerifyImport func(context.Context, *status.Report)
 }
 
@@ -85,6 +86,10 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 			known.RecordCorruption(drive, storage.ChunkID(ref.Id), index)
 		}
 	}
+	cfg.KnowsDamage = func() bool {
+		r := c.Status(ctx).Redundancy // of all nodes
+		return r.DamagedShards > 0 || r.LostObjects > 0
+	}
 	cfg.InHistory = c.InHistory
 	cfg.OnLost = func(owner storage.Owner, ref *metapb.ChunkRef, why string) {
 		known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Lost: true, Why: why})
@@ -92,7 +97,12 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 	if repairs {
 		plane := known.ObserveRebuilds(c.Chunks)
 		cfg.Mend = func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error {
-			return plane.Rebuild(ctx, owner, ref, []int{index})
+			err := plane.Rebuild(ctx, owner, ref, []int{index})
+			if errs.Is(err, errs.DriveFull) { // the shards that were replaced so far free their space only later
+				known.Found(repair.Damage{Owner: owner, Chunk: storage.ChunkID(ref.Id), Shards: 1 << index, Repair: true, Why: err.Error()})
+				return fmt.Errorf("%w; cairn tries again in the background", err)
+			}
+			return err
 		}
 		cfg.Replace = meta.replaceReplica
 	}

@@ -82,6 +82,10 @@ func (r *run) loadCheckpoint(frames []uint64) (c checkpoint, ok bool) {
 	if c.Store != r.storeHash() || cluster.Ago(c.Saved, r.cfg.Now()) >= resumeWithin {
 		return c, false
 	}
+	if r.cfg.KnowsDamage != nil && r.cfg.KnowsDamage() {
+		r.note("this verification did not continue the interrupted one, because 'cairn status' reported damage")
+		return c, false
+	}
 	_, err = binary.Decode(b[8:], binary.BigEndian, frames)
 	return c, err == nil
 }

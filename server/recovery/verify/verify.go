@@ -140,6 +140,10 @@ type Config struct {
 	Checkpoint walker.File                   // lets an interrupted verification resume; nil: it starts over
 	Progress   func(status.Progress)         // called at intervals, never concurrently; nil: not called
 
+	// KnowsDamage reports whether the store knows of damaged shards. They may have been intact when an interrupted
+	// verification read them, so it then starts over. It may be nil.
+	KnowsDamage func() bool
+
 	// Deep also computes ETags and parity again, with Read (compress.Plane.Read through a writer).
 	Deep bool
 	Read func(ctx context.Context, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64, write func([]byte) error) error

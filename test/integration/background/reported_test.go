@@ -1,13 +1,16 @@
 package background
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
@@ -37,6 +40,64 @@ func TestShardsWhoseFileIsGoneAreReportedUntilTheyAreRepaired(t *testing.T) {
 		}
 		s.verify(true)
 		wait.Until(s.T, 10*time.Minute, "no shard is damaged", func() bool { return s.Status(s.Context()).Redundancy.DamagedShards == 0 })
+	})
+}
+
+// interruptVerify leaves the checkpoint of a verification that has read all drives.
+func (s *store) interruptVerify() {
+	ctx, cancel := context.WithCancel(s.Context())
+	defer cancel()
+	_, err := s.Checker.Verify(ctx, false, func(p status.Progress) {
+		if p.Phase == "comparing" {
+			time.Sleep(2 * time.Minute)
+			cancel()
+		}
+	})
+	if saved, _ := s.Checker.Checkpoint.Load(); err == nil || len(saved) == 0 {
+		s.Fatalf("got %v and a checkpoint of %d bytes, want an interrupted verification", err, len(saved))
+	}
+}
+
+func TestVerifyDoesNotResumePastKnownDamage(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.put("x", 300_000)
+		s.interruptVerify()
+		if now, rep := time.Now(), s.verify(false); !rep.Started.Before(now) {
+			s.Errorf("want an intact store to resume, got %+v", rep)
+		}
+		s.interruptVerify()
+		s.rotOneShard()
+		defer s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})()
+		s.step(s.Repair.Scrub)
+		if rep := s.verify(false); rep.Found != 1 {
+			s.Errorf("want the damage that the scrub could not repair, got %+v", rep)
+		}
+	})
+}
+
+func (s *store) rotOneShard() {
+	for _, d := range s.Controller.Drives() {
+		if frames := s.frames(d); len(frames) > 0 {
+			s.rot(d, frames[0], false)
+			return
+		}
+	}
+}
+
+func TestRepairThatLacksSpaceIsTriedAgain(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.put("x", 300_000)
+		s.rotOneShard()
+		makeSpace := s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})
+		if rep := s.verify(true); rep.Found != 1 || rep.Repaired != 0 {
+			s.Fatalf("want one repair that fails, got %+v", rep)
+		}
+		makeSpace()
+		time.Sleep(time.Minute)
+		s.step(s.Repair.Damage)
+		s.wantClean()
 	})
 }
 
