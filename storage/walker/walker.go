@@ -132,7 +132,7 @@ func (w *Walker[P]) Run(ctx context.Context) error {
 		}
 	}()
 	for w.state.BeganMS != 0 && ctx.Err() == nil && (w.cfg.Ready == nil || w.cfg.Ready()) {
-		if err := w.refreshParts(ctx); err != nil {
+		if err := w.refreshParts(ctx, func(name string) bool { return failed[name] != nil && running[name] == nil }); err != nil {
 			return err
 		}
 		open, complete := w.openParts()
@@ -141,8 +141,9 @@ func (w *Walker[P]) Run(ctx context.Context) error {
 				a.cancel()
 			}
 		}
-		// Failed parts are retried only beside one that has not failed. Otherwise, the caller decides.
-		others := slices.ContainsFunc(slices.Collect(maps.Keys(running)), func(name string) bool { return failed[name] == nil })
+		// Failed parts are retried only beside a running one. Otherwise, the caller decides. Without a period, somebody
+		// waits for the result, so failed parts must not keep each other going.
+		others := slices.ContainsFunc(slices.Collect(maps.Keys(running)), func(name string) bool { return w.cfg.Period > 0 || failed[name] == nil })
 		var failure error
 		for _, name := range slices.Sorted(maps.Keys(open)) {
 			a := cmp.Or(failed[name], &attempt{name: name, backoff: retry.Backoff{Min: pollInterval, Max: retryMax}})
@@ -189,7 +190,7 @@ func (w *Walker[P]) start(ctx context.Context, a *attempt, p *partState[P], resu
 	}()
 }
 
-func (w *Walker[P]) refreshParts(ctx context.Context) error {
+func (w *Walker[P]) refreshParts(ctx context.Context, failing func(name string) bool) error {
 	if w.cfg.Fixed && len(w.state.Parts) > 0 {
 		return nil
 	}
@@ -200,8 +201,14 @@ func (w *Walker[P]) refreshParts(ctx context.Context) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.state.Parts
-	// A drive that stays away must not keep the others from being walked in every period.
-	blocked := slices.ContainsFunc(parts, func(p Part[P]) bool { return p.Away && (before[p.Name] == nil || !before[p.Name].Finished) })
+	// A drive that stays away or keeps failing must not keep the others from being walked in every period.
+	blocked := slices.ContainsFunc(parts, func(part Part[P]) bool {
+		p := before[part.Name]
+		if p == nil {
+			return part.Away
+		}
+		return !p.Finished && (part.Away || failing(part.Name) && w.periodOver(p.BeganMS))
+	})
 	w.state.Parts = make(map[string]*partState[P], len(parts))
 	for _, part := range parts {
 		p := before[part.Name]

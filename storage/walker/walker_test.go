@@ -151,3 +151,37 @@ func TestFileOfAReleasedScrubKeepsItsLastPass(t *testing.T) {
 		}
 	})
 }
+
+func TestPartThatKeepsFailingLetsTheOthersRepeat(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, f *fixture) {
+		f.Walk = func(ctx context.Context, c *Cursor[int]) error {
+			if c.Part == "0" {
+				return errors.New("broken")
+			}
+			return f.walk(ctx, c)
+		}
+		for _, want := range []int64{100, 200, 300} {
+			if s, _, _ := f.run(time.Hour); !s.Ended.IsZero() || f.visits.Load() != want {
+				t.Errorf("%d visits, want %d and an open pass: %+v", f.visits.Load(), want, s)
+			}
+			time.Sleep(f.Period)
+		}
+	})
+}
+
+func TestFailedPartDoesNotWaitForOneThatHasRecovered(t *testing.T) {
+	simulate(t, 2, func(t *testing.T, f *fixture) {
+		var failed [2]bool
+		f.Walk = func(ctx context.Context, c *Cursor[int]) error {
+			if i := c.Part[0] - '0'; !failed[i] {
+				failed[i] = true
+				time.Sleep(time.Duration(i) * 30 * time.Second)
+				return errors.New("busy")
+			}
+			return f.walk(ctx, c)
+		}
+		if s, _, err := f.run(160 * time.Second); err != nil || s.Ended.IsZero() {
+			t.Errorf("%d visits, want both parts to run at the same time: %v", f.visits.Load(), err)
+		}
+	})
+}
