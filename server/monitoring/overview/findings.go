@@ -53,6 +53,16 @@ func isTracked(kind string) bool {
 	return false
 }
 
+// NeedsFullVerify reports whether only a complete verification finds problems of a kind. Then only another one can show
+// that they are fixed.
+func NeedsFullVerify(kind string) bool {
+	switch kind {
+	case verify.KindReplica, verify.KindContent, verify.KindOwner, verify.KindLayout, verify.KindTwice:
+		return true
+	}
+	return false
+}
+
 func isDamage(p status.Problem) bool { return !p.Repaired && !p.Unchecked && !isTracked(p.Kind) }
 
 func isUnreachedRange(p status.Problem) bool { return p.Unchecked && p.Kind == verify.KindMetadata }
@@ -78,6 +88,7 @@ func (f *Findings) Update(began time.Time, report *status.Report) {
 	f.change(func(r *FindingsReport) {
 		at := report.Finished
 		if complete {
+			found.Added = r.foundAfter(began)
 			*r = found
 		} else if !at.After(r.At) {
 			at = r.At.Add(time.Nanosecond)
@@ -88,6 +99,17 @@ func (f *Findings) Update(began time.Time, report *status.Report) {
 		}
 		r.Added = r.Added[max(0, len(r.Added)-2*findingsMax):]
 	})
+}
+
+// foundAfter returns the damage that the latest check has found itself, if it began after a time. A verification
+// reads the rows first, and may end days later.
+func (r *FindingsReport) foundAfter(began time.Time) (later []DatedProblem) {
+	for _, p := range r.Problems {
+		if r.At.After(began) && isDamage(p) && !NeedsFullVerify(p.Kind) {
+			later = append(later, DatedProblem{p, r.At})
+		}
+	}
+	return later
 }
 
 // Set replaces the known problems with those of a check that began at the given time.

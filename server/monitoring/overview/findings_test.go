@@ -70,3 +70,13 @@ func TestIncompleteVerificationNeitherHidesNorRevivesFindings(t *testing.T) {
 		want()
 	}
 }
+
+func TestLongVerificationKeepsWhatALaterCheckFound(t *testing.T) {
+	fresh, carriedOver := status.Problem{Kind: verify.KindRowLost}, status.Problem{Kind: verify.KindReplica}
+	f := Findings{File: discardedFile{}}
+	f.Set(time.Unix(2, 0), []status.Problem{carriedOver, fresh})
+	f.Update(time.Unix(1, 0), &status.Report{Finished: time.Unix(3, 0)})
+	if got := MergeFindings([]*FindingsReport{f.Latest()}).Problems; !slices.Equal(got, []status.Problem{fresh}) {
+		t.Errorf("got %v, want %v, which was found after the verification had read the rows", got, fresh)
+	}
+}

@@ -106,7 +106,7 @@ func (w *MetadataCheck) walk(ctx context.Context, cursor *walker.Cursor[int64]) 
 	}
 	w.began, w.caughtUp = now, last.At
 	known := slices.DeleteFunc(slices.Clone(last.Problems), func(p status.Problem) bool {
-		return !needsFullVerify(p.Kind) || unchecked && p.Kind == verify.KindReplica
+		return !overview.NeedsFullVerify(p.Kind) || unchecked && p.Kind == verify.KindReplica
 	})
 	c.Findings.Set(now, last.CarryOver(slices.Concat(known, replicas, found)))
 	return nil
@@ -131,16 +131,6 @@ func (c *Checker) checkReplicas(ctx context.Context) ([]status.Problem, error) {
 	}
 	retry.Sleep(ctx, confirmDelay)
 	return verify.Replicas(ctx, cfg)
-}
-
-// needsFullVerify reports whether only a complete verification finds problems of a kind. Then only another one can show
-// that they are fixed.
-func needsFullVerify(kind string) bool {
-	switch kind {
-	case verify.KindReplica, verify.KindContent, verify.KindOwner, verify.KindLayout, verify.KindTwice:
-		return true
-	}
-	return false
 }
 
 // throttledVerifier is a verifier that pauses most of the time.
