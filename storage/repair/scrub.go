@@ -158,6 +158,11 @@ func (s *Scrub) add(fn func(*ScrubStats)) {
 
 // Problems returns the damaged chunks that could not be repaired, oldest problem first.
 func (s *Scrub) Problems() []Problem {
+	t := s.cfg.Topology()
+	s.bad.prune(func(k scrubKey) bool { // no pass visits a removed drive again
+		d, recorded := t.Drives[k.drive]
+		return k.drive.IsZero() || recorded && d.State != cluster.DriveRemoved
+	})
 	seen := map[string]bool{}
 	return slices.DeleteFunc(s.bad.list(), func(p Problem) bool {
 		again := seen[p.What]

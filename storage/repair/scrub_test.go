@@ -295,3 +295,52 @@ func TestScrubOnlyLocal(t *testing.T) {
 		}
 	}
 }
+
+func TestScrubDoesNotEndWithoutShardsThatItCouldNotRead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := fillWorld()
+		d, s := w.Drive(2), scrubber(w)
+		d.Change(d.Shards()[0].Header.ID, rot)
+		d.Fail = func(method string) error {
+			if method == "read" {
+				return errs.New(errs.Unavailable, "", "", "permission denied")
+			}
+			return nil
+		}
+		if _, _, err := s.Step(t.Context()); err == nil || !s.Stats().PassEnded.IsZero() {
+			t.Fatalf("got %v and %+v, want an error and an open pass", err, s.Stats())
+		}
+		d.Fail = nil
+		settle(t, s)
+		w.wantWhole(t)
+	})
+}
+
+func TestScrubRecordsABadShardWhileItsRangeHasNoLeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := fillWorld()
+		d, s := w.Drive(2), scrubber(w)
+		s.cfg.Damage = w.known(nil)
+		d.Change(d.Shards()[0].Header.ID, rot)
+		w.meta = func(string) error { return errs.New(errs.Unavailable, "", "", "no leader") }
+		settle(t, s)
+		if got := s.cfg.Damage.Summary().Damage; len(got) != 1 || !got[0].Repair {
+			t.Errorf("got the damage %+v, want one shard to repair", got)
+		}
+	})
+}
+
+func TestScrubForgetsTheProblemsOfARemovedDrive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := fillWorld()
+		d, s := w.Drive(2), scrubber(w)
+		d.Change(d.Shards()[0].Header.ID, rot)
+		w.meta = func(string) error { return errs.New(errs.Unavailable, "", "", "no leader") }
+		settle(t, s)
+		before := len(s.Problems())
+		w.Update(func(t *cluster.Topology) { x := t.Drives[d.ID]; x.State = cluster.DriveRemoved; t.Drives[d.ID] = x })
+		if settle(t, s); len(s.Problems()) != before-1 {
+			t.Errorf("got %d problems and then %v, want that of the drive to be gone", before, s.Problems())
+		}
+	})
+}

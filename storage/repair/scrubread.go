@@ -145,7 +145,7 @@ func (d *driveScrub) readRun(ctx context.Context, run []storage.ShardInfo, faile
 			return ctx.Err()
 		case err == nil:
 			d.add(func(st *ScrubStats) { st.Bytes += int64(sh.Bytes); st.Shards++ })
-		case k == errs.DriveFailed || k == errs.Closed || k == errs.Busy:
+		case k == errs.DriveFailed || k == errs.Closed || k == errs.Busy || k == errs.Unavailable:
 			return err
 		case k == errs.Gone || !d.belongs(sh.ID):
 		case k == errs.Corrupt || k == errs.NotFound:
@@ -201,6 +201,9 @@ func (d *driveScrub) repairShard(ctx context.Context, id storage.ShardID) error 
 		return err
 	}
 	ref, err := d.cfg.Refers.Ref(ctx, h.Owner, id.Chunk)
+	if err != nil && ctx.Err() == nil { // the registry retries, long before the next pass
+		d.cfg.Damage.Found(Damage{Owner: h.Owner, Chunk: id.Chunk, Shards: 1 << id.Index, Repair: true, Why: err.Error()})
+	}
 	if err != nil || ref == nil {
 		return err
 	}
