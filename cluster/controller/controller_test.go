@@ -454,6 +454,19 @@ func TestMissingWhileStopped(t *testing.T) {
 	n.eventually("settled", n.settled)
 }
 
+func TestMissingDriveHasAFaultBeforeItsFirstCheck(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 1, 1, 1).mustStart()
+	n.stop()
+	if err := n.fs.Rename(n.path(3), "/data/away"); err != nil {
+		t.Fatal(err)
+	}
+	n.cfg.Tick = time.Minute
+	if s := n.mustStart().ctl.DriveStatus()[2]; s.Fault == "" && s.Drive.State == cluster.DriveActive {
+		t.Errorf("got %+v, want a fault or the state down", s)
+	}
+}
+
 func TestZoneLost(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 2, 2, 2).mustStart()

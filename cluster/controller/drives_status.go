@@ -50,6 +50,10 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 			st.Trouble = cmp.Or(trouble, slow)
 		} else if rec, ok := ld.recordedDrive(t, s); ok {
 			st.Drive = rec
+			if trouble == "" && rec.State == cluster.DriveActive { // after a start, until the slot's check has a result
+				st.Fault = "it is not open, and cairn is checking its directory: run 'cairn status' again"
+				st.Trouble = st.Fault
+			}
 		}
 		st.RolledBack, st.CatchingUp = ld.recentRollback(t, st.Drive.ID)
 		out[i] = st
