@@ -121,10 +121,29 @@ func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []
 		}
 		if g.Leader == "" {
 			row.Trouble = explainNoLeader(&row)
+			if hasUnrecordedVoter(&g, reports) {
+				row.Trouble = "It has no leader, and this status lacks some of its voters. Bring back all nodes and drives. After a permanent loss, 'cairn recover' shows how to continue"
+			}
 		}
 		out = append(out, row)
 	}
 	return out
+}
+
+// hasUnrecordedVoter reports whether a replica's log names a voter that g lacks. After a crash, a node has an old
+// topology until a leader lets it apply its log again.
+func hasUnrecordedVoter(g *GroupReport, reports map[cluster.NodeID]*NodeReport) bool {
+	unrecorded := func(r ReplicaReport) bool {
+		return r.Voter && !slices.ContainsFunc(g.Replicas, func(o ReplicaReport) bool { return o.ID == r.ID })
+	}
+	for _, l := range reports {
+		for _, seen := range l.Groups {
+			if seen.ID == g.ID && seen.Term == g.Term && slices.ContainsFunc(seen.Replicas, unrecorded) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // explainNoLeader returns why a group may have no leader, and what to do.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -13,5 +14,15 @@ func TestGroupWithoutALeaderNamesTheDriveIfItsNodeResponds(t *testing.T) {
 	}}
 	if got := explainNoLeader(g); !strings.Contains(got, "Bring back drive d2.") {
 		t.Errorf("got %q, want the missing drive", got)
+	}
+}
+
+func TestNoElectionIsPromisedIfTheTopologyLacksVoters(t *testing.T) {
+	seen := GroupReport{ID: cluster.SystemGroup, Replicas: []ReplicaReport{
+		{ID: "a", Voter: true, State: "running"}, {ID: "b", Voter: true, State: "away"}, {ID: "c", Voter: true, State: "away"},
+	}}
+	groups := Groups(&cluster.Topology{}, map[cluster.NodeID]*NodeReport{"a": {Groups: []GroupReport{seen}}})
+	if got := groups[0].Trouble; !strings.Contains(got, "Bring back all nodes") {
+		t.Errorf("got %q, want the advice to bring back the other nodes", got)
 	}
 }
