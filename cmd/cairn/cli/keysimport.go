@@ -98,7 +98,7 @@ func importIntoDataDir(ctx context.Context, d Deps, cfg *config.Config, export [
 		return fmt.Errorf("%w. This export contains only master keys, so it needs a running server", noServer)
 	}
 	if err := keys.CheckDrives(vfsx.OS(), cfg); err != nil {
-		return errors.Join(noServer, err)
+		return errors.Join(err, noServer)
 	}
 	wroteSealKey, err := restoreSealKey(d, cfg, &keys)
 	if err != nil {
