@@ -29,6 +29,7 @@ type extentState struct {
 	uncleared atomic.Int64 // its rows in the clear queue
 	holes     atomic.Int64 // bytes of the file that occupy no space, as of the last query
 	damaged   atomic.Bool  // a scan has found bytes that are no frame; if they were no shard, only a compaction removes them
+	truncated atomic.Bool  // the start or a read has found that the file ends before size
 
 	// Used by the keeper.
 	stuckAt   int64     // live bytes when a compaction found frames that it could not move; -1: there was no such compaction

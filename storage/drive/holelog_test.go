@@ -76,6 +76,7 @@ func overwriteCost(t *testing.T, objects, overwrites int) (indexBytes, syncs flo
 		}
 		testkit.Must(t, d.Close())
 		d = told(t, cfg)
+		write(d, objects+overwrites) // each extent costs one flush, whatever is written to it
 		time.Sleep(time.Minute)
 		written := func() (n uint64) {
 			for _, level := range d.index.db.Metrics().Levels {

@@ -23,6 +23,7 @@ const (
 	moveBytesMax  = 4 << 20
 	oldRowsMax    = 4096 // tombstones checked per step
 	flushWait     = 10 * time.Second
+	firstFlush    = 30 * time.Second // after the first shard of an extent: recovery misses only files that the index knows
 	compactRetry  = 10 * time.Minute
 	retryAfter    = time.Minute      // after a failed step
 	shortageRetry = 10 * time.Second // for an extent that could not be opened for lack of file descriptors
@@ -47,7 +48,8 @@ type keeper struct {
 		flush, clean, old, again, count time.Time // when work is due; zero: no work
 		compact                         bool
 	}
-	counting counting
+	counting   counting
+	unreturned unreturned
 }
 
 func newKeeper(d *Drive) *keeper {
@@ -87,6 +89,7 @@ func (k *keeper) set(at *time.Time, after time.Duration) {
 
 // appended counts bytes that the index has not flushed yet.
 func (k *keeper) appended(n int64) {
+	k.unreturned.written.Add(n)
 	if k.unflushed.Add(n) >= k.d.cfg.FlushBytes {
 		k.due.Lock()
 		k.due.flush = time.Now()
@@ -457,6 +460,11 @@ func (k *keeper) compact() error {
 		if !k.worth(e, scarce) {
 			continue
 		}
+		if k.awaitsSpace(e, free) {
+			k.set(&k.due.again, spaceRetry)
+			continue
+		}
+		k.unreturned.beginCopy(free)
 		moved += e.live.Load()
 		if done, err := k.empty(e, budget); err != nil {
 			return err
@@ -747,6 +755,7 @@ func (m *mover) tombstones(payload []byte) error {
 // send passes r to the writer and waits while too many bytes are in progress.
 func (m *mover) send(r *request, bytes int) error {
 	m.copied += int64(r.bytes())
+	m.k.unreturned.bytes += int64(r.bytes())
 	done := make(chan error, 1)
 	go func() { done <- m.k.d.do(m.k.ctx, r) }()
 	m.sent, m.bytes = append(m.sent, done), append(m.bytes, bytes)

@@ -95,15 +95,30 @@ func (d *Drive) readOnce(s *scratch, id *storage.ShardID, off int, p []byte) err
 		return d.unreadable(s, id, at, err)
 	}
 	defer d.extents.release(e)
+	bad := -1
 	if len(p) == 0 {
-		return nil // an empty read only checks that the file exists
+		err = checkInFile(e.file, at)
+	} else {
+		bad, err = readBlocks(s, e.file, at, sums, off, p)
 	}
-	if bad, err := readBlocks(s, e.file, at, sums, off, p); err != nil {
+	if errors.Is(err, io.EOF) {
+		e.truncated.Store(true)
+	}
+	if err != nil {
 		return d.unreadable(s, id, at, err)
 	} else if bad >= 0 {
 		return d.damaged(s, id, at, fmt.Errorf("block %d does not match its checksum", bad))
 	}
 	return nil
+}
+
+// checkInFile returns io.EOF if f ends before a shard does. It reads nothing from the medium.
+func checkInFile(f vfsx.File, at location) error {
+	id, err := f.ID()
+	if err == nil && id.Bytes < int64(at.off)+int64(at.header)+int64(at.payload) {
+		return io.EOF
+	}
+	return err
 }
 
 // readBlocks fills p with the bytes of the payload that start at off. Unless the mode is unverified, it verifies every

@@ -37,7 +37,7 @@ func (k *keeper) worth(e *extentState, scarce bool) bool {
 		return e.liveFrames.Load() == 0 // all its data has been removed, or repaired on other drives
 	}
 	kept, sealed := k.kept(e), e.sealed.Load()
-	if sealed && kept == 0 || e.movedTo > 0 || e.damaged.Load() {
+	if sealed && kept == 0 || e.movedTo > 0 || e.damaged.Load() || e.truncated.Load() {
 		return true
 	}
 	// Holes may free the space without any copying. Until they are punched, only the clear cases count.

@@ -143,3 +143,40 @@ func TestNearlyFullLargeDriveKeepsItsOpenExtentForLittleWaste(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactionWaitsWhileASnapshotRetainsTheOriginals(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const capacity, shardBytes = 25 << 20, 256 << 10
+		m := newMem(t)
+		m.SetCapacity(capacity)
+		d := told(t, Config{FS: m, Dir: testDir, Btrfs: true, ReserveBytes: capacity / 20})
+		for i := range uint64(70) {
+			testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
+		}
+		testkit.Must(t, d.keeper.seal(d.extents.get(1)))
+		time.Sleep(time.Minute)
+		before := capacity - m.Used()
+		var used, retained atomic.Int64
+		m.SetHook(func(op vfsx.Op, path string) error {
+			if path == d.extentPath(1) && op == vfsx.OpPunch {
+				used.CompareAndSwap(0, m.Used())
+			} else if path == d.extentPath(1) && op == vfsx.OpSync && used.Load() > 0 {
+				m.SetCapacity(capacity - retained.Add(used.Swap(0)-m.Used()))
+			}
+			return nil
+		})
+		for i := uint64(0); i < 70; i += 3 {
+			testkit.Must(t, remove(d, shardID(1, i, 0)))
+		}
+		time.Sleep(time.Hour)
+		if free := capacity - retained.Load() - m.Used(); free < before/3 {
+			t.Errorf("%d of %d bytes are still free, want at least a third", free, before)
+		}
+		testkit.Must(t, put(d, shardID(1, 99, 0), shardBytes))
+		m.SetHook(nil)
+		m.SetCapacity(capacity)
+		if time.Sleep(5 * time.Minute); d.extents.get(1) != nil {
+			t.Error("the extent is left, want the compaction to continue without the snapshot")
+		}
+	})
+}

@@ -208,6 +208,7 @@ func (rc *recovery) extent(number uint32) error {
 			return err
 		}
 	}
+	rc.checkLength(e, fi.Size())
 	if err := rc.finishHoles(e, f, fi.Size()); err != nil {
 		return err
 	}
@@ -227,11 +228,17 @@ func (rc *recovery) sealed(e *extentState) error {
 	if err != nil {
 		return err
 	}
-	if size := e.size.Load(); id.Bytes < size {
-		rc.d.log.Error("extent file truncated", "extent", e.number, "bytes", id.Bytes, "was", size)
-	}
+	rc.checkLength(e, id.Bytes)
 	e.noteHoles(id)
 	return nil
+}
+
+// checkLength notes if a file is shorter than the index says.
+func (rc *recovery) checkLength(e *extentState, fileSize int64) {
+	if size := e.size.Load(); fileSize < size {
+		rc.d.log.Error("extent file truncated", "extent", e.number, "bytes", fileSize, "was", size)
+		e.truncated.Store(true)
+	}
 }
 
 // settle makes the data of f that recovery will add to the index durable: all of it, or the part after the size of e.

@@ -65,7 +65,7 @@ func (d *Drive) ListSums(ctx context.Context, pg storage.PGID, index uint8) (sto
 	return d.sizes.mu.sums.Of(pg, index), nil
 }
 
-// checkExtentsExist fails if the index has outlived a file with shards.
+// checkExtentsExist fails if the index has outlived a file with shards, or is known to have outlived its end.
 func (d *Drive) checkExtentsExist() error {
 	all := d.extents.all()
 	names, err := d.fs.List(filepath.Dir(d.extentPath(0)))
@@ -77,6 +77,9 @@ func (d *Drive) checkExtentsExist() error {
 		path := d.extentPath(e.number)
 		if _, found := slices.BinarySearch(names, filepath.Base(path)); !found && e.liveFrames.Load() > 0 {
 			return errs.New(errs.Corrupt, "drive.listsums", path, "the extent is missing")
+		}
+		if e.truncated.Load() && e.liveFrames.Load() > 0 {
+			return errs.New(errs.Corrupt, "drive.listsums", path, "the extent is truncated")
 		}
 	}
 	return nil

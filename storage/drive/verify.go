@@ -22,7 +22,7 @@ type FrameInfo struct {
 	Payload int   // length of the shard; 0 for a damaged range
 	Header  storage.ShardHeader
 	Indexed bool  // the index refers to this frame
-	Err     error // Corrupt: the shard or the range differs from what was written
+	Err     error // Corrupt: the shard or the range differs from what was written, or the index lacks the shard
 }
 
 // Scan reads all extents from beginning to end. It calls fn for every live shard that it finds in the files, after
@@ -212,6 +212,9 @@ func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 	cause, err := s.check(fr)
 	if err != nil {
 		return errs.Wrap(lossKind(err), "drive.scan", s.d.extentPath(e.number), err)
+	}
+	if cause == nil && !info.Indexed {
+		cause = errors.New("the index lacks the shard, so no read finds it")
 	}
 	if cause != nil {
 		// The shard may have just been removed, released or moved, and replaced by a hole.

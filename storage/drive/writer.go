@@ -57,6 +57,8 @@ type writer struct {
 	next uint32       // number of the next extent
 	tail tail
 
+	lastWithShards uint32 // number of the last extent that got a shard
+
 	recent recent
 
 	known map[storage.PGID]storage.Epoch // persisted epochs
@@ -621,6 +623,10 @@ func (w *writer) enterIndex(shardsEnd, end int64) error {
 
 func (w *writer) enterRows(shardsEnd, end int64) error {
 	w.d.keeper.appended(end - w.cur.size.Load())
+	if len(w.shards) > 0 && w.lastWithShards != w.cur.number {
+		w.lastWithShards = w.cur.number
+		w.d.keeper.set(&w.d.keeper.due.flush, firstFlush)
+	}
 	w.rows.Reset()
 	for _, r := range w.shards {
 		if err := w.putShard(r.id, r.at, extent.ShardSums(r.header), r.replace, r.replace != location{}); err != nil {
