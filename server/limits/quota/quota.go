@@ -5,8 +5,8 @@
 // This is never less than the truth, except for what other gateways have added since. A write that fits costs no
 // request. Only a sum that is newer than the write can reject it, so deletes make room immediately.
 //
-// A body also holds its size while it is received. That keeps later writes out, so that parallel uploads cannot fill
-// the drives before their commits are rejected.
+// A body also holds what it will add while it is received. That keeps later writes out, so that parallel uploads cannot
+// fill the drives before their commits are rejected.
 //
 // Nothing is stored. After a start, the first write waits for a sum. Buckets without writes cause no work.
 package quota
@@ -34,6 +34,9 @@ const (
 	refreshAge = MaxAge / 2
 	// attemptsMax limits how often a write waits for others that have reserved the remaining space.
 	attemptsMax = 20
+	// A body that takes more than one part in this many of the remaining space reads what it replaces, although it fits.
+	// Smaller ones save that request, and hold their full size.
+	largeBodyParts = 16
 
 	// The overdraft is a tenth of a quota, and at least this much.
 	overdraftBytesMin   = 256 << 10
@@ -76,6 +79,7 @@ type ledger struct {
 	committed limit.Quota // here, since the reading of sum began
 	reserved  limit.Quota // by commits whose outcome is not known yet
 	receiving limit.Quota // by bodies whose commits have not begun
+	growing   limit.Quota // the part of receiving that is not known to replace stored data
 	readAt    time.Time   // when the reading of sum began; zero: there is no sum
 	mark      uint64      // of the configuration at readAt. After a change, writes may have passed without a quota
 	wantedAt  time.Time   // when a reading was last requested
@@ -112,7 +116,7 @@ func (l *ledger) balanceFor(w *objects.QuotaWrite, quota limit.Quota) balance {
 	b := balance{ledger: l, quota: quota, ceiling: quota, sum: l.sum, atMost: l.sum.Plus(l.committed).Plus(l.reserved)}
 	// Among those that have their share, the first commit wins. Logs that waited for a slow upload would be dropped.
 	if !w.Reserved && !w.Overdraft {
-		b.atMost = b.atMost.Plus(l.receiving)
+		b.atMost = b.atMost.Plus(l.growing)
 	}
 	if w.Overdraft {
 		b.ceiling = limit.Quota{Bytes: overdrawn(quota.Bytes, overdraftBytesMin), Objects: overdrawn(quota.Objects, overdraftObjectsMin)}
@@ -129,8 +133,16 @@ func overdrawn(quota, atLeast int64) int64 {
 
 // Reserve implements objects.Quotas, with the errors of Admit.
 func (e *Enforcer) Reserve(ctx context.Context, w objects.QuotaWrite) (release func(), err error) {
+	var growth limit.Quota
 	balances, err := e.await(ctx, &w, limit.Quota{}, func(balances []balance, net limit.Quota) bool {
-		return e.beginReceiving(&w, balances, net)
+		many := limit.Quota{Bytes: largeBodyParts * w.Adds.Bytes, Objects: largeBodyParts * w.Adds.Objects}
+		if fitsAll(balances, w.Adds) && !fitsAll(balances, many) { // if it does not fit, await has read it
+			if old, err := w.Replaces(); err == nil {
+				net = net.Minus(old)
+			}
+		}
+		growth = limit.Quota{Bytes: max(0, net.Bytes), Objects: max(0, net.Objects)}
+		return e.beginReceiving(&w, balances, growth)
 	})
 	if err != nil {
 		return nil, err
@@ -140,9 +152,9 @@ func (e *Enforcer) Reserve(ctx context.Context, w objects.QuotaWrite) (release f
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		for _, b := range balances {
-			b.ledger.receiving = b.ledger.receiving.Minus(held)
+			b.ledger.receiving, b.ledger.growing = b.ledger.receiving.Minus(held), b.ledger.growing.Minus(growth)
 		}
-		held = limit.Quota{}
+		held, growth = limit.Quota{}, limit.Quota{}
 	}, nil
 }
 
@@ -158,7 +170,7 @@ func (e *Enforcer) beginReceiving(w *objects.QuotaWrite, balances []balance, net
 		}
 	}
 	for _, b := range balances {
-		b.ledger.receiving = b.ledger.receiving.Plus(w.Adds)
+		b.ledger.receiving, b.ledger.growing = b.ledger.receiving.Plus(w.Adds), b.ledger.growing.Plus(net)
 	}
 	return true
 }

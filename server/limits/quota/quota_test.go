@@ -267,3 +267,20 @@ func TestSlowOverwriteDoesNotStopAccessLogs(t *testing.T) {
 		}
 	})
 }
+
+func TestOverwriteInProgressHoldsOnlyItsGrowth(t *testing.T) {
+	for _, c := range []struct{ old, body int64 }{{950, 950}, {400, 400}, {400, 700}, {900, 200}} {
+		withBucket(t, func(t *testing.T, b *bucket, e *Enforcer) {
+			b.set(1, c.old)
+			if _, err := e.Reserve(t.Context(), b.write(1, c.body)); err != nil {
+				t.Fatal(err)
+			}
+			room := size - max(c.old, c.body)
+			for _, n := range []int64{room + 1, room} {
+				if _, err := e.Reserve(t.Context(), b.write(2, n)); (err == nil) != (n == room) {
+					t.Errorf("%d bytes while %d replace %d: got %v, want room for exactly %d", n, c.body, c.old, err, room)
+				}
+			}
+		})
+	}
+}
