@@ -250,7 +250,7 @@ func (cv *clusterView) replicaView(t *cluster.Topology, replicas []cluster.Repli
 	v.Now, v.GraceMS = cv.cfg.Groups.Time(), cv.cfg.VoterGrace.Milliseconds()
 	v.ByNode = v.ByNode && cv.cfg.Cluster != nil
 	if spaces := cv.Spaces(); spaces != nil {
-		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives), *spaces
+		v.ByMedium, v.Spaces = plan.VotersByMedium(t, v.Drives, *spaces), *spaces
 	}
 	return v
 }

@@ -8,8 +8,14 @@ import (
 	"cairn/storage/placement"
 )
 
-// VotersByMedium reports whether voters prefer some of these drives. Nodes of earlier formats would undo such moves.
-func VotersByMedium(t *cluster.Topology, drives []cluster.Drive) bool {
+// VotersByMedium reports whether voters prefer some of these drives, for their medium or because others are full.
+// Nodes of earlier formats would undo such moves.
+func VotersByMedium(t *cluster.Topology, drives []cluster.Drive, spaces placement.Spaces) bool {
+	if t.Format >= cluster.Format5 &&
+		slices.ContainsFunc(drives, func(d cluster.Drive) bool { return spaces[d.ID].TightForMetadata() }) &&
+		slices.ContainsFunc(drives, func(d cluster.Drive) bool { return spaces[d.ID].FitsMetadata(0) }) {
+		return true
+	}
 	return t.Format >= cluster.Format4 &&
 		slices.ContainsFunc(drives, func(d cluster.Drive) bool { return d.Label.MetadataRank() != drives[0].Label.MetadataRank() })
 }
