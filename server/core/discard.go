@@ -38,7 +38,7 @@ const (
 
 func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Interrupted {
 	return repair.NewInterrupted(repair.InterruptedConfig{
-		Topology: c.Controller.Topology, Table: c.Controller.Table, Stores: c.store, Plane: c.Chunks, Refers: m, Complete: complete,
+		Table: c.Controller.Table, Stores: c.store, Plane: c.Chunks, Refers: m, Complete: complete,
 		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Logger: c.env.Logger,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
 		Discarding: func() bool {

@@ -38,7 +38,7 @@ func (n *crashingNode) Save(b []byte) error {
 func (n *crashingNode) start(t *testing.T) *Interrupted {
 	n.open = map[storage.ChunkID]storage.PGID{}
 	w := NewInterrupted(InterruptedConfig{
-		Topology: n.Topology, Stores: n.Store, Plane: n, Refers: n, File: n,
+		Stores: n.Store, Plane: n, Refers: n, File: n,
 		Table:      func(context.Context) (*cluster.Topology, error) { return n.Topology(), nil },
 		Complete:   func(context.Context) error { return n.incomplete },
 		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
@@ -111,4 +111,23 @@ func TestStartSearchesOnlyIfTheStopHasLeftChunks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A recovered range responds before the system group has recorded that data without rows must stay.
+func TestInterruptedKeepsAWriteWhoseRowARecoveryHasLost(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newCrashingNode()
+		n.start(t)
+		n.begin("acknowledged")
+		time.Sleep(2 * storage.OrphanAge)
+		n.timeMS = time.Now().UnixMilli()
+		w := n.start(t)
+		time.Sleep(time.Minute)
+		settle(t, w)
+		n.Update(func(t *cluster.Topology) { t.KeepMS = n.timeMS })
+		time.Sleep(storage.OrphanAge)
+		if settle(t, w); len(n.Drive(1).Shards()) != 1 {
+			t.Error("the chunk was removed, want it kept for 'cairn salvage'")
+		}
+	})
 }
