@@ -625,6 +625,9 @@ func (k *keeper) moveFrames(e *extentState, budget int64) (next int64, err error
 	}
 	defer k.d.extents.release(a)
 	m := mover{k: k, e: e, file: a.file}
+	if m.skipped, err = k.d.Bad(); err != nil {
+		return 0, err
+	}
 	next = max(fileHeaderBytes, e.movedTo)
 	s := extent.NewScanner(a.file, e.salt, next, e.size.Load())
 	var gaps []dead
@@ -663,6 +666,8 @@ type mover struct {
 	bytes  []int
 	total  int
 	copied int64 // bytes since the beginning
+
+	skipped []BadRange // by recoveries
 }
 
 func (m *mover) frame(fr *extent.Frame) error {
@@ -677,7 +682,10 @@ func (m *mover) frame(fr *extent.Frame) error {
 		if err != nil {
 			return d.readFailed("drive.compact", err)
 		}
-		if !ok || now != at {
+		if !ok {
+			return m.checkDead(fr)
+		}
+		if now != at {
 			return nil
 		}
 		payload, err := m.payload(fr)
@@ -708,6 +716,20 @@ func (m *mover) frame(fr *extent.Frame) error {
 	r := d.newRequest(kindEpochs)
 	r.epochs, r.keep = es, true
 	return m.send(r, 0)
+}
+
+// checkDead fails if the index lacks a shard only because a recovery could not read it. It may be the last copy.
+func (m *mover) checkDead(fr *extent.Frame) error {
+	covers := func(b BadRange) bool {
+		return b.Extent == m.e.number && !b.Tail && b.Off <= fr.Off && fr.Off < b.Off+b.Bytes
+	}
+	if !slices.ContainsFunc(m.skipped, covers) {
+		return nil
+	}
+	if err := m.k.d.notFound("drive.compact", &fr.Header.Shard.ID); !errs.Is(err, errs.Gone) {
+		return err
+	}
+	return nil
 }
 
 // clearAll clears the dead frames, once per round of compaction. After that, the release frames in sealed extents are

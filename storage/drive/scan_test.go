@@ -2,9 +2,14 @@ package drive
 
 import (
 	"slices"
+	"syscall"
 	"testing"
+	"time"
 
+	"cairn/storage"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 )
 
 func TestScanContinuesAfterEveryFrame(t *testing.T) {
@@ -24,5 +29,41 @@ func TestScanContinuesAfterEveryFrame(t *testing.T) {
 		if got := scan(all[i]); !slices.Equal(got, all[i+1:]) {
 			t.Errorf("after frame %d: got the positions %x, want %x", i, got, all[i+1:])
 		}
+	}
+}
+
+func TestShardThatRecoveryCouldNotReadIsReportedAndKept(t *testing.T) {
+	for _, repaired := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			const shardBytes = 100_000
+			m := newMem(t)
+			d := told(t, Config{FS: m, Dir: testDir})
+			for i := range uint64(4) {
+				testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
+			}
+			m = m.KillClone()
+			m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
+			d = told(t, Config{FS: m, Dir: testDir})
+			testkit.Must(t, m.XorByte(d.extentPath(1), fileHeaderBytes+9, 1)) // so that the scan causes a compaction
+			var skipped storage.ShardID
+			testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error {
+				if _, err := read(d, f.Header.ID, 0, 1); err != nil && f.Payload > 0 {
+					if skipped = f.Header.ID; f.Err == nil {
+						t.Errorf("the scan accepts a shard whose read fails with %v, want an error", err)
+					}
+				}
+				return nil
+			}))
+			time.Sleep(time.Hour)
+			if repaired {
+				testkit.Must(t, put(d, skipped, shardBytes))
+				if time.Sleep(time.Hour); d.extents.get(1) != nil {
+					t.Error("the damaged extent is left after the repair, want it rewritten")
+				}
+			}
+			testkit.Must(t, d.Close())
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
+			holds(t, told(t, Config{FS: m, Dir: testDir}), skipped, shardBytes)
+		})
 	}
 }
