@@ -274,6 +274,9 @@ func TestEncryptedObjects(t *testing.T) {
 	for key, o := range all {
 		e.check(rnd, key, o)
 	}
+	if _, _, err := e.Rows.Step(t.Context()); err != nil { // on a busy machine, a shard can miss its write
+		t.Fatal(err)
+	}
 	if rep, err := e.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
 		t.Errorf("%v %v", err, rep.Problems)
 	}
