@@ -535,9 +535,13 @@ func (k *keeper) empty(e *extentState, budget int64) (bool, error) {
 	if err := k.seal(e); err != nil {
 		return false, err
 	}
-	if e.liveFrames.Load()+e.others.Load() > 0 && !e.missing.Load() {
-		var err error
-		if e.movedTo, err = k.moveFrames(e, budget); e.movedTo > 0 {
+	skipped, err := k.d.Bad()
+	if err != nil {
+		return false, err
+	}
+	skipped = slices.DeleteFunc(skipped, func(b BadRange) bool { return b.Extent != e.number || b.Tail })
+	if (e.liveFrames.Load()+e.others.Load() > 0 || len(skipped) > 0) && !e.missing.Load() {
+		if e.movedTo, err = k.moveFrames(e, budget, skipped); e.movedTo > 0 {
 			return false, nil
 		} else if err != nil {
 			if errs.Is(err, errs.NotImplemented) {
@@ -550,7 +554,7 @@ func (k *keeper) empty(e *extentState, budget int64) (bool, error) {
 	// Read the counters between two batches. While a batch is being added to the index, the counters are ahead of the
 	// rows, and the next flush must include the rows that removed the last frames.
 	var live, frames int64
-	err := k.job(func() error {
+	err = k.job(func() error {
 		live, frames = e.live.Load(), e.liveFrames.Load()
 		return nil
 	})
@@ -618,16 +622,13 @@ func (k *keeper) forgetExtents(es []*extentState) error {
 
 // moveFrames appends the live frames of e, and its tombstones and epochs that are still needed, to the open extent. It
 // returns the offset at which to continue if the budget is spent, and otherwise 0.
-func (k *keeper) moveFrames(e *extentState, budget int64) (next int64, err error) {
+func (k *keeper) moveFrames(e *extentState, budget int64, skipped []BadRange) (next int64, err error) {
 	a, err := k.d.extents.acquire(e.number)
 	if err != nil || a == nil {
 		return 0, err
 	}
 	defer k.d.extents.release(a)
-	m := mover{k: k, e: e, file: a.file}
-	if m.skipped, err = k.d.Bad(); err != nil {
-		return 0, err
-	}
+	m := mover{k: k, e: e, file: a.file, skipped: skipped}
 	next = max(fileHeaderBytes, e.movedTo)
 	s := extent.NewScanner(a.file, e.salt, next, e.size.Load())
 	var gaps []dead
@@ -667,7 +668,7 @@ type mover struct {
 	total  int
 	copied int64 // bytes since the beginning
 
-	skipped []BadRange // by recoveries
+	skipped []BadRange // in e by recoveries, without torn writes
 }
 
 func (m *mover) frame(fr *extent.Frame) error {
@@ -720,9 +721,7 @@ func (m *mover) frame(fr *extent.Frame) error {
 
 // checkDead fails if the index lacks a shard only because a recovery could not read it. It may be the last copy.
 func (m *mover) checkDead(fr *extent.Frame) error {
-	covers := func(b BadRange) bool {
-		return b.Extent == m.e.number && !b.Tail && b.Off <= fr.Off && fr.Off < b.Off+b.Bytes
-	}
+	covers := func(b BadRange) bool { return b.Off <= fr.Off && fr.Off < b.Off+b.Bytes }
 	if !slices.ContainsFunc(m.skipped, covers) {
 		return nil
 	}

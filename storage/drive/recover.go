@@ -306,7 +306,7 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 			return err
 		}
 		if fr.Damage != nil {
-			damage = append(damage, BadRange{e.number, fr.Off, fr.Bytes, true, fr.Damage.Error()})
+			damage = append(damage, BadRange{e.number, fr.Off, fr.Bytes, !vfsx.IsLoss(fr.Damage), fr.Damage.Error()})
 			continue
 		}
 		if fr.Header.Durable > durable {
@@ -327,7 +327,10 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 		freePrefill(f, e.size.Load(), fileSize)
 	}
 	for _, b := range damage {
-		b.Tail = b.Off >= durable
+		// Only bytes that were read can show a torn write. The others stay in the extent, for scans and compactions.
+		if b.Tail = b.Tail && b.Off >= durable; !b.Tail && b.Off+b.Bytes > e.size.Load() {
+			e.size.Store(b.Off + b.Bytes)
+		}
 		if err := rc.bad(b); err != nil {
 			return err
 		}
@@ -350,7 +353,7 @@ func (rc *recovery) enterPending(e *extentState, f vfsx.File, frames []pendingFr
 				err = errors.New("the payload does not match its checksums")
 			}
 			if err != nil {
-				*damage = append(*damage, BadRange{e.number, p.off, p.header.FrameBytes(), true, err.Error()})
+				*damage = append(*damage, BadRange{e.number, p.off, p.header.FrameBytes(), !vfsx.IsLoss(err), err.Error()})
 				continue
 			}
 		}

@@ -67,3 +67,22 @@ func TestShardThatRecoveryCouldNotReadIsReportedAndKept(t *testing.T) {
 		})
 	}
 }
+
+func TestUnreadableLastBatchIsNotTakenForATornWrite(t *testing.T) {
+	for reads := 1; reads < 4; reads++ { // that succeed: of the file's header, the frame's header and the payload
+		bubble.Test(t, func(t *testing.T) {
+			const shardBytes = 100_000
+			m, id := newMem(t), shardID(1, 1, 0)
+			testkit.Must(t, put(told(t, Config{FS: m, Dir: testDir}), id, shardBytes))
+			m = m.KillClone()
+			m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: reads, Times: 1})
+			d := told(t, Config{FS: m, Dir: testDir})
+			time.Sleep(time.Hour)
+			_ = d.Scan(ctx, func(FrameInfo) error { return nil }) // it meets the fault if the start has not
+			time.Sleep(time.Hour)
+			testkit.Must(t, d.Close())
+			testkit.Must(t, m.RemoveAll(testDir+"/index"))
+			holds(t, told(t, Config{FS: m, Dir: testDir}), id, shardBytes)
+		})
+	}
+}
