@@ -243,7 +243,7 @@ func (t *tx) slotTaken(d *metapb.SysDrive, but []byte) error {
 	case t.countsRemoved():
 		return refuse(errs.InvalidArgument, "a store has at most %d drives, removed ones included", drivesMax)
 	}
-	return refuse(errs.InvalidArgument, "a store can have at most %d drives: first remove one with 'cairn drive retire'", drivesMax)
+	return refuse(errs.InvalidArgument, "a store can have at most %d drives: first remove one with 'cairn drive retire NODE:PATH'", drivesMax)
 }
 
 func (t *tx) putDrive(d *metapb.SysDrive) error {

@@ -80,6 +80,7 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"first remove one with":                     "it needs a store at its limits: TestLimitsCountOnlyPresentNodesAndDrives",
 		"or lost in a recovery or restore":          salvage,
 		"was a member and has lost its data":        "TestWipedNodeNamesTheWayBack follows it",
 		"which the restore may need":                "TestQuotaStopsOnlyCopies raises the quota and restores again",
