@@ -562,7 +562,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	known := c.Repair.Damage
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
-		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m, complete),
+		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
 		Scrub:  c.makeScrub(m, complete, rangeTime, tune.PageRows),

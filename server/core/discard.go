@@ -36,10 +36,10 @@ const (
 	interruptedRate = 50 // chunks that are checked per second after a crash; each costs a seek
 )
 
-func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Interrupted {
+func (c *Core) makeInterrupted(m ranges) *repair.Interrupted {
 	return repair.NewInterrupted(repair.InterruptedConfig{
-		Table: c.Controller.Table, Stores: c.store, Plane: c.Chunks, Refers: m, Complete: complete,
-		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Logger: c.env.Logger,
+		Table: c.Controller.Table, Stores: c.store, Refers: m,
+		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
 		Discarding: func() bool {
 			chunks, _ := c.discarder().Left()

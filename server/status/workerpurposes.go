@@ -14,7 +14,7 @@ func WorkerPurposes() map[string]string {
 		"metadata scrub":        "reads all replicas of the metadata",
 		"garbage":               "frees the space of deleted data",
 		"discard":               "frees the space of failed writes",
-		"interrupted-writes":    "frees the space of writes that a crash has interrupted",
+		"interrupted-writes":    "measures the space of writes that a crash has interrupted",
 		"sweep":                 "frees the space of data that has moved",
 		"balance":               "evens out the drives",
 		"removals":              "advances removals of drives and nodes",

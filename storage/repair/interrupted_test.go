@@ -20,7 +20,6 @@ type crashingNode struct {
 	file       []byte
 	saves      int
 	discarding bool
-	incomplete error
 }
 
 func newCrashingNode() *crashingNode {
@@ -38,9 +37,8 @@ func (n *crashingNode) Save(b []byte) error {
 func (n *crashingNode) start(t *testing.T) *Interrupted {
 	n.open = map[storage.ChunkID]storage.PGID{}
 	w := NewInterrupted(InterruptedConfig{
-		Stores: n.Store, Plane: n, Refers: n, File: n,
+		Stores: n.Store, Refers: n, File: n,
 		Table:      func(context.Context) (*cluster.Topology, error) { return n.Topology(), nil },
-		Complete:   func(context.Context) error { return n.incomplete },
 		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
 		Discarding: func() bool { return n.discarding },
 		NowMS:      func() int64 { return time.Now().UnixMilli() },
@@ -57,7 +55,7 @@ func (n *crashingNode) begin(key storage.Key) *object {
 	return o
 }
 
-func TestInterruptedWritesAreShownUntilTheyAreProvenOrphans(t *testing.T) {
+func TestInterruptedWritesAreShownAndLeftToTheScrub(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newCrashingNode()
 		w := n.start(t)
@@ -69,7 +67,7 @@ func TestInterruptedWritesAreShownUntilTheyAreProvenOrphans(t *testing.T) {
 				t.Fatalf("%s: %d bytes shown and %d chunks stored, want %d and %d", when, got, chunks, shown, stored)
 			}
 		}
-		n.begin("recorded")
+		recorded := n.begin("recorded")
 		expect("during an upload", 0, 1)
 		n.begin("after the record")
 		late := n.begin("late")
@@ -84,10 +82,12 @@ func TestInterruptedWritesAreShownUntilTheyAreProvenOrphans(t *testing.T) {
 		n.rows["late"] = late
 		w = n.start(t)
 		expect("after a late commit and another crash", 6000, 3)
-		n.timeMS, n.incomplete = time.Now().UnixMilli(), errors.New("rows are missing")
-		expect("without a proof", 6000, 3)
-		n.incomplete = nil
-		expect("with a proof", 0, 1)
+		n.timeMS = time.Now().UnixMilli()
+		expect("when they are old enough for the scrub", 6000, 3)
+		if _, err := n.Remove(t.Context(), recorded.data.Chunks); err != nil {
+			t.Fatal(err)
+		}
+		expect("after a removal", 3000, 2)
 		n.wantWhole(t)
 	})
 }
@@ -111,23 +111,4 @@ func TestStartSearchesOnlyIfTheStopHasLeftChunks(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A recovered range responds before the system group has recorded that data without rows must stay.
-func TestInterruptedKeepsAWriteWhoseRowARecoveryHasLost(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		n := newCrashingNode()
-		n.start(t)
-		n.begin("acknowledged")
-		time.Sleep(2 * storage.OrphanAge)
-		n.timeMS = time.Now().UnixMilli()
-		w := n.start(t)
-		time.Sleep(time.Minute)
-		settle(t, w)
-		n.Update(func(t *cluster.Topology) { t.KeepMS = n.timeMS })
-		time.Sleep(storage.OrphanAge)
-		if settle(t, w); len(n.Drive(1).Shards()) != 1 {
-			t.Error("the chunk was removed, want it kept for 'cairn salvage'")
-		}
-	})
 }

@@ -9,7 +9,7 @@
 //   - Scrub: everything else, found by slowly reading all data, and orphans.
 //   - Census: objects with too few shards, found by asking for the shards that rows name.
 //   - Sweep: space of data that moved to other drives.
-//   - Interrupted: space of writes that a crash has interrupted.
+//   - Interrupted: reports the space of writes that a crash has interrupted.
 //   - DamageRegistry: everything that the others and verifications found and that is not repaired yet.
 //
 // They have common rules. "Done" means verified: a shard counts as repaired after Plane.Rebuild has
