@@ -232,6 +232,11 @@ func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 // present reports whether a frame of a shard is live, or should be because the index lacks it for no known reason.
 func (s *frameScan) present(e *extentState, fr *extent.Frame, info *FrameInfo) (bool, error) {
 	live, err := s.live(info)
+	if err == nil && live && !info.Indexed { // the size of an extent is ahead of the rows until the writer ends its batch
+		if err = s.d.keeper.job(func() error { return nil }); err == nil {
+			live, err = s.live(info)
+		}
+	}
 	if err != nil || !live || info.Indexed {
 		return live, err
 	}
