@@ -59,12 +59,11 @@ func (pl *placer) groupsFor(p placement.Plan, on []cluster.Drive) []cluster.PG {
 func (pl *placer) hasTooFewGroups(t *cluster.Topology, drives []cluster.Drive) bool {
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := pl.drivesWithCapacity(t.Protection, class, small, drives)
-			p, err := placement.PlanFor(t.Protection, class, on, small)
+			p, err := placement.PlanFor(t.Protection, class, drives, small)
 			if err != nil {
 				continue
 			}
-			want, large := placement.GroupsFor(p, len(p.OnMedium(on)))
+			want, large := placement.GroupsFor(p, len(p.OnMedium(drives)))
 			if have := len(groupsOf(t, p)); large && have < want || have == 0 && placement.HasLevel(t, class) {
 				return true
 			}
@@ -136,17 +135,17 @@ func (pl *placer) mayGrow(drives []cluster.Drive) bool {
 	return leads && time.Since(pl.drivesChangedAt) >= pl.cfg.Cluster.GrowAfter
 }
 
-// planPGs are the placement groups worth having for the classes in use on these drives.
+// planPGs are the placement groups worth having for the classes in use on these drives. Full drives count too,
+// because the layout outlasts their lack of space. Until they have some, see addGroupsOnFreeDrives.
 func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive) ([]*metapb.SysPG, error) {
 	var rows []*metapb.SysPG
 	for _, class := range pl.cfg.Classes {
 		for _, small := range []bool{false, true} {
-			on := pl.drivesWithCapacity(protection, class, small, drives)
-			plan, err := placement.PlanFor(protection, class, on, small)
+			plan, err := placement.PlanFor(protection, class, drives, small)
 			if err != nil {
 				return nil, err
 			}
-			for _, pg := range pl.groupsFor(plan, on) {
+			for _, pg := range pl.groupsFor(plan, drives) {
 				rows = append(rows, sysstate.PGToRow(&pg))
 			}
 		}
@@ -154,7 +153,7 @@ func (pl *placer) planPGs(protection cluster.Protection, drives []cluster.Drive)
 	return rows, nil
 }
 
-// drivesWithCapacity returns the drives for planning new placement groups of a class. Drives that are full or nearly
+// drivesWithCapacity returns the drives for additional placement groups of a class. Drives that are full or nearly
 // full are omitted, unless the class would be less safe without them, or would have to leave its medium.
 func (pl *placer) drivesWithCapacity(protection cluster.Protection, class storage.StorageClass, small bool, drives []cluster.Drive) []cluster.Drive {
 	spaces := pl.view.Spaces()

@@ -16,11 +16,24 @@ import (
 
 // A third drive turns two copies into 2+1. Balancing and rewriting run together, and begin without any free space.
 func TestFullMirrorHoldsTwiceAsMuchWithAThirdDrive(t *testing.T) {
+	growFullMirror(t, "auto", 3)
+}
+
+// The two new drives alone could give the level, but only as another mirror.
+func TestFullMirrorHoldsThreeTimesAsMuchWithFourDrives(t *testing.T) {
+	growFullMirror(t, "drives=1", 4)
+}
+
+// growFullMirror fills two drives, adds more, and checks that parity then takes the space of only one.
+func growFullMirror(t *testing.T, level string, drives int) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.openSmall(2)
 		defer func() { s.close() }()
+		if level != "auto" {
+			s.setLevelAndRewrite(level, "")
+		}
 		body, stored := s.noise(512<<10), 0
 		fill := func() int {
 			for ; ; stored++ {
@@ -33,10 +46,10 @@ func TestFullMirrorHoldsTwiceAsMuchWithAThirdDrive(t *testing.T) {
 		}
 		mirrored := fill()
 		s.close()
-		s.openSmall(3)
+		s.openSmall(drives)
 		time.Sleep(10 * time.Minute)
-		if grown := fill(); grown < 2*mirrored*95/100 {
-			t.Errorf("two drives held %d objects and three hold %d, want twice as many", mirrored, grown)
+		if grown := fill(); grown < (drives-1)*mirrored*95/100 {
+			t.Errorf("two drives held %d objects and %d hold %d, want %d times as many", mirrored, drives, grown, drives-1)
 		}
 		for i := range stored {
 			if got, err := s.b.Get(t.Context(), fmt.Sprint(i)); err != nil || !bytes.Equal(got, body) {
