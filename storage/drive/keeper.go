@@ -643,6 +643,8 @@ func (k *keeper) moveFrames(e *extentState, budget int64, skipped []BadRange) (n
 		}
 		if err == nil && fr.Damage == nil {
 			err = m.frame(&fr)
+		} else if err == nil && unread(&fr) && m.wasSkipped(&fr) {
+			err = fr.Damage // no row protects the shards in it, and the error may pass
 		}
 		if fr.Off > next && inParts {
 			gaps = append(gaps, m.gapEdges(next, fr.Off)...)
@@ -719,10 +721,14 @@ func (m *mover) frame(fr *extent.Frame) error {
 	return m.send(r, 0)
 }
 
+// wasSkipped reports whether a recovery has skipped any part of fr.
+func (m *mover) wasSkipped(fr *extent.Frame) bool {
+	return slices.ContainsFunc(m.skipped, func(b BadRange) bool { return b.Off < fr.Off+fr.Bytes && fr.Off < b.Off+b.Bytes })
+}
+
 // checkDead fails if the index lacks a shard only because a recovery could not read it. It may be the last copy.
 func (m *mover) checkDead(fr *extent.Frame) error {
-	covers := func(b BadRange) bool { return b.Off <= fr.Off && fr.Off < b.Off+b.Bytes }
-	if !slices.ContainsFunc(m.skipped, covers) {
+	if !m.wasSkipped(fr) {
 		return nil
 	}
 	if err := m.k.d.notFound("drive.compact", &fr.Header.Shard.ID); !errs.Is(err, errs.Gone) {

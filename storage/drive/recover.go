@@ -306,7 +306,9 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 			return err
 		}
 		if fr.Damage != nil {
-			damage = append(damage, BadRange{e.number, fr.Off, fr.Bytes, !vfsx.IsLoss(fr.Damage), fr.Damage.Error()})
+			if err := rc.skip(&damage, BadRange{e.number, fr.Off, fr.Bytes, !unread(&fr), fr.Damage.Error()}); err != nil {
+				return err
+			}
 			continue
 		}
 		if fr.Header.Durable > durable {
@@ -328,14 +330,32 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 	}
 	for _, b := range damage {
 		// Only bytes that were read can show a torn write. The others stay in the extent, for scans and compactions.
+		recorded := !b.Tail
 		if b.Tail = b.Tail && b.Off >= durable; !b.Tail && b.Off+b.Bytes > e.size.Load() {
-			e.size.Store(b.Off + b.Bytes)
+			e.size.Store(fileSize) // the range omits zeros at the end of its last frame
+		}
+		if recorded {
+			continue
 		}
 		if err := rc.bad(b); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unread reports whether a scanner has skipped a range because of a read error, so that it may contain intact frames.
+func unread(fr *extent.Frame) bool {
+	return fr.Damage != nil && !errors.Is(fr.Damage, extent.ErrDamaged)
+}
+
+// skip adds b to damage. Unless b may be a torn write, skip records it now: if this recovery is interrupted, the next
+// one can begin after b.
+func (rc *recovery) skip(damage *[]BadRange, b BadRange) error {
+	if *damage = append(*damage, b); b.Tail {
+		return nil
+	}
+	return rc.bad(b)
 }
 
 // enterPending adds frames to the index. If verify is true, it adds only frames with an intact payload.
@@ -353,7 +373,9 @@ func (rc *recovery) enterPending(e *extentState, f vfsx.File, frames []pendingFr
 				err = errors.New("the payload does not match its checksums")
 			}
 			if err != nil {
-				*damage = append(*damage, BadRange{e.number, p.off, p.header.FrameBytes(), !vfsx.IsLoss(err), err.Error()})
+				if err := rc.skip(damage, BadRange{e.number, p.off, p.header.FrameBytes(), !vfsx.IsLoss(err), err.Error()}); err != nil {
+					return err
+				}
 				continue
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -85,4 +86,74 @@ func TestUnreadableLastBatchIsNotTakenForATornWrite(t *testing.T) {
 			holds(t, told(t, Config{FS: m, Dir: testDir}), id, shardBytes)
 		})
 	}
+}
+
+func TestLastShardSurvivesReadErrorsOfAnyKindAndDuration(t *testing.T) {
+	const headerReads = 4 // attempts before a scanner gives up a header
+	for name, c := range map[string]struct {
+		err          error
+		times, zeros int
+	}{
+		"the error is not one of the medium": {syscall.ETIMEDOUT, headerReads, 0},
+		"the shard ends with zeros":          {syscall.EIO, headerReads, 1024},
+		"the compaction cannot read either":  {syscall.EIO, 40, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				m, id := newMem(t), shardID(1, 1, 0)
+				want := append(payload(id, 5000), make([]byte, c.zeros)...)
+				d := told(t, Config{FS: m, Dir: testDir})
+				testkit.Must(t, d.keeper.seal(d.extents.get(1)))
+				testkit.Must(t, d.Append(ctx, header(id), want, nil))
+				m = m.KillClone()
+				m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: d.extentPath(2), Err: c.err, After: 1, Times: c.times})
+				d = told(t, Config{FS: m, Dir: testDir})
+				time.Sleep(2 * time.Hour)
+				testkit.Must(t, d.Close())
+				testkit.Must(t, m.RemoveAll(testDir+"/index"))
+				got, err := read(told(t, Config{FS: m, Dir: testDir}), id, 0, len(want))
+				if err != nil || !slices.Equal(got, want) {
+					t.Errorf("got the error %v with a rebuilt index, want the acknowledged shard", err)
+				}
+			})
+		})
+	}
+}
+
+func TestFailedStartDoesNotForgetWhatItCouldNotRead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const shards, shardBytes = 1500, 5000 // enough for the recovery to flush the index
+		m := newMem(t)
+		d := told(t, Config{FS: m, Dir: testDir})
+		for i := range uint64(shards) {
+			testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
+		}
+		m = m.KillClone()
+		m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
+		m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 100, Times: 1000})
+		_, err := Open(Config{FS: m, Dir: testDir, MemTableBytes: 64 << 10})
+		wantKind(t, err, errs.DriveFailed)
+
+		m = m.KillClone() // without the faults
+		d = told(t, Config{FS: m, Dir: testDir})
+		var skipped, others []storage.ShardID
+		for i := range uint64(shards) {
+			if id := shardID(1, i, 0); d.ReadAt(ctx, id, 0, nil) != nil {
+				skipped = append(skipped, id)
+			} else {
+				others = append(others, id)
+			}
+		}
+		if len(skipped) == 0 {
+			t.Fatal("all shards are readable, want one that the first start has skipped")
+		}
+		testkit.Must(t, remove(d, others...))
+		time.Sleep(2 * d.cfg.TombstoneTTL) // until nothing else keeps the extent
+		testkit.Must(t, d.Close())
+		testkit.Must(t, m.RemoveAll(testDir+"/index"))
+		d = told(t, Config{FS: m, Dir: testDir})
+		for _, id := range skipped {
+			holds(t, d, id, shardBytes)
+		}
+	})
 }
