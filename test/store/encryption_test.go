@@ -274,7 +274,7 @@ func TestEncryptedObjects(t *testing.T) {
 	for key, o := range all {
 		e.check(rnd, key, o)
 	}
-	if _, _, err := e.Rows.Step(t.Context()); err != nil { // on a busy machine, a shard can miss its write
+	if _, _, err := e.Repair.Rows.Step(t.Context()); err != nil { // on a busy machine, a shard can miss its write
 		t.Fatal(err)
 	}
 	if rep, err := e.Checker.Verify(t.Context(), false, nil); err != nil || rep.Found != 0 {
