@@ -157,3 +157,24 @@ func TestFailedStartDoesNotForgetWhatItCouldNotRead(t *testing.T) {
 		}
 	})
 }
+
+func TestScanReportsAndEvacuatesAFileWithoutItsHeader(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const shardBytes = 10_000
+		m, id := newMem(t), shardID(1, 1, 0)
+		d := told(t, Config{FS: m, Dir: testDir})
+		testkit.Must(t, put(d, id, shardBytes))
+		for off := range int64(fileHeaderBytes) { // all copies of it
+			testkit.Must(t, m.XorByte(d.extentPath(1), off, 1))
+		}
+		scan := func() error { return d.Scan(ctx, func(f FrameInfo) error { return f.Err }) }
+		if scan() == nil {
+			t.Error("the scan finds nothing, want the damaged header")
+		}
+		time.Sleep(2 * retryAfter)
+		testkit.Must(t, scan())
+		testkit.Must(t, d.Close())
+		testkit.Must(t, m.RemoveAll(testDir+"/index"))
+		holds(t, told(t, Config{FS: m, Dir: testDir}), id, shardBytes)
+	})
+}

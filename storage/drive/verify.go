@@ -147,6 +147,9 @@ func (s *frameScan) extent(ctx context.Context, e *extentState, from, to int64) 
 			Err: errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), errors.Join(err, errors.New("the extent can't be opened")))})
 	}
 	defer s.d.extents.release(a)
+	if err := s.header(a); err != nil {
+		return err
+	}
 	s.file = scanBuffer{File: a.file, end: to, buf: s.file.buf[:0]}
 	sc := extent.NewScanner(&s.file, e.salt, from, to)
 	for {
@@ -183,6 +186,33 @@ func (s *frameScan) rest(ctx context.Context) {
 	s.rested = time.Now()
 }
 
+// header reports a damaged header of a file. Without it, only the index can find the frames. So the index is flushed,
+// and the file gets no further frames.
+func (s *frameScan) header(e *extentState) error {
+	b := make([]byte, fileHeaderBytes)
+	_, cause := e.file.ReadAt(b, 0)
+	if err := unlessLost(cause); err != nil {
+		return errs.Wrap(lossKind(err), "drive.scan", s.d.extentPath(e.number), err)
+	}
+	if cause == nil {
+		if _, cause = extent.ParseFileHeader(b); cause == nil {
+			return nil
+		}
+	}
+	if err := s.d.keeper.seal(e); err != nil {
+		return err
+	}
+	s.d.keeper.set(&s.d.keeper.due.flush, 0)
+	s.evacuate(e)
+	return s.fn(FrameInfo{Extent: e.number, Bytes: fileHeaderBytes, Err: errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), cause)})
+}
+
+// evacuate schedules the compaction of a damaged extent, after repairs have had time to replace its shards.
+func (s *frameScan) evacuate(e *extentState) {
+	e.damaged.Store(true)
+	s.d.keeper.set(&s.d.keeper.due.again, retryAfter)
+}
+
 // frame reports one frame if it is live. It does not hold the gate while fn runs.
 func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 	info := FrameInfo{Extent: e.number, Off: fr.Off, Bytes: fr.Bytes}
@@ -194,8 +224,7 @@ func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 		if dead || err != nil {
 			return err
 		}
-		e.damaged.Store(true)
-		s.d.keeper.set(&s.d.keeper.due.again, retryAfter)
+		s.evacuate(e)
 		info.Err = errs.Wrap(errs.Corrupt, "drive.scan", s.d.extentPath(e.number), fr.Damage)
 		return s.fn(info)
 	}
