@@ -32,6 +32,9 @@ type ScrubConfig struct {
 	PassEvery time.Duration    // period of the passes; default ScrubPassEvery
 	PageMax   int              // shards per drive that are sorted and read together; default 4096
 	StuckMax  int              // maximum number of remembered damaged chunks; default 1000
+	// StartDelay postpones a pass that has become due while the node was off. At first, other nodes are missing and the
+	// time of the ranges lags, so the pass would leave the orphans for another period.
+	StartDelay time.Duration
 	// Held returns the contents of a local drive, which set the pace. nil: only the share of the time limits it.
 	Held func(storage.DriveID) (bytes, shards int64)
 }
@@ -53,9 +56,10 @@ type ScrubConfig struct {
 //   - The frames on all drives that list the chunk have the same owner.
 type Scrub struct {
 	*walker.Walker[scrubPosition]
-	cfg ScrubConfig
-	bad *stuck[scrubKey]
-	mu  struct {
+	cfg     ScrubConfig
+	created time.Time
+	bad     *stuck[scrubKey]
+	mu      struct {
 		sync.Mutex
 		stats ScrubStats
 	}
@@ -122,11 +126,24 @@ func NewScrub(cfg ScrubConfig) *Scrub {
 	cfg.PassEvery = defDur(cfg.PassEvery, ScrubPassEvery)
 	cfg.PageMax = defInt(cfg.PageMax, 4096)
 	cfg.StuckMax = defInt(cfg.StuckMax, 1000)
-	s := &Scrub{cfg: cfg, bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
+	s := &Scrub{cfg: cfg, created: cfg.Now(), bad: newStuck[scrubKey](cfg.StuckMax, time.Minute, time.Minute)}
 	s.Walker = walker.New(walker.Config[scrubPosition]{
 		Name: "scrub", Period: cfg.PassEvery, Share: walker.ShareMax, File: cfg.Progress, Now: cfg.Now, Parts: s.parts, Walk: s.walk,
 	})
 	return s
+}
+
+// Step implements worker.Worker.
+func (s *Scrub) Step(ctx context.Context) (int64, bool, error) {
+	if s.awaitsStartDelay() {
+		return 0, false, nil
+	}
+	return s.Walker.Step(ctx)
+}
+
+func (s *Scrub) awaitsStartDelay() bool {
+	w := s.Status()
+	return w.Began.IsZero() && !w.Ended.IsZero() && cluster.Ago(s.created, s.cfg.Now()) < s.cfg.StartDelay
 }
 
 func msTime(ms int64) time.Time {
