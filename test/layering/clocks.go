@@ -69,6 +69,8 @@ func clockDecisions() map[string]string {
 		"cluster/sysstate.remember":  dated,
 		// Chunks are dated by the same clock. One that is behind keeps more.
 		"cluster/sysstate.keepUnnamed":            dated,
+		"server/monitoring/overview.foundAfter":   "a wrong clock keeps a finding for one more verification, or hides it until the next daily check",
+		"storage/repair.awaitsStartDelay":         "a pass of the scrub begins up to two minutes earlier or later",
 		"cluster/controller.recentRollback":       "a status mentions a rollback for a little more or less than a day",
 		"cluster/controller.Undecided":            "a status recommends the last resort a few minutes early or late",
 		"server/recovery/backup.findOlderBackups": "a backup that is taken for interrupted fails, and the complete one there stays",
