@@ -56,9 +56,9 @@ func restoreObject(q *request) (*response, error) {
 func restoreStatus(o *objects.Object, now time.Time) (ongoing bool, expiry time.Time, ok bool) {
 	ms := now.UnixMilli()
 	switch r := o.Restore; {
-	case r == nil || ms >= r.ExpiresMs && ms >= r.ReadyMs:
+	case r == nil || ms >= r.ExpiresMs && ms >= r.CompletionMS():
 		return false, time.Time{}, false
-	case ms < r.ReadyMs:
+	case ms < r.CompletionMS():
 		return true, time.Time{}, true
 	default:
 		return false, time.UnixMilli(r.ExpiresMs), true

@@ -42,7 +42,7 @@ func archiveTier(t metapb.Tiering_Tier) string {
 
 // setArchiveStatus sets the header with the archive tier of the object, until the object is restored.
 func (q *request) setArchiveStatus(o *objects.Object) {
-	if tier := archiveTier(o.Tiering.GetTier()); tier != "" && (o.Restore == nil || q.h.cfg.Now().UnixMilli() < o.Restore.ReadyMs) {
+	if tier := archiveTier(o.Tiering.GetTier()); tier != "" && (o.Restore == nil || q.h.cfg.Now().UnixMilli() < o.Restore.CompletionMS()) {
 		q.set("x-amz-archive-status", tier)
 	}
 }

@@ -104,8 +104,8 @@
 //     another archive tier
 //   - an UpdateVersion that replaces or deletes tags, or begins a restore. The end of a restore and
 //     of its availability depend on time, so a timer row next to the version contains these times.
-//     FireTimers, which the range's leader proposes, writes their events. Only a restore that was
-//     requested (or extended or accelerated) under a notification configuration has a timer. The
+//     FireTimers, which the range's leader proposes, writes their events. It also confirms that a
+//     restore's data was found. After that, only a notification configuration keeps a timer. The
 //     timer is removed with its version, after the events that were due.
 //
 // An event goes to the target in the matching rule, and to [DefaultBus] if the bucket has an

@@ -10,10 +10,10 @@ import (
 const TimersMax = 1000
 
 // setTimer schedules the later events of a version's restore, which an update has just changed. was is the previous
-// restore: its events that are due and were not sent yet are sent now. Restores that were requested while the bucket
-// had no notification configuration cause no events.
+// restore: its events that are due and were not sent yet are sent now. Without a notification configuration, a restore
+// has a timer only until its data is found.
 func (m *Machine) setTimer(b *metapb.BucketRow, op *metapb.UpdateVersionOp, row *metapb.ObjectRow, was *metapb.Restore, res *metapb.RangeResult) error {
-	if b.GetEvents() == nil {
+	if b.GetEvents() == nil && !row.Restore.Unconfirmed {
 		return nil
 	}
 	begun := row.Restore != was
@@ -21,7 +21,7 @@ func (m *Machine) setTimer(b *metapb.BucketRow, op *metapb.UpdateVersionOp, row 
 	if err != nil {
 		return err
 	}
-	if t != nil && begun {
+	if t != nil && begun && b.GetEvents() != nil {
 		if err := m.due(b, op.Bucket, op.Key, row, was, t, res); err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (m *Machine) follow(t *metapb.EventTimerRow, r *metapb.Restore) {
 	if t.ReadyMs != 0 || r.ReadyMs > m.now() {
 		t.ReadyMs = r.ReadyMs
 	}
-	t.ExpiresMs = r.ExpiresMs
+	t.ExpiresMs, t.Unconfirmed = r.ExpiresMs, r.Unconfirmed
 }
 
 // due sends the events of a timer that are due and removes their times from it. r is the restore that the timer belongs
@@ -64,7 +64,7 @@ func (m *Machine) due(b *metapb.BucketRow, bucket uint64, key []byte, row *metap
 		e.class, e.expiryMS = string(classOf(row)), expiryMS
 		return m.tellVersion(&e, b, bucket, key, row, res)
 	}
-	if t.ReadyMs != 0 && t.ReadyMs <= m.now() {
+	if !t.Unconfirmed && t.ReadyMs != 0 && t.ReadyMs <= m.now() {
 		t.ReadyMs = 0
 		if err := told(notification.ObjectRestoreCompleted, r.GetExpiresMs()); err != nil {
 			return err
@@ -106,6 +106,11 @@ func (m *Machine) fireTimers(op *metapb.FireTimersOp) (*metapb.RangeResult, erro
 		if checkKey(id.GetBucket(), id.GetKey()) != "" || !contains(&m.bounds, id.Bucket, id.Key) {
 			continue
 		}
+		if op.Found != nil {
+			if err := m.confirmRestore(id, op.Found); err != nil {
+				return nil, err
+			}
+		}
 		if err := m.fireTimer(id, res); err != nil {
 			return nil, err
 		}
@@ -118,7 +123,7 @@ func (m *Machine) fireTimer(id *metapb.EventTimerID, res *metapb.RangeResult) er
 	if err != nil || t == nil {
 		return err
 	}
-	ready, expires := t.ReadyMs, t.ExpiresMs
+	before := t.CloneVT()
 	if err := m.runTimer(id, t, res); err != nil {
 		return err
 	}
@@ -126,7 +131,7 @@ func (m *Machine) fireTimer(id *metapb.EventTimerID, res *metapb.RangeResult) er
 	switch {
 	case t.ReadyMs == 0 && t.ExpiresMs == 0:
 		return m.del(m.key)
-	case t.ReadyMs != ready || t.ExpiresMs != expires:
+	case !t.EqualVT(before):
 		return m.put(m.key, t)
 	}
 	return nil
@@ -142,6 +147,9 @@ func (m *Machine) runTimer(id *metapb.EventTimerID, t *metapb.EventTimerRow, res
 	row, _, err := m.bySeq(id.Bucket, id.Key, id.VersionSeq)
 	if err != nil {
 		return err
+	}
+	if row.GetRestore().GetUnconfirmed() {
+		return nil
 	}
 	if b.GetEvents() == nil || row == nil {
 		t.ReadyMs, t.ExpiresMs = 0, 0

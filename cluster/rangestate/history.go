@@ -67,6 +67,9 @@ func (m *Machine) hideOrFree(bucket uint64, key []byte, row *metapb.ObjectRow, c
 	if Remote(row) || days == 0 && (row.History == nil || row.History.KeepUntilMs <= m.sure) {
 		return m.free(bucket, key, row)
 	}
+	if row.Restore.GetUnconfirmed() {
+		row.Restore = nil // its timer is gone, so it would never end
+	}
 	h := historyOf(row)
 	h.HiddenMs, h.CopyOnly = m.since(), getsTombstone(b, row)
 	// At least a day, so that a scan for ended rows can tell how long the next one may wait.

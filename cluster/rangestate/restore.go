@@ -37,7 +37,7 @@ func Archived(row *metapb.ObjectRow) bool {
 // restored at that time.
 func Readable(row *metapb.ObjectRow, nowMS int64) bool {
 	r := row.GetRestore()
-	return !Archived(row) || r != nil && r.ReadyMs <= nowMS && (nowMS < r.ExpiresMs || classOf(row) == storage.IntelligentTiering)
+	return !Archived(row) || r != nil && r.CompletionMS() <= nowMS && (nowMS < r.ExpiresMs || classOf(row) == storage.IntelligentTiering)
 }
 
 // checkRestore checks a requested restore without looking at the version. It returns what is wrong, or "" if nothing
@@ -68,15 +68,15 @@ func (m *Machine) restore(res *metapb.RangeResult, row *metapb.ObjectRow, asked 
 	case tiered != (asked.ExpiresMs == 0):
 		return refuse(errs.InvalidArgument, "a restore has an end in the archive classes, and none in INTELLIGENT_TIERING")
 	case tiered && r == nil:
-		row.Restore = &metapb.Restore{RequestedMs: now, ReadyMs: asked.ReadyMs, Tier: asked.Tier}
+		row.Restore = &metapb.Restore{RequestedMs: now, ReadyMs: asked.ReadyMs, Tier: asked.Tier, Unconfirmed: asked.Unconfirmed}
 		accessed(row, asked.ReadyMs)
 	case tiered && tierRank(asked.Tier) < tierRank(r.Tier) && asked.ReadyMs < r.ReadyMs:
 		r.Tier, r.ReadyMs = asked.Tier, asked.ReadyMs
 	case tiered:
 		return slower()
-	case r == nil || r.ExpiresMs <= now:
-		row.Restore = &metapb.Restore{RequestedMs: now, ReadyMs: asked.ReadyMs, ExpiresMs: asked.ExpiresMs, Tier: asked.Tier}
-	case r.ReadyMs <= now:
+	case r == nil || !r.Unconfirmed && r.ExpiresMs <= now:
+		row.Restore = &metapb.Restore{RequestedMs: now, ReadyMs: asked.ReadyMs, ExpiresMs: asked.ExpiresMs, Tier: asked.Tier, Unconfirmed: asked.Unconfirmed}
+	case r.CompletionMS() <= now:
 		r.ExpiresMs = asked.ExpiresMs
 		res.Restored = true
 	case tierRank(asked.Tier) < tierRank(r.Tier) && asked.ReadyMs < r.ReadyMs:
@@ -85,6 +85,20 @@ func (m *Machine) restore(res *metapb.RangeResult, row *metapb.ObjectRow, asked 
 		return slower()
 	}
 	return res
+}
+
+// confirmRestore records that the data of a version was read for the restore that found identifies.
+func (m *Machine) confirmRestore(id *metapb.EventTimerID, found *metapb.Restore) error {
+	row, isCurrent, err := m.bySeq(id.Bucket, id.Key, id.VersionSeq)
+	r := row.GetRestore()
+	if err != nil || !r.GetUnconfirmed() || r.RequestedMs != found.RequestedMs {
+		return err
+	}
+	r.Unconfirmed, r.ExpiresMs = false, max(r.ExpiresMs, found.ExpiresMs)
+	if classOf(row) == storage.IntelligentTiering {
+		accessed(row, m.now())
+	}
+	return m.store(id.Bucket, id.Key, row, isCurrent)
 }
 
 func slower() *metapb.RangeResult {

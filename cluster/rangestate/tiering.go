@@ -13,7 +13,7 @@ const TouchEntriesMax = 1000
 // restored version, even if its data has not been moved yet, and for other storage classes.
 func TierOf(row *metapb.ObjectRow, nowMS int64) metapb.Tiering_Tier {
 	tier := row.GetTiering().GetTier()
-	if r := row.GetRestore(); archiveTier(tier) && r != nil && r.ReadyMs <= nowMS {
+	if r := row.GetRestore(); archiveTier(tier) && r != nil && r.CompletionMS() <= nowMS {
 		return metapb.Tiering_FREQUENT
 	}
 	return tier

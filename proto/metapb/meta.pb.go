@@ -3309,15 +3309,16 @@ func (x *Tiering) GetAccessedMs() int64 {
 	return 0
 }
 
-// Restore makes an archived version readable from ready_ms until before expires_ms. The drives of the archive are online:
-// how long a retrieval takes is what the tier promises, and nothing is copied. One of INTELLIGENT_TIERING has no expires_ms: from ready_ms on
+// Restore makes an archived version readable from ready_ms until before expires_ms.
+// How long a retrieval takes is what the tier promises, and nothing is copied. One of INTELLIGENT_TIERING has no expires_ms: from ready_ms on
 // the version counts as FREQUENT, and its bytes go there when the lifecycle worker comes by.
 type Restore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	RequestedMs   int64                  `protobuf:"varint,1,opt,name=requested_ms,json=requestedMs,proto3" json:"requested_ms,omitempty"` // range time
 	ReadyMs       int64                  `protobuf:"varint,2,opt,name=ready_ms,json=readyMs,proto3" json:"ready_ms,omitempty"`
 	ExpiresMs     int64                  `protobuf:"varint,3,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	Tier          string                 `protobuf:"bytes,4,opt,name=tier,proto3" json:"tier,omitempty"` // Expedited, Standard or Bulk
+	Tier          string                 `protobuf:"bytes,4,opt,name=tier,proto3" json:"tier,omitempty"`                // Expedited, Standard or Bulk
+	Unconfirmed   bool                   `protobuf:"varint,5,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"` // the data has not been read yet, so the restore is ongoing whatever its times say. From format 5 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3378,6 +3379,13 @@ func (x *Restore) GetTier() string {
 		return x.Tier
 	}
 	return ""
+}
+
+func (x *Restore) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
 }
 
 type UploadRow struct {
@@ -6723,6 +6731,7 @@ type EventTimerRow struct {
 	VersionSeq    uint64                 `protobuf:"varint,2,opt,name=version_seq,json=versionSeq,proto3" json:"version_seq,omitempty"`
 	ReadyMs       int64                  `protobuf:"varint,3,opt,name=ready_ms,json=readyMs,proto3" json:"ready_ms,omitempty"`       // 0: told
 	ExpiresMs     int64                  `protobuf:"varint,4,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // 0: never
+	Unconfirmed   bool                   `protobuf:"varint,5,opt,name=unconfirmed,proto3" json:"unconfirmed,omitempty"`              // as in Restore; such a timer also exists without events. From format 5 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6783,6 +6792,13 @@ func (x *EventTimerRow) GetExpiresMs() int64 {
 		return x.ExpiresMs
 	}
 	return 0
+}
+
+func (x *EventTimerRow) GetUnconfirmed() bool {
+	if x != nil {
+		return x.Unconfirmed
+	}
+	return false
 }
 
 type Conditions struct {
@@ -10615,7 +10631,8 @@ func (x *TrimEventsOp) GetRowsMax() uint32 {
 
 type FireTimersOp struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ids           []*EventTimerID        `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	Ids           []*EventTimerID        `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`     // at most 1000; those that are not there or not due are skipped
+	Found         *Restore               `protobuf:"bytes,2,opt,name=found,proto3" json:"found,omitempty"` // confirms their restores that have this requested_ms, and may raise expires_ms. From format 5 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -10653,6 +10670,13 @@ func (*FireTimersOp) Descriptor() ([]byte, []int) {
 func (x *FireTimersOp) GetIds() []*EventTimerID {
 	if x != nil {
 		return x.Ids
+	}
+	return nil
+}
+
+func (x *FireTimersOp) GetFound() *Restore {
+	if x != nil {
+		return x.Found
 	}
 	return nil
 }
@@ -19797,13 +19821,14 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"INFREQUENT\x10\x01\x12\x13\n" +
 	"\x0fARCHIVE_INSTANT\x10\x02\x12\v\n" +
 	"\aARCHIVE\x10\x03\x12\x10\n" +
-	"\fDEEP_ARCHIVE\x10\x04\"z\n" +
+	"\fDEEP_ARCHIVE\x10\x04\"\x9c\x01\n" +
 	"\aRestore\x12!\n" +
 	"\frequested_ms\x18\x01 \x01(\x03R\vrequestedMs\x12\x19\n" +
 	"\bready_ms\x18\x02 \x01(\x03R\areadyMs\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\x12\x12\n" +
-	"\x04tier\x18\x04 \x01(\tR\x04tier\"\x80\x03\n" +
+	"\x04tier\x18\x04 \x01(\tR\x04tier\x12 \n" +
+	"\vunconfirmed\x18\x05 \x01(\bR\vunconfirmed\"\x80\x03\n" +
 	"\tUploadRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x14\n" +
@@ -20125,14 +20150,15 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12-\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.cairn.meta.v1.EventRowR\x05event\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x13\n" +
-	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\"\x82\x01\n" +
+	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\"\xa4\x01\n" +
 	"\rEventTimerRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1f\n" +
 	"\vversion_seq\x18\x02 \x01(\x04R\n" +
 	"versionSeq\x12\x19\n" +
 	"\bready_ms\x18\x03 \x01(\x03R\areadyMs\x12\x1d\n" +
 	"\n" +
-	"expires_ms\x18\x04 \x01(\x03R\texpiresMs\"\xd3\x02\n" +
+	"expires_ms\x18\x04 \x01(\x03R\texpiresMs\x12 \n" +
+	"\vunconfirmed\x18\x05 \x01(\bR\vunconfirmed\"\xd3\x02\n" +
 	"\n" +
 	"Conditions\x12\x19\n" +
 	"\bif_match\x18\x01 \x03(\tR\aifMatch\x12\"\n" +
@@ -20469,9 +20495,10 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04held\x18\x02 \x01(\bR\x04held\"9\n" +
 	"\fTrimEventsOp\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x19\n" +
-	"\brows_max\x18\x02 \x01(\rR\arowsMax\"=\n" +
+	"\brows_max\x18\x02 \x01(\rR\arowsMax\"k\n" +
 	"\fFireTimersOp\x12-\n" +
-	"\x03ids\x18\x01 \x03(\v2\x1b.cairn.meta.v1.EventTimerIDR\x03ids\"Y\n" +
+	"\x03ids\x18\x01 \x03(\v2\x1b.cairn.meta.v1.EventTimerIDR\x03ids\x12,\n" +
+	"\x05found\x18\x02 \x01(\v2\x16.cairn.meta.v1.RestoreR\x05found\"Y\n" +
 	"\fEventTimerID\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x1f\n" +
@@ -21716,183 +21743,184 @@ var file_proto_metapb_meta_proto_depIdxs = []int32{
 	123, // 154: cairn.meta.v1.DropRepairOp.ids:type_name -> cairn.meta.v1.RepairID
 	126, // 155: cairn.meta.v1.AckEventsOp.dead:type_name -> cairn.meta.v1.DeadEvent
 	130, // 156: cairn.meta.v1.FireTimersOp.ids:type_name -> cairn.meta.v1.EventTimerID
-	53,  // 157: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
-	29,  // 158: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
-	42,  // 159: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
-	136, // 160: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
-	68,  // 161: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
-	68,  // 162: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
-	68,  // 163: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
-	140, // 164: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
-	141, // 165: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
-	29,  // 166: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
-	15,  // 167: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
-	26,  // 168: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
-	29,  // 169: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
-	144, // 170: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
-	145, // 171: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
-	68,  // 172: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
-	23,  // 173: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
-	147, // 174: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
-	151, // 175: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
-	53,  // 176: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
-	4,   // 177: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
-	5,   // 178: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
-	51,  // 179: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
-	149, // 180: cairn.meta.v1.SysDrive.hardware:type_name -> cairn.meta.v1.SysHardware
-	60,  // 181: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
-	60,  // 182: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
-	152, // 183: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
-	154, // 184: cairn.meta.v1.SysNode.excluded_for:type_name -> cairn.meta.v1.SysLinkFault
-	177, // 185: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
-	153, // 186: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
-	148, // 187: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
-	150, // 188: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
-	151, // 189: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
-	156, // 190: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
-	6,   // 191: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
-	3,   // 192: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
-	176, // 193: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
-	24,  // 194: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
-	175, // 195: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
-	167, // 196: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
-	166, // 197: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
-	173, // 198: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
-	163, // 199: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
-	27,  // 200: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
-	53,  // 201: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
-	159, // 202: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	161, // 203: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
-	39,  // 204: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
-	32,  // 205: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
-	160, // 206: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
-	169, // 207: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	53,  // 208: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
-	24,  // 209: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
-	165, // 210: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
-	7,   // 211: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
-	169, // 212: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	168, // 213: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
-	169, // 214: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
-	170, // 215: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	170, // 216: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
-	171, // 217: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
-	172, // 218: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
-	24,  // 219: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
-	174, // 220: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
-	16,  // 221: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
-	178, // 222: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
-	179, // 223: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
-	180, // 224: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
-	180, // 225: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
-	183, // 226: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
-	184, // 227: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
-	185, // 228: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
-	186, // 229: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
-	202, // 230: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
-	203, // 231: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
-	205, // 232: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
-	206, // 233: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
-	207, // 234: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
-	208, // 235: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
-	209, // 236: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
-	218, // 237: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
-	219, // 238: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
-	241, // 239: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
-	242, // 240: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
-	220, // 241: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
-	221, // 242: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
-	222, // 243: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
-	224, // 244: cairn.meta.v1.SysCommand.exclude_nodes:type_name -> cairn.meta.v1.ExcludeNodesOp
-	226, // 245: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
-	227, // 246: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
-	228, // 247: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
-	229, // 248: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
-	230, // 249: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
-	234, // 250: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
-	235, // 251: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
-	236, // 252: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
-	237, // 253: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
-	187, // 254: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
-	189, // 255: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
-	190, // 256: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
-	191, // 257: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
-	192, // 258: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
-	194, // 259: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
-	195, // 260: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
-	196, // 261: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
-	201, // 262: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
-	240, // 263: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
-	238, // 264: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
-	231, // 265: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
-	232, // 266: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
-	233, // 267: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
-	200, // 268: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
-	197, // 269: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
-	188, // 270: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
-	198, // 271: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
-	148, // 272: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
-	150, // 273: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
-	151, // 274: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
-	153, // 275: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
-	178, // 276: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
-	148, // 277: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
-	148, // 278: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
-	193, // 279: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	153, // 280: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	164, // 281: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
-	156, // 282: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
-	164, // 283: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
-	149, // 284: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
-	199, // 285: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
-	178, // 286: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
-	178, // 287: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
-	150, // 288: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	150, // 289: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
-	204, // 290: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
-	151, // 291: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
-	158, // 292: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
-	6,   // 293: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
-	6,   // 294: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
-	53,  // 295: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
-	3,   // 296: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
-	176, // 297: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
-	25,  // 298: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
-	216, // 299: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
-	217, // 300: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
-	215, // 301: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
-	214, // 302: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
-	213, // 303: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
-	212, // 304: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
-	108, // 305: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
-	211, // 306: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
-	159, // 307: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
-	161, // 308: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
-	210, // 309: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
-	32,  // 310: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
-	39,  // 311: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
-	24,  // 312: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
-	173, // 313: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
-	166, // 314: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
-	167, // 315: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
-	175, // 316: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
-	153, // 317: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
-	223, // 318: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
-	225, // 319: cairn.meta.v1.ExcludeNodesOp.nodes:type_name -> cairn.meta.v1.ExcludedNode
-	154, // 320: cairn.meta.v1.ExcludedNode.faults:type_name -> cairn.meta.v1.SysLinkFault
-	152, // 321: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
-	193, // 322: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
-	150, // 323: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
-	164, // 324: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
-	239, // 325: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
-	17,  // 326: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
-	151, // 327: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
-	158, // 328: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
-	329, // [329:329] is the sub-list for method output_type
-	329, // [329:329] is the sub-list for method input_type
-	329, // [329:329] is the sub-list for extension type_name
-	329, // [329:329] is the sub-list for extension extendee
-	0,   // [0:329] is the sub-list for field type_name
+	45,  // 157: cairn.meta.v1.FireTimersOp.found:type_name -> cairn.meta.v1.Restore
+	53,  // 158: cairn.meta.v1.EventsReadyOp.waits:type_name -> cairn.meta.v1.EventsWait
+	29,  // 159: cairn.meta.v1.PutReplicaOp.row:type_name -> cairn.meta.v1.ObjectRow
+	42,  // 160: cairn.meta.v1.PutReplicaOp.rights:type_name -> cairn.meta.v1.ReplicaRights
+	136, // 161: cairn.meta.v1.SettleEntriesOp.failed:type_name -> cairn.meta.v1.FailedEntry
+	68,  // 162: cairn.meta.v1.WalkedOp.from:type_name -> cairn.meta.v1.VersionPos
+	68,  // 163: cairn.meta.v1.WalkedOp.to:type_name -> cairn.meta.v1.VersionPos
+	68,  // 164: cairn.meta.v1.WalkedOp.versions:type_name -> cairn.meta.v1.VersionPos
+	140, // 165: cairn.meta.v1.ImportOp.keys:type_name -> cairn.meta.v1.ImportKey
+	141, // 166: cairn.meta.v1.ImportKey.entries:type_name -> cairn.meta.v1.ImportEntry
+	29,  // 167: cairn.meta.v1.ImportEntry.row:type_name -> cairn.meta.v1.ObjectRow
+	15,  // 168: cairn.meta.v1.ImportEntry.writer:type_name -> cairn.meta.v1.ImportEntry.Writer
+	26,  // 169: cairn.meta.v1.AmendImportOp.describe:type_name -> cairn.meta.v1.Attributes
+	29,  // 170: cairn.meta.v1.AmendImportOp.fill:type_name -> cairn.meta.v1.ObjectRow
+	144, // 171: cairn.meta.v1.RestoreKeysOp.entries:type_name -> cairn.meta.v1.RestoreEntry
+	145, // 172: cairn.meta.v1.RestoreEntry.if_unchanged:type_name -> cairn.meta.v1.VersionState
+	68,  // 173: cairn.meta.v1.FreeHistoryOp.versions:type_name -> cairn.meta.v1.VersionPos
+	23,  // 174: cairn.meta.v1.RangeResult.checksums:type_name -> cairn.meta.v1.Checksum
+	147, // 175: cairn.meta.v1.RangeResult.entries:type_name -> cairn.meta.v1.RangeResult
+	151, // 176: cairn.meta.v1.RangeResult.ranges:type_name -> cairn.meta.v1.SysGroup
+	53,  // 177: cairn.meta.v1.RangeResult.waits:type_name -> cairn.meta.v1.EventsWait
+	4,   // 178: cairn.meta.v1.RangeResult.replica:type_name -> cairn.meta.v1.ReplicaOutcome
+	5,   // 179: cairn.meta.v1.RangeResult.imported:type_name -> cairn.meta.v1.ImportOutcome
+	51,  // 180: cairn.meta.v1.RangeResult.kept:type_name -> cairn.meta.v1.BucketRow
+	149, // 181: cairn.meta.v1.SysDrive.hardware:type_name -> cairn.meta.v1.SysHardware
+	60,  // 182: cairn.meta.v1.SysGroup.start:type_name -> cairn.meta.v1.PosPB
+	60,  // 183: cairn.meta.v1.SysGroup.end:type_name -> cairn.meta.v1.PosPB
+	152, // 184: cairn.meta.v1.SysGroup.replicas:type_name -> cairn.meta.v1.SysReplica
+	154, // 185: cairn.meta.v1.SysNode.excluded_for:type_name -> cairn.meta.v1.SysLinkFault
+	177, // 186: cairn.meta.v1.SysTopology.store:type_name -> cairn.meta.v1.SysStore
+	153, // 187: cairn.meta.v1.SysTopology.nodes:type_name -> cairn.meta.v1.SysNode
+	148, // 188: cairn.meta.v1.SysTopology.drives:type_name -> cairn.meta.v1.SysDrive
+	150, // 189: cairn.meta.v1.SysTopology.pgs:type_name -> cairn.meta.v1.SysPG
+	151, // 190: cairn.meta.v1.SysTopology.groups:type_name -> cairn.meta.v1.SysGroup
+	156, // 191: cairn.meta.v1.SysTopology.ca:type_name -> cairn.meta.v1.SysCA
+	6,   // 192: cairn.meta.v1.SysBucket.state:type_name -> cairn.meta.v1.BucketState
+	3,   // 193: cairn.meta.v1.SysBucket.versioning:type_name -> cairn.meta.v1.Versioning
+	176, // 194: cairn.meta.v1.SysBucket.default_lock:type_name -> cairn.meta.v1.BucketLock
+	24,  // 195: cairn.meta.v1.SysBucket.tags:type_name -> cairn.meta.v1.KV
+	175, // 196: cairn.meta.v1.SysBucket.public_access_block:type_name -> cairn.meta.v1.PublicAccessBlock
+	167, // 197: cairn.meta.v1.SysBucket.lifecycle:type_name -> cairn.meta.v1.LifecycleConfig
+	166, // 198: cairn.meta.v1.SysBucket.tiering:type_name -> cairn.meta.v1.TieringConfig
+	173, // 199: cairn.meta.v1.SysBucket.notification:type_name -> cairn.meta.v1.NotificationConfig
+	163, // 200: cairn.meta.v1.SysBucket.settings:type_name -> cairn.meta.v1.BucketSetting
+	27,  // 201: cairn.meta.v1.SysBucket.acl:type_name -> cairn.meta.v1.ACL
+	53,  // 202: cairn.meta.v1.SysBucket.events_after:type_name -> cairn.meta.v1.EventsWait
+	159, // 203: cairn.meta.v1.SysBucket.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	161, // 204: cairn.meta.v1.SysBucket.home:type_name -> cairn.meta.v1.BucketHome
+	39,  // 205: cairn.meta.v1.SysBucket.import:type_name -> cairn.meta.v1.BucketImport
+	32,  // 206: cairn.meta.v1.SysBucket.history:type_name -> cairn.meta.v1.BucketHistory
+	160, // 207: cairn.meta.v1.ReplicationConfig.rules:type_name -> cairn.meta.v1.ReplicationRule
+	169, // 208: cairn.meta.v1.ReplicationRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	53,  // 209: cairn.meta.v1.SysGone.events_after:type_name -> cairn.meta.v1.EventsWait
+	24,  // 210: cairn.meta.v1.SysTarget.settings:type_name -> cairn.meta.v1.KV
+	165, // 211: cairn.meta.v1.SysTarget.secrets:type_name -> cairn.meta.v1.SealedKV
+	7,   // 212: cairn.meta.v1.SysTarget.when_full:type_name -> cairn.meta.v1.WhenFull
+	169, // 213: cairn.meta.v1.TieringConfig.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	168, // 214: cairn.meta.v1.LifecycleConfig.rules:type_name -> cairn.meta.v1.LifecycleRule
+	169, // 215: cairn.meta.v1.LifecycleRule.filter:type_name -> cairn.meta.v1.LifecycleFilter
+	170, // 216: cairn.meta.v1.LifecycleRule.transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	170, // 217: cairn.meta.v1.LifecycleRule.noncurrent_transitions:type_name -> cairn.meta.v1.LifecycleTransition
+	171, // 218: cairn.meta.v1.LifecycleRule.expiration:type_name -> cairn.meta.v1.LifecycleExpiration
+	172, // 219: cairn.meta.v1.LifecycleRule.noncurrent_expiration:type_name -> cairn.meta.v1.LifecycleNoncurrentExpiration
+	24,  // 220: cairn.meta.v1.LifecycleFilter.tags:type_name -> cairn.meta.v1.KV
+	174, // 221: cairn.meta.v1.NotificationConfig.rules:type_name -> cairn.meta.v1.NotificationRule
+	16,  // 222: cairn.meta.v1.NotificationRule.kind:type_name -> cairn.meta.v1.NotificationRule.Kind
+	178, // 223: cairn.meta.v1.SysStore.protection:type_name -> cairn.meta.v1.SysLevel
+	179, // 224: cairn.meta.v1.SysLevel.layout:type_name -> cairn.meta.v1.SysLayout
+	180, // 225: cairn.meta.v1.SysLayout.hosts:type_name -> cairn.meta.v1.SysShared
+	180, // 226: cairn.meta.v1.SysLayout.disks:type_name -> cairn.meta.v1.SysShared
+	183, // 227: cairn.meta.v1.SysCommand.init_store:type_name -> cairn.meta.v1.InitStoreOp
+	184, // 228: cairn.meta.v1.SysCommand.put_drive:type_name -> cairn.meta.v1.PutDriveOp
+	185, // 229: cairn.meta.v1.SysCommand.set_drive_state:type_name -> cairn.meta.v1.SetDriveStateOp
+	186, // 230: cairn.meta.v1.SysCommand.replace_drive:type_name -> cairn.meta.v1.ReplaceDriveOp
+	202, // 231: cairn.meta.v1.SysCommand.put_pgs:type_name -> cairn.meta.v1.PutPGsOp
+	203, // 232: cairn.meta.v1.SysCommand.update_pg:type_name -> cairn.meta.v1.UpdatePGOp
+	205, // 233: cairn.meta.v1.SysCommand.put_group:type_name -> cairn.meta.v1.PutGroupOp
+	206, // 234: cairn.meta.v1.SysCommand.create_bucket:type_name -> cairn.meta.v1.CreateBucketOp
+	207, // 235: cairn.meta.v1.SysCommand.set_bucket_state:type_name -> cairn.meta.v1.SetBucketStateOp
+	208, // 236: cairn.meta.v1.SysCommand.remove_bucket:type_name -> cairn.meta.v1.RemoveBucketOp
+	209, // 237: cairn.meta.v1.SysCommand.set_bucket_config:type_name -> cairn.meta.v1.SetBucketConfigOp
+	218, // 238: cairn.meta.v1.SysCommand.bucket_rows_done:type_name -> cairn.meta.v1.BucketRowsDoneOp
+	219, // 239: cairn.meta.v1.SysCommand.drive_started:type_name -> cairn.meta.v1.DriveStartedOp
+	241, // 240: cairn.meta.v1.SysCommand.new_group:type_name -> cairn.meta.v1.NewGroupOp
+	242, // 241: cairn.meta.v1.SysCommand.put_ranges:type_name -> cairn.meta.v1.PutRangesOp
+	220, // 242: cairn.meta.v1.SysCommand.add_node:type_name -> cairn.meta.v1.AddNodeOp
+	221, // 243: cairn.meta.v1.SysCommand.node_started:type_name -> cairn.meta.v1.NodeStartedOp
+	222, // 244: cairn.meta.v1.SysCommand.nodes_down:type_name -> cairn.meta.v1.NodesDownOp
+	224, // 245: cairn.meta.v1.SysCommand.exclude_nodes:type_name -> cairn.meta.v1.ExcludeNodesOp
+	226, // 246: cairn.meta.v1.SysCommand.leave_node:type_name -> cairn.meta.v1.LeaveNodeOp
+	227, // 247: cairn.meta.v1.SysCommand.remove_node:type_name -> cairn.meta.v1.RemoveNodeOp
+	228, // 248: cairn.meta.v1.SysCommand.put_token:type_name -> cairn.meta.v1.PutTokenOp
+	229, // 249: cairn.meta.v1.SysCommand.put_ca:type_name -> cairn.meta.v1.PutCAOp
+	230, // 250: cairn.meta.v1.SysCommand.set_replicas:type_name -> cairn.meta.v1.SetReplicasOp
+	234, // 251: cairn.meta.v1.SysCommand.replica_lost:type_name -> cairn.meta.v1.ReplicaLostOp
+	235, // 252: cairn.meta.v1.SysCommand.put_target:type_name -> cairn.meta.v1.PutTargetOp
+	236, // 253: cairn.meta.v1.SysCommand.remove_target:type_name -> cairn.meta.v1.RemoveTargetOp
+	237, // 254: cairn.meta.v1.SysCommand.raise_format:type_name -> cairn.meta.v1.RaiseFormatOp
+	187, // 255: cairn.meta.v1.SysCommand.return_drive:type_name -> cairn.meta.v1.ReturnDriveOp
+	189, // 256: cairn.meta.v1.SysCommand.leave_drive:type_name -> cairn.meta.v1.LeaveDriveOp
+	190, // 257: cairn.meta.v1.SysCommand.remove_drive:type_name -> cairn.meta.v1.RemoveDriveOp
+	191, // 258: cairn.meta.v1.SysCommand.close_pgs:type_name -> cairn.meta.v1.ClosePGsOp
+	192, // 259: cairn.meta.v1.SysCommand.remove_pgs:type_name -> cairn.meta.v1.RemovePGsOp
+	194, // 260: cairn.meta.v1.SysCommand.first_node:type_name -> cairn.meta.v1.FirstNodeOp
+	195, // 261: cairn.meta.v1.SysCommand.rotate_ca:type_name -> cairn.meta.v1.RotateCAOp
+	196, // 262: cairn.meta.v1.SysCommand.step_ca:type_name -> cairn.meta.v1.StepCAOp
+	201, // 263: cairn.meta.v1.SysCommand.pause_moves:type_name -> cairn.meta.v1.PauseMovesOp
+	240, // 264: cairn.meta.v1.SysCommand.release_unnamed:type_name -> cairn.meta.v1.ReleaseUnnamedOp
+	238, // 265: cairn.meta.v1.SysCommand.change_identities:type_name -> cairn.meta.v1.ChangeIdentitiesOp
+	231, // 266: cairn.meta.v1.SysCommand.outdo_epochs:type_name -> cairn.meta.v1.OutdoEpochsOp
+	232, // 267: cairn.meta.v1.SysCommand.adopt_pgs:type_name -> cairn.meta.v1.AdoptPGsOp
+	233, // 268: cairn.meta.v1.SysCommand.relinked:type_name -> cairn.meta.v1.RelinkedOp
+	200, // 269: cairn.meta.v1.SysCommand.set_protection:type_name -> cairn.meta.v1.SetProtectionOp
+	197, // 270: cairn.meta.v1.SysCommand.set_zone:type_name -> cairn.meta.v1.SetZoneOp
+	188, // 271: cairn.meta.v1.SysCommand.readmit_image:type_name -> cairn.meta.v1.ReadmitImageOp
+	198, // 272: cairn.meta.v1.SysCommand.set_hardware:type_name -> cairn.meta.v1.SetHardwareOp
+	148, // 273: cairn.meta.v1.InitStoreOp.drives:type_name -> cairn.meta.v1.SysDrive
+	150, // 274: cairn.meta.v1.InitStoreOp.pgs:type_name -> cairn.meta.v1.SysPG
+	151, // 275: cairn.meta.v1.InitStoreOp.groups:type_name -> cairn.meta.v1.SysGroup
+	153, // 276: cairn.meta.v1.InitStoreOp.nodes:type_name -> cairn.meta.v1.SysNode
+	178, // 277: cairn.meta.v1.InitStoreOp.protection:type_name -> cairn.meta.v1.SysLevel
+	148, // 278: cairn.meta.v1.PutDriveOp.drive:type_name -> cairn.meta.v1.SysDrive
+	148, // 279: cairn.meta.v1.ReplaceDriveOp.new:type_name -> cairn.meta.v1.SysDrive
+	193, // 280: cairn.meta.v1.RemovePGsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	153, // 281: cairn.meta.v1.FirstNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	164, // 282: cairn.meta.v1.FirstNodeOp.targets:type_name -> cairn.meta.v1.SysTarget
+	156, // 283: cairn.meta.v1.RotateCAOp.next:type_name -> cairn.meta.v1.SysCA
+	164, // 284: cairn.meta.v1.StepCAOp.targets:type_name -> cairn.meta.v1.SysTarget
+	149, // 285: cairn.meta.v1.SetHardwareOp.hardware:type_name -> cairn.meta.v1.SysHardware
+	199, // 286: cairn.meta.v1.SetHardwareOp.drives:type_name -> cairn.meta.v1.DriveDisks
+	178, // 287: cairn.meta.v1.SetProtectionOp.protection:type_name -> cairn.meta.v1.SysLevel
+	178, // 288: cairn.meta.v1.SetProtectionOp.if_protection:type_name -> cairn.meta.v1.SysLevel
+	150, // 289: cairn.meta.v1.PutPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	150, // 290: cairn.meta.v1.UpdatePGOp.pg:type_name -> cairn.meta.v1.SysPG
+	204, // 291: cairn.meta.v1.UpdatePGOp.lost:type_name -> cairn.meta.v1.LostOne
+	151, // 292: cairn.meta.v1.PutGroupOp.group:type_name -> cairn.meta.v1.SysGroup
+	158, // 293: cairn.meta.v1.CreateBucketOp.bucket:type_name -> cairn.meta.v1.SysBucket
+	6,   // 294: cairn.meta.v1.SetBucketStateOp.from:type_name -> cairn.meta.v1.BucketState
+	6,   // 295: cairn.meta.v1.SetBucketStateOp.to:type_name -> cairn.meta.v1.BucketState
+	53,  // 296: cairn.meta.v1.RemoveBucketOp.waits:type_name -> cairn.meta.v1.EventsWait
+	3,   // 297: cairn.meta.v1.SetBucketConfigOp.versioning:type_name -> cairn.meta.v1.Versioning
+	176, // 298: cairn.meta.v1.SetBucketConfigOp.lock:type_name -> cairn.meta.v1.BucketLock
+	25,  // 299: cairn.meta.v1.SetBucketConfigOp.tags:type_name -> cairn.meta.v1.Tags
+	216, // 300: cairn.meta.v1.SetBucketConfigOp.public_access_block:type_name -> cairn.meta.v1.SetPublicAccessBlock
+	217, // 301: cairn.meta.v1.SetBucketConfigOp.ownership_controls:type_name -> cairn.meta.v1.SetOwnershipControls
+	215, // 302: cairn.meta.v1.SetBucketConfigOp.lifecycle:type_name -> cairn.meta.v1.SetLifecycle
+	214, // 303: cairn.meta.v1.SetBucketConfigOp.tiering:type_name -> cairn.meta.v1.SetTiering
+	213, // 304: cairn.meta.v1.SetBucketConfigOp.notification:type_name -> cairn.meta.v1.SetNotification
+	212, // 305: cairn.meta.v1.SetBucketConfigOp.setting:type_name -> cairn.meta.v1.SetSetting
+	108, // 306: cairn.meta.v1.SetBucketConfigOp.acl:type_name -> cairn.meta.v1.SetACL
+	211, // 307: cairn.meta.v1.SetBucketConfigOp.change_tags:type_name -> cairn.meta.v1.ChangeTags
+	159, // 308: cairn.meta.v1.SetBucketConfigOp.replication:type_name -> cairn.meta.v1.ReplicationConfig
+	161, // 309: cairn.meta.v1.SetBucketConfigOp.home:type_name -> cairn.meta.v1.BucketHome
+	210, // 310: cairn.meta.v1.SetBucketConfigOp.import:type_name -> cairn.meta.v1.SetImport
+	32,  // 311: cairn.meta.v1.SetBucketConfigOp.history:type_name -> cairn.meta.v1.BucketHistory
+	39,  // 312: cairn.meta.v1.SetImport.import:type_name -> cairn.meta.v1.BucketImport
+	24,  // 313: cairn.meta.v1.ChangeTags.put:type_name -> cairn.meta.v1.KV
+	173, // 314: cairn.meta.v1.SetNotification.config:type_name -> cairn.meta.v1.NotificationConfig
+	166, // 315: cairn.meta.v1.SetTiering.put:type_name -> cairn.meta.v1.TieringConfig
+	167, // 316: cairn.meta.v1.SetLifecycle.config:type_name -> cairn.meta.v1.LifecycleConfig
+	175, // 317: cairn.meta.v1.SetPublicAccessBlock.block:type_name -> cairn.meta.v1.PublicAccessBlock
+	153, // 318: cairn.meta.v1.AddNodeOp.node:type_name -> cairn.meta.v1.SysNode
+	223, // 319: cairn.meta.v1.NodesDownOp.nodes:type_name -> cairn.meta.v1.NodeRef
+	225, // 320: cairn.meta.v1.ExcludeNodesOp.nodes:type_name -> cairn.meta.v1.ExcludedNode
+	154, // 321: cairn.meta.v1.ExcludedNode.faults:type_name -> cairn.meta.v1.SysLinkFault
+	152, // 322: cairn.meta.v1.SetReplicasOp.replicas:type_name -> cairn.meta.v1.SysReplica
+	193, // 323: cairn.meta.v1.OutdoEpochsOp.pgs:type_name -> cairn.meta.v1.PGAt
+	150, // 324: cairn.meta.v1.AdoptPGsOp.pgs:type_name -> cairn.meta.v1.SysPG
+	164, // 325: cairn.meta.v1.PutTargetOp.target:type_name -> cairn.meta.v1.SysTarget
+	239, // 326: cairn.meta.v1.ChangeIdentitiesOp.changes:type_name -> cairn.meta.v1.IdentityChange
+	17,  // 327: cairn.meta.v1.IdentityChange.change:type_name -> cairn.meta.v1.IdentityChange.Change
+	151, // 328: cairn.meta.v1.PutRangesOp.ranges:type_name -> cairn.meta.v1.SysGroup
+	158, // 329: cairn.meta.v1.SysResult.bucket:type_name -> cairn.meta.v1.SysBucket
+	330, // [330:330] is the sub-list for method output_type
+	330, // [330:330] is the sub-list for method input_type
+	330, // [330:330] is the sub-list for extension type_name
+	330, // [330:330] is the sub-list for extension extendee
+	0,   // [0:330] is the sub-list for field type_name
 }
 
 func init() { file_proto_metapb_meta_proto_init() }

@@ -739,6 +739,7 @@ func (m *Restore) CloneVT() *Restore {
 	r.ReadyMs = m.ReadyMs
 	r.ExpiresMs = m.ExpiresMs
 	r.Tier = m.Tier
+	r.Unconfirmed = m.Unconfirmed
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -1747,6 +1748,7 @@ func (m *EventTimerRow) CloneVT() *EventTimerRow {
 	r.VersionSeq = m.VersionSeq
 	r.ReadyMs = m.ReadyMs
 	r.ExpiresMs = m.ExpiresMs
+	r.Unconfirmed = m.Unconfirmed
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3278,6 +3280,7 @@ func (m *FireTimersOp) CloneVT() *FireTimersOp {
 		return (*FireTimersOp)(nil)
 	}
 	r := new(FireTimersOp)
+	r.Found = m.Found.CloneVT()
 	if rhs := m.Ids; rhs != nil {
 		tmpContainer := make([]*EventTimerID, len(rhs))
 		for k, v := range rhs {
@@ -7785,6 +7788,9 @@ func (this *Restore) EqualVT(that *Restore) bool {
 	if this.Tier != that.Tier {
 		return false
 	}
+	if this.Unconfirmed != that.Unconfirmed {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -9311,6 +9317,9 @@ func (this *EventTimerRow) EqualVT(that *EventTimerRow) bool {
 		return false
 	}
 	if this.ExpiresMs != that.ExpiresMs {
+		return false
+	}
+	if this.Unconfirmed != that.Unconfirmed {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -11993,6 +12002,9 @@ func (this *FireTimersOp) EqualVT(that *FireTimersOp) bool {
 				return false
 			}
 		}
+	}
+	if !this.Found.EqualVT(that.Found) {
+		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -19493,6 +19505,16 @@ func (m *Restore) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unconfirmed {
+		i--
+		if m.Unconfirmed {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
 	if len(m.Tier) > 0 {
 		i -= len(m.Tier)
 		copy(dAtA[i:], m.Tier)
@@ -22466,6 +22488,16 @@ func (m *EventTimerRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Unconfirmed {
+		i--
+		if m.Unconfirmed {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
 	}
 	if m.ExpiresMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ExpiresMs))
@@ -26466,6 +26498,16 @@ func (m *FireTimersOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Found != nil {
+		size, err := m.Found.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x12
 	}
 	if len(m.Ids) > 0 {
 		for iNdEx := len(m.Ids) - 1; iNdEx >= 0; iNdEx-- {
@@ -36514,6 +36556,9 @@ func (m *Restore) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Unconfirmed {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -37755,6 +37800,9 @@ func (m *EventTimerRow) SizeVT() (n int) {
 	}
 	if m.ExpiresMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.ExpiresMs))
+	}
+	if m.Unconfirmed {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -39513,6 +39561,10 @@ func (m *FireTimersOp) SizeVT() (n int) {
 			l = e.SizeVT()
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.Found != nil {
+		l = m.Found.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -48613,6 +48665,26 @@ func (m *Restore) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Tier = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unconfirmed", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unconfirmed = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -56616,6 +56688,26 @@ func (m *EventTimerRow) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unconfirmed", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unconfirmed = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -65293,6 +65385,42 @@ func (m *FireTimersOp) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Ids = append(m.Ids, &EventTimerID{})
 			if err := m.Ids[len(m.Ids)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Found", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Found == nil {
+				m.Found = &Restore{}
+			}
+			if err := m.Found.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/s3api/lifecycle"
@@ -14,6 +15,9 @@ import (
 
 // restoreDaysMax limits the days of a restore: a hundred years.
 const restoreDaysMax = 36500
+
+// promptRetrievalWait limits how long the request for a restore reads the data itself.
+const promptRetrievalWait = 5 * time.Second
 
 // archived returns the error of an operation that the class or tier of a version forbids.
 func archived(op string, key storage.Key, row *metapb.ObjectRow, detail string) error {
@@ -40,7 +44,8 @@ func RestoreTime(class storage.StorageClass, tier string) time.Duration {
 	return 48 * time.Hour
 }
 
-// RestoreObject makes an archived version readable for some days, after the time that the tier takes.
+// RestoreObject makes an archived version readable for some days, after the time that the tier takes and once
+// Retrieve has read its data.
 //
 //   - If the version is already readable, only its expiry changes.
 //   - If it is being restored, a faster tier makes it available sooner, and its expiry does not change. Otherwise, the
@@ -51,7 +56,11 @@ func RestoreTime(class storage.StorageClass, tier string) time.Duration {
 // INTELLIGENT_TIERING. InvalidArgument: the class does not have the tier.
 func (s *Store) RestoreObject(ctx context.Context, acct Account, v VersionRef, r RestoreRequest) (out RestoreResult, err error) {
 	err = s.withBucket(ctx, acct, v.Bucket, v.Key, func(b Bucket) error {
-		asked, err := s.planRestore(ctx, b, v, r)
+		row, err := s.versionToRestore(ctx, b, v)
+		if err != nil {
+			return err
+		}
+		asked, err := s.planRestore(row, v, r)
 		if err != nil {
 			return err
 		}
@@ -60,15 +69,18 @@ func (s *Store) RestoreObject(ctx context.Context, acct Account, v VersionRef, r
 			return err
 		}
 		out = RestoreResult{AlreadyRestored: res.Restored, VersionID: resultVersion(res)}
+		if asked.Unconfirmed && !res.Restored && asked.ReadyMs <= s.cfg.Meta.NowMS()+RetrievalLead.Milliseconds() {
+			// The range's leader would come too late for so short a restore. It takes over if this attempt fails.
+			ctx, cancel := context.WithTimeout(ctx, promptRetrievalWait)
+			defer cancel()
+			_, _ = s.Retrieve(ctx, &metapb.EventTimerID{Bucket: uint64(b.ID), Key: []byte(v.Key), VersionSeq: row.Seq}, &ReadPosition{})
+		}
 		return nil
 	})
 	return out, err
 }
 
-// planRestore reads the version, whose class determines how long the restore takes, and returns the request for its
-// range. If the version is replaced before the range receives the request, the range checks only that the new one is
-// archived, too.
-func (s *Store) planRestore(ctx context.Context, b Bucket, v VersionRef, r RestoreRequest) (*metapb.Restore, error) {
+func (s *Store) versionToRestore(ctx context.Context, b Bucket, v VersionRef) (*metapb.ObjectRow, error) {
 	if err := s.refreshKey(ctx, &b, v.Key, v.VersionID, RefreshNeed{}); err != nil {
 		return nil, err
 	}
@@ -77,9 +89,12 @@ func (s *Store) planRestore(ctx context.Context, b Bucket, v VersionRef, r Resto
 		row, _, err = s.findRow(view, b, v.Key, v.VersionID)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
+	return row, err
+}
+
+// planRestore returns the request for the version's range. The class determines how long the restore takes. If the
+// version is replaced before the range receives the request, the range checks only that the new one is archived, too.
+func (s *Store) planRestore(row *metapb.ObjectRow, v VersionRef, r RestoreRequest) (*metapb.Restore, error) {
 	now := s.cfg.Meta.NowMS()
 	class := storage.StorageClass(row.GetAttributes().GetStorageClass())
 	tiered := class == storage.IntelligentTiering
@@ -105,6 +120,7 @@ func (s *Store) planRestore(ctx context.Context, b Bucket, v VersionRef, r Resto
 	}
 	days := int64(r.Days) * s.cfg.Day.Milliseconds()
 	asked := &metapb.Restore{ReadyMs: now + s.cfg.RestoreTimes(class, r.Tier).Milliseconds(), Tier: r.Tier}
+	asked.Unconfirmed = s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5)
 	if tiered {
 		return asked, nil
 	}

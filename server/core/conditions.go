@@ -31,6 +31,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
+	add("archive-unreadable", "", retrievalTrouble(c.Retriever.Failure()))
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	if text := c.applyProblem.Load(); text != nil {
 		add("file-not-applied", "", *text)

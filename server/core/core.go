@@ -181,6 +181,7 @@ type Core struct {
 	Garbage     *garbage.Collector
 	Repair      RepairWorkers
 	Lifecycle   *lifecycle.Worker
+	Retriever   *lifecycle.Retriever
 	Encrypt     *encrypt.Worker
 	History     *history.Keeper
 	Restores    *history.Restorer
@@ -579,7 +580,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	enc, encOptions := c.makeEncrypt(m, tune.PageRows)
 	c.Lifecycle, c.moves, c.Encrypt = lc, c.makeMovesWatch(), enc
 	c.room = &overview.CapacityForecaster{Topology: c.Controller.Topology, Spaces: c.Controller.Spaces, Now: c.env.Now, File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, roomName), overview.CapacityFileBytesMax}}
-	c.dataDir.c = c
+	c.dataDir.c, c.Retriever = c, c.makeRetriever(m)
 	expirer := c.makeHistoryKeeper(tune.HistoryDay)
 	if err := c.makeAudit(tune.OpenTarget); err != nil {
 		return err
@@ -619,6 +620,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Splits, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
+		{c.Retriever, retrieverOptions()},
 		{c.Encrypt, encOptions},
 		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},

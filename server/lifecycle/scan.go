@@ -147,7 +147,7 @@ func factsOf(b *bucket, key storage.Key, row *metapb.ObjectRow, newest bool, now
 		Locked:    a.GetLegalHold() || a.GetLockMode() != "" && a.GetLockUntilMs() > nowMS,
 	}
 	if o.Class == storage.IntelligentTiering {
-		o.Tier, o.AccessedMS, o.RestoredMS = row.GetTiering().GetTier(), rangestate.LastAccess(row), row.GetRestore().GetReadyMs()
+		o.Tier, o.AccessedMS, o.RestoredMS = row.GetTiering().GetTier(), rangestate.LastAccess(row), row.GetRestore().CompletionMS()
 	}
 	if !newest {
 		o.Kind = rules.Noncurrent

@@ -50,6 +50,7 @@ func WorkerPurposes() map[string]string {
 		"encrypt":               "encrypts existing objects",
 		"metadata-encryption":   "encrypts existing metadata",
 		"lifecycle":             "applies lifecycle rules",
+		"retrievals":            "reads archived objects to complete their restores",
 		"accesses":              "records reads for INTELLIGENT_TIERING",
 		"buckets":               "finishes creating and deleting buckets",
 		"history":               "expires history, begins shorter periods",

@@ -177,3 +177,8 @@ func (f *frameReader) pass() error {
 	}
 	return err
 }
+
+// VerifyStored reads a whole chunk without decompressing it, and returns an error unless its bytes are intact.
+func (p *Plane) VerifyStored(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef) error {
+	return p.chunks.Read(ctx, io.Discard, owner, []*metapb.ChunkRef{ref}, 0, int64(ref.Length))
+}

@@ -498,6 +498,7 @@ func (o *outbox) fire(page []rangestate.EventTimer, now time.Time, sure cluster.
 		}
 		switch {
 		case at == 0:
+		case t.Row.Unconfirmed && sure.ReachedMS(at): // the command that confirms the restore sends its event
 		case sure.ReachedMS(at):
 			due = append(due, t.ID)
 			o.scanAt = now // it may be due again, or the range's time may not have reached it yet

@@ -251,6 +251,12 @@ func ofBuckets() []Row {
 		Do:    "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'",
 		find:  reported("quota"),
 	}, {
+		Name: "archive-unreadable", Severity: status.Warning, After: 2 * time.Minute,
+		When:  "RestoreObject cannot read the data of an archived version",
+		Title: "Node %s cannot restore archived objects",
+		Do:    "cairn keeps trying, and the status names an object. Bring back the drives that are down, or delete the version if it is lost",
+		find:  reported("archive-unreadable"),
+	}, {
 		Name: "quota-unknown", Severity: status.Warning,
 		When:  "a node cannot read the usage of buckets with quotas in time",
 		Title: "Node %s cannot read the usage for quotas",

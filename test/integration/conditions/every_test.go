@@ -27,6 +27,7 @@ func unadvised() map[string]string {
 		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
 		"metadata-set-aside":   "TestRolledBackNodeCatchesUp follows its advice",
 		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
+		"archive-unreadable":   "TestOnlyRestoresOfReadableDataComplete in test/integration/background follows its advice",
 		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
 		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
 		"file-not-applied":     "TestStatusShowsAFileThatWasNotApplied follows its advice",
