@@ -223,7 +223,7 @@ func suiteHeader(t *testing.T, s storage.ShardStore) {
 func suiteListSums(t *testing.T, s storage.ShardStore) {
 	summer, ok := s.(storage.ListSummer)
 	if !ok {
-		t.Skip("no ListSummer")
+		t.Fatalf("%T has no sums of listings, want a storage.ListSummer", s)
 	}
 	put := func(h storage.ShardHeader) { check(t, appendShard(t, s, h, bytesOf(h, 100))) }
 	wantEqual := func(want bool, when string) {
