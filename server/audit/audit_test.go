@@ -241,6 +241,24 @@ func TestTrail(t *testing.T) {
 	})
 }
 
+func TestSearchContinuesAfterDaysWithoutRecords(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a := w.start()
+		defer w.stop(a)
+		trail := status.Trail{Bucket: "logs"}
+		if err := a.SetTrail(t.Context(), trail); err != nil {
+			t.Fatal(err)
+		}
+		w.do(a, 1)
+		time.Sleep(5 * time.Minute)
+		f := newFound(&Query{Limit: 10, Until: time.Now().AddDate(0, 0, 5)})
+		if err := a.searchBucket(t.Context(), &trail, f); err != nil || len(f.all) != 1 {
+			t.Errorf("found %d records and the error %v, want the record from five days earlier", len(f.all), err)
+		}
+	})
+}
+
 // TestLargeObject: a segment that is read in several parts becomes one object, with each record once and in order.
 func TestLargeObject(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {

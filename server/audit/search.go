@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -259,23 +260,45 @@ func (a *Audit) searchBucket(ctx context.Context, t *status.Trail, f *found) err
 	}
 	until = until.Add(objectSpan) // an object is named after its last record
 	day := until.UTC().Truncate(24 * time.Hour)
+	first, err := a.firstDay(ctx, t)
+	if err != nil || first.IsZero() {
+		return err
+	}
 	for range daysMax {
-		if day.Add(24*time.Hour).Before(f.q.Since) || day.Add(24*time.Hour).Before(f.floor) {
+		if day.Before(first) || day.Add(24*time.Hour).Before(f.q.Since) || day.Add(24*time.Hour).Before(f.floor) {
 			return nil
 		}
-		any, err := a.searchDay(ctx, t, f, day, until)
-		if err != nil {
+		if err := a.searchDay(ctx, t, f, day, until); err != nil {
 			return err
-		}
-		if !any && f.q.Since.IsZero() { // the query has no start: search back until a day has no records
-			return nil
 		}
 		day = day.Add(-24 * time.Hour)
 	}
 	return errs.Newf(errs.InvalidArgument, "audit", t.Bucket, "only %d days were searched: select others with --until", daysMax)
 }
 
-func (a *Audit) searchDay(ctx context.Context, t *status.Trail, f *found, day, until time.Time) (any bool, err error) {
+// firstDay returns the oldest day of which the trail's bucket has records, or the zero time.
+func (a *Audit) firstDay(ctx context.Context, t *status.Trail) (time.Time, error) {
+	acct := a.owner()
+	acct.Request.Action = "s3:ListBucket"
+	in := &objects.ListInput{Bucket: t.Bucket, Prefix: a.trailFolder(t), Max: 100}
+	for {
+		page, err := a.cfg.Objects.ListObjects(ctx, acct, in)
+		if err != nil {
+			return time.Time{}, err
+		}
+		for _, o := range page.Objects {
+			folder, _ := path.Split(string(o.Key)[len(in.Prefix):])
+			if day, err := time.Parse(dayFolderLayout, folder); err == nil {
+				return day, nil
+			}
+		}
+		if in.After = page.Next; !page.Truncated {
+			return time.Time{}, nil
+		}
+	}
+}
+
+func (a *Audit) searchDay(ctx context.Context, t *status.Trail, f *found, day, until time.Time) error {
 	acct := a.owner()
 	acct.Request.Action = "s3:ListBucket"
 	folder, after := a.folder(t, day), ""
@@ -283,7 +306,7 @@ func (a *Audit) searchDay(ctx context.Context, t *status.Trail, f *found, day, u
 	for {
 		page, err := a.cfg.Objects.ListObjects(ctx, acct, &objects.ListInput{Bucket: t.Bucket, Prefix: folder, After: after, Max: 1000})
 		if err != nil {
-			return any, err
+			return err
 		}
 		for _, o := range page.Objects {
 			keys = append(keys, string(o.Key))
@@ -302,11 +325,11 @@ func (a *Audit) searchDay(ctx context.Context, t *status.Trail, f *found, day, u
 			continue
 		}
 		if err := a.searchObject(ctx, t.Bucket, key, f); err != nil {
-			return true, err
+			return err
 		}
 		f.trim()
 	}
-	return len(keys) > 0, nil
+	return nil
 }
 
 // searchObject searches the records of one object.

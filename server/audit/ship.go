@@ -218,7 +218,14 @@ func (a *Audit) pack(w io.Writer, b journal.Batch) (next journal.Pos, records in
 
 // folder returns the key prefix of a day's objects.
 func (a *Audit) folder(t *status.Trail, day time.Time) string {
-	return fmt.Sprintf("%sAWSLogs/%s/CloudTrail/%s/%s/", t.Prefix, a.records.number(a.cfg.Account), a.cfg.Region, day.UTC().Format("2006/01/02"))
+	return a.trailFolder(t) + day.UTC().Format(dayFolderLayout)
+}
+
+const dayFolderLayout = "2006/01/02/"
+
+// trailFolder returns the prefix of the folders of all days.
+func (a *Audit) trailFolder(t *status.Trail) string {
+	return fmt.Sprintf("%sAWSLogs/%s/CloudTrail/%s/", t.Prefix, a.records.number(a.cfg.Account), a.cfg.Region)
 }
 
 // toTarget sends each record as a message. It counts and skips a record that the target permanently rejects. Searches
