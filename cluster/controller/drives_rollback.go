@@ -129,6 +129,23 @@ func (rc *reconciler) recordRollback(ctx context.Context, s *slot, d *drive.Driv
 	return nil
 }
 
+// recordSkippedData treats a drive whose recovery has skipped damaged data like an old image: both lack unknown shards.
+func (rc *reconciler) recordSkippedData(ctx context.Context, d *drive.Drive) error {
+	if !d.SkippedData() {
+		return nil
+	}
+	t, err := rc.view.readTopology(ctx)
+	if err != nil || t.Format < cluster.Format4 {
+		return err
+	}
+	id := d.ID()
+	if _, err := rc.view.propose(ctx, readmitCommand(&metapb.ReadmitImageOp{Drive: id[:], KeepReplicas: true})); err != nil {
+		return err
+	}
+	rc.log.Warn("drive has lost recent data, comparing it with other drives", "drive", id.Short(), "path", d.Dir())
+	return d.AcceptSkippedData()
+}
+
 // oldImageText describes a drive that counts fewer starts than the store has seen.
 func oldImageText(id drive.Identity, starts uint64) string {
 	return fmt.Sprintf("holds an old image or a copy of drive %s (it counts %d starts, the store knows of %d)", id.DriveID.Short(), id.Starts, starts)

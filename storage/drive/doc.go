@@ -23,6 +23,7 @@
 //	'x' extent(4)                      -> flags (1: sealed), salt (8), size (8), live bytes (8), live frames (8), bytes of other frames (8), when the last of them was written (8)
 //	'q' number(8)                      -> extent (4), offset (4), length (4), since unix ms (8): a dead frame that still lies in its extent
 //	'b' extent(4) offset(4)            -> length (8), tail (1), reason (text): a range skipped in recovery
+//	'k'                                -> nothing: the store has not yet learned that recovery has skipped durable data
 //
 // # Writing
 //

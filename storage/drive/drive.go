@@ -100,6 +100,8 @@ type Drive struct {
 	proof    vfsx.FileID // file ID of drive.json when the drive was opened
 	unlock   io.Closer
 
+	skippedData atomic.Bool // see SkippedData
+
 	index   *index
 	extents *extents
 	queue   chan *request

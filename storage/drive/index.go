@@ -21,6 +21,7 @@ const (
 	rowExtent    = 'x'
 	rowClear     = 'q'
 	rowBad       = 'b'
+	rowSkipped   = 'k'
 
 	rowVersion = 1
 

@@ -87,7 +87,7 @@ func isSystemError(err error) bool {
 // Everything in the index must survive a power failure, because a retried request is acknowledged based on it. So
 // recover syncs the data before it adds it to the index.
 func (d *Drive) recover() error {
-	if err := d.loadRows(); err != nil {
+	if err := errors.Join(d.loadRows(), d.loadSkippedData()); err != nil {
 		return err
 	}
 	if err := vfsx.SyncDir(d.fs, d.fs.PathJoin(d.dir, extentsName)); err != nil {
@@ -334,6 +334,11 @@ func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
 		if b.Tail = b.Tail && b.Off >= durable; !b.Tail && b.Off+b.Bytes > e.size.Load() {
 			e.size.Store(fileSize) // the range omits zeros at the end of its last frame
 		}
+		if !b.Tail {
+			if err := rc.d.noteSkippedData(); err != nil {
+				return err
+			}
+		}
 		if recorded {
 			continue
 		}
@@ -355,7 +360,7 @@ func (rc *recovery) skip(damage *[]BadRange, b BadRange) error {
 	if *damage = append(*damage, b); b.Tail {
 		return nil
 	}
-	return rc.bad(b)
+	return errors.Join(rc.d.noteSkippedData(), rc.bad(b))
 }
 
 // enterPending adds frames to the index. If verify is true, it adds only frames with an intact payload.
