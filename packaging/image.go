@@ -59,12 +59,15 @@ func image(b build, dir string) error {
 	return b.imageArchive(img, filepath.Join(dir, "cairn-"+b.version+"-image-"+b.goarch+".tar"))
 }
 
-// imageArchive writes the image with two names. The library that made the image would write them in a random order each
+// imageRepository is the name in the chart and the manifests. set-address.sh changes it.
+const imageRepository = "cairn"
+
+// imageArchive writes the image with its names. The library that made the image would write them in a random order each
 // time.
 func (b build) imageArchive(img v1.Image, path string) error {
 	refs := map[name.Reference]v1.Image{}
-	for _, tag := range []string{"latest", b.tag()} {
-		ref, err := name.NewTag("cairn:" + tag)
+	for _, tag := range []string{"cairn:latest", "cairn:" + b.tag(), imageRepository + ":latest", imageRepository + ":" + b.tag()} {
+		ref, err := name.NewTag(tag)
 		if err != nil {
 			return err
 		}
