@@ -222,6 +222,13 @@ groups:
         annotations:
           summary: "The quota of {{ $labels.subject }} is at least 90% full"
           action: "Uploads above the quota are rejected. Delete objects, or raise the quota: see 'cairn limits set --help'"
+      - alert: CairnArchiveUnreadable
+        expr: max by (job, subject) (cairn_condition{condition="archive-unreadable"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.subject }} cannot restore archived objects"
+          action: "cairn keeps trying, and the status names an object. Bring back the drives that are down, or delete the version if it is lost"
       - alert: CairnQuotaUnknown
         expr: max by (job, subject) (cairn_condition{condition="quota-unknown"}) > 0
         labels: {severity: warning}
@@ -305,7 +312,7 @@ groups:
         expr: max by (job, subject) (cairn_condition{condition="drive-rolled-back"}) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Drive {{ $labels.subject }} was rolled back to an earlier state"
+          summary: "Drive {{ $labels.subject }} was rolled back to an earlier state, or has lost recent data"
           action: "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
       - alert: CairnMetadataSetAside
         expr: max by (job, subject) (cairn_condition{condition="metadata-set-aside"}) > 0
