@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 
@@ -17,6 +18,8 @@ func (s *Server) applyHandlers() []admin.Handler {
 	return []admin.Handler{
 		admin.GetCaller.Handle(admin.NoRequest(s.getCaller)),
 		admin.PutUserKey.Handle(s.putUserKey),
+		admin.FindRevocation.Handle(s.findRevocation),
+		admin.PutApplyLease.Handle(s.putApplyLease),
 		admin.CheckReplication.Handle(s.checkReplication),
 		admin.CompareTargetSecrets.Handle(func(ctx context.Context, in *admin.TargetSecrets) (admin.Comparison, error) {
 			same, err := s.core.Events.HasSecrets(ctx, in.Name, in.Secrets)
@@ -30,6 +33,9 @@ func (s *Server) getCaller(ctx context.Context) (out admin.CallerInfo, err error
 	out = admin.CallerInfo{ARN: "arn:aws:iam::" + policy.AccountNumber(who.ID) + ":root", Compat: s.cfg.Compat}
 	if who.Identity != nil {
 		out.ARN = who.Identity.ARN
+	}
+	if out.Apply, err = s.applyState(ctx); err != nil {
+		return out, err
 	}
 	out.ReadOnly, err = s.core.Identities.ReadOnly(ctx)
 	return out, err
@@ -89,5 +95,50 @@ func (s *Server) putUserKey(ctx context.Context, in *admin.UserKeySpec) (out adm
 	if out.Differs = true; in.Plan {
 		return out, nil
 	}
-	return out, d.PutSecret(ctx, in.User, key)
+	replay, err := iam.ParseReplay(in.Replay)
+	if err != nil {
+		return out, err
+	}
+	replay.Source = cmp.Or(replay.Source, iam.FileSource("")) // the command of 0.4.0 names none
+	if replay.Confirm != "" {
+		addAuditParam(ctx, "confirm", errs.Clip(replay.Confirm))
+	}
+	return out, d.PutSecret(iam.WithReplay(ctx, replay), in.User, key)
+}
+
+// findRevocation serves admin.FindRevocation. Like a plan, it can confirm a guessed secret.
+func (s *Server) findRevocation(ctx context.Context, in *admin.RevocationQuery) (out admin.Revocation, err error) {
+	addAuditParam(ctx, "user", errs.Clip(in.User))
+	d, err := s.core.Identities.In(config.AccountID(config.RootName))
+	if err != nil {
+		return out, err
+	}
+	user, err := d.Get(ctx, iam.KindUser, in.User)
+	if errs.Is(err, errs.NotFound) {
+		user = &iam.Entity{Kind: iam.KindUser, Name: in.User}
+	} else if err != nil {
+		return out, err
+	}
+	what, action := iam.RevocableUser(in.User), "iam:UpdateAccessKey"
+	switch {
+	case in.Password:
+		what, action = iam.RevocablePassword(in.User), "iam:CreateLoginProfile"
+	case in.SecretKey != "":
+		what, action = iam.RevocableSecret(in.AccessKey, in.SecretKey), "iam:CreateAccessKey"
+	case in.AccessKey != "":
+		var stored iam.ChosenKey
+		if user, stored, err = d.KeyOwner(ctx, in.AccessKey); err != nil {
+			return out, err
+		}
+		what = iam.RevocableSecret(stored.ID, stored.Secret)
+	}
+	if err := mayChange(ctx, d, user, action); err != nil {
+		return out, err
+	}
+	source := iam.FileSource(in.File)
+	found, err := d.Revocation(ctx, what, source)
+	if found == nil || err != nil {
+		return out, err
+	}
+	return admin.Revocation{ID: found.ID, Text: found.Text, Own: found.Source == source, Pruned: found.Pruned}, nil
 }

@@ -43,6 +43,7 @@ func TestCredentialRoutes(t *testing.T) {
 		{"POST /v1/users/{name}/keys", "/v1/users/boss/keys", ""},
 		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret"}`},
 		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret","plan":true}`},
+		{"POST /v1/apply/revocation", "/v1/apply/revocation", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret"}`},
 		{"POST /v1/users/{name}/password", "/v1/users/boss/password", ""},
 		{"POST /v1/users/{name}/enable", "/v1/users/boss/enable", ""},
 		{"POST /v1/users/{name}/disable", "/v1/users/boss/disable?key=KEY", ""},
@@ -72,7 +73,7 @@ func TestCredentialRoutes(t *testing.T) {
 		GET/v1/events/targets PUT/v1/events/targets DELETE/v1/events/targets/{name} POST/v1/events/targets/{name}/test GET/v1/events/status GET/v1/events/stream GET/v1/events/dead POST/v1/events/replay
 		GET/v1/sites POST/v1/sites/{name}/test GET/v1/replication GET/v1/replication/gaps GET/v1/replication/plan POST/v1/replication/rules POST/v1/replication/deletes POST/v1/replication/resync POST/v1/replication/verify
 		GET/v1/bucket/changes GET/v1/bucket/past GET/v1/bucket/restore/plan GET/v1/bucket/restore POST/v1/bucket/restore POST/v1/bucket/restore/cancel
-		GET/v1/mappings DELETE/v1/mappings GET/v1/caller POST/v1/events/compare POST/v1/replication/check
+		GET/v1/mappings DELETE/v1/mappings GET/v1/caller PUT/v1/apply/lease POST/v1/events/compare POST/v1/replication/check
 		GET/v1/ldap POST/v1/ldap/test POST/v1/ldap/sync
 		GET/v1/homes GET/v1/failover POST/v1/failover GET/v1/import GET/v1/import/report POST/v1/import/switched POST/v1/import/compare POST/v1/import/finish POST/v1/import/cancel
 		GET/v1/media POST/v1/media GET/v1/protection POST/v1/protection GET/v1/keys POST/v1/keys GET/v1/keys/{name} POST/v1/keys/{name}/{change} PUT/v1/keyservices DELETE/v1/keyservices/{name} GET/v1/keysbackup PUT/v1/keysbackup`)

@@ -4,6 +4,7 @@ package server
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -48,6 +49,7 @@ type Server struct {
 	busy     func() bool // reports whether a new client is rejected because the server is at capacity
 	files    conns.FileLimits
 	refusals s3api.Refusals
+	ownToken string // see secureOwnRequests
 	state    struct {
 		sync.Mutex
 		s3Addr, adminAddr net.Addr // nil: the server is still starting
@@ -59,7 +61,7 @@ type Server struct {
 // the root credentials.
 func New(cfg config.Config, env core.Env) (*Server, error) {
 	env.SetDefaults()
-	s := &Server{cfg: cfg, env: env, recent: newRecent()}
+	s := &Server{cfg: cfg, env: env, recent: newRecent(), ownToken: rand.Text()}
 	s.env.Traffic, s.env.Ready = s.trafficHere, s.Ready
 	var err error
 	if s.root, _, err = cfg.Root(); err != nil {
@@ -237,7 +239,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		traced = s.tracer.Wrap(api)
 	}
 	identity := admin.Identity{Store: admin.StoreHash(s.core.Controller.StoreID()), Region: s.cfg.Region}
-	s3Server := s.clientServer(identity.Handler(traced), s3Conns)
+	s3Server := s.clientServer(identity.Handler(s.secureOwnRequests(traced)), s3Conns)
 	if b, ok := api.(interface{ Busy() bool }); ok {
 		s.busy = b.Busy
 	}
@@ -274,7 +276,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		go s.tls.Watch(s.core.Runner.Service(watching, "TLS certificate"), 10*time.Second)
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
-	config.ReportListening(ctx, config.Listening{S3: s3Listener.Addr(), Admin: adminAddr, SetApplyProblem: s.core.SetApplyProblem})
+	config.ReportListening(ctx, config.Listening{S3: s3Listener.Addr(), Admin: adminAddr, SetApplyProblem: s.core.SetApplyProblem, OwnToken: s.ownToken})
 	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
 
 	select {

@@ -295,6 +295,11 @@ func (s *Server) ownKeys(ctx context.Context, name, accessKey string, actions ..
 }
 
 func (s *Server) setUserKeys(ctx context.Context, in admin.UserSelector, enabled bool) error {
+	replay, err := iam.ParseReplay(in.Replay)
+	if err != nil {
+		return err
+	}
+	ctx = iam.WithReplay(ctx, replay)
 	d, keys, err := s.ownKeys(ctx, in.Name, in.AccessKey, "iam:UpdateAccessKey")
 	switch {
 	case err != nil:

@@ -50,6 +50,8 @@ func (s *Service) Check(ctx context.Context, found func(row, why string)) error 
 				c.login(key, row)
 			case *LDAP:
 				c.decrypts(key, row.Password, ldapPasswordPurpose)
+			case *revocationsRow:
+				c.decrypts(key, row.Entries, revocationsPurpose(key))
 			case *memberRow:
 				c.member(key)
 			case *userRow:
@@ -82,6 +84,8 @@ func rowOf(key string) any {
 		return &mappingsRow{}
 	case "ldap":
 		return &LDAP{}
+	case "revocations":
+		return &revocationsRow{}
 	case "ldapnames":
 		return &ldapNameRow{}
 	case "ldapdisabled":

@@ -24,6 +24,7 @@
 //	ldapnames/HASH               the entry whose user has or had a name
 //	ldapdisabled/ENTRY           an entry whose user was disabled, and then removed
 //	ldapblocks/USER              a directory user that a secondary has blocked on its own
+//	revocations/ACCOUNT/BYTE     records of revoked secrets, users and passwords, sealed with the identity key
 //	r                            why changes are rejected: the store is the secondary of another one
 //	s                            the identity key, sealed with the store's seal key
 //

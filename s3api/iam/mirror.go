@@ -58,7 +58,7 @@ func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
 // exportedKinds are the first letters of the rows that another store can have as well. The identity key, and with it
 // all sessions, and the times of last use belong to one store.
 func exportedKinds() []string {
-	return strings.Fields("a b e g k l ldap ldapdisabled ldapnames ldapusers m n o p u w x")
+	return strings.Fields("a b e g k l ldap ldapdisabled ldapnames ldapusers m n o p revocations u w x")
 }
 
 // IsCredentialRow reports whether an exported row lets a user sign in.
@@ -66,10 +66,17 @@ func IsCredentialRow(key string) bool {
 	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/") || key == ldapKey
 }
 
-// secretOf returns the sealed field of a row that IsCredentialRow reports, and its purpose.
+func isSealedRow(key string) bool {
+	return IsCredentialRow(key) || strings.HasPrefix(key, revocationsPrefix)
+}
+
+// secretOf returns the sealed field of a row that isSealedRow reports, and its purpose.
 func secretOf(key string, row any) (secret *[]byte, purpose string) {
 	if k, is := row.(*keyRow); is {
 		return &k.Secret, secretPurpose(key[2:])
+	}
+	if r, is := row.(*revocationsRow); is {
+		return &r.Entries, revocationsPurpose(key)
 	}
 	if l, is := row.(*LDAP); is {
 		return &l.Password, ldapPasswordPurpose
@@ -90,7 +97,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 			}
 			for _, id := range page {
 				value := id.Row.Value
-				if after = id.Key; IsCredentialRow(id.Key) {
+				if after = id.Key; isSealedRow(id.Key) {
 					key, err := s.identityKey(rows.New(r, operation))
 					if err != nil {
 						return nil, err
@@ -142,7 +149,7 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	if decode(key, value, row) != nil {
 		return errs.New(errs.InvalidArgument, operation, key, "the secondary cannot read this row: run 'cairn verify' on the primary, or upgrade the secondary")
 	}
-	if !IsCredentialRow(key) {
+	if !isSealedRow(key) {
 		return t.PutEncoded(key, value)
 	}
 	secret, purpose := secretOf(key, row)

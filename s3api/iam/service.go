@@ -109,14 +109,18 @@ func (s *Service) IdentityKey(ctx context.Context) (key seal.Key, err error) {
 		if !errs.Is(err, errs.NotFound) {
 			return err
 		}
-		seals, err := s.seals()
-		if err != nil {
-			return err
-		}
 		key = made
-		return t.Put(identityKeyRow, &sealedRow{seals[0].Seal(made[:], identityKeyPurpose)})
+		return s.putIdentityKey(t, made)
 	})
 	return key, err
+}
+
+func (s *Service) putIdentityKey(t *rows.Tx, key seal.Key) error {
+	seals, err := s.seals()
+	if err != nil {
+		return err
+	}
+	return t.Put(identityKeyRow, &sealedRow{seals[0].Seal(key[:], identityKeyPurpose)})
 }
 
 func (s *Service) seals() ([]seal.Key, error) {

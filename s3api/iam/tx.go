@@ -33,7 +33,10 @@ func (s *Service) change(ctx context.Context, fn func(*rows.Tx) error) error {
 		} else if why != "" {
 			return refuse(UnmodifiableEntity, "%s", why)
 		}
-		return fn(t)
+		if err := fn(t); err != nil {
+			return err
+		}
+		return s.trackRevocations(ctx, t)
 	})
 }
 

@@ -72,7 +72,11 @@ func perform(s *iam.Service, a action, sp spec, c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &request{Call: c, ctx: c.Context, iam: s, dir: dir, action: "iam:" + a.name, spec: sp}
+	replay, err := iam.ParseReplay(c.Form.Get(iam.ReplayParameter))
+	if err != nil {
+		return nil, err
+	}
+	r := &request{Call: c, ctx: iam.WithReplay(c.Context, replay), iam: s, dir: dir, action: "iam:" + a.name, spec: sp}
 	if err := sp.check(c.Form); err != nil {
 		return nil, err
 	}

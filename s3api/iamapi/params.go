@@ -42,7 +42,7 @@ func invalid(format string) error {
 func (sp spec) check(form url.Values) error {
 	there := map[string]bool{}
 	for name, values := range form {
-		if isCommon(name) {
+		if isCommon(name) || name == iam.ReplayParameter {
 			continue
 		}
 		base, rest, isList := strings.Cut(name, ".")

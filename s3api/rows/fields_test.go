@@ -25,7 +25,7 @@ type place struct {
 
 func places() map[string]place {
 	return map[string]place{
-		"s3api/iam":   {},
+		"s3api/iam":   {but: []string{"revocationsRow", "revocationEntry"}}, // older cairn versions do not read their keys
 		"s3api/limit": {},
 		"s3api/kms": {but: []string{
 			"backup", "saved", "recoveryFile", "recoveryOwner", "formerKeys", // files, which have their own format

@@ -1,6 +1,10 @@
 package admin
 
-import "cairn/s3api/routing"
+import (
+	"time"
+
+	"cairn/s3api/routing"
+)
 
 // Operations that 'cairn apply' needs in addition to those of other commands. Secrets cannot be read, so the server
 // compares them.
@@ -11,7 +15,15 @@ var (
 	}
 	PutUserKey = Endpoint[*UserKeySpec, Comparison]{
 		pattern: "PUT /v1/userkeys", action: "cairn:ChangeUsers", errors: userErrors, request: jsonBody[UserKeySpec]("the key"),
-		doc: "Gives a user of the root account a key, or changes its secret. With `plan`, it only reports whether the key `differs`.",
+		doc: "Gives a user of the root account a key, or changes its secret. With `plan`, it only reports whether the key `differs`. A revoked secret gets 400.",
+	}
+	FindRevocation = Endpoint[*RevocationQuery, Revocation]{
+		pattern: "POST /v1/apply/revocation", action: "cairn:ChangeUsers", errors: userErrors, request: jsonBody[RevocationQuery]("the query"),
+		doc: "The revocation of a user, password or secret key. To undo it, a file's request has `replay` with the value `source=file:NAME&confirm=ID`.",
+	}
+	PutApplyLease = Command[*ApplyLease]{
+		pattern: "PUT /v1/apply/lease", action: "cairn:ChangeUsers", errors: userErrors, request: jsonBody[ApplyLease]("the lease"),
+		doc: "Takes, renews or releases the lease of `cairn apply`. If another run has had it since `serial`, the response is 409.",
 	}
 	CompareTargetSecrets = Endpoint[*TargetSecrets, Comparison]{
 		pattern: "POST /v1/events/compare", action: "cairn:ChangeEventTargets", errors: eventErrors, body: serviceBody,
@@ -38,6 +50,41 @@ type CallerInfo struct {
 	ARN      string `json:"arn"`
 	ReadOnly string `json:"read_only,omitempty"`
 	Compat   string `json:"compat,omitempty"`
+	// Apply is nil if the store's format has neither the lease nor records of revocations.
+	Apply *ApplyState `json:"apply,omitempty"`
+}
+
+// ApplyLeaseTerm is how long a run of 'cairn apply' keeps others out after its last renewal.
+const ApplyLeaseTerm = 20 * time.Second
+
+// ApplyState is the state of the lease.
+type ApplyState struct {
+	Serial  uint64 `json:"serial"`
+	Running bool   `json:"running,omitempty"`
+}
+
+// ApplyLease is a run's request for the lease.
+type ApplyLease struct {
+	Run     string `json:"run"`    // a random ID
+	Serial  uint64 `json:"serial"` // from before the run has read the store
+	Release bool   `json:"release,omitempty"`
+}
+
+// RevocationQuery selects a user of the root account, its password, or a secret key.
+type RevocationQuery struct {
+	File      string `json:"file,omitempty"` // the name in the file that asks
+	User      string `json:"user"`
+	Password  bool   `json:"password,omitempty"`
+	AccessKey string `json:"access_key,omitempty"`
+	SecretKey string `json:"secret_key,omitempty"` // empty: the stored one
+}
+
+// Revocation is the record of a revocation. The zero value means that there is none.
+type Revocation struct {
+	ID     string `json:"id,omitempty"`
+	Text   string `json:"text,omitempty"`
+	Own    bool   `json:"own,omitempty"`    // the file has made it, and needs no confirmation
+	Pruned bool   `json:"pruned,omitempty"` // --prune has made it
 }
 
 // UserKeySpec is an access key that the caller has chosen.
@@ -47,6 +94,7 @@ type UserKeySpec struct {
 	SecretKey string `json:"secret_key"`
 	Disabled  bool   `json:"disabled,omitempty"` // only for a new key: an existing one keeps its state
 	Plan      bool   `json:"plan,omitempty"`     // the user need not exist yet
+	Replay    string `json:"replay,omitempty"`   // an encoded iam.Replay; empty: of a file without a name
 }
 
 // TargetSecrets contains secrets of an event target, by the names of their settings.

@@ -33,11 +33,11 @@ var (
 		doc: "Creates a password for one sign-in, which replaces any existing one.",
 	}
 	EnableUser = Command[UserSelector]{
-		pattern: "POST /v1/users/{name}/enable", action: "cairn:ChangeUsers", errors: userErrors, request: userParams,
+		pattern: "POST /v1/users/{name}/enable", action: "cairn:ChangeUsers", errors: userErrors, request: userStateParams,
 		doc: "Enables the user, or only one of the keys.",
 	}
 	DisableUser = Command[UserSelector]{
-		pattern: "POST /v1/users/{name}/disable", action: "cairn:ChangeUsers", errors: userErrors, request: userParams,
+		pattern: "POST /v1/users/{name}/disable", action: "cairn:ChangeUsers", errors: userErrors, request: userStateParams,
 		doc: "Disables the user, or only one of the keys.",
 	}
 	ExplainAccess = Endpoint[ExplainQuery, status.Explanation]{
@@ -61,7 +61,15 @@ var (
 )
 
 // UserSelector selects one key of a user or, if AccessKey is empty, the user with all keys.
-type UserSelector struct{ Name, AccessKey string }
+type UserSelector struct {
+	Name, AccessKey string
+	Replay          string // an encoded iam.Replay, if a file enables or disables the user
+}
+
+func userStateParams(c *codec, in *UserSelector) {
+	userParams(c, in)
+	c.text("replay", &in.Replay)
+}
 
 func userParams(c *codec, in *UserSelector) {
 	c.segment("name", &in.Name)

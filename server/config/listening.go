@@ -12,7 +12,12 @@ type Listening struct {
 	S3, Admin net.Addr
 	// SetApplyProblem sets what the status says about the file of --apply; "": nothing.
 	SetApplyProblem func(text string)
+	// OwnToken, in OwnRequestHeader, marks an S3 request of --apply. It is valid until the server stops.
+	OwnToken string
 }
+
+// OwnRequestHeader is the header for Listening.OwnToken.
+const OwnRequestHeader = "X-Cairn-Own-Request"
 
 // OnListening returns a context for a server, which calls fn once it has its S3 and admin addresses. Until then, they
 // may belong to another process. fn must not block.

@@ -146,6 +146,9 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	if t.MinioFormat && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
 		return errs.New(errs.NotImplemented, "events", t.Name, "MinIO's message format needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
+	if secrets["url"] != "" && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+		return errs.New(errs.NotImplemented, "events", t.Name, "a secret URL needs the new data format: finish the upgrade with 'cairn cluster finalize'")
+	}
 	if len(secrets) > 0 {
 		key, err := e.cfg.Key(true)
 		if err != nil {

@@ -34,6 +34,9 @@ func clockDecisions() map[string]string {
 		"cluster/sysstate.excludeNodes": "a wrong clock only makes an excluded node wait longer or shorter for its return",
 		"server/keys/escrow.Record":     "it only rejects a time in the future",
 
+		// The lease of cairn apply.
+		"server.isHeld": "a wrong clock ends the lease early, and its holder then stops at the next renewal",
+
 		// History of buckets.
 		"cluster/rangestate.hideOrFree":  "it dates the end of a hidden version, which only rises; whether an end has come follows cluster.Time",
 		"cluster/rangestate.restoreKeys": "a command that comes too early is refused, and changes nothing",

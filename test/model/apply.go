@@ -8,17 +8,23 @@ import (
 	"cairn/s3api/iam"
 )
 
-// applyFile creates a user from a file, and may prune it again.
-func applyFile(c *call) error {
-	name := fmt.Sprint("applied", c.ref.uniqueSize(0))
-	g := &grant{user: name, bucket: c.Bucket, accessKey: name, secretKey: "secret-of-" + name}
-	file := c.writeFile("store.yaml", fmt.Sprintf(`name: %s
+// writeUserFile writes a file that gives a grant its user and key.
+func (c *call) writeUserFile(g *grant, fields string) string {
+	return c.writeFile("store.yaml", fmt.Sprintf(`name: %s
 users:
   %[1]s:
     keys: {%[1]s: {secret: {file: %q}}}
     inlinePolicies:
       read: %q
-`, name, c.writeFile("secret", g.secretKey), iam.BucketAccess(c.Bucket, "", false)))
+    %s
+`, g.user, c.writeFile("secret", g.secretKey), iam.BucketAccess(g.bucket, "", false), fields))
+}
+
+// applyFile creates a user from a file. Then the file or an operator may revoke it, and the file is applied again.
+func applyFile(c *call) error {
+	name := fmt.Sprint("applied", c.ref.uniqueSize(0))
+	g := &grant{user: name, bucket: c.Bucket, accessKey: name, secretKey: "secret-of-" + name}
+	file := c.writeUserFile(g, "")
 	if err := c.do("apply", file); err != nil {
 		return err
 	}
@@ -29,9 +35,28 @@ users:
 		c.refute(AccessLost, "%s differs from the file that it has just applied: %s", c.site.name, out)
 	}
 	if c.choose(2) == 0 {
-		return errors.Join(err, c.do("export"))
+		return errors.Join(err, c.do("export"), c.replayAfterRevocation(g))
 	}
 	err = c.do("apply", c.writeFile("store.yaml", "name: "+name), "--prune")
-	c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil)
+	if c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil); err != nil || c.site.format < 5 || c.choose(2) == 0 {
+		return err
+	}
+	err = c.do("apply", c.writeUserFile(g, ""), "--prune") // a rollback
+	c.ref.recordAccess(g, c.site.name, accessGranted, err == nil)
 	return err
+}
+
+// replayAfterRevocation may revoke a user of a file by hand. The file must not undo that.
+func (c *call) replayAfterRevocation(g *grant) error {
+	if c.site.format < 5 || c.choose(3) == 0 {
+		return nil
+	}
+	err := c.do(oneOf(c, "user disable", "user delete"), g.user)
+	if c.ref.recordAccess(g, c.site.name, accessRevoked, err == nil); err != nil {
+		return err
+	}
+	if c.do("apply", c.writeUserFile(g, "disabled: false")) == nil && g.on(c.site.name).value == accessRevoked {
+		c.refute(AccessReturned, "%s has accepted a file that undoes the revocation of %v", c.site.name, g)
+	}
+	return nil
 }

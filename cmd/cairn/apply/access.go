@@ -19,7 +19,7 @@ func (p *planner) planAccess(ctx context.Context, b resource, account, ofAccount
 		if (ofBucket.isTrue(flag) || ofAccount.isTrue(flag)) && publishes(b, flag) {
 			p.reject(b.at.in(field), "this is public, and %s of the bucket or account forbids that: set it to false in publicAccessBlock", flag)
 		} else if bypassesBlock(b, account, flag) {
-			p.requireConfirmation(b, field, "public", fmt.Sprintf("this is public, and %s only prevents later changes", flag))
+			p.confirmSetting(b, field, "public", fmt.Sprintf("this is public, and %s only prevents later changes", flag))
 		}
 	}
 	p.planACL(ctx, b)

@@ -51,7 +51,7 @@ func (k *plainHTTP) Condition(name string) []string {
 
 // checkTransport finds a bucket policy that requires TLS for the bucket's settings, while the run uses HTTP.
 func (p *planner) checkTransport(b resource) {
-	if p.store.S3.Endpoint.Scheme != "http" {
+	if p.store.S3.Endpoint.Scheme != "http" || p.store.Secure {
 		return
 	}
 	doc := b.want.child("policy")

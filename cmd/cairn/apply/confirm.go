@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"regexp"
@@ -14,17 +15,37 @@ import (
 
 func confirmShape() shape {
 	return listOf("confirm", text("").checked(func(v any) (any, error) {
-		if !regexp.MustCompile(`^(expiration|public|compliance-\d+[dy])$`).MatchString(asText(v)) {
-			return nil, errors.New("write expiration, public, or compliance with its period, like compliance-30d or compliance-1y")
+		if !regexp.MustCompile(`^(expiration|public|(expiration|public|unsent)-[0-9a-f]{8}|compliance-\d+[dy])$`).MatchString(asText(v)) {
+			return nil, errors.New("remove it, and copy the confirmation from the message of 'cairn apply FILE --plan'")
 		}
 		return v, nil
-	})).doc("Accepts risky changes: expiration, public, or COMPLIANCE retention with its period, like compliance-30d.")
+	})).doc("Accepts risky changes, as the message names them.")
 }
 
 func (p *planner) requireConfirmation(b resource, field, word, risk string) {
 	if !slices.Contains(b.want.texts("confirm"), word) {
 		p.reject(b.at.in(field), "%s: to accept that, add 'confirm: [%s]' to the bucket", risk, word)
 	}
+}
+
+// confirmationOf returns a word that confirms only these values, so that a line that stays in a file approves no
+// later change.
+func confirmationOf(kind string, b resource, values object) string {
+	sum := sha256.Sum256([]byte(b.name + compactJSON(values)))
+	return fmt.Sprintf("%s-%x", kind, sum[:4])
+}
+
+// confirmSetting requires a confirmation of a setting's new value. For its first value, the kind alone is enough:
+// exports and the files of earlier releases have that.
+func (p *planner) confirmSetting(b resource, field, kind, risk string) {
+	if b.shape.member(field).matches(nil, b.have[field]) && slices.Contains(b.want.texts("confirm"), kind) {
+		return
+	}
+	values := object{field: b.want[field]}
+	if kind == "expiration" { // the same rules delete more without versioning
+		values = object{"lifecycle": b.after()["lifecycle"], "suspended": b.want["versioning"] == "Suspended"}
+	}
+	p.requireConfirmation(b, field, confirmationOf(kind, b, values), risk)
 }
 
 // complianceConfirmation returns "" for a bucket without COMPLIANCE retention. The result includes the period, so that
@@ -123,6 +144,6 @@ func (p *planner) checkExpiration(ctx context.Context, b resource) error {
 	}
 	note := fmt.Sprintf("after this change, lifecycle rules can delete existing versions (the simulation expires %d, with %s)", versions, status.Bytes(size))
 	p.annotate(b.at.in(field), note)
-	p.requireConfirmation(b, field, "expiration", note)
+	p.confirmSetting(b, field, "expiration", note)
 	return nil
 }

@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"errors"
 
 	"cairn/s3api/iam"
 	"cairn/server/admin"
@@ -25,8 +24,10 @@ func (p *planner) disableUser(e entity) {
 	for id := range e.have.child("keys") {
 		p.keepOwnKey(e.at, id)
 	}
+	replay := p.replay()
+	replay.Prune = e.want == nil
 	p.add(restricting, e.at, func(ctx context.Context) error {
-		return admin.DisableUser.Call(ctx, p.store.Admin, admin.UserSelector{Name: e.name})
+		return admin.DisableUser.Call(ctx, p.store.Admin, admin.UserSelector{Name: e.name, Replay: replay.Encode()})
 	})
 }
 
@@ -52,6 +53,13 @@ type secretCheck struct {
 	differs bool
 	refusal error
 }
+
+// staysInactive reports whether the key is inactive when it gets its secret. A later step may activate it.
+func (c *secretCheck) staysInactive() bool {
+	return c.spec.Disabled || c.user.have.child("keys").child(c.spec.AccessKey).isTrue("disabled")
+}
+
+const keyAdvice = "give the key a new secret, or remove it from the file"
 
 func (p *planner) planCredentials(ctx context.Context) error {
 	var checks []*secretCheck
@@ -80,7 +88,7 @@ func (p *planner) planCredentials(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		result, err := admin.PutUserKey.Call(ctx, p.store.Admin, &c.spec)
-		if refused, is := errors.AsType[*admin.RefusedError](err); is && (refused.Status == 400 || refused.Status == 409) {
+		if isRefused(err, 400, 409) {
 			c.refusal, err = err, nil
 		}
 		c.differs = result.Differs
@@ -98,7 +106,12 @@ func (p *planner) planCredentials(ctx context.Context) error {
 		}
 		p.report(change)
 		c.spec.Plan = false
+		a := &admission{replay: p.replay()}
+		if !c.staysInactive() {
+			a = p.admit(c.user, at, admin.RevocationQuery{AccessKey: c.spec.AccessKey, SecretKey: c.spec.SecretKey}, keyAdvice)
+		}
 		p.add(when, at, func(ctx context.Context) error {
+			c.spec.Replay = a.replay.Encode()
 			_, err := admin.PutUserKey.Call(ctx, p.store.Admin, &c.spec)
 			return err
 		})
@@ -115,8 +128,9 @@ func (p *planner) planUserState(e entity) {
 	if e.differs("disabled") && after.isTrue("disabled") {
 		p.disableUser(e)
 	} else if e.differs("disabled") {
+		a := p.admit(e, e.at.in("disabled"), admin.RevocationQuery{}, "remove this line")
 		p.add(admitting, e.at, func(ctx context.Context) error {
-			return admin.EnableUser.Call(ctx, p.store.Admin, admin.UserSelector{Name: e.name})
+			return admin.EnableUser.Call(ctx, p.store.Admin, admin.UserSelector{Name: e.name, Replay: a.replay.Encode()})
 		})
 	}
 	for _, id := range e.have.child("keys").keys() {
@@ -125,23 +139,25 @@ func (p *planner) planUserState(e entity) {
 		case key.want == nil:
 			p.keepOwnKey(key.at, id)
 			p.report(Change{Action: "remove", Path: key.at.String(), Note: sessionsNote(e)})
-			p.call(restricting, e, "DeleteAccessKey", "AccessKeyId", id)
+			p.call(restricting, e, "DeleteAccessKey", "AccessKeyId", id, iam.ReplayParameter, p.replay().Encode())
 		case !p.reportFields(key, "secret"):
 		case key.want.isTrue("disabled"):
 			p.keepOwnKey(key.at, id)
 			p.annotate(key.at.in("disabled"), sessionsNote(e))
-			p.call(restricting, e, "UpdateAccessKey", "AccessKeyId", id, "Status", "Inactive")
+			p.call(restricting, e, "UpdateAccessKey", "AccessKeyId", id, "Status", "Inactive", iam.ReplayParameter, p.replay().Encode())
 		case after.isTrue("disabled"):
 			p.reject(key.at, "enabling this key would enable its user: add 'disabled: false' to the user, or leave the key disabled")
 		default:
-			p.call(admitting, e, "UpdateAccessKey", "AccessKeyId", id, "Status", "Active")
+			secret, _ := p.file.secret(key.want.child("secret"), false) // planCredentials reports the error
+			a := p.admit(e, key.at, admin.RevocationQuery{AccessKey: id, SecretKey: secret}, keyAdvice)
+			p.callAdmitting(a, "UpdateAccessKey", "AccessKeyId", id, "Status", "Active")
 		}
 	}
 	if at := e.at.in("initialPassword"); e.want.has("initialPassword") && !e.have.isTrue(passwordField) {
 		password, err := p.file.secret(e.want.child("initialPassword"), true)
 		if p.check(at, err) && p.check(at, iam.ValidatePassword(password)) {
 			p.report(Change{Action: "set", Path: at.String()})
-			p.call(admitting, e, "CreateLoginProfile", "Password", password)
+			p.callAdmitting(p.admit(e, at, admin.RevocationQuery{Password: true}, "remove this line"), "CreateLoginProfile", "Password", password)
 		}
 	}
 }

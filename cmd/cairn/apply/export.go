@@ -57,7 +57,7 @@ func Export(ctx context.Context, s Store) (*Exported, error) {
 				o["confirm"] = confirmationsToCreate(resource{name: name, shape: section.item, want: o}, have.child("account"))
 			}
 			if u, err := url.Parse(o.child("settings").text("url")); err == nil && strings.Trim(u.Path, "/")+u.RawQuery != "" {
-				out.Notes = append(out.Notes, fmt.Sprintf("The file has the whole URL of the event target %s. If that contains a token, keep the file secret.", name))
+				out.Notes = append(out.Notes, fmt.Sprintf("The file has the whole URL of the event target %s. If that contains a token, move it from settings to secrets.", name))
 			}
 			dropDefaults(*section.item, o)
 		}

@@ -1,5 +1,5 @@
 // Package apply makes a store match a file, and exports a store as such a file. It is an ordinary client of the S3, IAM
-// and admin APIs, and keeps no state.
+// and admin APIs, and keeps no state: the server has the lease and the records of revocations.
 //
 // format.go is the table of all fields. Parse checks a file against it, read.go describes the store in the same terms,
 // and NewPlan turns the differences into steps of one request each. order.go explains why every prefix of the steps is

@@ -55,6 +55,7 @@ func TestFilesAsPeopleSaveThemMeanTheSame(t *testing.T) {
 	testkit.Must(t, err)
 	for _, text := range []string{
 		file, "\ufeff" + file, strings.ReplaceAll(file, "\n", "\r\n"), string(wide), "---\n" + file, "# note\n---\n" + file + "...\n",
+		"---\n---\n# empty\n--- # note\n" + file + "---\n# empty\n---", "%YAML 1.2\n---\n" + file, "--- " + compactJSON(want),
 		"users: {no: {groups: # note\n  [0123, 1e3], tags: {0x1F:\n  True, 1_0:\t'a/😀'}}}",
 		string(tabs), strings.ReplaceAll(compactJSON(want), "/😀", `\/\ud83d\ude00`),
 	} {
@@ -87,6 +88,18 @@ func TestInvalidFilesAreRejectedWithLineAndAdvice(t *testing.T) {
 		{"name: *" + testSecret, "no earlier anchor"},
 		{"name: “a”", "typographic"},
 		{"name: a\n---\nname: b", "f:3: a second document"},
+		{"name: a\n---\n---\nusers: {}", "f:4: a second document"},
+		{"name: a\r\n--- \r\n# empty\r\n--- # note\r\nusers: {}", "f:5: a second document"},
+		{"name: |\n a\n...\n...\nusers: {}", "f:5: a second document"},
+		{"name: a\n--- {users: {}}", "f:2: a second document"},
+		{"name: a\n...users: {}", "f:2: "},
+		{"name: a\n%YAML 1.2\nusers: {}", "f:2: "},
+		{"{\"name\": \"a\"}\n{\"users\": {}}", "f:2: "},
+		{"{name: a}\nusers: {}", "f:2: "},
+		{"  name: a\nusers: {}", "f:2: "},
+		{"users:\n    a: {}\n  b: {}", "f:3: "},
+		{"users: {}\n- a", "f:2: "},
+		{"---\n# empty\n---\n", "f:1: the file is empty"},
 		{"a: &a [*a]", "no earlier anchor"},
 		{strings.Repeat("[", 4<<20), "brackets"},
 		{bomb, "aliases expand"},

@@ -32,6 +32,7 @@ func fileShape() shape {
 			limitsShape("user"),
 			mapOf("keys", record("", secretShape("secret").is(required), boolean("disabled"))).doc("All keys of the user, by access key."),
 			secretShape("initialPassword").doc("The password for the console, if the user has none yet."),
+			names("confirm").doc("The revocations that the file may undo, as the message names them."),
 		)).doc("Users, by name."),
 		mapOf("identityProviders", record("", names("clientIDs"), names("thumbprints"), tags)).doc("OpenID Connect providers, by URL."),
 		mapOf("roles", record("", path, text("description"), number("maxSessionSeconds").withDefault("3600"), tags, boundary,

@@ -39,7 +39,7 @@ func startStore(t testing.TB) testStore {
 	t.Cleanup(transport.CloseIdleConnections)
 	s := testStore{Store{
 		client.New(&url.URL{Scheme: "http", Host: s3.String()}, cfg.Region, sigv4.Keys{}, transport.RoundTrip, time.Now),
-		&admin.Client{Base: "http://" + api.String(), HTTP: &http.Client{Transport: transport}}, func(string) {},
+		&admin.Client{Base: "http://" + api.String(), HTTP: &http.Client{Transport: transport}}, false, func(string) {},
 	}, t}
 	wait.NoError(t, time.Minute, func() error { return s.Admin.Ready(t.Context()) })
 	return s.as(cfg.RootAccessKey, cfg.RootSecretKey)
@@ -48,7 +48,7 @@ func startStore(t testing.TB) testStore {
 func (s testStore) as(key, secret string) testStore {
 	s3, api := *s.S3, *s.Admin
 	s3.Keys, api.AccessKey, api.SecretKey = sigv4.Keys{AccessKey: key, SecretKey: secret}, key, secret
-	return testStore{Store{&s3, &api, s.Progress}, s.t}
+	return testStore{Store{&s3, &api, false, s.Progress}, s.t}
 }
 
 // tryPlan prunes if the file has a name.

@@ -268,7 +268,7 @@ func (p *planner) planEntity(e entity) {
 			p.call(p.phaseFor(e.at.String(), anyEffect), e, "Tag*", tagParams(owner)...) // a policy can test it like any tag
 		}
 	}
-	if !p.reportFields(e.resource, "keys", "initialPassword") {
+	if !p.reportFields(e.resource, "keys", "initialPassword", "confirm") {
 		return
 	}
 	if e.want.child("tags").has(ownerTag) {

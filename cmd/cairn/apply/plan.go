@@ -46,6 +46,7 @@ type Plan struct {
 	file     *File
 	store    Store
 	steps    []*step
+	lease    *lease
 }
 
 // step is one request.
@@ -85,10 +86,11 @@ type planner struct {
 	changesRoleTags bool
 
 	callerSubjects []string
+	admissions     []*admission
 }
 
 // NewPlan compares a file with a store, and checks every change. With prune, it disables the users that are no longer
-// in the file. Errors: *InvalidError, ErrReadOnly.
+// in the file. Errors: *InvalidError, ErrReadOnly, ErrBusy.
 func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err error) {
 	p := &planner{Plan: Plan{Changes: []Change{}, store: s, file: f}, want: f.content.with(nil), invalid: InvalidError{path: f.path},
 		format: fileShape(), exchanges: map[string]int{}}
@@ -100,14 +102,21 @@ func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err er
 	if p.caller.ReadOnly != "" {
 		return nil, fmt.Errorf("%w, because %s", ErrReadOnly, p.caller.ReadOnly)
 	}
+	if p.caller.Apply != nil && p.caller.Apply.Running {
+		return nil, ErrBusy
+	}
+	p.lease = newLease(s.Admin, p.caller.Apply)
 	if p.have, err = s.read(ctx, p.want); err != nil {
+		return nil, err
+	}
+	if err := p.planPrunedUsers(ctx); err != nil {
 		return nil, err
 	}
 	if prune {
 		p.planPruning()
 	}
 	p.planIAM()
-	for _, plan := range []func(context.Context) error{p.planCredentials, p.planTargets, p.planBuckets, p.planReplacements, p.planLockouts} {
+	for _, plan := range []func(context.Context) error{p.planCredentials, p.checkAdmissions, p.planTargets, p.planBuckets, p.planReplacements, p.planLockouts} {
 		if err := plan(ctx); err != nil {
 			return nil, err
 		}
@@ -120,18 +129,30 @@ func NewPlan(ctx context.Context, s Store, f *File, prune bool) (_ *Plan, err er
 		}
 	}
 	if len(p.invalid.problems) > 0 {
-		return nil, &p.invalid
+		return nil, p.rejection(ctx)
 	}
 	return &p.Plan, nil
 }
 
+// rejection returns the mistakes in the file, unless they may come from the half-finished changes of another run.
+func (p *planner) rejection(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	now, err := admin.GetCaller.Call(ctx, p.store.Admin, admin.None{})
+	if err == nil && now.Apply != nil && p.caller.Apply != nil && now.Apply.Serial != p.caller.Apply.Serial {
+		return ErrBusy
+	}
+	return &p.invalid
+}
+
 // Run makes the changes, and reports the progress. It stops at the first error: a new plan then continues.
 func (p *Plan) Run(ctx context.Context) error {
+	defer p.lease.release(ctx)
 	for i, s := range p.steps {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := ctx.Err()
 		if err == nil {
-			err = s.run(ctx)
+			err = p.lease.run(ctx, s.run)
 		}
 		if cancel(); err != nil {
 			advice := "apply the file again to continue"

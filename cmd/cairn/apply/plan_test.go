@@ -74,7 +74,7 @@ buckets:
     defaultStorageClass: STANDARD, historyDays: 0}
 users:
   no: {tags: {}, boundary: none, groups: [], policies: [], inlinePolicies: {}, keys: {}, limits: {}}
-  null: {disabled: false, keys: {leaked: {secret: {env: SECRET}, disabled: false}}}
+  null: {disabled: false, ` + first.confirmation("users: {null: {disabled: false}}") + `, keys: {leaked: {secret: {env: SECRET}, disabled: false}}}
 identityProviders: {"https://login.example.com/realm": {clientIDs: [c], thumbprints: [], tags: {c: d}}}
 roles:
   first: {description: "", maxSessionSeconds: 3600, boundary: ReadOnlyAccess,
@@ -99,12 +99,12 @@ users: {ann: {policies: [AdministratorAccess], keys: {annkey: {secret: {env: SEC
 		{"buckets: {No: {}}", "not a valid bucket name"},
 		{"buckets: {full/object: {}}", "not a valid bucket name"},
 		{"buckets: {foreign: {}}", "another account"},
-		{expires + "}}", "confirm: [expiration]"},
+		{expires + "}}", "confirm: [expiration-"},
 		{"buckets: {new: {defaultStorageClass: FAST}}", "defaultStorageClass"},
 		{"buckets: {new: {objectLock: {ObjectLockEnabled: Enabled}}}", "needs versioning"},
 		{"buckets: {new: {objectLock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: COMPLIANCE, Days: 1}}}}}", "confirm: [compliance-1d]"},
 		{"buckets: {new: {confirm: [compliance-7d], objectLock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: COMPLIANCE, Years: 7}}}}}", "confirm: [compliance-7y]"},
-		{`buckets: {new: {publicAccessBlock: {BlockPublicPolicy: true}, policy: {Statement: {Effect: Allow, Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::new/*"}}}}`, "confirm: [public]"},
+		{`buckets: {new: {publicAccessBlock: {BlockPublicPolicy: true}, policy: {Statement: {Effect: Allow, Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::new/*"}}}}`, "confirm: [public-"},
 		{"buckets: {new: {cors: {}}}", "cors: none"},
 		{"buckets: {new: {policy: {}}}", "policy: none"},
 		{"buckets: {full: {lifecycle: {Rules: []}}}", "lifecycle: none"},
@@ -151,8 +151,8 @@ func TestChangesThatMakeAnOldRuleDeleteNeedConfirmation(t *testing.T) {
 	s.apply("buckets: {data: {versioning: Enabled}}")
 	s.plan("buckets: {data: {" + fmt.Sprintf(noncurrent, "b") + "}}")
 	for _, change := range []string{fmt.Sprintf(noncurrent, "ab"), fmt.Sprintf(noncurrent, `""`), "versioning: Suspended"} {
-		s.wantRejected("buckets: {data: {"+change+"}}", "confirm: [expiration]")
-		s.plan("buckets: {data: {confirm: [expiration], " + change + "}}")
+		confirm := s.confirmation("buckets: {data: {" + change + "}}")
+		s.plan("buckets: {data: {" + confirm + ", " + change + "}}")
 	}
 	s.apply("buckets: {data: {versioning: Suspended, lifecycle: none}}")
 }
@@ -164,7 +164,7 @@ func TestTransitionDoesNotHideAnExpiration(t *testing.T) {
 	const file = `buckets: {data: {lifecycle: {Rules: [{Status: Enabled, Filter: {ObjectSizeLessThan: 1000},
   Transitions: [{Days: 30, StorageClass: GLACIER}], NoncurrentVersionTransitions: [{NoncurrentDays: 30, StorageClass: GLACIER}]%s}]}}}`
 	s.plan(fmt.Sprintf(file, ""))
-	s.wantRejected(fmt.Sprintf(file, ", Expiration: {Days: 400}, NoncurrentVersionExpiration: {NoncurrentDays: 400}"), "confirm: [expiration]")
+	s.wantRejected(fmt.Sprintf(file, ", Expiration: {Days: 400}, NoncurrentVersionExpiration: {NoncurrentDays: 400}"), "confirm: [expiration-")
 }
 
 func TestOmittedOptionsReturnToTheirDefaults(t *testing.T) {
@@ -265,6 +265,23 @@ func TestExportHasTheOwnershipAndWarnsAboutURLs(t *testing.T) {
 	s.apply(fmt.Sprintf("buckets: {data: {}}\neventTargets: {hook: {kind: webhook, settings: {url: %q}}}", hook.URL+"?token=x"))
 	if e := s.export(); !strings.Contains(e.YAML(), ownerEnforced) || !strings.Contains(fmt.Sprint(e.Notes), "token") {
 		t.Errorf("the export is %s%q, want the ownership and a note about tokens", e.YAML(), e.Notes)
+	}
+}
+
+func TestURLWithATokenCanBecomeASecret(t *testing.T) {
+	tokens := make(chan string, 10)
+	s, hook := startStore(t), httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { tokens <- r.URL.RawQuery }))
+	defer hook.Close()
+	t.Setenv("URL", hook.URL+"/?"+testSecret)
+	s.apply(fmt.Sprintf("eventTargets: {hook: {kind: webhook, settings: {url: %q}}}", os.Getenv("URL")))
+	s.wantRejected("eventTargets: {hook: {kind: webhook, secrets: {url: {env: URL}}}}", "remove the setting")
+	s.apply("eventTargets: {hook: {kind: webhook, settings: {}, secrets: {url: {env: URL}}}}")
+	if exported := s.export().YAML(); strings.Contains(exported, testSecret) {
+		t.Errorf("the export contains the token:\n%s", exported)
+	}
+	testkit.Must(t, admin.TestEventTarget.Call(t.Context(), s.Admin, "hook"))
+	if got := <-tokens; got != testSecret {
+		t.Errorf("the receiver got the query %q, want the token", got)
 	}
 }
 

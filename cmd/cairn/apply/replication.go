@@ -1,13 +1,17 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"cairn/s3api/replication"
 	"cairn/server/admin"
+	"cairn/server/status"
 )
 
 // splitReplication separates the rules that a file can have from the rule of the whole store. Each result is a
@@ -60,18 +64,35 @@ func (p *planner) planReplication(ctx context.Context, b resource) error {
 		p.reject(at, "the store manages the rule %s itself: remove it from the file", replication.MirrorRule)
 		return nil
 	}
-	if removesReplicationRule(b) {
-		p.annotate(at, "a removed rule discards the changes that it has not sent yet")
+	removed := removedReplicationRules(b)
+	word := confirmationOf("unsent", b, object{"removed": removed})
+	unsent, err := p.store.unsentChanges(ctx, b.name, removed)
+	if err != nil {
+		return err
+	}
+	if len(removed) > 0 {
+		p.annotate(at, cmp.Or(unsent, "a removed rule discards the changes that it has not sent yet"))
+	}
+	if unsent != "" {
+		p.requireConfirmation(b, s.name, word, unsent)
+	}
+	put := func(ctx context.Context) error {
+		if !slices.Contains(b.want.texts("confirm"), word) { // clients may have written since the plan
+			if unsent, err := p.store.unsentChanges(ctx, b.name, removed); err != nil || unsent != "" {
+				return cmp.Or(err, errors.New(unsent))
+			}
+		}
+		return p.store.putReplication(ctx, b.name, s, want)
 	}
 	if want == (none{}) {
-		p.add(creating, at, func(ctx context.Context) error { return p.store.putReplication(ctx, b.name, s, want) })
+		p.add(creating, at, put)
 		return nil
 	}
 	if len(asList(asObject(want)["Rules"])) == 0 {
 		p.reject(at, "this setting needs a rule: to remove it, write 'replication: none'")
 		return nil
 	}
-	p.add(configuring, at, func(ctx context.Context) error { return p.store.putReplication(ctx, b.name, s, want) })
+	p.add(configuring, at, put)
 	return p.checkReplication(ctx, b, s)
 }
 
@@ -92,8 +113,8 @@ func (s Store) putReplication(ctx context.Context, bucket string, of setting, wa
 	}
 }
 
-// removesReplicationRule reports whether a present rule has no successor with the same filter and destination.
-func removesReplicationRule(b resource) bool {
+// removedReplicationRules returns the filters and destinations that only the present rules have.
+func removedReplicationRules(b resource) []any {
 	scopes := func(bucket object) (all []any) {
 		for _, v := range asList(bucket.child("replication")["Rules"]) {
 			rule := asObject(v)
@@ -101,7 +122,37 @@ func removesReplicationRule(b resource) bool {
 		}
 		return all
 	}
-	return len(b.shape.member("replication").member("Rules").missing(scopes(b.have), scopes(b.want))) > 0
+	return b.shape.member("replication").member("Rules").missing(scopes(b.have), scopes(b.want))
+}
+
+// unsentChanges describes the changes that wait for the destinations of some rules, or returns "".
+func (s Store) unsentChanges(ctx context.Context, bucket string, rules []any) (string, error) {
+	if len(rules) == 0 {
+		return "", nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	all, err := admin.GetReplication.Call(ctx, s.Admin, bucket)
+	if isRefused(err, 403) {
+		return "a removed rule discards its unsent changes, and counting them needs cairn:GetReplication", nil
+	}
+	for _, r := range all {
+		sendsThere := func(rule any) bool {
+			arn := asObject(rule).child("Destination").text("Bucket")
+			isOtherSite := func(o status.Replication) bool {
+				return o.Site != r.Site && strings.HasPrefix(arn, "arn:aws:s3:"+o.Site+":")
+			}
+			return strings.HasSuffix(arn, ":"+r.RemoteBucket) && !slices.ContainsFunc(all, isOtherSite)
+		}
+		switch {
+		case r.Drained() || !slices.ContainsFunc(rules, sendsThere):
+		case r.Pending+r.Failed == 0:
+			return fmt.Sprintf("a removed rule discards its unsent changes, and the search for those to %s/%s has not finished", r.Site, r.RemoteBucket), nil
+		default:
+			return fmt.Sprintf("a removed rule discards its unsent changes (%d for %s/%s)", r.Pending+r.Failed, r.Site, r.RemoteBucket), nil
+		}
+	}
+	return "", err
 }
 
 // checkReplication checks the rules, and lets the server test their destinations.

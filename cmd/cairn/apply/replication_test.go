@@ -78,3 +78,19 @@ func TestRuleOfTheWholeStoreIsKeptAndNotExported(t *testing.T) {
 		s.wantUnchanged(exported)
 	}
 }
+
+func TestDiscardingUnsentChangesNeedsAConfirmation(t *testing.T) {
+	s, east := startStore(t), startStore(t)
+	east.apply("buckets: {copy: {versioning: Enabled}}")
+	s.addSite("east", east)
+	s.apply(replicationFile("data", "copy", ""))
+	east.allowed("DELETE", "copy", "")
+	const file = "buckets: {data: {replication: none, %s}}"
+	unconfirmed := fmt.Sprintf(file, "confirm: []")
+	early := s.plan(unconfirmed)
+	s.allowed("PUT", "data", "abc")
+	if err := early.Run(t.Context()); !strings.Contains(fmt.Sprint(err), "1 for east/copy") {
+		t.Errorf("a plan from before the upload returns %v, want the unsent change", err)
+	}
+	s.apply(fmt.Sprintf(file, s.confirmation(unconfirmed)))
+}

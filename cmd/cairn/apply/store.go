@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/s3api/client"
+	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
@@ -24,6 +25,8 @@ import (
 type Store struct {
 	S3    *client.Client
 	Admin *admin.Client
+	// Secure means that the server counts the requests of S3 as secure transport even without TLS.
+	Secure bool
 	// Progress is called often, but not concurrently.
 	Progress func(text string)
 }
@@ -78,6 +81,9 @@ func (s Store) iam(ctx context.Context, action string, pairs ...string) (element
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for i := 0; i < len(pairs); i += 2 {
 		form.Set(pairs[i], pairs[i+1])
+	}
+	if form.Get(iam.ReplayParameter) == "" {
+		form.Del(iam.ReplayParameter)
 	}
 	doc, err := s.getXML(ctx, &client.Request{Method: "POST", Service: "iam", Body: []byte(form.Encode()),
 		Header: header{"Content-Type": {"application/x-www-form-urlencoded"}}})

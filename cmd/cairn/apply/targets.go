@@ -2,8 +2,10 @@ package apply
 
 import (
 	"context"
+	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"cairn/proto/metapb"
 	"cairn/server/admin"
@@ -13,7 +15,15 @@ import (
 func (p *planner) planTargets(ctx context.Context) error {
 	for _, name := range p.want.child("eventTargets").keys() {
 		r := p.resource("eventTargets", name)
+		first := len(p.Changes)
 		after, changed := r.after(), p.reportFields(r, "secrets")
+		for _, c := range p.Changes[first:] {
+			hideURL(asObject(c.Before))
+			hideURL(asObject(c.After))
+		}
+		if strings.Contains(r.want.child("settings").text("url"), "?") {
+			p.warn(r.at.in("settings", "url"), "exports and lists show this URL: if it contains a token, move it to secrets")
+		}
 		differs, err := p.secretsDiffer(ctx, r)
 		if err != nil {
 			return err
@@ -42,6 +52,14 @@ func (p *planner) planTargets(ctx context.Context) error {
 		p.add(creating, r.at, func(ctx context.Context) error { return admin.PutEventTarget.Call(ctx, p.store.Admin, spec) })
 	}
 	return nil
+}
+
+// hideURL removes the path and query from the URL in the settings of a Change. Plans end up in logs, and either part
+// can be a token.
+func hideURL(settings object) {
+	if u, err := url.Parse(settings.text("url")); err == nil && strings.Trim(u.Path, "/")+u.RawQuery != "" {
+		settings["url"] = u.Scheme + "://" + u.Host + "/..."
+	}
 }
 
 func (p *planner) targetSecrets(r resource, needed bool) (secrets map[string]string, complete bool) {

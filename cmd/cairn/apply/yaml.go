@@ -63,6 +63,9 @@ func parseYAML(text string) (root *node, bad *problem) {
 	if signs > signsMax {
 		return nil, &problem{1, fmt.Sprintf("the file has more than %d brackets, commas and list items: split the file", signsMax)}
 	}
+	if text, bad = onlyDocument(text); bad != nil {
+		return nil, bad
+	}
 	tokens := lexer.Tokenize(text)
 	if bad := checkTokens(tokens); bad != nil {
 		return nil, bad
@@ -73,21 +76,10 @@ func parseYAML(text string) (root *node, bad *problem) {
 	} else if err != nil {
 		return nil, &problem{1, "the file is neither YAML nor JSON"}
 	}
-	for _, doc := range file.Docs {
-		if doc.Body == nil || doc.Body.Type() == ast.DirectiveType {
-			continue
-		}
-		if root != nil {
-			return nil, problemAt(doc.Body.GetToken(), "a second document begins here: remove the --- above it, or use two files")
-		}
-		if root, bad = (anchors{}).convert(doc.Body); bad != nil {
-			return nil, bad
-		}
-	}
-	if root == nil {
+	if len(file.Docs) != 1 || file.Docs[0].Body == nil {
 		return nil, &problem{1, "the file is empty: 'cairn export' writes one to start with"}
 	}
-	return root, nil
+	return anchors{}.convert(file.Docs[0].Body)
 }
 
 // checkTokens rejects files for which the parser would need quadratic time or memory, or which it would misread.
@@ -122,8 +114,8 @@ func checkTokens(tokens token.Tokens) *problem {
 			stack[len(stack)-1].entries++
 		case token.MappingKeyType:
 			return problemAt(t, "keys with a question mark are not supported: write KEY: VALUE")
-		case token.DocumentHeaderType, token.DocumentEndType:
-			empty++
+		case token.DocumentHeaderType, token.DocumentEndType, token.DirectiveType: // onlyDocument has removed the real ones
+			return problemAt(t, "a text that begins with ---, ... or %% needs quotes")
 		case token.MappingValueType, token.SequenceEntryType:
 			if t.Type == token.MappingValueType && t.Prev != nil {
 				key, indent = len(t.Prev.Value), 2*t.Prev.Position.Column

@@ -43,10 +43,13 @@ func (a *applyCmd) Run(ctx context.Context, d Deps) error {
 		return usage(err)
 	}
 	var changes []apply.Change
-	end := d.Now().Add(a.Timeout)
+	end, endIfBusy := d.Now().Add(a.Timeout), d.Now().Add(3*admin.ApplyLeaseTerm) // outlasts a run that was killed
 	err = retry.Do(ctx, retry.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}, func(int) (bool, error) {
 		err := a.attempt(ctx, d, file, &changes)
 		again := err != nil && mayPass(err) && d.Now().Before(end)
+		if errors.Is(err, apply.ErrBusy) {
+			changes, again = nil, again || d.Now().Before(endIfBusy) // the next plan can have other changes
+		}
 		if again {
 			terminal.Fprintf(d.Stderr, "trying again: %v\n", err)
 		}
@@ -159,7 +162,7 @@ type exportCmd struct {
 
 // Help is shown under the usage line.
 func (exportCmd) Help() string {
-	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. The file has no objects, and names a variable in place of each secret. URLs of event targets appear in full.`
+	return `Prints the buckets, users, groups, roles, policies, event targets and limits of the root account. The file has no objects, and names a variable in place of each secret. URLs of event targets appear in full, unless they are secrets.`
 }
 
 // Run is called by kong.

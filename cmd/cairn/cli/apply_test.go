@@ -95,3 +95,13 @@ func TestApplyAtStartChangesNothingIfTheFileIsWrong(t *testing.T) {
 		t.Errorf("the store has %s, want nothing", got)
 	}
 }
+
+func TestApplyAtStartCountsAsSecureTransport(t *testing.T) {
+	t.Chdir(t.TempDir())
+	testkit.Must(t, os.WriteFile("store.yaml", []byte(`buckets: {data: {cors: {CORSRules: [{AllowedOrigins: [a], AllowedMethods: [GET]}]},
+  policy: {Statement: {Effect: Deny, Principal: "*", Action: "s3:*", Resource: "arn:aws:s3:::data", Condition: {Bool: {"aws:SecureTransport": false}}}}}}`), 0o600))
+	serveUntilLogged(t, "file applied", "server", "--apply", "store.yaml")
+	if _, _, stderr := clitest.Run(t.Context(), cli.Deps{Now: time.Now}, "export"); !strings.Contains(stderr, "AccessDenied") {
+		t.Errorf("another client on this machine gets %q, want AccessDenied", stderr)
+	}
+}

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"sync"
 	"time"
 
 	"cairn/cmd/cairn/apply"
+	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/config"
 	"cairn/storage/retry"
@@ -28,7 +30,7 @@ func withApply(d Deps, file *apply.File) Deps {
 			at.Listen, at.AdminListen = l.S3.String(), l.Admin.String()
 			applying.Go(func() {
 				// The status omits the error, which can quote the file.
-				err := applyLocally(ctx, d, &at, file, logger, func() {
+				err := applyLocally(ctx, d, &at, l.OwnToken, file, logger, func() {
 					l.SetApplyProblem(fmt.Sprintf("It keeps trying to apply %s. Its log has the reason", cfg.Apply))
 				})
 				switch {
@@ -47,14 +49,26 @@ func withApply(d Deps, file *apply.File) Deps {
 	return d
 }
 
-func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.File, logger *slog.Logger, onRetry func()) (err error) {
+// busyAttempts is the number of attempts, about two minutes, during which another node's run is no problem.
+const busyAttempts = 12
+
+func applyLocally(ctx context.Context, d Deps, cfg *config.Config, ownToken string, file *apply.File, logger *slog.Logger, onRetry func()) (err error) {
 	store := apply.Store{Admin: adminAddress("http://" + here(cfg.AdminListen)).client(d), Progress: func(string) {}}
 	defer store.Admin.HTTP.CloseIdleConnections()
 	store.Admin.AccessKey, store.Admin.SecretKey = cfg.RootAccessKey, cfg.RootSecretKey
 	if store.S3, err = localS3(d, cfg, sigv4.Keys{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}); err != nil {
 		return err
 	}
-	return retry.Do(ctx, retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}, func(int) (bool, error) {
+	if cfg.TLSCert == "" {
+		direct := newTransport(d)
+		defer direct.CloseIdleConnections()
+		store.Secure = true
+		store.S3 = client.New(store.S3.Endpoint, cfg.Region, store.S3.Keys, func(r *http.Request) (*http.Response, error) {
+			r.Header.Set(config.OwnRequestHeader, ownToken)
+			return direct.RoundTrip(r)
+		}, d.Now)
+	}
+	return retry.Do(ctx, retry.Backoff{Min: 100 * time.Millisecond, Max: 30 * time.Second}, func(attempt int) (bool, error) {
 		if err := store.Admin.Ready(ctx); err != nil {
 			return true, err
 		}
@@ -67,6 +81,8 @@ func applyLocally(ctx context.Context, d Deps, cfg *config.Config, file *apply.F
 		}
 		if err == nil {
 			logger.Info("file applied", "file", cfg.Apply, "changes", len(plan.Changes))
+		} else if errors.Is(err, apply.ErrBusy) && attempt < busyAttempts {
+			return true, err
 		} else if mayPass(err) && ctx.Err() == nil {
 			onRetry()
 			logger.Warn("file not applied yet", "file", cfg.Apply, "error", err)

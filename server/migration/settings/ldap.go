@@ -248,6 +248,9 @@ func (p *userImport) importLDAPUser(ctx context.Context, u miniopolicy.User) (r 
 	if e != nil {
 		return p.compareUser(ctx, u, r)
 	}
+	if why, err := p.revoked(ctx, u.Name, ""); why != "" || err != nil {
+		return result{kept: why, unusable: true}, err
+	}
 	if r.unusable, r.missing = false, true; p.apply {
 		err = p.m.CreateUser(ctx, u)
 	}

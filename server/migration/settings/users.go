@@ -77,7 +77,7 @@ func (c *Importer) Users(ctx context.Context, link *site.Link, apply bool) ([]It
 	if err := p.resolveLDAP(ctx, c.cfg.Directory); err != nil {
 		return nil, err
 	}
-	if err := p.run(ctx); err != nil {
+	if err := p.run(iam.WithReplay(ctx, iam.Replay{Source: iam.ImportSource})); err != nil {
 		return nil, err
 	}
 	if err := p.findExcess(ctx); err != nil {
@@ -309,6 +309,22 @@ func (p *userImport) existing(ctx context.Context, key iam.ChosenKey) (there, sa
 	return err == nil, false, err
 }
 
+// revoked returns why a missing user or service account must stay missing, or "".
+func (p *userImport) revoked(ctx context.Context, name, secret string) (string, error) {
+	e, err := p.m.Entity(ctx, iam.KindUser, name)
+	if e == nil {
+		return "", err
+	}
+	for _, what := range []iam.Revocable{iam.RevocableUser(e.Name), iam.RevocableSecret(name, secret)} {
+		if found, err := p.d.Revocation(ctx, what, iam.ImportSource); err != nil {
+			return "", err
+		} else if found != nil {
+			return fmt.Sprintf("in cairn, %s: if you still need it, create it there yourself", found.Text), nil
+		}
+	}
+	return "", nil
+}
+
 // advice says how to enable a user that is imported disabled.
 func (p *userImport) advice(ctx context.Context, name string) string {
 	if e, _ := p.m.Entity(ctx, iam.KindUser, name); e != nil {
@@ -349,6 +365,9 @@ func (p *userImport) importUser(ctx context.Context, u miniopolicy.User) (r resu
 	case err != nil:
 		return r, err
 	case !there: // its service accounts have no permissions while it is disabled
+		if why, err := p.revoked(ctx, u.Name, u.Secret); why != "" || err != nil {
+			return result{kept: why, unusable: true}, err
+		}
 		if r.unusable, r.missing = false, true; p.apply {
 			err = p.m.CreateUser(ctx, u)
 		}
@@ -389,6 +408,9 @@ func (p *userImport) importServiceAccount(ctx context.Context, s miniopolicy.Ser
 		}
 		r.differences, _ = s.Notes()
 		return r, err
+	}
+	if why, err := p.revoked(ctx, s.AccessKey, s.Secret); why != "" || err != nil {
+		return result{kept: why}, err
 	}
 	switch usable, known := p.usable[[2]string{kindUser, s.Parent}]; {
 	case !known:

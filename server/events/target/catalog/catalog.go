@@ -36,12 +36,13 @@ const (
 
 // Setting is a setting of a kind of target.
 type Setting struct {
-	Name     string // lower case with dashes, as in --set NAME=VALUE
-	Help     string
-	Secret   bool // never shown, and stored sealed
-	Lines    bool // may have several lines, as PEM does
-	Required bool
-	Default  string
+	Name        string // lower case with dashes, as in --set NAME=VALUE
+	Help        string
+	Secret      bool // never shown, and stored sealed
+	MayBeSecret bool // the operator chooses whether it is a secret
+	Lines       bool // may have several lines, as PEM does
+	Required    bool
+	Default     string
 }
 
 // Kind is a kind of target.
@@ -189,7 +190,9 @@ func read(k *Kind, t *metapb.SysTarget, secrets map[string]string) (*Values, err
 		switch {
 		case err != nil:
 			return nil, err
-		case !s.Secret:
+		case seen[name]:
+			return nil, fmt.Errorf("%s is both a setting and a secret: remove the setting", s.Name)
+		case !s.Secret && !s.MayBeSecret:
 			return nil, fmt.Errorf("%s is no secret: give it among the settings", s.Name)
 		case len(value) > SettingMax:
 			return nil, fmt.Errorf("%s is longer than %d bytes", s.Name, SettingMax)

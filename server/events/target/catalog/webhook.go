@@ -50,7 +50,7 @@ func WithCertificates(s ...Setting) []Setting { return append(s, Certificates().
 
 func webhookSettings() []Setting {
 	return WithCertificates(
-		Setting{Name: "url", Help: "http://HOST/PATH or https://HOST/PATH", Required: true},
+		Setting{Name: "url", Help: "http://HOST/PATH or https://HOST/PATH; specify it as a secret if it contains a token", Required: true, MayBeSecret: true},
 		Setting{Name: "secret", Help: "key that signs the requests; without it, they are not signed", Secret: true},
 		Setting{Name: "authorization", Help: "value of the Authorization header, such as Bearer TOKEN", Secret: true},
 		Setting{Name: "batch", Help: "maximum number of events in a request; with more than 1, the body is an array", Default: "1"},

@@ -1,0 +1,241 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/s3api/rows"
+	"cairn/storage/errs"
+)
+
+// Revocable is something that a change can revoke: a secret key, a user or a user's password.
+type Revocable struct {
+	subject   string // may contain a secret
+	accessKey string // of a secret
+}
+
+// RevocableSecret returns the secret of an access key. Once it is revoked, no replay gives it to another key either.
+func RevocableSecret(accessKey, secret string) Revocable {
+	return Revocable{"secret " + secret, accessKey}
+}
+
+// RevocableUser returns a user, by its name in IAM.
+func RevocableUser(name string) Revocable { return Revocable{subject: "user " + strings.ToLower(name)} }
+
+// RevocablePassword returns any password of a user.
+func RevocablePassword(user string) Revocable {
+	return Revocable{subject: "password " + strings.ToLower(user)}
+}
+
+func (r Revocable) String() string {
+	switch kind, name, _ := strings.Cut(r.subject, " "); kind {
+	case "user":
+		return "the user " + name
+	case "password":
+		return "the password of " + name
+	}
+	return "the secret of the access key " + r.accessKey
+}
+
+// Revocation is the record of a revocation.
+type Revocation struct {
+	ID     string // a later revocation of the same thing has another one
+	Source string // see Replay
+	Pruned bool
+	Text   string // says what was revoked, and when
+}
+
+// Revocation returns the record that a replay of a source would undo, or nil. It prefers those of other sources.
+func (d *Directory) Revocation(ctx context.Context, what Revocable, source string) (found *Revocation, err error) {
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		key, own := locateRevocation(d.number, what)
+		list, err := (&revocationRows{s: d.s, t: t}).read(key)
+		found = findRevocation(list, own, what, source)
+		return err
+	})
+	return found, err
+}
+
+func findRevocation(list []revocationEntry, own revocationEntry, what Revocable, source string) *Revocation {
+	var found *revocationEntry
+	for _, e := range list { // the newest wins, so that a confirmation ends with the next revocation
+		if (e.Subject == own.Subject || e.isLoss()) && (found == nil || found.Source == source || e.Source != source) {
+			found = &e
+		}
+	}
+	if found == nil {
+		return nil
+	}
+	text := fmt.Sprintf("%s was revoked at %s", what, time.Unix(found.At, 0).UTC().Format(time.RFC3339))
+	if found.isLoss() {
+		text = fmt.Sprintf("%s may have been revoked, and the records are damaged", what)
+	}
+	// Without the secret, because the ID ends up in files and logs.
+	id := sha256.Sum256([]byte(found.ID + what.String()))
+	return &Revocation{fmt.Sprintf("%x", id[:5]), found.Source, found.Pruned, text}
+}
+
+// RecordsRevocations reports whether the store's format has records of revocations.
+func RecordsRevocations(r sysstate.Reader) (bool, error) {
+	store, err := r.Store()
+	return cluster.Format(store.GetStoreFormat()) >= cluster.Format5, err
+}
+
+// revocationTracker finds the revocations and their reversals in a transaction. It compares the rows before and after,
+// so that no way to change a user can omit the record or the check.
+type revocationTracker struct {
+	revocationRows
+	before, after *rows.Tx
+	replay        Replay
+}
+
+// trackRevocations adds the records to a finished transaction, or refuses it.
+func (s *Service) trackRevocations(ctx context.Context, t *rows.Tx) error {
+	var keys []string
+	for _, c := range t.Op().GetChanges() {
+		if kind, _, _ := strings.Cut(c.Key, "/"); (kind == "e" || kind == "k" || kind == "w") &&
+			(c.Change == metapb.IdentityChange_PUT || c.Change == metapb.IdentityChange_REMOVE) {
+			keys = append(keys, c.Key)
+		}
+	}
+	if len(keys) == 0 {
+		return nil
+	}
+	if records, err := RecordsRevocations(t.Reader); !records || err != nil {
+		return err
+	}
+	r := &revocationTracker{revocationRows: revocationRows{s: s, t: t}, before: rows.New(t.Reader, operation), after: t, replay: replayOf(ctx)}
+	err := r.before.Load(keys...)
+	for _, key := range keys {
+		switch kind, id, _ := strings.Cut(key, "/"); {
+		case err != nil:
+		case kind == "e":
+			err = r.trackUser(id)
+		case kind == "k":
+			err = r.trackKey(id, len(keys) == 1)
+		default:
+			err = r.trackPassword(id)
+		}
+	}
+	return err
+}
+
+// rowVersions returns a row before and after the transaction. A damaged row grants nothing, and counts as missing.
+func rowVersions[T Entity | keyRow](r *revocationTracker, key string) (before, after *T, err error) {
+	if before, err = rows.Get[T](r.before, key); errs.Is(err, errs.Corrupt) {
+		before = nil
+	} else if err != nil {
+		return nil, nil, err
+	}
+	after, err = rows.Get[T](r.after, key)
+	return before, after, err
+}
+
+func (r *revocationTracker) trackUser(id string) error {
+	before, after, err := rowVersions[Entity](r, entityKey(id))
+	u := cmp.Or(after, before)
+	if err != nil || u == nil || u.Kind != KindUser {
+		return err
+	}
+	// A file creates a user without credentials, and these have their own records. An import brings them along.
+	adopted, what := u.Original != "" || u.LDAP != nil, RevocableUser(u.Name)
+	switch {
+	case before == nil:
+		return r.restore(u.Account, what, adopted)
+	case after == nil && !adopted:
+	case after == nil, after.Disabled && (!before.Disabled || after.Epoch != before.Epoch || after.Name != before.Name):
+		return r.revoke(u.Account, id, what)
+	case before.Disabled && !after.Disabled:
+		return r.restore(u.Account, what, true)
+	}
+	return nil
+}
+
+// trackKey examines an access key. alone means that the transaction changes no other key or user.
+func (r *revocationTracker) trackKey(id string, alone bool) error {
+	before, after, err := rowVersions[keyRow](r, secretKey(id))
+	if err != nil {
+		return err
+	}
+	seals, err := r.s.identityKey(r.before)
+	if errs.Is(err, errs.Corrupt) || errs.Is(err, errs.NotFound) { // no key works, and they can still be deleted
+		return nil
+	} else if err != nil {
+		return err
+	}
+	secretOf := func(row *keyRow) string {
+		if row == nil {
+			return ""
+		}
+		secret, _ := seals.Open(row.Secret, secretPurpose(id)) // a damaged one is empty
+		return string(secret)
+	}
+	old, secret := secretOf(before), secretOf(after)
+	// An operator who deactivates an inactive key takes the revocation over.
+	if old != "" && (old != secret || after.Revoked && (!before.Revoked || alone)) {
+		if err := r.revoke(before.Account, before.User, RevocableSecret(id, old)); err != nil {
+			return err
+		}
+	}
+	if secret != "" && !after.Revoked && (old != secret || before.Revoked) {
+		return r.restore(after.Account, RevocableSecret(id, secret), true)
+	}
+	return nil
+}
+
+func (r *revocationTracker) trackPassword(user string) error {
+	before, after, err := rowVersions[Entity](r, entityKey(user))
+	had, errBefore := r.before.Has(loginKey(user))
+	has, errAfter := r.after.Has(loginKey(user))
+	u := cmp.Or(after, before)
+	if err := errors.Join(err, errBefore, errAfter); err != nil || u == nil || had == has {
+		return err
+	}
+	if has {
+		return r.restore(u.Account, RevocablePassword(u.Name), true)
+	}
+	return r.revoke(u.Account, user, RevocablePassword(u.Name))
+}
+
+// revoke records a revocation. user is the ID of the user that it concerns.
+func (r *revocationTracker) revoke(account, user string, what Revocable) error {
+	key, e := locateRevocation(account, what)
+	list, err := r.read(key)
+	if err != nil {
+		return err
+	}
+	if u, err := rows.Get[Entity](r.before, entityKey(user)); err == nil && u != nil && u.Service != nil {
+		user = u.Service.Parent
+	}
+	e.ID, e.At, e.Owner, e.Source, e.Pruned = draw("", 8), r.s.Now().Unix(), user, r.replay.Source, r.replay.Prune
+	if i := slices.IndexFunc(list, e.isSame); i >= 0 && list[i].Source != e.Source {
+		e.Source, e.Pruned = "", false // two have revoked it, so neither may undo that alone
+	}
+	return r.write(key, addRevocation(list, e))
+}
+
+// restore removes the record of something that works again. If guarded is set, a replay needs the right to do that.
+func (r *revocationTracker) restore(account string, what Revocable, guarded bool) error {
+	key, own := locateRevocation(account, what)
+	list, err := r.read(key)
+	if err != nil {
+		return err
+	}
+	if found := findRevocation(list, own, what, r.replay.Source); guarded && r.replay.Source != "" &&
+		found != nil && found.Source != r.replay.Source && found.ID != r.replay.Confirm {
+		return refuse(InvalidInput, "A file or an import cannot undo this without a confirmation: %s", found.Text)
+	}
+	if !slices.ContainsFunc(list, own.isSame) {
+		return nil
+	}
+	return r.write(key, slices.DeleteFunc(list, own.isSame))
+}
