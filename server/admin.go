@@ -24,19 +24,22 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 // adminHandlers connects each operation of the admin API with the part that does its work.
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
-		replication.AdminHandlers(s.core, s.env, ruleChanger), admin.ImportHandlers(s.core.Imports), s.ldapHandlers(),
+		replication.AdminHandlers(s.core, s.env, ruleChanger, s.nameFilter), admin.ImportHandlers(s.core.Imports), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
 		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
 }
 
 func (s *Server) monitoringHandlers() []admin.Handler {
 	return []admin.Handler{
-		admin.GetStatus.Handle(s.RecentStatus),
+		admin.GetStatus.Handle(func(ctx context.Context, age time.Duration) (status.Status, error) {
+			st, err := s.RecentStatus(ctx, age)
+			return s.nameFilter(ctx).Status(st), err
+		}),
 		admin.GetTraffic.Handle(func(ctx context.Context, span time.Duration) (status.Traffic, error) {
 			return s.core.Traffic(ctx, span), nil
 		}),
 		admin.ListWorkers.Handle(func(ctx context.Context, _ admin.None) ([]status.Worker, error) {
-			return s.core.Workers(ctx), nil
+			return s.nameFilter(ctx).Workers(s.core.Workers(ctx)), nil
 		}),
 		admin.Trace.Handle(func(ctx context.Context, filter status.TraceFilter, send func(status.TraceEvent) error) error {
 			if err := livetrace.CheckAction(filter.Action, Routes()); err != nil {
@@ -45,7 +48,11 @@ func (s *Server) monitoringHandlers() []admin.Handler {
 			return s.core.Trace(ctx, filter, send)
 		}),
 		admin.Diagnose.Handle(s.core.Diagnose),
-		admin.GetAlarms.Handle(admin.NoRequest(s.alarms.Alarms)),
+		admin.GetAlarms.Handle(func(ctx context.Context, _ admin.None) (status.Alarms, error) {
+			all, err := s.alarms.Alarms(ctx)
+			all.Alarms = s.nameFilter(ctx).Alarms(all.Alarms)
+			return all, err
+		}),
 		admin.ConfigureAlarms.Handle(s.configureAlarms),
 		admin.AcknowledgeAlarm.Handle(func(ctx context.Context, id string) error {
 			return s.alarms.Acknowledge(ctx, id, admin.CallerName(ctx))
@@ -59,7 +66,7 @@ func (s *Server) monitoringHandlers() []admin.Handler {
 func (s *Server) limitHandlers() []admin.Handler {
 	limits := s.core.Limits()
 	return []admin.Handler{
-		admin.ListLimits.Handle(limits.List),
+		admin.ListLimits.Handle(s.listLimits),
 		admin.SetLimits.Handle(func(ctx context.Context, in admin.LimitsChange) (*status.Limits, error) {
 			return limits.Set(ctx, in.Subject, in.Values)
 		}),
@@ -111,7 +118,11 @@ func (s *Server) remove(ctx context.Context, in admin.RemovalRequest) (status.Re
 
 func (s *Server) recoveryHandlers() []admin.Handler {
 	return []admin.Handler{
-		admin.Verify.Handle(s.core.Verify),
+		admin.Verify.Handle(func(ctx context.Context, repair bool, progress func(status.Progress)) (status.Report, error) {
+			report, err := s.core.Verify(ctx, repair, progress)
+			report.Problems = s.nameFilter(ctx).Problems(report.Problems)
+			return report, err
+		}),
 		admin.Recover.Handle(func(ctx context.Context, in admin.RecoverRequest) (status.RecoverPlan, error) {
 			if in.Plan {
 				return s.core.Recovery.Plan(ctx)
@@ -151,7 +162,7 @@ func (s *Server) restoreHandlers() []admin.Handler {
 func (s *Server) lifecycleHandlers() []admin.Handler {
 	return []admin.Handler{
 		admin.GetLifecycle.Handle(func(ctx context.Context, _ admin.None) ([]status.Lifecycle, error) {
-			return s.core.LifecycleStatus(ctx), nil
+			return s.nameFilter(ctx).Lifecycle(s.core.LifecycleStatus(ctx)), nil
 		}),
 		admin.SimulateLifecycle.Handle(s.simulate),
 		admin.GetUsage.Handle(s.core.Reports.Usage),
@@ -180,6 +191,9 @@ func (s *Server) auditHandlers() []admin.Handler {
 		admin.EnableAudit.Handle(func(ctx context.Context, t *status.Trail) error { return s.core.Audit.SetTrail(ctx, *t) }),
 		admin.DisableAudit.Handle(func(ctx context.Context, _ admin.None) error { return s.core.Audit.EndTrail(ctx) }),
 		admin.FindRecords.Handle(func(ctx context.Context, q *status.AuditQuery) (out admin.AuditResponse, err error) {
+			if err := s.maySeeNames(ctx, q.Bucket); err != nil {
+				return out, err
+			}
 			out.Records, out.Missing, err = s.core.Audit.Find(ctx, q)
 			return out, err
 		}),

@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
+	"strconv"
 	"strings"
 
 	"cairn/cluster/sysstate"
@@ -55,13 +57,20 @@ func (r consoleRights) Allowed(ctx context.Context, by console.Caller, questions
 func (r consoleRights) account(ctx context.Context, by console.Caller) (objects.Account, error) {
 	h, err := r.finder.Find(ctx, by.Keys.AccessKey, by.Keys.Token, r.env.Now())
 	h.Account.Request.Keys = r.guard().conditionKeys(by.Remote, by.UserAgent, by.Secure)
+	if id := h.Account.Identity; id != nil && !id.Linked.IsZero() { // as in S3, a link is a URL that was signed at its creation
+		age := strconv.FormatInt(r.env.Now().Sub(id.Linked).Milliseconds(), 10)
+		signature := conditions{"s3:authtype": {"REST-QUERY-STRING"}, "s3:signatureversion": {"AWS4-HMAC-SHA256"}, "s3:signatureage": {age}}
+		h.Account.Request.Keys = actionKeys{signature, h.Account.Request.Keys}
+	}
 	return h.Account, err
 }
 
 // allowedStore decides about actions of the admin API.
 func (r consoleRights) allowedStore(ctx context.Context, by console.Caller, q console.PermissionQuery) (bool, error) {
+	reveals, _ := admin.Revealed("", q.Action, nil)
+	reveals.Actions = slices.DeleteFunc(reveals.Actions, func(a string) bool { return strings.HasPrefix(a, "s3:") }) // these depend on the request
 	_, err := r.guard().Allow(ctx, admin.Caller{AccessKey: by.Keys.AccessKey, SecretKey: by.Keys.SecretKey, Token: by.Keys.Token, Remote: by.Remote, UserAgent: by.UserAgent, Secure: by.Secure,
-		Action: q.Action, Bucket: q.Bucket})
+		Action: q.Action, Bucket: q.Bucket, Reveals: reveals})
 	return allowedUnlessDenied(err)
 }
 
@@ -102,6 +111,10 @@ func (r consoleRights) allowedS3(ctx context.Context, acct objects.Account, q co
 		keys.own = conditions{"s3:prefix": {q.Prefix}, "s3:delimiter": {"/"}, "s3:max-keys": {"200"}}
 	}
 	acct.Request = objects.Request{Action: q.Action, Keys: keys}
+	if q.UnlessDenied {
+		_, by, err := r.core.Objects.DeniedBy(ctx, acct, q.Bucket, storage.Key(q.Key), q.Action)
+		return by == "", err
+	}
 	if q.Action == "s3:CreateBucket" || q.Bucket == "" { // there is no bucket yet, and therefore no bucket policy
 		v := policy.Decide(acct.Identity, acct.ID, nil, &policy.Request{Principal: acct.ID, Action: q.Action, Bucket: q.Bucket, Keys: keys})
 		return v.Allowed, nil

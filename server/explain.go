@@ -21,7 +21,7 @@ import (
 
 func (s *Server) explainAccess(ctx context.Context, q admin.ExplainQuery) (status.Explanation, error) {
 	if q.Request != "" {
-		return s.explainRefusal(q.Request)
+		return s.explainRefusal(ctx, q.Request)
 	}
 	acct, who, err := s.findPrincipal(ctx, q.As)
 	if err != nil {
@@ -86,10 +86,15 @@ func doubts(list []*policy.Policy) (says string) {
 	return says
 }
 
-func (s *Server) explainRefusal(id string) (status.Explanation, error) {
+func (s *Server) explainRefusal(ctx context.Context, id string) (status.Explanation, error) {
 	r, ok := s.refusals.Find(id)
 	if !ok {
 		return status.Explanation{}, errs.New(errs.NotFound, "explain", id, "this node has denied no such request, or has denied a thousand since: ask the node that handled it")
+	}
+	if r.Bucket != "" {
+		if err := s.maySeeNames(ctx, r.Bucket); err != nil {
+			return status.Explanation{}, err
+		}
 	}
 	resource := r.Bucket
 	if r.Key != "" {

@@ -48,7 +48,8 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 	}
 	name := cmp.Or(who.Name, g.finder.AccountName(who.Account), who.ARN)
 	keys := g.conditionKeys(c.Remote, c.UserAgent, c.Secure)
-	setAdminCaller(ctx, objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}})
+	caller := objects.Account{ID: who.Account, DisplayName: name, Identity: who, Request: objects.Request{Keys: keys}}
+	setAdminCaller(ctx, caller)
 	ask := policy.Request{Principal: who.Account, Action: c.Action, Resource: storeARN, Keys: keys}
 	owners := []string{config.AccountID("root")}
 	if c.Bucket != "" {
@@ -59,7 +60,7 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 		}
 		owners = append(owners, owner)
 	}
-	if c.Action == admin.UsageReportAction && c.Bucket == "" { // see usageReport
+	if (c.Action == admin.UsageReportAction || c.Action == admin.LimitsAction) && c.Bucket == "" { // see usageReport and listLimits
 		owners = append(owners, who.Account)
 	}
 	var v policy.Verdict
@@ -77,27 +78,10 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 			v = also
 		}
 	}
-	if v.Allowed && revealsAll(c.Action) { // otherwise, a Deny for users' keys would have no effect
-		ask.Action, ask.Resource = "iam:CreateAccessKey", "arn:aws:iam::"+policy.AccountNumber(owners[0])+":root"
-		if also := policy.Decide(who, owners[0], nil, &ask); also.Decided == policy.Deny {
-			v = also
-		}
+	if !v.Allowed {
+		return routing.Caller{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
 	}
-	if v.Allowed {
-		return routing.Caller{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, nil
-	}
-	return routing.Caller{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
-}
-
-// revealsAll reports whether an action reveals the keys of all users, or the key that encrypts them: a join token for a
-// new node, a copy of the metadata, the encryption keys, or a site to which the store replicates. An import
-// can bring an administrator.
-func revealsAll(action string) bool {
-	switch action {
-	case "cairn:CreateJoinToken", "cairn:BackupMetadata", "cairn:ExportKeys", "cairn:ChangeSites", "cairn:Import":
-		return true
-	}
-	return false
+	return routing.Caller{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, g.checkDisclosure(ctx, caller, c.Reveals)
 }
 
 // conditionKeys returns the global condition keys of a request. IAM, STS and KMS have the same source, so that a Deny
@@ -167,7 +151,13 @@ func mayChange(ctx context.Context, d *iam.Directory, e *iam.Entity, actions ...
 	if len(actions) == 0 {
 		return nil
 	}
-	return mayChangeARN(ctx, userARN(d, e), e, actions...)
+	err := mayChangeARN(ctx, userARN(d, e), e, actions...)
+	for i := 0; i < len(actions) && err == nil; i++ {
+		err = d.As(adminCaller(ctx).Identity).AuthorizeForParent(ctx, e, actions[i], func(arn string, parent *iam.Entity) error {
+			return mayChangeARN(ctx, arn, parent, actions[i])
+		})
+	}
+	return err
 }
 
 // mayChangeARN is mayChange for any ARN. e provides the tags and the boundary.

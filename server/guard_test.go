@@ -44,6 +44,8 @@ func TestCredentialRoutes(t *testing.T) {
 		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret"}`},
 		{"PUT /v1/userkeys", "/v1/userkeys", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret","plan":true}`},
 		{"POST /v1/apply/revocation", "/v1/apply/revocation", `{"user":"boss","access_key":"chosen","secret_key":"chosen-secret"}`},
+		{"POST /v1/userkeys/revoke", "/v1/userkeys/revoke?key=KEY", ""},
+		{"GET /v1/userkeys/revoke", "/v1/userkeys/revoke?key=KEY", ""},
 		{"POST /v1/users/{name}/password", "/v1/users/boss/password", ""},
 		{"POST /v1/users/{name}/enable", "/v1/users/boss/enable", ""},
 		{"POST /v1/users/{name}/disable", "/v1/users/boss/disable?key=KEY", ""},
@@ -152,7 +154,7 @@ func TestCredentialRoutes(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"power", "denied", "bounded"} { // actions that their policies do allow
+	for _, name := range []string{"power", "bounded"} { // actions that their policies do allow
 		if code, text := ask(name, "GET", "/v1/users/boss", ""); code != http.StatusOK || !strings.Contains(text, bossKey) {
 			t.Errorf("as %s: %d %s", name, code, text)
 		}

@@ -29,3 +29,15 @@ func (s *Server) exportUsage(ctx context.Context, q status.UsageQuery, w io.Writ
 	ready()
 	return len(report.Lines), report.WriteCSV(w)
 }
+
+// listLimits serves admin.ListLimits. Callers outside the root account see only their own account.
+func (s *Server) listLimits(ctx context.Context, of status.LimitSubject, send func(*status.Limits) error) error {
+	limits, caller := s.core.Limits(), adminCaller(ctx).ID
+	if caller != config.AccountID(config.RootName) && of.Bucket == "" { // the guard has checked the owner of a bucket
+		limits = limits.Only(caller)
+		if len(limits.Accounts) == 0 || of.Account != "" && of.Account != limits.Accounts[0].Name {
+			return errs.New(errs.AccessDenied, "", "", "you can read only the limits of your own account")
+		}
+	}
+	return limits.List(ctx, of, send)
+}

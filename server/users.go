@@ -22,6 +22,7 @@ func (s *Server) userHandlers() []admin.Handler {
 		admin.ResetUserPassword.Handle(s.resetUserPassword),
 		admin.EnableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, true) }),
 		admin.DisableUser.Handle(func(ctx context.Context, in admin.UserSelector) error { return s.setUserKeys(ctx, in, false) }),
+		admin.RevokeKey.Handle(s.revokeKey),
 		admin.ExplainAccess.Handle(s.explainAccess),
 	}
 }
@@ -61,6 +62,7 @@ func (s *Server) addUser(ctx context.Context, u *admin.UserSpec) (k admin.UserKe
 	if err != nil {
 		return k, err
 	}
+	d = d.As(adminCaller(ctx).Identity)
 	e := iam.Entity{Kind: iam.KindUser, Name: u.Name}
 	if err := mayChange(ctx, d, &e, "iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"); err != nil {
 		return k, err
@@ -142,7 +144,7 @@ func (s *Server) findUser(ctx context.Context, name string, actions ...string) (
 	if d == nil {
 		return nil, nil, errs.New(errs.NotFound, "", name, "there is no such user: 'cairn user list' shows all")
 	}
-	return d, u, nil
+	return d.As(adminCaller(ctx).Identity), u, nil
 }
 
 // parentName returns the name of a service account's parent, or its ID if it was deleted.
@@ -162,6 +164,13 @@ func parentName(ctx context.Context, d *iam.Directory, id, account string) (stri
 // getUser serves admin.GetUser. It reveals no secret, so that cairn:GetUsers is enough.
 func (s *Server) getUser(ctx context.Context, name string) (*admin.User, error) {
 	d, u, err := s.findUser(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	e, err := d.Get(ctx, iam.KindUser, name)
+	if err == nil {
+		err = maySeeUser(ctx, e, admin.UserActions()...)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +238,9 @@ func (s *Server) listUsers(ctx context.Context, _ admin.None, fn func(*admin.Use
 				if u.Suspended, err = d.Suspended(ctx, e); err != nil {
 					return err
 				}
-				if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
+				if maySeeUser(ctx, e, "iam:ListAccessKeys") != nil {
+					u.KeysHidden = true
+				} else if err := addCredentials(ctx, d, u); err != nil && !errs.Is(err, errs.NotFound) {
 					return err
 				}
 				if err := fn(u); err != nil {

@@ -3,7 +3,8 @@
 // have.
 //
 // A session refers to its user or role by the unique ID. It ends when that user or role is deleted, even if another one
-// with the same name is created. It also ends when the user behind it is disabled or deleted, or expires.
+// with the same name is created. It also ends when the user behind it is disabled or deleted, or expires, and when the
+// key from which it came is revoked.
 //
 // The token is encrypted with a key that is derived from the identity key and the
 // session's access key. So a token works only with its own access key, and no nonce is ever used twice.
@@ -12,6 +13,8 @@ package credentials
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +30,7 @@ import (
 // Identities provides the users and roles of a store: *iam.Service. NotFound: the user or role no longer exists.
 type Identities interface {
 	iam.Keys
+	Revocations
 	IdentityKey(ctx context.Context) (seal.Key, error)
 	RoleByARN(ctx context.Context, arn string) (*iam.Role, error)
 	UserByID(ctx context.Context, account, userID string) (*policy.Identity, error)
@@ -35,6 +39,14 @@ type Identities interface {
 	IsLogin(ctx context.Context, userID, proof string) (bool, error)
 	// ManagedPolicy returns a managed policy that users of the account can have.
 	ManagedPolicy(ctx context.Context, account, arn string) (*policy.Policy, error)
+}
+
+// Revocations provides the records that end sessions early. *iam.Service describes the methods.
+type Revocations interface {
+	Mark() (mark uint64, leased bool)
+	OriginRevoked(ctx context.Context, origin string) (bool, error)
+	LastSignIn(ctx context.Context, person string) (*iam.ProviderSignIn, error)
+	PutSignIn(ctx context.Context, person string, in iam.ProviderSignIn) error
 }
 
 // Account is an account of the configuration.
@@ -107,6 +119,9 @@ func (f *Finder) AccountExists(id string) bool {
 	_, ok := f.names[id]
 	return ok
 }
+
+// AccountIDs returns the canonical user IDs of all accounts.
+func (f *Finder) AccountIDs() []string { return slices.Sorted(maps.Keys(f.names)) }
 
 // AccountName returns the display name of an account of the configuration, or "" if there is none with this ID.
 func (f *Finder) AccountName(id string) string { return f.names[id] }

@@ -13,10 +13,12 @@ import (
 	"cairn/s3api/policy"
 	"cairn/s3api/s3err"
 	"cairn/storage/errs"
+	"cairn/test/testkit/iamtest"
 )
 
 // directory contains the identities of a store: one user, one role.
 type directory struct {
+	iamtest.NoRevocations
 	key    seal.Key
 	user   *policy.Identity
 	role   *iam.Role

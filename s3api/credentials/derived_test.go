@@ -20,18 +20,21 @@ type family struct {
 	*testing.T
 	*credentials.Finder
 	*iam.Directory
-	now time.Time
-	key iam.ChosenKey // of svc
+	service *iam.Service
+	meta    *iamtest.Meta
+	now     time.Time
+	key     iam.ChosenKey // of svc
 }
 
 func (f *family) must(err error) { f.Helper(); testkit.Must(f, err) }
 
 func newFamily(t *testing.T) *family {
-	f := &family{T: t, now: time.Now()}
-	cfg := iamtest.Config(&iamtest.Meta{})
+	f := &family{T: t, now: time.Now(), meta: &iamtest.Meta{}}
+	cfg := iamtest.Config(f.meta)
 	cfg.Now = func() time.Time { return f.now }
 	s, err := iam.New(cfg)
 	f.must(err)
+	f.service = s
 	f.Finder = credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: "root-id"}}, Identities: s, Now: cfg.Now})
 	f.Directory, err = s.In("root-id")
 	f.must(err)
@@ -123,6 +126,13 @@ func TestDerivedAccessNeverExceedsItsSource(t *testing.T) {
 		decide := func(id *policy.Identity, key string, tag tagged, allBelow bool) policy.Verdict {
 			return policy.Decide(id, owner, ofBucket, &policy.Request{Action: "s3:GetObjectVersion", Bucket: "b", Key: key, Keys: tag, AllBelow: allBelow})
 		}
+		limit, err := policy.ParseIdentity([]byte(docs[2]))
+		f.must(err)
+		withinLimit := func(key string, tag tagged) bool {
+			alone := *svc
+			alone.Parent, alone.Limits, alone.Policies = nil, nil, []*policy.Policy{limit}
+			return policy.Decide(&alone, alone.Account, nil, &policy.Request{Action: "s3:GetObjectVersion", Bucket: "b", Key: key, Keys: tag}).Allowed
+		}
 		federated := of(ann, credentials.Session{Name: "guest"})[1]
 		pairs := map[string][2]*policy.Identity{
 			"service account": {ann, svc}, "session": of(ann, credentials.Session{}), "link": of(ann, link(f.now)), "rule": {ann, f.author(ann)},
@@ -132,6 +142,9 @@ func TestDerivedAccessNeverExceedsItsSource(t *testing.T) {
 			tag := []tagged{"", "a", "b"}[r.IntN(3)]
 			if decide(ann, key, tag, false).Decided == policy.Deny && decide(federated, key, tag, false).Allowed {
 				t.Fatalf("a federated user escapes the Deny of %s with the tag %q: %s", key, tag, docs)
+			}
+			if decide(svc, key, tag, false).Allowed && !withinLimit(key, tag) {
+				t.Fatalf("the service account reads %s with the tag %q, which its own policy does not allow: %s", key, tag, docs)
 			}
 			for kind, pair := range pairs {
 				got := decide(pair[1], key, tag, false).Allowed
@@ -164,6 +177,7 @@ func TestDerivedAccessNeverOutlivesItsSource(t *testing.T) {
 		"it is deleted":        func(f *family) { f.must(f.Erase(ctx, "svc")) },
 		"its user is disabled": func(f *family) { f.must(f.SetUserDisabled(ctx, "ann", true)) },
 		"its user is deleted":  func(f *family) { f.must(f.Erase(ctx, "ann")) },
+		"its key is revoked":   func(f *family) { f.revoke("svc") },
 		"its expiry is moved": func(f *family) {
 			f.key.Expires = f.now
 			f.must(f.UpdateService(ctx, "svc", iam.ServiceAccount{}, f.key))
@@ -172,7 +186,7 @@ func TestDerivedAccessNeverOutlivesItsSource(t *testing.T) {
 		f := newFamily(t)
 		role, err := f.Create(ctx, iam.Entity{Kind: iam.KindRole, Name: "job", MaxSession: 3600, Trust: `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Principal":{"AWS":"*"},"Action":"sts:AssumeRole"}}`})
 		f.must(err)
-		second, _, err := f.CreateKey(ctx, "svc")
+		second, _, err := f.As(f.user("svc")).CreateKey(ctx, "svc")
 		f.must(err)
 		svc, ofRole := f.user(second.ID), credentials.Session{Role: role.ARN(), From: role.ID, Name: "run"}
 		all := map[string]*credentials.Session{"session of an earlier version": {Account: svc.Account, From: svc.UserID}}

@@ -150,11 +150,18 @@ type sessions struct {
 // opened is a session with a decrypted token.
 type opened struct {
 	Session
-	secret string
-	own    *policy.Policy // s.Policy; nil: none
-	last   atomic.Pointer[built]
+	secret  string
+	own     *policy.Policy // s.Policy; nil: none
+	last    atomic.Pointer[built]
+	checked atomic.Pointer[checked]
 	// resumes means that it is valid again when its user is enabled.
 	resumes bool
+}
+
+// checked is the identity of a session that was valid at a mark of the identities.
+type checked struct {
+	mark     uint64
+	identity *policy.Identity
 }
 
 // built is the identity of a session, together with the user or role from which it was created.
@@ -183,7 +190,7 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 	}
 	var id *policy.Identity
 	if err == nil {
-		id, err = f.identity(ctx, o)
+		id, err = f.current(ctx, o)
 	}
 	if err == nil {
 		err = f.holdsStill(ctx, &o.Session)
@@ -197,6 +204,19 @@ func (f *Finder) session(ctx context.Context, accessKey, token string, at time.T
 		return Holder{}, err
 	}
 	return Holder{Secret: o.secret, Account: f.holding(id)}, nil
+}
+
+// current is identity for each request of a session. It looks nothing up while no identity changes.
+func (f *Finder) current(ctx context.Context, o *opened) (*policy.Identity, error) {
+	mark, leased := f.cfg.Identities.Mark()
+	if c := o.checked.Load(); leased && c != nil && c.mark == mark && !f.expired(c.identity) {
+		return c.identity, nil
+	}
+	id, err := f.identity(ctx, o)
+	if err == nil && leased {
+		o.checked.Store(&checked{mark, id})
+	}
+	return id, err
 }
 
 // open decrypts a token. InvalidArgument: the store has not created it for this access key.
@@ -264,10 +284,11 @@ func (s *Session) withoutSignIn() Session {
 // identity returns the identity of a session with the current state of its user, role and policies. NotFound: the user
 // or role was deleted, even if it was created again. For other errors, see checkSource.
 func (f *Finder) identity(ctx context.Context, o *opened) (*policy.Identity, error) {
-	of, err := f.origin(ctx, &o.Session)
-	if err == nil {
-		err = f.checkSource(ctx, o, of)
+	of, err := f.owner(ctx, &o.Session)
+	if err != nil {
+		return nil, err
 	}
+	user, err := f.checkSource(ctx, o, of)
 	if err != nil {
 		return nil, err
 	}
@@ -281,10 +302,11 @@ func (f *Finder) identity(ctx context.Context, o *opened) (*policy.Identity, err
 		}
 		limits = append(limits, p)
 	}
-	if b := o.last.Load(); b != nil && b.of == of && slices.Equal(b.limits, limits) {
+	if b := o.last.Load(); b != nil && b.of == of && b.identity.Expires.Equal(user.Expires) && slices.Equal(b.limits, limits) {
 		return b.identity, nil
 	}
 	id := o.Session.identity(of)
+	id.Origin, id.Expires = o.origin(), user.Expires
 	if id.Encoded, err = json.Marshal(o.withoutSignIn()); err != nil {
 		return nil, err
 	}
@@ -315,8 +337,8 @@ func confine(id *policy.Identity) error {
 	return err
 }
 
-// origin returns the current state of the user, role or account of a session.
-func (f *Finder) origin(ctx context.Context, s *Session) (*policy.Identity, error) {
+// owner returns the current state of the user, role or account of a session.
+func (f *Finder) owner(ctx context.Context, s *Session) (*policy.Identity, error) {
 	gone := errs.New(errs.NotFound, "session", cmp.Or(s.From, s.Account), "whose session it was is gone")
 	switch {
 	case !f.AccountExists(s.Account):

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/storage/errs"
 )
@@ -17,13 +18,14 @@ import (
 const (
 	signedInBy = "cairn:signed-in-by" // the access key or password of the sign-in
 	sourceUser = "cairn:source-user"  // the account, ID and epoch of policy.Source
+	originKey  = "cairn:origin"       // policy.Identity.Origin
 	linkedAt   = "cairn:linked-at"    // policy.Identity.Linked, in RFC 3339
 	// The IDs of group mappings. They exist only from format 4 on, so no node ignores a Deny in their groups.
 	mappingIDs = "cairn:mappings"
 )
 
 func isHiddenKey(key string) bool {
-	return key == signedInBy || key == sourceUser || key == linkedAt || key == mappingIDs
+	return key == signedInBy || key == sourceUser || key == originKey || key == linkedAt || key == mappingIDs
 }
 
 // setContextKey adds a key to a copy of the context, which other sessions may share.
@@ -33,9 +35,12 @@ func (s *Session) setContextKey(key string, values ...string) {
 	all[key], s.Context = values, all
 }
 
-// DeriveFrom makes the session end with the user behind the caller that creates it.
+// DeriveFrom makes the session end with the user and the key behind the caller that creates it.
 func (s *Session) DeriveFrom(who *policy.Identity) {
-	if who == nil || who.Source.UserID == "" {
+	if who == nil {
+		return
+	}
+	if s.setContextKey(originKey, who.Origin); who.Source.UserID == "" {
 		return
 	}
 	s.setContextKey(sourceUser, who.Source.Account, who.Source.UserID, strconv.Itoa(who.Source.Epoch))
@@ -58,15 +63,17 @@ func (s *Session) SetGroups(groups []policy.MappedGroup) {
 // SameCaller reports whether two sessions belong to the same caller. Users of a provider can share a role and choose
 // the same session name, so their subjects count, too.
 func (s *Session) SameCaller(other *Session) bool {
-	subject := func(s *Session) string {
-		for key, values := range s.Context {
-			if strings.HasSuffix(key, ":sub") {
-				return key + " " + strings.Join(values, " ")
-			}
+	return s.From == other.From && s.Role == other.Role && s.Name == other.Name && s.subject() == other.subject()
+}
+
+// subject identifies the user of an identity provider; "": the session has none.
+func (s *Session) subject() string {
+	for key, values := range s.Context {
+		if strings.HasSuffix(key, ":sub") {
+			return key + " " + strings.Join(values, " ")
 		}
-		return ""
 	}
-	return s.From == other.From && s.Role == other.Role && s.Name == other.Name && subject(s) == subject(other)
+	return ""
 }
 
 // MarkLink makes the session that of the visitors of a share link.
@@ -92,28 +99,50 @@ func (s *Session) source() policy.Source {
 	return policy.Source{}
 }
 
-// checkSource returns an error unless the user behind a session is active. of is the result of origin. NotFound: the
-// session has ended permanently. AccessDenied: it may become valid again.
-func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity) (err error) {
+// origin returns the key or password from which the session comes.
+func (s *Session) origin() string {
+	if v := s.Context[originKey]; len(v) == 1 {
+		return v[0]
+	}
+	if user := s.source().UserID; user != "" {
+		return iam.UnknownOrigin(user)
+	}
+	return ""
+}
+
+// checkSource returns the active user behind a session or, if there is no user, of, which is the result of owner.
+// NotFound: the session has ended permanently. AccessDenied: it may become valid again.
+func (f *Finder) checkSource(ctx context.Context, o *opened, of *policy.Identity) (_ *policy.Identity, err error) {
+	if origin := o.origin(); origin != "" {
+		if revoked, err := f.cfg.Identities.OriginRevoked(ctx, origin); err != nil {
+			return nil, err
+		} else if revoked {
+			return nil, errs.New(errs.NotFound, "session", of.Name, "the key or password from which it came was revoked")
+		}
+	}
 	source, user := o.source(), of
 	if source.UserID == "" {
-		return nil
+		return of, nil
 	}
 	if o.Role != "" {
 		if user, err = f.cfg.Identities.UserByID(ctx, source.Account, source.UserID); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	switch {
 	case user.Source.Epoch != source.Epoch && !o.resumes:
-		return errs.New(errs.NotFound, "session", user.Name, "the user was disabled")
+		return nil, errs.New(errs.NotFound, "session", user.Name, "the user was disabled")
 	// Earlier versions disabled a user by its keys alone, and links can be older than the upgrade.
 	case user.Disabled, user.Locked && !o.linkTime().IsZero():
-		return errs.New(errs.AccessDenied, "session", user.Name, "the user is disabled")
-	case !user.Expires.IsZero() && !f.Latest(f.cfg.Now()).Before(user.Expires):
-		return errs.New(errs.AccessDenied, "session", user.Name, "the service account has expired")
+		return nil, errs.New(errs.AccessDenied, "session", user.Name, "the user is disabled")
+	case f.expired(user):
+		return nil, errs.New(errs.AccessDenied, "session", user.Name, "the service account has expired")
 	}
-	return nil
+	return user, nil
+}
+
+func (f *Finder) expired(id *policy.Identity) bool {
+	return !id.Expires.IsZero() && !f.Latest(f.cfg.Now()).Before(id.Expires)
 }
 
 // EncodeIdentity returns a description of a user or session without secrets, for work that continues on its behalf.
@@ -121,11 +150,16 @@ func EncodeIdentity(who *policy.Identity) (json.RawMessage, error) {
 	if who.Encoded != nil {
 		return who.Encoded, nil
 	}
-	return json.Marshal(&Session{Account: who.Account, From: who.UserID})
+	s := &Session{Account: who.Account}
+	if s.setContextKey(originKey, who.Origin); !who.Root {
+		s.From = who.UserID
+	}
+	return json.Marshal(s)
 }
 
 // ResolveIdentity returns the present identity for a result of EncodeIdentity, even after its session has expired.
-// NotFound: its user or role was deleted. AccessDenied: the user is disabled or has expired.
+// NotFound: its user or role was deleted, or its key was revoked. AccessDenied: the user is disabled or has expired, or
+// may have lost a group at an identity provider.
 func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*policy.Identity, error) {
 	o := &opened{resumes: true}
 	err := json.Unmarshal(record, &o.Session)
@@ -137,7 +171,10 @@ func (f *Finder) ResolveIdentity(ctx context.Context, record json.RawMessage) (*
 	}
 	id, err := f.identity(ctx, o)
 	if err == nil && o.Issued == 0 { // the user had a key, so conditions on sessions do not apply
-		return f.origin(ctx, &o.Session)
+		return f.owner(ctx, &o.Session)
+	}
+	if err == nil {
+		err = f.checkGroups(ctx, &o.Session, id.Groups)
 	}
 	return id, err
 }

@@ -102,6 +102,10 @@ func rowOf(key string) any {
 		return &keyRow{}
 	case "t":
 		return &useRow{}
+	case "origins":
+		return &originRow{}
+	case "signins":
+		return &ProviderSignIn{}
 	case "w":
 		return &loginRow{}
 	case "b":
@@ -228,12 +232,18 @@ func (c *checking) accessKey(key string, row *keyRow) {
 	} else {
 		c.refers(key, accountKey(row.Account))
 	}
+	if row.Serial != "" {
+		c.refers(key, originsPrefix+row.origin(id))
+	}
 	c.decrypts(key, row.Secret, secretPurpose(id))
 }
 
 func (c *checking) login(key string, row *loginRow) {
 	id := strings.TrimPrefix(key, loginKey(""))
 	c.refers(key, entityKey(id))
+	if row.Serial != "" {
+		c.refers(key, originsPrefix+originOf(id, "", row.Serial))
+	}
 	c.decrypts(key, row.Digest, passwordPurpose(id))
 }
 

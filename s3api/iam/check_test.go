@@ -80,7 +80,7 @@ func TestCheck(t *testing.T) {
 			}
 		}
 	}
-	if got := strings.Join(slices.Sorted(maps.Keys(kinds)), ""); got != "abegklnopsuwx" {
+	if got := strings.Join(slices.Sorted(maps.Keys(kinds)), ""); got != "abegklnooriginspsuwx" {
 		t.Errorf("the store has rows of the kinds %s", got)
 	}
 }

@@ -70,7 +70,7 @@ func (d *Directory) PutSecret(ctx context.Context, user string, k ChosenKey) err
 	return d.updateFormat3(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
 		isNew := !slices.Contains(u.Keys, k.ID)
 		if isNew {
-			if err := d.putKey(t, u, ChosenKey{ID: k.ID, Inactive: k.Inactive || u.Disabled, KeyOnly: true}, &seals); err != nil {
+			if err := d.putKey(t, u, ChosenKey{ID: k.ID, Secret: k.Secret, Inactive: k.Inactive, KeyOnly: true}, &seals); err != nil {
 				return err
 			}
 		}
@@ -79,7 +79,7 @@ func (d *Directory) PutSecret(ctx context.Context, user string, k ChosenKey) err
 			return cmp.Or(err, noKey(k.ID))
 		}
 		row.Secret, row.Revoked = seals.Seal([]byte(k.Secret), secretPurpose(k.ID)), row.Revoked || isNew && k.Inactive
-		return t.Put(secretKey(k.ID), row)
+		return d.storeKey(t, k.ID, row, &seals)
 	})
 }
 
@@ -96,7 +96,7 @@ func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) 
 			return err
 		}
 	}
-	if u.Disabled && !k.Inactive {
+	if k.Inactive = k.Inactive || k.KeyOnly && u.Disabled; u.Disabled && !k.Inactive {
 		if err := enableWithoutKeys(t, u); err != nil {
 			return err
 		}
@@ -106,7 +106,7 @@ func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) 
 		if old, err := rows.Get[keyRow](t, secretKey(k.ID)); err == nil && old != nil { // a damaged one is replaced
 			row.Created, row.Revoked = old.Created, old.Revoked && k.Inactive
 		}
-		return t.Put(secretKey(k.ID), row)
+		return d.storeKey(t, k.ID, row, seals)
 	}
 	switch taken, err := t.Has(secretKey(k.ID)); {
 	case err != nil:
@@ -117,7 +117,7 @@ func (d *Directory) putKey(t *rows.Tx, u *Entity, k ChosenKey, seals *seal.Key) 
 		return refuse(LimitExceeded, "Cannot exceed quota for AccessKeysPerUser: %d", KeysMax)
 	}
 	u.Keys = append(u.Keys, k.ID)
-	return t.Put(secretKey(k.ID), row)
+	return d.storeKey(t, k.ID, row, seals)
 }
 
 // KeyOwner returns the user who has an access key, and the key with its secret, even if it is inactive. NoSuchEntity:

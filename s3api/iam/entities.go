@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/s3api/limit"
+	"cairn/s3api/policy"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
@@ -80,15 +81,16 @@ func (e *Entity) ARN() string {
 // Directory contains the identities of one account.
 type Directory struct {
 	s      *Service
-	id     string // canonical user ID
-	number string // 12 digits
+	id     string           // canonical user ID
+	number string           // 12 digits
+	caller *policy.Identity // see As
 }
 
 // In returns the directory of an account by its canonical user ID. NotFound: there is no such account.
 func (s *Service) In(account string) (*Directory, error) {
 	for number, a := range s.accounts {
 		if a.ID == account {
-			return &Directory{s, a.ID, number}, nil
+			return &Directory{s: s, id: a.ID, number: number}, nil
 		}
 	}
 	return nil, errs.New(errs.NotFound, "iam", account, "there is no such account")
@@ -278,7 +280,7 @@ func (d *Directory) Delete(ctx context.Context, kind Kind, name string) error {
 
 // remove removes an entity to which nothing belongs except a boundary.
 func (d *Directory) remove(t *rows.Tx, e *Entity) error {
-	if err := errors.Join(d.bound(t, e, ""), unlinkLDAP(t, e)); err != nil {
+	if err := errors.Join(d.bound(t, e, ""), unlinkLDAP(t, e), removeOrigins(t, e.ID)); err != nil {
 		return err
 	}
 	for _, k := range []string{membersKey(e.ID), nameKey(d.number, e.Kind, e.Name), entityKey(e.ID)} {

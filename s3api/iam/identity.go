@@ -81,7 +81,12 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 		return nil, &errs.Error{Kind: errs.Corrupt, Op: "iam", Subject: "the secret of " + accessKey, Err: err}
 	}
 	c := &Credential{Secret: string(secret), Identity: s.AccountIdentity(a.ID), Expires: k.Expires, use: &use{s: s, key: accessKey}}
+	origin := k.origin(accessKey)
+	if revoked, err := isRevokedOrigin(t, origin); revoked || err != nil {
+		return nil, err
+	}
 	if k.User == "" {
+		c.Identity.Origin = origin
 		return c, nil
 	}
 	u, err := rows.Get[Entity](t, entityKey(k.User))
@@ -94,10 +99,13 @@ func (s *Service) credential(t *rows.Tx, accessKey string) (*Credential, error) 
 	if blocked, err := ldapBlocked(t, u); err != nil || blocked != "" {
 		return nil, err
 	}
-	if c.Identity, err = s.identity(t, u); err == nil && u.Service != nil {
+	if c.Identity, err = s.identity(t, u); err != nil {
+		return nil, err
+	}
+	if c.Identity.Origin = origin; u.Service != nil {
 		c.Expires = c.Identity.Expires
 	}
-	return c, err
+	return c, nil
 }
 
 // identity returns a user or role with all its policies, boundaries and tags. A policy that cannot be read denies
@@ -174,7 +182,7 @@ func (s *Service) managedPolicies(t *rows.Tx, account string, arns []string) ([]
 	if err := t.Load(keys...); err != nil {
 		return nil, err
 	}
-	out, d := make([]*policy.Policy, len(arns)), Directory{s, s.accounts[account].ID, account}
+	out, d := make([]*policy.Policy, len(arns)), Directory{s: s, id: s.accounts[account].ID, number: account}
 	for i, arn := range arns {
 		m, err := d.managed(t, arn)
 		if err != nil {
@@ -288,7 +296,7 @@ func (s *Service) RoleByARN(ctx context.Context, arn string) (*Role, error) {
 		return nil, notFound(arn, "there is no such role")
 	}
 	r, err := remember(ctx, s, "role "+arn, func(t *rows.Tx) (*Role, error) {
-		d := Directory{s, a.ID, number}
+		d := Directory{s: s, id: a.ID, number: number}
 		e, err := d.find(t, KindRole, name)
 		if errs.Is(err, errs.NotFound) || err == nil && e.ARN() != arn {
 			return nil, nil

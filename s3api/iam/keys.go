@@ -88,7 +88,7 @@ func (d *Directory) CreateKey(ctx context.Context, user string) (k AccessKey, se
 			row.User, row.Inactive, row.Expires = o.user.ID, k.Inactive, k.Expires
 		}
 		*o.keys() = append(*o.keys(), k.ID)
-		if err := t.Put(secretKey(k.ID), row); err != nil {
+		if err := d.storeKey(t, k.ID, row, &seals); err != nil {
 			return err
 		}
 		return d.putOwner(t, o)
@@ -116,23 +116,15 @@ func noKey(id string) error {
 	return refuse(NoSuchEntity, "The Access Key with id %s cannot be found.", id)
 }
 
-// SetKey makes an access key active or inactive. Activating a key of a disabled user enables the user.
+// SetKey makes an access key active or inactive. The key of a disabled user becomes active only with its user.
 func (d *Directory) SetKey(ctx context.Context, user, id string, active bool) error {
 	return d.s.change(ctx, func(t *rows.Tx) error {
 		o, row, err := d.key(t, user, id)
 		if err != nil {
 			return err
 		}
-		if active && o.user != nil && o.user.Disabled {
-			if err := enableWithoutKeys(t, o.user); err != nil {
-				return err
-			}
-			if err := d.putOwner(t, o); err != nil {
-				return err
-			}
-		}
-		row.Inactive, row.Revoked = !active, !active
-		return t.Put(secretKey(id), row)
+		row.Inactive, row.Revoked = !active || o.user != nil && o.user.Disabled, !active
+		return d.storeKey(t, id, row, nil)
 	})
 }
 
@@ -142,6 +134,11 @@ func (d *Directory) DeleteKey(ctx context.Context, user, id string) error {
 		o, row, err := d.key(t, user, id)
 		if err != nil && (o == nil || !errs.Is(err, errs.Corrupt)) { // a damaged one can be deleted
 			return err
+		}
+		if err == nil {
+			if err := keepOrigin(t, row.origin(id)); err != nil {
+				return err
+			}
 		}
 		if o.user != nil && row != nil {
 			o.user.LastKeyInactive, o.user.LastKeyExpires = row.Inactive, row.Expires

@@ -19,6 +19,8 @@ type loginRow struct {
 	Digest  []byte    `json:"digest"`
 	Created time.Time `json:"created"`
 	Renew   bool      `json:"renew,omitempty"`
+	// Serial stays the same when a user changes the password, because the new one comes from the old. See origins.go.
+	Serial string `json:"serial,omitempty" since:"5"`
 }
 
 func loginKey(user string) string        { return "w/" + user }
@@ -75,7 +77,11 @@ func (d *Directory) CreateLogin(ctx context.Context, user, password string, rene
 			return err
 		}
 		l.User = u.Name
-		return t.Put(loginKey(u.ID), &loginRow{kept(u.ID), l.Created, renew})
+		serial, err := d.newSerial(t, u.ID, "")
+		if err != nil {
+			return err
+		}
+		return t.Put(loginKey(u.ID), &loginRow{Digest: kept(u.ID), Created: l.Created, Renew: renew, Serial: serial})
 	})
 	return l, err
 }
@@ -96,6 +102,9 @@ func (d *Directory) UpdateLogin(ctx context.Context, user, password string, rene
 		}
 		if kept != nil {
 			row.Digest, row.Renew = kept(u.ID), false
+			if row.Serial, err = d.newSerial(t, u.ID, ""); err != nil {
+				return err
+			}
 		}
 		if renew != nil {
 			row.Renew = *renew
@@ -166,8 +175,12 @@ func (s *Service) SignIn(ctx context.Context, c Login) (id *policy.Identity, pro
 	if err != nil {
 		return nil, "", err
 	}
-	id, err = s.UserByID(ctx, d.id, who.ID)
-	return id, row.proof(), err
+	if id, err = s.UserByID(ctx, d.id, who.ID); err != nil {
+		return nil, "", err
+	}
+	own := *id // id is shared
+	own.Origin = originOf(who.ID, "", row.Serial)
+	return &own, row.proof(), nil
 }
 
 // proof identifies a password without revealing it, because its digest has a random part.
@@ -299,7 +312,7 @@ func (s *Service) accountCalled(ctx context.Context, name string) (*Directory, e
 	}
 	for number, a := range s.accounts {
 		if name == number || name == a.ID || name == a.Name {
-			return &Directory{s, a.ID, number}, nil
+			return &Directory{s: s, id: a.ID, number: number}, nil
 		}
 	}
 	none := errs.New(errs.NotFound, "iam", "", "there is no such account")
@@ -315,7 +328,7 @@ func (s *Service) accountCalled(ctx context.Context, name string) (*Directory, e
 		if at == nil || s.accounts[at.Account].ID == "" {
 			return none
 		}
-		d = &Directory{s, s.accounts[at.Account].ID, at.Account}
+		d = &Directory{s: s, id: s.accounts[at.Account].ID, number: at.Account}
 		return nil
 	})
 	return d, err

@@ -58,7 +58,7 @@ func (s *Service) ReadOnly(ctx context.Context) (why string, err error) {
 // exportedKinds are the first letters of the rows that another store can have as well. The identity key, and with it
 // all sessions, and the times of last use belong to one store.
 func exportedKinds() []string {
-	return strings.Fields("a b e g k l ldap ldapdisabled ldapnames ldapusers m n o p revocations u w x")
+	return strings.Fields("a b e g k l ldap ldapdisabled ldapnames ldapusers m n o origins p revocations u w x")
 }
 
 // IsCredentialRow reports whether an exported row lets a user sign in.

@@ -62,6 +62,7 @@ type keyRow struct {
 	Inactive bool      `json:"inactive,omitempty"`
 	Created  time.Time `json:"created"`
 	Expires  time.Time `json:"expires,omitzero" since:"3"` // zero: never
+	Serial   string    `json:"serial,omitempty" since:"5"` // see origins.go
 	// Revoked means that this key alone was deactivated, so that it does not return with its disabled user.
 	Revoked bool `json:"revoked,omitempty" since:"4"`
 }

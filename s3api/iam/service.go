@@ -34,6 +34,7 @@ type Service struct {
 		mu   sync.Mutex
 		told map[string]bool // rows that were already logged
 	}
+	partlyDisabled atomic.Pointer[[]*Entity] // nil: not known yet
 }
 
 // New returns a Service. It reads nothing.

@@ -3,10 +3,11 @@ package iam
 import (
 	"cmp"
 	"context"
-	"strconv"
+	"strings"
 
 	"cairn/s3api/policy"
 	"cairn/s3api/rows"
+	"cairn/storage/errs"
 )
 
 // ServiceAccount makes a user act for another one, its parent. It has the present permissions of the parent, as far as
@@ -69,6 +70,28 @@ func (d *Directory) Suspended(ctx context.Context, e *Entity) (suspended bool, e
 	return suspended, err
 }
 
+// AuthorizeForParent completes the authorization of an action on a user. The credentials of a service account have the
+// permissions of its parent, so allow must accept the action for that one, too. AccessDenied: the parent is the
+// account, and only that can obtain credentials with its permissions. The directory must come from As.
+func (d *Directory) AuthorizeForParent(ctx context.Context, e *Entity, action string, allow func(arn string, parent *Entity) error) error {
+	creates := policy.CreatesCredentials(action)
+	switch {
+	case e.Service == nil, !creates && !strings.Contains(action, "AccessKey"):
+		return nil
+	case e.Service.Parent != d.number:
+		parent, err := d.ByID(ctx, e.Service.Parent)
+		if errs.Is(err, errs.NotFound) { // then it has no permissions
+			return nil
+		} else if err != nil {
+			return err
+		}
+		return allow(parent.ARN(), parent)
+	case creates && d.caller != nil && !d.caller.Root:
+		return errs.New(errs.AccessDenied, "", e.Name, "only root can create credentials for its own service accounts")
+	}
+	return allow("arn:aws:iam::"+d.number+":root", &Entity{})
+}
+
 // parentOf returns the user of a service account, or nil if it is gone, and whether its state suspends the account.
 func parentOf(t *rows.Tx, e *Entity) (parent *Entity, suspended bool, err error) {
 	parent, err = rows.Get[Entity](t, entityKey(e.Service.Parent))
@@ -104,10 +127,6 @@ func (s *Service) inherit(t *rows.Tx, e *Entity, id *policy.Identity) error {
 	id.Groups = of.Groups
 	id.Source.Epoch += parent.Epoch
 	id.Username, id.Tags, id.Policies = cmp.Or(of.Username, of.Name), append(id.Tags, of.Tags...), append(id.Policies, of.Policies...)
-	if !id.Expires.IsZero() { // new credentials of the parent or of a sibling would outlive it
-		id.Policies = append(id.Policies, s.policyOf("the expiry of service account "+e.Name, `{"Statement":{"Effect":"Deny",`+
-			`"Action":["iam:CreateAccessKey","iam:CreateLoginProfile","iam:UpdateLoginProfile"],"NotResource":`+strconv.Quote(id.ARN)+`}}`))
-	}
 	if of.Boundary != nil {
 		id.Limits = append(id.Limits, of.Boundary)
 	}

@@ -93,6 +93,9 @@ func (s *Service) Run(ctx context.Context) {
 	for {
 		ended := !retry.Sleep(ctx, usesPause)
 		s.flushUses(context.WithoutCancel(ctx))
+		if err := s.findPartlyDisabled(ctx); err != nil && ctx.Err() == nil {
+			worker.Fail(ctx, err)
+		}
 		worker.Report(ctx, nil)
 		if ended {
 			return

@@ -4,6 +4,7 @@
 package iamapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
+	"cairn/storage/errs"
 )
 
 // Service returns the IAM service for package query.
@@ -76,7 +78,7 @@ func perform(s *iam.Service, a action, sp spec, c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &request{Call: c, ctx: iam.WithReplay(c.Context, replay), iam: s, dir: dir, action: "iam:" + a.name, spec: sp}
+	r := &request{Call: c, ctx: iam.WithReplay(c.Context, replay), iam: s, dir: dir.As(c.Who), action: "iam:" + a.name, spec: sp}
 	if err := sp.check(c.Form); err != nil {
 		return nil, err
 	}
@@ -89,7 +91,28 @@ func perform(s *iam.Service, a action, sp spec, c *query.Call) (any, error) {
 			return nil, err
 		}
 	}
+	if err := r.authorizeForParent(); err != nil {
+		return nil, err
+	}
 	return a.do(r)
+}
+
+// authorizeForParent checks a request that may be about the credentials of a service account.
+func (r *request) authorizeForParent() error {
+	name := cmp.Or(r.text("UserName"), r.Who.Name)
+	if name == "" || r.Who.Root || r.action == "iam:GetAccessKeyLastUsed" { // it names a key, not a user
+		return nil
+	}
+	e, err := r.dir.Get(r.ctx, iam.KindUser, name)
+	if _, refused := errors.AsType[*iam.Refusal](err); refused { // the action reports it
+		return nil
+	} else if err == nil {
+		err = r.dir.AuthorizeForParent(r.ctx, e, r.action, func(arn string, _ *iam.Entity) error { return r.authorize(arn) })
+	}
+	if errs.Is(err, errs.AccessDenied) {
+		return &query.Error{Status: 403, Code: "AccessDenied", Message: errs.Message(err)}
+	}
+	return err
 }
 
 func status(code string) int {

@@ -178,6 +178,7 @@ func (c *Call) Respond(ctx context.Context) (status int, body []byte, err error)
 	if c.iam, err = c.h.cfg.Identities.In(c.Caller.Account); err != nil {
 		return 0, nil, err
 	}
+	c.iam = c.iam.As(c.Caller)
 	c.ctx, c.dir = ctx, miniopolicy.NewDirectory(c.iam)
 	result, err := c.action.do(c)
 	if err != nil {

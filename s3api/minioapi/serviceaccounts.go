@@ -62,7 +62,16 @@ func (c *Call) service(actions ...string) (s miniopolicy.ServiceAccount, err err
 	if s, err = c.dir.ServiceAccount(c.ctx, key); err != nil {
 		return s, err
 	}
-	return s, c.authorizeForParent(s.Parent, actions...)
+	e, _, err := c.iam.KeyOwner(c.ctx, key)
+	for i := 0; i < len(actions) && err == nil; i++ {
+		err = c.iam.AuthorizeForParent(c.ctx, e, actions[i], func(arn string, parent *iam.Entity) error {
+			return c.authorize(resource{arn: arn, tags: parent.Tags, boundary: parent.Boundary}, actions[i])
+		})
+	}
+	if errs.Is(err, errs.AccessDenied) {
+		err = c.denied("to create or change service accounts of root")
+	}
+	return s, err
 }
 
 // parseExpiry reads the end of a service account. Clients write "never" as the zero time or as the start of 1970.

@@ -34,6 +34,9 @@ func Decide(id *Identity, owner string, ofResource *Policy, r *Request) Verdict 
 	if id == nil || v.Decided == Deny {
 		return v
 	}
+	if !id.Expires.IsZero() && CreatesCredentials(r.Action) && r.Resource != id.ARN {
+		return Verdict{Decided: Deny, By: "the expiry of the service account, which the credentials of other users would outlive"}
+	}
 	if id.Parent != nil {
 		v = id.inherit(v, within, Decide(id.Parent, owner, ofResource, r))
 	}

@@ -20,11 +20,19 @@ func (id *Identity) inherit(own Verdict, within bool, parent Verdict) Verdict {
 		return own // as at AWS, policies can grant access by its own name and tags
 	case !parent.Allowed:
 		return parent
+	case !within && own.Allowed: // a grant to everyone, or to its own name, does not lift the limit of a service account
+		return Verdict{By: "the limit of the service account, a boundary or a session policy does not allow it"}
 	case !own.Allowed && within && !id.Parent.Root: // the account itself passes on only what AdministratorAccess allows
 		return parent
 	}
 	own.OfResource = own.OfResource || own.Allowed && parent.OfResource // so that a public access block stops both
 	return own
+}
+
+// CreatesCredentials reports whether an action gives the caller a secret of the user that it is about.
+func CreatesCredentials(action string) bool {
+	return strings.EqualFold(action, "iam:CreateAccessKey") || strings.EqualFold(action, "iam:CreateLoginProfile") ||
+		strings.EqualFold(action, "iam:UpdateLoginProfile")
 }
 
 // sharingDenied reports whether a statement denies ShareAction on the object of a request, on its listed prefix, or on

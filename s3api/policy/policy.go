@@ -42,7 +42,10 @@ type Request struct {
 	// AllBelow means that Key is a prefix, and that the request stands for all versions of all objects with it. An Allow
 	// must cover them all, and a Deny counts if it can match any. Keys returns only the tags that they all have.
 	AllBelow bool
-	Keys     Keys // nil: the request has no condition keys
+	// AllListings means that the request also stands for the listings of all longer prefixes than its s3:prefix. A Deny
+	// counts if it can match any.
+	AllListings bool
+	Keys        Keys // nil: the request has no condition keys
 
 	sharesBucket bool // it asks for ShareAction on a bucket: see namesSharing
 }
@@ -183,6 +186,7 @@ func (s *statement) holds(e *evaluation) bool {
 			if !s.deny {
 				return false
 			}
+		case e.r.AllListings && s.deny && c.key == "s3:prefix" && c.canHoldBelow(e):
 		case !c.holds(e, s.deny) && !(s.deny && c.protects(e)):
 			return false
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// This file decides requests with AllBelow. In doubt, a Deny matches and an Allow does not.
+// This file decides requests with AllBelow or AllListings. In doubt, a Deny matches and an Allow does not.
 
 // coversPrefix reports whether a pattern matches all keys with the request's prefix or, with some, at least one.
 func (e *evaluation) coversPrefix(r *resource, some bool) bool {
@@ -46,6 +46,27 @@ func canMatchPrefix(pattern, prefix []byte) bool {
 		}
 	}
 	return len(prefix) == 0
+}
+
+// canHoldBelow reports whether a condition on s3:prefix may hold for a prefix that begins with the request's.
+func (c *condition) canHoldBelow(e *evaluation) bool {
+	given := e.values(c.key)
+	if len(given) != 1 || c.kind != text {
+		return false
+	}
+	prefix := []byte(given[0])
+	return c.negate != slices.ContainsFunc(c.values, func(v value) bool {
+		pattern, ok := e.fill(nil, v.text, len(prefix))
+		switch {
+		case !ok:
+			return false
+		case c.negate: // the value exempts all of them
+			return bytes.HasSuffix(pattern, []byte{many}) && e.match(pattern, prefix)
+		case c.test == equalsFold:
+			return canMatchPrefix(bytes.ToLower(pattern), bytes.ToLower(prefix))
+		}
+		return canMatchPrefix(pattern, prefix)
+	})
 }
 
 // variesByVersion reports whether a condition can hold for some versions and not for others.

@@ -42,9 +42,9 @@ func (a *author) Condition(name string) []string {
 	return nil
 }
 
-// encodeAuthor returns nil for an account itself.
+// encodeAuthor returns nil for an account itself, unless it uses a key that can be revoked.
 func encodeAuthor(by objects.Account) ([]byte, error) {
-	if by.Identity == nil || by.Is(by.ID) {
+	if by.Identity == nil || by.Is(by.ID) && by.Identity.Origin == "" {
 		return nil, nil
 	}
 	who, err := credentials.EncodeIdentity(by.Identity)

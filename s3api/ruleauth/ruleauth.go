@@ -71,7 +71,7 @@ func (c Checker) MaySend(ctx context.Context, bucket string, rule *metapb.Replic
 	const advice = "restore the author's access, or put the bucket's rules again unchanged to become their author"
 	id, err := c.Authors.ResolveIdentity(ctx, a.Who)
 	if errs.Is(err, errs.NotFound) {
-		return denied("the author of its rule, %s, was deleted: put the bucket's rules again unchanged to become their author", a.ARN)
+		return denied("the author of its rule, %s, was deleted or has used a revoked key: put the bucket's rules again unchanged to become their author", a.ARN)
 	}
 	if err == nil {
 		by := objects.Account{ID: id.Account, Identity: id, Request: objects.Request{Keys: a}}

@@ -48,6 +48,9 @@ func (s *service) issue(c *query.Call, session *credentials.Session) (*issued, *
 	if err != nil {
 		return nil, nil, err
 	}
+	if session.OfProvider() {
+		s.cfg.Credentials.RecordSignIn(c.Context, session)
+	}
 	return &issued{AccessKeyId: t.AccessKey, SecretAccessKey: t.SecretKey, SessionToken: t.Token, packed: t.PackedPercent,
 		Expiration: time.Unix(session.Until, 0).UTC().Format(time.RFC3339)}, who, nil
 }

@@ -16,6 +16,7 @@ import (
 	"cairn/s3api/query"
 	"cairn/s3api/sts"
 	"cairn/storage/errs"
+	"cairn/test/testkit/iamtest"
 )
 
 const (
@@ -25,6 +26,7 @@ const (
 
 // directory contains the identities of a store: the account owner, its user ann, a role and an identity provider.
 type directory struct {
+	iamtest.NoRevocations
 	role     *iam.Role
 	provider *iam.Provider
 	ann      *policy.Identity

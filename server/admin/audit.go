@@ -19,7 +19,7 @@ var (
 		doc: "Disables the audit trail.",
 	}
 	FindRecords = Endpoint[*status.AuditQuery, AuditResponse]{
-		pattern: "POST /v1/audit/records", action: "cairn:FindRecords", errors: lookupErrors,
+		pattern: "POST /v1/audit/records", action: "cairn:FindRecords", errors: userErrors,
 		doc:     "Finds the newest audit records for a query.",
 		request: plainJSONBody[status.AuditQuery]("the query"),
 	}

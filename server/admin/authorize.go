@@ -32,6 +32,7 @@ type Caller struct {
 	Secure               bool   // the request used TLS
 	Action               string // "cairn:GetStatus"
 	Bucket               string // that the request concerns; "": the whole store
+	Reveals              Disclosure
 }
 
 // KeysError reports credentials that belong to no user or account.
@@ -97,6 +98,7 @@ func (a *authorizer) allow(r *http.Request, route *routing.Route) (routing.Calle
 		return routing.Caller{}, &KeysError{}
 	}
 	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
+	c.Reveals, _ = Revealed(route.Pattern, route.Action, r.URL.Query())
 	if route.Resource == routing.Bucket {
 		c.Bucket = r.URL.Query().Get("bucket")
 	}

@@ -7,12 +7,15 @@ import (
 	"cairn/storage/errs"
 )
 
-// Operations for quotas and rate limits. The owner of a bucket can read its limits, but not change them.
+// LimitsAction is the action of reading limits. Every account can allow it, for its own limits.
+const LimitsAction = "cairn:GetLimits"
+
+// Operations for quotas and rate limits.
 var (
 	ListLimits = List[status.LimitSubject, *status.Limits]{
-		pattern: "GET /v1/limits", action: "cairn:GetLimits", resource: routing.Bucket, pool: bucketScans,
-		errors: lookupErrors, item: "subject", options: batchLines, request: limitSubjectParams,
-		doc: "`cairn limits list --json`.",
+		pattern: "GET /v1/limits", action: LimitsAction, resource: routing.Bucket, pool: bucketScans,
+		errors: userErrors, item: "subject", options: batchLines, request: limitSubjectParams,
+		doc: "`cairn limits list --json`. Other accounts than root get only their own limits.",
 	}
 	SetLimits = Endpoint[LimitsChange, *status.Limits]{
 		pattern: "POST /v1/limits", action: "cairn:ChangeLimits", errors: userErrors.with(statuses{errs.InvalidRequest: 409}),

@@ -40,8 +40,17 @@ var (
 		pattern: "POST /v1/users/{name}/disable", action: "cairn:ChangeUsers", errors: userErrors, request: userStateParams,
 		doc: "Disables the user, or only one of the keys.",
 	}
+	RevokeKey = Endpoint[RevokeRequest, RevokedCredentials]{
+		pattern: "POST /v1/userkeys/revoke", action: "cairn:ChangeUsers", planAction: "cairn:ChangeUsers", errors: userErrors,
+		doc: "`cairn user revoke --json`.",
+		request: func(c *codec, in *RevokeRequest) {
+			c.text("key", &in.AccessKey)
+			c.plan(&in.Plan)
+			c.require(in.AccessKey != "" && c.unambiguous("key"), "specify one access key with the parameter key")
+		},
+	}
 	ExplainAccess = Endpoint[ExplainQuery, status.Explanation]{
-		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: lookupErrors, options: compactJSON,
+		pattern: "GET /v1/auth/explain", action: "cairn:ExplainAccess", errors: userErrors, options: compactJSON,
 		doc: "`cairn auth explain --json`. `context=KEY=VALUE` and `group` can be repeated. `request=ID` explains a denial by this node.",
 		request: func(c *codec, q *ExplainQuery) {
 			c.text("request", &q.Request)
@@ -75,6 +84,24 @@ func userParams(c *codec, in *UserSelector) {
 	c.segment("name", &in.Name)
 	c.text("key", &in.AccessKey)
 	c.require(in.AccessKey != "" || !c.query.Has("key"), "key is empty: specify an access key, or omit key to select the whole user")
+}
+
+// RevokeRequest names an access key that has leaked.
+type RevokeRequest struct {
+	AccessKey string
+	Plan      bool
+}
+
+// RevokedCredentials lists the keys and passwords that a revocation ends.
+type RevokedCredentials struct {
+	Credentials []RevokedCredential `json:"credentials"`
+	Incomplete  bool                `json:"incomplete,omitempty"` // the key may have created others, of which there is no record
+}
+
+// RevokedCredential is an access key or, without one, a password.
+type RevokedCredential struct {
+	Owner     string `json:"owner"` // ARN
+	AccessKey string `json:"access_key,omitempty"`
 }
 
 // UserSpec describes the user to create.
@@ -125,6 +152,8 @@ type User struct {
 	Suspended bool   `json:"suspended,omitempty"`
 	DN        string `json:"dn,omitempty"`      // of a directory user
 	Blocked   string `json:"blocked,omitempty"` // why the directory denies it all access
+	// KeysHidden means that Keys and Password are left out, because the caller is denied iam:ListAccessKeys.
+	KeysHidden bool `json:"keys_hidden,omitempty"`
 	// DirectoryName is the name with which a directory user signs in.
 	DirectoryName string `json:"directory_name,omitempty"`
 	// MappedGroups are the IAM groups that a directory user has through group mappings.

@@ -153,6 +153,9 @@ func (c *console) listLinks(w http.ResponseWriter, r *http.Request, p *Person) {
 	if err == nil {
 		all, err = c.cfg.Links.List(r.Context(), p.Keys, scope)
 	}
+	if err == nil && scope != links.Own && !p.Root {
+		all, err = c.hideLinkedNames(r, p, all)
+	}
 	if err != nil {
 		writeLinkError(w, err)
 		return

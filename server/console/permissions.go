@@ -36,6 +36,8 @@ type PermissionQuery struct {
 	User   string `json:"user,omitempty"`   // that an action of IAM changes
 	// OwnAccount asks about an action of cairn within the caller's account, instead of in the whole store.
 	OwnAccount bool `json:"-"`
+	// UnlessDenied asks about an action of S3 that needs no Allow.
+	UnlessDenied bool `json:"-"`
 }
 
 // Access describes what a user can open.

@@ -194,13 +194,21 @@ func (v *visit) list(query client.ListQuery) (l client.Page, size int64, err err
 	defer release()
 	var k client.Recorder
 	l, err = v.c.listPage(v.r.Context(), v.r, v.as, &k, v.link.Bucket, query)
+	if err == nil {
+		err = v.omitUnshared(&l)
+	}
 	return l, int64(k.Body.Len()), err
 }
 
 // serveFolderPage responds with the page of a folder: up to 1000 files at a time.
 func (v *visit) serveFolderPage(below, after string) {
 	prefix := v.link.Key + below
-	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: after}}
+	key, err := v.positionKey()
+	if err != nil {
+		v.serveS3Error(err)
+		return
+	}
+	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: openPosition(key, after)}}
 	l, size, err := v.list(query)
 	if err != nil {
 		v.serveS3Error(err)
@@ -241,11 +249,11 @@ func (v *visit) serveFolderPage(below, after string) {
 		rows++
 	}
 	fmt.Fprint(b, "</tbody></table>")
-	if rows == 0 {
+	if rows == 0 && l.Next == nil {
 		fmt.Fprint(b, `<p class="quiet">This folder is empty.</p>`)
 	}
 	if l.Next != nil {
-		token := sigv4.EscapeQuery(l.Next.Token)
+		token := sealPosition(key, l.Next.Token)
 		fmt.Fprintf(b, `<p><a class="button" href="%s">More files</a></p>`, html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&after="+token))
 	}
 	_ = b.Flush() // the client is gone

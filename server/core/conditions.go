@@ -32,6 +32,11 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
 	add("archive-unreadable", "", retrievalTrouble(c.Retriever.Failure()))
+	if users := c.Identities.PartlyDisabled(); len(users) > 0 {
+		add("users-partly-disabled", "passwords", fmt.Sprintf("An earlier release has disabled only the keys of %s (%d in all). "+
+			"To end a user's password and links too, run 'cairn user disable NAME'. To keep them, add --key with one of its keys",
+			strings.Join(users[:min(len(users), 10)], ", "), len(users)))
+	}
 	add("audit", "", auditTrouble(c.Audit.Here()))
 	if text := c.applyProblem.Load(); text != nil {
 		add("file-not-applied", "", *text)

@@ -28,6 +28,15 @@ type Service struct {
 	Identities *iam.Service
 	Accounts   []iam.Account
 	ReadSystem func(context.Context, func(pebble.Reader) error) error
+
+	only string // see Only
+}
+
+// Only returns a Service whose lists contain only one account (a canonical user ID), with its buckets, users and roles.
+func (s *Service) Only(account string) *Service {
+	own := *s
+	own.only, own.Accounts = account, slices.DeleteFunc(slices.Clone(s.Accounts), func(a iam.Account) bool { return a.ID != account })
+	return &own
 }
 
 // Subject names whose limits are meant.

@@ -156,10 +156,12 @@ func (s *Service) storageEntries(ctx context.Context) (all []entry, err error) {
 			return nil, err
 		}
 		for _, row := range page {
+			if after = storage.BucketID(row.Id); s.only != "" && row.Owner != s.only {
+				continue
+			}
 			if err := add(s.bucketEntry(ctx, row)); err != nil {
 				return nil, err
 			}
-			after = storage.BucketID(row.Id)
 		}
 		more = len(page) == pageSize
 	}

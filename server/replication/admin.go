@@ -25,7 +25,8 @@ type service struct {
 
 // AdminHandlers serves the operations of the admin API for sites, replication and failover. ruleChanger returns the
 // account whose permissions apply when a request changes the rules of a bucket.
-func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context) objects.Account) []admin.Handler {
+func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context) objects.Account,
+	names func(context.Context) status.NameFilter) []admin.Handler {
 	s := &service{c, env, ruleChanger}
 	return []admin.Handler{
 		admin.ListSites.Handle(s.listSites),
@@ -34,7 +35,7 @@ func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context)
 		admin.RemoveSite.Handle(s.removeSite),
 		admin.GetReplication.Handle(func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			all, err := c.Replication.TestedStatus(ctx, bucket)
-			return append([]status.Replication{}, all...), err // never null
+			return append([]status.Replication{}, names(ctx).Replication(all)...), err // never null
 		}),
 		admin.GetReplicationGaps.Handle(func(ctx context.Context, bucket string) ([]status.ReplicationGap, error) {
 			all, err := c.Failover.Gaps(ctx, bucket)

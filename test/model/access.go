@@ -15,6 +15,7 @@ func (s *site) auditAccess() error {
 	w := s.world
 	for _, g := range w.ref.grants {
 		s.auditLinks(g)
+		s.auditLeaks(g)
 		state := g.on(s.name).value
 		if state == accessUnknown {
 			continue
@@ -56,19 +57,24 @@ func beginSession(c *call) error {
 	if !ok || c.site.format < 3 {
 		return errSkip
 	}
+	session, err := c.site.sessionOf(sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey})
+	if err == nil {
+		g.sessions = append(g.sessions, session)
+	}
+	return err
+}
+
+func (s *site) sessionOf(keys sigv4.Keys) (sigv4.Keys, error) {
 	var out struct {
 		AccessKey string `xml:"GetSessionTokenResult>Credentials>AccessKeyId"`
 		SecretKey string `xml:"GetSessionTokenResult>Credentials>SecretAccessKey"`
 		Token     string `xml:"GetSessionTokenResult>Credentials>SessionToken"`
 	}
-	err := c.site.sendXML(request{
-		method: http.MethodPost, service: "sts", keys: &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey},
+	err := s.sendXML(request{
+		method: http.MethodPost, service: "sts", keys: &keys,
 		header: map[string]string{"Content-Type": "application/x-www-form-urlencoded"}, body: []byte("Action=GetSessionToken&Version=2011-06-15&DurationSeconds=129600"),
 	}, &out)
-	if err == nil {
-		g.sessions = append(g.sessions, sigv4.Keys(out))
-	}
-	return err
+	return sigv4.Keys(out), err
 }
 
 // setBucketPolicy makes a bucket public, or private again.

@@ -22,6 +22,7 @@ type grant struct {
 	accessKey, secretKey string
 	sites                map[string]*fact[accessState]
 	sessions             []sigv4.Keys // created with the key; each is valid only at one site
+	leaks                []*leakedKey
 	links                []*shareLink
 	rule                 *authoredRule
 	mapping              *groupMapping // if set, the grant has no user and no bucket

@@ -145,6 +145,7 @@ func operatorOperations() []operation {
 		{name: "directory-disable", feature: access, weight: 2, commands: "ldap sync,ldap remove", run: disableInDirectory},
 		{name: "directory-fault", feature: access, weight: 1, run: failDirectory},
 		{name: "revoke-user", feature: access, weight: 3, commands: "user disable,user delete", run: revokeUser, toPrimary: true},
+		{name: "leak-key", feature: access, weight: 2, commands: "user rotate,user delete,user revoke", run: leakKey, toPrimary: true},
 		{name: "enable-user", feature: access, weight: 1, commands: "user enable,user password", run: enableUser},
 		{name: "create-key", feature: encryption, weight: 3, commands: "keys create,keys service add", run: createKey},
 		{name: "change-key", feature: encryption, weight: 4, run: changeKey,

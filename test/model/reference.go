@@ -308,6 +308,9 @@ func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 	}
 	for _, g := range r.grants {
 		g.on(site).forgetSince(t)
+		for _, leak := range filter(g.leaks, func(l *leakedKey) bool { return l.site == site }) {
+			leak.revoked.forgetSince(t)
+		}
 		for _, link := range g.linksOf(site) {
 			link.ended.forgetSince(t)
 		}

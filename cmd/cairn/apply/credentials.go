@@ -43,7 +43,7 @@ func sessionsNote(user entity) string {
 	if user.after().isTrue("disabled") {
 		return ""
 	}
-	return "existing sessions stay valid; if the key has leaked, disable the user"
+	return "existing sessions stay valid; if the key has leaked, revoke it"
 }
 
 // secretCheck is the comparison of a secret key with the store's.
@@ -146,7 +146,7 @@ func (p *planner) planUserState(e entity) {
 			p.annotate(key.at.in("disabled"), sessionsNote(e))
 			p.call(restricting, e, "UpdateAccessKey", "AccessKeyId", id, "Status", "Inactive", iam.ReplayParameter, p.replay().Encode())
 		case after.isTrue("disabled"):
-			p.reject(key.at, "enabling this key would enable its user: add 'disabled: false' to the user, or leave the key disabled")
+			p.reject(key.at, "this key cannot work while its user is disabled: add 'disabled: false' to the user, or leave the key disabled")
 		default:
 			secret, _ := p.file.secret(key.want.child("secret"), false) // planCredentials reports the error
 			a := p.admit(e, key.at, admin.RevocationQuery{AccessKey: id, SecretKey: secret}, keyAdvice)

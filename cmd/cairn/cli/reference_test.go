@@ -171,13 +171,17 @@ func routeReference(t *testing.T, operations []admin.Handler) string {
 
 // permission describes what a caller of the route needs.
 func permission(r routing.Route) string {
-	switch {
-	case r.Access == routing.Public:
+	if r.Access == routing.Public {
 		return "none"
-	case r.Resource == routing.Bucket:
-		return codeList(r.Action) + " (or one bucket)"
 	}
-	return codeList(r.Action)
+	text := codeList(r.Action)
+	if r.Resource == routing.Bucket {
+		text += " (or one bucket)"
+	}
+	if d, _ := admin.Revealed(r.Pattern, r.Action, nil); len(d.Actions)+len(d.InHandler) > 0 {
+		text += "; reveals " + codeList(append(d.Actions, d.InHandler...)...)
+	}
+	return text
 }
 
 func settingsReference(parser *kong.Kong) (page string) {

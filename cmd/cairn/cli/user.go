@@ -25,6 +25,7 @@ type userCmd struct {
 	Password userPasswordCmd `cmd:"" effect:"changes" help:"Create a password for a user, to sign in to the console."`
 	Disable  userDisableCmd  `cmd:"" effect:"changes" help:"Disable a user, or one of its keys."`
 	Enable   userEnableCmd   `cmd:"" effect:"changes" help:"Enable a user, or one of its keys."`
+	Revoke   userRevokeCmd   `cmd:"" effect:"removes" help:"End a leaked key, and everything that came from it."`
 	Delete   userDeleteCmd   `cmd:"" also:"remove" effect:"removes" help:"Delete a user, or one of its keys."`
 }
 
@@ -92,7 +93,7 @@ func printKey(w io.Writer, c *admin.Client, k *admin.UserKey, asJSON bool, try s
 	terminal.Fprintf(w, "# The key of user %s. The secret key is not shown again.\n#\n#     access key  %s\n#     secret key  %s\n#\n", k.User, k.AccessKey, k.SecretKey)
 	terminal.Fprintf(w, "export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\nexport AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=%s\n", quote(k.AccessKey), quote(k.SecretKey), quote(k.Endpoint), k.Region)
 	if k.Disabled {
-		terminal.Fprintf(w, "#\n# The user is disabled. To enable it with this key and its password, run 'cairn user enable %s --key %s'.\n", k.User, k.AccessKey)
+		terminal.Fprintf(w, "#\n# The user is disabled. To enable it with all its keys and its password, run 'cairn user enable %s'.\n", k.User)
 	}
 	if try != "" {
 		terminal.Fprintf(w, "#\n# Then: %s\n", try)
@@ -148,6 +149,8 @@ func (l *userListCmd) Run(ctx context.Context, d Deps) error {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(password)", credentialState(u, !u.Disabled))
 		} else if u.DN != "" {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s %-20s %s\n", u.Name, u.Account, "(directory)", credentialState(u, !u.Disabled))
+		} else if u.KeysHidden {
+			terminal.Fprintf(d.Stdout, "%-24s %-12s a policy hides its keys from you\n", u.Name, u.Account)
 		} else if len(u.Keys) == 0 {
 			terminal.Fprintf(d.Stdout, "%-24s %-12s no key\n", u.Name, u.Account)
 		}
@@ -351,7 +354,6 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	if err != nil {
 		return err
 	}
-	before, _ := admin.GetUser.Call(ctx, client, f.Name) // only for printEffects
 	change := admin.DisableUser
 	if enabled {
 		change = admin.EnableUser
@@ -361,13 +363,13 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
 	if u, unknown := admin.GetUser.Call(ctx, client, f.Name); unknown == nil { // the caller may lack the permission
-		f.printEffects(d, u, enabled, before.Disabled)
+		f.printEffects(d, u, enabled)
 	}
 	return err
 }
 
 // printEffects prints what the change has done, or has not done, in addition to what it names.
-func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool) {
+func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled bool) {
 	if u.DirectoryName != "" && u.DirectoryName != f.Name {
 		terminal.Fprintf(d.Stdout, "In the directory, this user is %s (%s).\n", u.DirectoryName, u.DN)
 	}
@@ -379,9 +381,9 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool
 	}
 	switch {
 	case f.Key != "" && !enabled && !u.Disabled:
-		terminal.Fprintln(d.Stdout, sessionsRemain)
-	case f.Key != "" && wasDisabled && !u.Disabled:
-		terminal.Fprintf(d.Stdout, "This has also enabled the user %s, with its password, service accounts and replication rules.\n", f.Name)
+		terminal.Fprintf(d.Stdout, sessionsRemain, quote(f.Key))
+	case f.Key != "" && enabled && u.Disabled:
+		terminal.Fprintf(d.Stdout, "The user is disabled, so the key works only after 'cairn user enable %s'.\n", f.Name)
 	case f.Key == "" && !enabled:
 		terminal.Fprintln(d.Stdout, rulesStop)
 	case f.Key == "":
@@ -395,7 +397,7 @@ func (f *keyFlags) printEffects(d Deps, u *admin.User, enabled, wasDisabled bool
 
 const suspendedByParent = "The service account is suspended, because its user %s is deleted, is disabled or has only inactive keys.\n"
 
-const sessionsRemain = "This does not end STS sessions and share links that were created with the key. If it has leaked, also disable the user, and then enable it again."
+const sessionsRemain = "This does not end STS sessions and share links that were created with the key. If it has leaked, run 'cairn user revoke %s'.\n"
 
 const rulesStop = "If the user has written replication rules, they send nothing more. To take them over, put them again unchanged."
 
@@ -424,7 +426,7 @@ func (c *userDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if c.Which.Key == "" {
 		terminal.Fprintln(d.Stdout, rulesStop)
 	} else {
-		terminal.Fprintln(d.Stdout, sessionsRemain)
+		terminal.Fprintf(d.Stdout, sessionsRemain, quote(c.Which.Key))
 	}
 	return err
 }

@@ -61,7 +61,7 @@ type Link struct {
 	// BucketID tells the bucket from a later one of the same name. It is 0 in links from before format 4.
 	BucketID uint64 `json:"bucket_id,omitempty" since:"4"`
 	// Renewed is when an identity provider last vouched for the creator. It is zero for other creators, and in links from
-	// before format 4.
+	// before format 4 until their next visit.
 	Renewed time.Time `json:"renewed,omitzero" since:"4"`
 
 	// Suspended is a result of List: the link does not work because of its creator's state, but may work again.
@@ -179,7 +179,7 @@ func (s *Store) Create(ctx context.Context, by sigv4.Keys, l Link, lasts time.Du
 	l.ID, l.Session, l.Digest = rand.Text()[:idChars], session, digest[:]
 	l.Created = s.cfg.Now().UTC().Truncate(time.Second)
 	l.Until = l.Created.Add(lasts)
-	if len(session.Context["aws:federatedprovider"]) > 0 {
+	if session.OfProvider() {
 		l.Renewed = l.Created
 	}
 	if err = s.add(ctx, &l, nil); errs.Is(err, errs.EntityTooLarge) {
@@ -337,10 +337,13 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 	}
 	id, secret := token[:idChars], token[idChars:]
 	var l *Link
-	var replaced bool
+	var replaced, undated bool
 	err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		if l, err = rows.Get[Link](rows.New(r, operation), prefix+id); err == nil && l != nil {
 			replaced, err = l.bucketReplaced(r)
+		}
+		if err == nil && l != nil {
+			undated, err = l.lacksRenewal(r)
 		}
 		return err
 	})
@@ -353,6 +356,11 @@ func (s *Store) Open(ctx context.Context, token string) (Link, sigv4.Keys, error
 	digest := sha256.Sum256([]byte(secret))
 	if subtle.ConstantTimeCompare(digest[:], l.Digest) != 1 || s.expired(l) || s.needsRenewal(l) || replaced {
 		return Link{}, sigv4.Keys{}, missing
+	}
+	if undated {
+		if err := rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return s.renew(t, []Link{*l}) }); err != nil {
+			return Link{}, sigv4.Keys{}, err
+		}
 	}
 	l.Normalize() // earlier versions did not
 	keys, err := s.keys(ctx, l)

@@ -334,3 +334,20 @@ func TestSignInDoesNotRenewALinkWithALostGroup(t *testing.T) {
 	s.opens("with a kept group", kept, true)
 	s.opens("with a lost group", lost, false)
 }
+
+func TestOldLinksOfAProvidersUserBeginTheirWeekAfterTheUpgrade(t *testing.T) {
+	s := newStage(t)
+	s.meta.Format = cluster.Format3
+	k, err := s.finder.Issue(t.Context(), &credentials.Session{Account: "root-id", Context: map[string][]string{"aws:federatedprovider": {"dex"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, token := s.create(sigv4.Keys{AccessKey: k.AccessKey, Token: k.Token}, "a", links.LifetimeMax)
+	s.meta.Format = cluster.FormatNewest
+	for i, days := range []int{30, 6, 1} {
+		s.now = s.now.AddDate(0, 0, days)
+		if _, _, err := s.Open(t.Context(), token); (err == nil) != (i < 2) {
+			t.Errorf("visit %d: got %v, want only the last one to fail", i, err)
+		}
+	}
+}

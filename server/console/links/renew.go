@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/s3api/credentials"
 	"cairn/s3api/policy"
@@ -13,14 +14,19 @@ import (
 	"cairn/storage/errs"
 )
 
-// renewalTime is how long a link works after its creator's last sign-in at an identity provider. Providers do not
-// report whom they disable, so only a sign-in shows that the person is still there.
-const renewalTime = 7 * 24 * time.Hour
-
 const renewBatch = 25 // links in one transaction
 
 func (s *Store) needsRenewal(l *Link) bool {
-	return !l.Renewed.IsZero() && s.cfg.Sessions.Latest(s.cfg.Now()).Sub(l.Renewed).Abs() >= renewalTime
+	return !l.Renewed.IsZero() && s.cfg.Sessions.Latest(s.cfg.Now()).Sub(l.Renewed).Abs() >= credentials.RenewalTime
+}
+
+// lacksRenewal reports whether a link from before format 4 can now begin its seven days.
+func (l *Link) lacksRenewal(r sysstate.Reader) (bool, error) {
+	if !l.Renewed.IsZero() || !l.Session.OfProvider() {
+		return false, nil
+	}
+	store, err := r.Store()
+	return cluster.Format(store.GetStoreFormat()) >= cluster.Format4, err
 }
 
 // Renew keeps the links of a person working, who has just signed in at an identity provider.
@@ -35,7 +41,7 @@ func (s *Store) Renew(ctx context.Context, by sigv4.Keys) error {
 		return err
 	})
 	own = slices.DeleteFunc(own, func(l Link) bool {
-		return l.Renewed.IsZero() || s.expired(&l) || !sameCreator(session, l.Session)
+		return !l.Session.OfProvider() || s.expired(&l) || !sameCreator(session, l.Session)
 	})
 	if err == nil && len(own) > 0 {
 		own, err = s.withinGroups(ctx, &session, own)

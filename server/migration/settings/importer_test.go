@@ -170,7 +170,7 @@ func TestUsersAreImportedAsPlannedAndGainNothing(t *testing.T) {
 		}
 	}
 
-	b.must(d.SetKey(ctx, "dan", "dan", true)) // as 'cairn user enable' does
+	b.must(d.SetUserDisabled(ctx, "dan", false)) // as 'cairn user enable' does
 	b.gets("dan", "GET photos", 200)
 
 	b.must(d.SetKey(ctx, "app", "app", false))

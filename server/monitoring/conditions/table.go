@@ -227,6 +227,12 @@ func ofNodes() []Row {
 		Do:    "Its users may keep their access, even if they are disabled there. Run 'cairn ldap test' to find the cause",
 		find:  reported("directory"),
 	}, {
+		Name: "users-partly-disabled", Severity: status.Notice,
+		When:  "a release before 0.4.0 has disabled all keys of a user who has a password",
+		Title: "Users with disabled keys can still sign in",
+		Do:    "Disable each of these users again. To keep its password and links, disable only one of its keys",
+		find:  reported("users-partly-disabled"),
+	}, {
 		Name: "audit", Severity: status.Warning, After: 10 * time.Minute,
 		When:  "audit records cannot be delivered, or were dropped",
 		Title: "Audit records of node %s are not delivered",

@@ -22,24 +22,25 @@ import (
 // unadvised are the conditions without a state in advisedStates, with the reason.
 func unadvised() map[string]string {
 	return map[string]string{
-		"class-short":          "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
-		"old-key-shares":       "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
-		"drive-rolled-back":    "it ends without a command: TestRolledBackDriveCatchesUp",
-		"metadata-set-aside":   "TestRolledBackNodeCatchesUp follows its advice",
-		"medium-full":          "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
-		"archive-unreadable":   "TestOnlyRestoresOfReadableDataComplete in test/integration/background follows its advice",
-		"quota-unknown":        "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
-		"bucket-restore":       "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
-		"file-not-applied":     "TestStatusShowsAFileThatWasNotApplied follows its advice",
-		"metadata-behind":      "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
-		"node-excluded":        "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
-		"link-failing":         "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
-		"check-late":           "it ends without a command: TestLateScrubIsReportedUntilItEnds in test/integration/background",
-		"node-cloned":          "it ends without a command: TestCloneIsReported",
-		"crypto-fault":         "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
-		"down":                 "TestInstall in test/release/dist follows its advice with systemd",
-		"replication-restored": "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
-		"replication-store":    "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveWaitsForTheOperator in test/integration/failover follows its advice",
+		"class-short":           "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
+		"old-key-shares":        "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
+		"drive-rolled-back":     "it ends without a command: TestRolledBackDriveCatchesUp",
+		"metadata-set-aside":    "TestRolledBackNodeCatchesUp follows its advice",
+		"medium-full":           "it needs disks of different sizes: TestFullSSDsStopOnlyTheirOwnClass in test/integration/background follows its advice",
+		"archive-unreadable":    "TestOnlyRestoresOfReadableDataComplete in test/integration/background follows its advice",
+		"quota-unknown":         "it ends with the outage: TestLastSumAppliesWhileCountersCannotBeRead",
+		"bucket-restore":        "TestFailedRestoreIsReportedUntilOneSucceeds in test/integration/failover follows its advice",
+		"file-not-applied":      "TestStatusShowsAFileThatWasNotApplied follows its advice",
+		"metadata-behind":       "it ends without a command: TestVoterThatIsBehindKeepsOtherNodesFromStopping in server/monitoring/overview",
+		"node-excluded":         "it ends without a command: TestExclusionIsReportedAndEndsWhenAnotherZoneFails in test/integration/cores",
+		"link-failing":          "it ends without a command: TestLinksThatNoExclusionCoversAreReported in test/integration/cores",
+		"check-late":            "it ends without a command: TestLateScrubIsReportedUntilItEnds in test/integration/background",
+		"users-partly-disabled": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision in s3api/iam",
+		"node-cloned":           "it ends without a command: TestCloneIsReported",
+		"crypto-fault":          "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
+		"down":                  "TestInstall in test/release/dist follows its advice with systemd",
+		"replication-restored":  "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
+		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveWaitsForTheOperator in test/integration/failover follows its advice",
 	}
 }
 
@@ -121,6 +122,8 @@ func untold() map[string]string {
 		"has neither versioning nor history":      "TestDocsHistoryCommandsWork runs the command on such a bucket",
 		"is being imported: restore it after":     "it needs two stores: TestDocsMigrationCommandsWork finishes an import",
 		"run 'cairn bucket history %s --days %d'": "TestAdviceCancelsAShorterHistory follows it",
+
+		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 

@@ -1,0 +1,90 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"cairn/server/admin"
+	"cairn/storage/terminal"
+)
+
+type userRevokeCmd struct {
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	Key     string     `arg:"" name:"accesskey" help:"The access key that has leaked, even if you have deleted it."`
+	Plan    bool       `name:"plan" help:"Only show the keys and passwords that would end."`
+	JSON    bool       `name:"json" help:"Print JSON, for programs."`
+
+	plan admin.RevokedCredentials
+}
+
+// Help is shown under the usage line.
+func (userRevokeCmd) Help() string {
+	return `Deletes the key, and ends the sessions, presigned URLs, share links and replication rules that came from it. Keys and service accounts that it has created are disabled, and passwords are deleted, with everything that came from them in turn. All nodes reject these when the command returns. The user's other credentials keep working.
+
+Changes of data, policies and settings are not undone. Look for them in the audit trail.`
+}
+
+func (c *userRevokeCmd) call(ctx context.Context, d Deps, plan bool) (out admin.RevokedCredentials, err error) {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return out, err
+	}
+	if out, err = admin.RevokeKey.Call(ctx, client, admin.RevokeRequest{AccessKey: c.Key, Plan: plan}); err != nil {
+		return out, explain(client, err)
+	}
+	return out, nil
+}
+
+func (c *userRevokeCmd) showPlan(ctx context.Context, d Deps) (err error) {
+	if c.plan, err = c.call(ctx, d, true); err == nil && !c.Plan && !c.Yes {
+		c.print(d.Stderr, c.plan, "delete", "disable")
+	}
+	return err
+}
+
+func (c *userRevokeCmd) removal() string {
+	if c.Plan {
+		return ""
+	}
+	return fmt.Sprintf("This permanently ends the key %s, and all sessions, share links and replication rules that came from it.", c.Key)
+}
+
+// Run is called by kong.
+func (c *userRevokeCmd) Run(ctx context.Context, d Deps) (err error) {
+	result := c.plan
+	if !c.Plan {
+		if result, err = c.call(ctx, d, false); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.JSON:
+		return printJSON(d.Stdout, result)
+	case c.Plan:
+		c.print(d.Stdout, result, "delete", "disable")
+		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s would end. Nothing was changed.\n", c.Key)
+	default:
+		c.print(d.Stdout, result, "deleted", "disabled")
+		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s have ended.\n", c.Key)
+	}
+	return err
+}
+
+func (c *userRevokeCmd) print(w io.Writer, r admin.RevokedCredentials, deleted, disabled string) {
+	for _, one := range r.Credentials {
+		switch one.AccessKey {
+		case "":
+			terminal.Fprintf(w, "%s the password of %s\n", deleted, one.Owner)
+		case c.Key:
+			terminal.Fprintf(w, "%s the key %s of %s\n", deleted, one.AccessKey, one.Owner)
+		default:
+			terminal.Fprintf(w, "%s the key %s of %s\n", disabled, one.AccessKey, one.Owner)
+		}
+	}
+	if r.Incomplete {
+		terminal.Fprintln(w, "cairn has no record of what this key did in earlier releases. So all of its user's sessions, links and rules "+
+			"from that time count as its own. Check 'cairn user list' for keys and passwords that you do not know.")
+	}
+}

@@ -1,0 +1,93 @@
+package status
+
+import (
+	"slices"
+	"strings"
+)
+
+// NameFilter reports whether the reader of a report may not see the names of objects in a bucket or, for "", in at
+// least one. Its methods return copies without these names, and without the errors that can contain them. So a user who
+// is denied all data can still watch the store.
+type NameFilter func(bucket string) bool
+
+// HiddenName replaces a name or a text.
+const HiddenName = "(hidden, because a policy denies you listings)"
+
+func (hides NameFilter) apply(bucket string, texts ...*string) {
+	for _, text := range texts {
+		if *text != "" && hides(bucket) {
+			*text = HiddenName
+		}
+	}
+}
+
+// applyToCondition filters the text of a condition or alarm, if its kind can quote an object.
+func (hides NameFilter) applyToCondition(id string, text *string) {
+	switch name, _, _ := strings.Cut(id, ":"); name {
+	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore":
+		hides.apply("", text)
+	}
+}
+
+// edited returns a changed copy of a list, which other requests may share.
+func edited[T any](list []T, edit func(*T)) []T {
+	list = slices.Clone(list)
+	for i := range list {
+		edit(&list[i])
+	}
+	return list
+}
+
+// Status filters a status.
+func (hides NameFilter) Status(s Status) Status {
+	s.Redundancy.Lost = edited(s.Redundancy.Lost, func(o *LostObject) { hides.apply(o.Bucket, &o.Key, &o.Why) })
+	s.Redundancy.Faults, s.Replication = hides.Problems(s.Redundancy.Faults), hides.Replication(s.Replication)
+	s.Encrypting = edited(s.Encrypting, func(e *Encrypting) { hides.apply(e.Bucket, &e.Why) })
+	s.Troubles = edited(s.Troubles, func(t *Trouble) { hides.applyToCondition(t.Name, &t.Text) })
+	s.Conditions = edited(s.Conditions, func(c *Condition) {
+		before := c.Text
+		if hides.applyToCondition(c.Name, &c.Text); c.Text != before {
+			s.Warnings = edited(s.Warnings, func(w *string) { *w = strings.ReplaceAll(*w, before, c.Text) })
+		}
+	})
+	if s.Lifecycle != nil {
+		s.Lifecycle = &hides.Lifecycle([]Lifecycle{*s.Lifecycle})[0]
+	}
+	if s.Import != nil {
+		s.Import = new(*s.Import)
+		hides.apply("", &s.Import.Error)
+	}
+	return s
+}
+
+// Problems filters the findings of a check.
+func (hides NameFilter) Problems(all []Problem) []Problem {
+	return edited(all, func(p *Problem) {
+		if p.Key != "" {
+			hides.apply(p.Bucket, &p.Key, &p.Detail)
+		}
+	})
+}
+
+// Replication filters the state of replication.
+func (hides NameFilter) Replication(all []Replication) []Replication {
+	return edited(all, func(r *Replication) {
+		hides.apply(r.Bucket, &r.Error)
+		r.Failures = edited(r.Failures, func(f *ReplicationFailure) { hides.apply(r.Bucket, &f.Key, &f.Error) })
+	})
+}
+
+// Alarms filters alarms.
+func (hides NameFilter) Alarms(all []Alarm) []Alarm {
+	return edited(all, func(a *Alarm) { hides.applyToCondition(a.ID, &a.Text) })
+}
+
+// Workers filters the states of background services.
+func (hides NameFilter) Workers(all []Worker) []Worker {
+	return edited(all, func(w *Worker) { hides.apply("", &w.LastError) })
+}
+
+// Lifecycle filters the states of lifecycle work.
+func (hides NameFilter) Lifecycle(all []Lifecycle) []Lifecycle {
+	return edited(all, func(l *Lifecycle) { hides.apply("", &l.Error) })
+}

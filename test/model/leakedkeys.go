@@ -1,0 +1,64 @@
+package model
+
+import (
+	"net/http"
+
+	"cairn/s3api/sigv4"
+	"cairn/server/admin"
+)
+
+// leakedKey is a key with the credentials that came from it. It is a part of the reference.
+type leakedKey struct {
+	site    string
+	keys    []sigv4.Keys // the key itself first
+	revoked fact[bool]
+}
+
+// leakKey gives a user another key, begins a session with it, and revokes it. Sometimes, it deletes the key first.
+// The user's grant must not change.
+func leakKey(c *call) error {
+	g, ok := c.pickUser(accessRevoked)
+	if !ok || c.site.format <= format4 {
+		return errSkip
+	}
+	var key admin.UserKey
+	if err := c.site.runJSON(&key, "user rotate", g.user); err != nil {
+		return err
+	}
+	leak := &leakedKey{site: c.site.name, keys: []sigv4.Keys{{AccessKey: key.AccessKey, SecretKey: key.SecretKey}}}
+	session, err := c.site.sessionOf(leak.keys[0])
+	if err != nil {
+		return err
+	}
+	leak.keys, g.leaks = append(leak.keys, session), append(g.leaks, leak)
+	c.site.acceptsAny(g.bucket, leak.keys) // so that the nodes remember them
+	if c.choose(2) == 0 {
+		_ = c.do("user delete", g.user, "--key", key.AccessKey) // the revocation works either way
+	}
+	if err = c.do("user revoke", key.AccessKey, "--yes"); err == nil {
+		leak.revoked = known(true)
+		c.site.auditLeaks(g)
+	}
+	return err
+}
+
+// acceptsAny reports whether any node lists a bucket for any of the credentials.
+func (s *site) acceptsAny(bucket string, all []sigv4.Keys) (accepted bool) {
+	for _, m := range s.running() {
+		for _, keys := range all {
+			_, err := s.send(request{via: m, method: http.MethodGet, bucket: bucket, query: query("list-type", "2"), keys: &keys})
+			accepted = accepted || err == nil
+		}
+	}
+	return accepted
+}
+
+// auditLeaks checks that nothing works that came from a revoked key.
+func (s *site) auditLeaks(g *grant) {
+	for _, leak := range g.leaks {
+		// A primary can replace the records of this site.
+		if leak.site == s.name && leak.revoked.value && !s.world.ref.everMirrored && s.acceptsAny(g.bucket, leak.keys) {
+			s.world.violate(AccessReturned, "a revoked key of %v, or its session, can list %s at %s", g, g.bucket, s.name)
+		}
+	}
+}

@@ -1,0 +1,24 @@
+package iamtest
+
+import (
+	"context"
+
+	"cairn/s3api/iam"
+)
+
+// NoRevocations implements credentials.Revocations for fake identities, on a node that remembers nothing.
+type NoRevocations struct{}
+
+// Mark reports that there is no lease.
+func (NoRevocations) Mark() (uint64, bool) { return 0, false }
+
+// OriginRevoked reports false.
+func (NoRevocations) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
+
+// LastSignIn reports that the store keeps no such records.
+func (NoRevocations) LastSignIn(context.Context, string) (*iam.ProviderSignIn, error) {
+	return nil, nil
+}
+
+// PutSignIn does nothing.
+func (NoRevocations) PutSignIn(context.Context, string, iam.ProviderSignIn) error { return nil }
