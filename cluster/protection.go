@@ -79,6 +79,9 @@ type Protection struct {
 	// Displaced contains the keys of Media that had to leave their medium, and have not returned: see plan.AdaptToMedia.
 	Displaced map[storage.StorageClass]bool
 	Layout    Layout
+	// ClassDrives is the number of drives whose loss the colder classes survive unless an operator has chosen their level:
+	// see plan.ClassDrives. With 0, they have the rules of the formats before 5: one drive, and no wide schemes.
+	ClassDrives int
 }
 
 // Of returns the level for a key of Classes.
@@ -92,7 +95,8 @@ func (p Protection) Of(class storage.StorageClass) Level {
 // With returns a copy in which a class, or the store if class is "", has another level. LevelAuto removes the exception
 // for a class.
 func (p Protection) With(class storage.StorageClass, l Level) Protection {
-	next := Protection{Store: p.Store, Classes: map[storage.StorageClass]Level{}, Media: p.Media, Displaced: p.Displaced, Layout: p.Layout}
+	next := p
+	next.Classes = map[storage.StorageClass]Level{}
 	maps.Copy(next.Classes, p.Classes)
 	switch {
 	case class == "":
@@ -146,5 +150,6 @@ func (p Protection) Pool(l Label) Label {
 
 // Equal reports whether both have the same levels, media and layout.
 func (p Protection) Equal(o Protection) bool {
-	return p.Store == o.Store && maps.Equal(p.Classes, o.Classes) && maps.Equal(p.Media, o.Media) && maps.Equal(p.Displaced, o.Displaced) && p.Layout.Equal(o.Layout)
+	return p.Store == o.Store && p.ClassDrives == o.ClassDrives && maps.Equal(p.Classes, o.Classes) &&
+		maps.Equal(p.Media, o.Media) && maps.Equal(p.Displaced, o.Displaced) && p.Layout.Equal(o.Layout)
 }

@@ -118,6 +118,12 @@ func (c *Controller) newIntent() (*bootstrapIntent, error) {
 	layout := in.layout(drives)
 	if c.cfg.Format >= cluster.Format4 {
 		in.AutoDrives = placement.AutoLevel(layout, drives, c.firstSizes(drives)).Drives
+		t := &cluster.Topology{Format: c.cfg.Format, Protection: in.protection(), Drives: map[storage.DriveID]cluster.Drive{}}
+		for _, d := range drives {
+			t.Drives[d.ID] = d
+		}
+		t.Protection.Layout = layout
+		in.ClassDrives = plan.ClassDrives(t, t.Protection)
 	}
 	voters := plan.ChooseVoters(placement.VoterDrives(layout, drives), c.cfg.Voters, allowsPairs(c.cfg.Format))
 	for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {

@@ -110,7 +110,8 @@ type bootstrapIntent struct {
 	Replicas  []intentReplica `json:"replicas"`
 	Formatted bool            `json:"formatted"` // all drives are formatted; from now on, an empty one has lost data
 
-	AutoDrives int `json:"auto_drives,omitempty"` // cluster.Level.Drives of the first level; 0 before format 4
+	AutoDrives  int `json:"auto_drives,omitempty"`  // cluster.Level.Drives of the first level; 0 before format 4
+	ClassDrives int `json:"class_drives,omitempty"` // see cluster.Protection
 }
 
 // protection returns the first levels of the store.
@@ -118,7 +119,7 @@ func (in *bootstrapIntent) protection() cluster.Protection {
 	if in.AutoDrives == 0 {
 		return cluster.Protection{}
 	}
-	return cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: in.AutoDrives}}
+	return cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: in.AutoDrives}, ClassDrives: in.ClassDrives}
 }
 
 // readJSON reads a file into v and reports whether it exists. It returns Corrupt if the file cannot be parsed, and

@@ -39,7 +39,7 @@ type placer struct {
 // groupsOf returns the existing placement groups that a plan could have created.
 func groupsOf(t *cluster.Topology, p placement.Plan) (have []cluster.PG) {
 	for _, pg := range t.PGs {
-		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && !pg.Temporary && p.Fits(t, &pg) {
+		if pg.Class == p.Class && pg.Scheme == p.Scheme && !pg.Closed && !pg.Temporary && p.Fits(t, &pg) && !p.Overflows(t, &pg) {
 			have = append(have, pg)
 		}
 	}

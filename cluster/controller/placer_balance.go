@@ -259,7 +259,10 @@ func (pl *placer) queryLoad(ctx context.Context, t *cluster.Topology, spaces pla
 // drive, if the class is as safe on these drives. Without such groups, large data would be stored as copies, or not at
 // all.
 func (pl *placer) addGroupsOnFreeDrives(ctx context.Context, t *cluster.Topology, spaces placement.Spaces) {
-	full := func(id storage.DriveID) bool { return spaces[id].Refuses() }
+	// All cold drives fill together, so archives need their other groups before the first upload is refused.
+	full := func(id storage.DriveID) bool {
+		return spaces[id].Refuses() || t.Drives[id].Label == cluster.ColdLabel && spaces[id].NearlyFull()
+	}
 	type kind struct {
 		class storage.StorageClass
 		small bool

@@ -83,7 +83,7 @@ func (pl *placer) adaptLevel(ctx context.Context, from, to cluster.Protection) {
 		return
 	}
 	pl.log.Info("adapted the protection to the drives", "drives", to.Store.Drives, "node", to.Store.Nodes, "node_and_drive", to.Store.ExtraDrive,
-		"displaced_classes", slices.Sorted(maps.Keys(to.Displaced)))
+		"class_drives", to.ClassDrives, "displaced_classes", slices.Sorted(maps.Keys(to.Displaced)))
 }
 
 // addOutageGroups creates the temporary placement groups that writers need while a drive is down.

@@ -15,11 +15,11 @@ const autoFillMax = 0.8
 // yet.
 //
 // An automatic level rises if the data fits, and never falls. But while no shard is stored, it is that of a new store
-// on these drives, so that it does not depend on the order in which machines join.
+// on these drives, so that it does not depend on the order in which machines join. The same holds for ClassDrives.
 func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load func() placement.Load) (next cluster.Protection, ok bool) {
 	now, drives := t.Protection.Store, ShardDrives(t)
 	fresh := freshLevel(t.Protection, drives, sizes)
-	if fresh == now {
+	if fresh == now && ClassDrives(t, t.Protection) == t.Protection.ClassDrives {
 		return t.Protection, true
 	}
 	l := load()
@@ -27,11 +27,18 @@ func AdaptToDrives(t *cluster.Topology, sizes map[storage.DriveID]int64, load fu
 		return t.Protection, false
 	}
 	if l.ObjectBytes(t) == 0 {
-		return t.Protection.With("", fresh), true
+		next = t.Protection.With("", fresh)
+		next.ClassDrives = ClassDrives(t, next)
+		return next, true
 	}
 	next = risen(t.Protection, fresh)
 	if fillWith(t, next, drives, l).Max() > autoFillMax {
-		return t.Protection, true
+		next = t.Protection
+	}
+	raised := next
+	raised.ClassDrives = ClassDrives(t, next)
+	if raised.ClassDrives > next.ClassDrives && spaceForColderClasses(t, raised, l).MissingBytes == 0 {
+		return raised, true
 	}
 	return next, true
 }
@@ -67,7 +74,7 @@ func countsAll(l placement.Load, drives []cluster.Drive) bool {
 }
 
 // LimitToMedium keeps an automatic level from rising to a second drive that the medium of STANDARD cannot give. That
-// drive is optional, and only STANDARD gets it. The medium is an explicit choice, so it comes first.
+// drive is optional. The medium is an explicit choice, so it comes first.
 func LimitToMedium(p cluster.Protection, l cluster.Level, drives []cluster.Drive) cluster.Level {
 	if !suitsMedium(p.With("", l), storage.Standard, drives) {
 		l.Drives, l.ExtraDrive = min(l.Drives, max(p.Store.Drives, 1)), l.ExtraDrive && p.Store.ExtraDrive

@@ -130,19 +130,8 @@ func (r *review) lowers(next, unshared cluster.Protection) bool {
 // costsVoters reports whether the new drives would let the metadata survive the loss of fewer drives than the store
 // does now. Another zone or node can do that, because it must not leave a majority in one place.
 func (r *review) costsVoters(next cluster.Protection) bool {
-	spare := func(p cluster.Protection) int {
-		t := *r.t
-		t.Protection = p
-		var voters []cluster.Drive
-		for _, replica := range IdealReplicas(&t, 0) {
-			if replica.Voter {
-				voters = append(voters, t.Drives[replica.Drive])
-			}
-		}
-		return len(voters) - placement.VotersNeeded(&t, voters)
-	}
 	was, _ := placement.PlanFor(r.before, storage.Standard, r.drives, false) // without drives, it has no parity
-	return len(r.before.Layout.Waiting) > 0 && spare(next) < min(spare(r.before), int(was.Scheme.M))
+	return len(r.before.Layout.Waiting) > 0 && spareVoters(r.t, next) < min(spareVoters(r.t, r.before), int(was.Scheme.M))
 }
 
 // shrinks reports whether next leaves much less space than before, or too little for the stored data.

@@ -51,6 +51,9 @@ func needReencodingInClass(t *cluster.Topology, class storage.StorageClass, driv
 		}
 	}
 	firstCoded := oldestOf(pgs, func(pg *cluster.PG) bool { return pg.Scheme.K > 1 })
+	if firstCoded != math.MaxUint32 && !slices.ContainsFunc(pgs, func(pg cluster.PG) bool { return pg.Scheme.K == 1 && !pg.Temporary && pg.ID > firstCoded }) {
+		firstCoded = 0 // only the coded groups were replaced, so the copies are those of small chunks, and have no successors
+	}
 	firstPlanned := oldestOf(pgs, func(pg *cluster.PG) bool { return !pg.Closed && len(plans) > 0 && pg.Scheme == plans[0].Scheme })
 	for _, pg := range pgs {
 		// A costly group that is younger than the planned ones was created for the space that full drives leave.

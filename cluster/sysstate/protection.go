@@ -10,7 +10,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// levelsMax limits the rows of a store: its own level and layout, and a level and a medium for each placement target.
+// levelsMax limits the rows of a store: three of its own, and a level and a medium for each placement target.
 const levelsMax = 16
 
 // setProtection records the levels. The controller then creates the placement groups for them and closes the others.
@@ -48,6 +48,9 @@ func ProtectionToRows(p cluster.Protection) (rows []*metapb.SysLevel) {
 	if !p.Layout.Equal(cluster.Layout{}) {
 		rows = append(rows, &metapb.SysLevel{Layout: layoutToRow(p.Layout)})
 	}
+	if p.ClassDrives > 0 {
+		rows = append(rows, &metapb.SysLevel{ClassDrives: uint32(p.ClassDrives)})
+	}
 	return rows
 }
 
@@ -55,6 +58,10 @@ func protectionFromRows(rows []*metapb.SysLevel) (p cluster.Protection) {
 	for _, r := range rows {
 		if r.GetLayout() != nil {
 			p.Layout = layoutFromRow(r.Layout)
+			continue
+		}
+		if r.GetClassDrives() > 0 {
+			p.ClassDrives = int(min(r.ClassDrives, cluster.LevelDrivesMax))
 			continue
 		}
 		if r.GetMedium() != "" {

@@ -85,6 +85,20 @@ groups:
         annotations:
           summary: "The medium of {{ $labels.subject }} has too few drives"
           action: "The class uses all drives until its medium can give its protection level and has room for its data. Add drives of its medium, correct their labels, or run 'cairn media {{ $labels.subject }}=any'"
+      - alert: CairnClassWeaker
+        expr: max by (job, subject) (cairn_condition{condition="class-weaker"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Colder classes survive less than STANDARD"
+          action: "Add drives or delete objects: 'cairn status' shows what is missing. To accept less protection, give these classes a level of their own (docs/tiering.md)"
+      - alert: CairnColdDrives
+        expr: max by (job, subject) (cairn_condition{condition="cold-drives"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Archives do not fit on the cold drives"
+          action: "Archives use other drives if those can protect them. Add cold drives: 'cairn status' shows the cause"
       - alert: CairnCheckLate
         expr: max by (job, subject) (cairn_condition{condition="check-late"}) > 0
         for: 1h

@@ -14945,9 +14945,10 @@ type SysLevel struct {
 	Drives        uint32                 `protobuf:"varint,3,opt,name=drives,proto3" json:"drives,omitempty"`
 	ExtraDrive    bool                   `protobuf:"varint,4,opt,name=extra_drive,json=extraDrive,proto3" json:"extra_drive,omitempty"`
 	Nodes         bool                   `protobuf:"varint,5,opt,name=nodes,proto3" json:"nodes,omitempty"`
-	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"`        // if set, the row assigns its class to this medium, and contains no level
-	Displaced     bool                   `protobuf:"varint,7,opt,name=displaced,proto3" json:"displaced,omitempty"` // with medium: the class uses all drives until its medium can take it back
-	Layout        *SysLayout             `protobuf:"bytes,8,opt,name=layout,proto3" json:"layout,omitempty"`        // from format 5 on: if set, the row contains nothing else
+	Medium        string                 `protobuf:"bytes,6,opt,name=medium,proto3" json:"medium,omitempty"`                               // if set, the row assigns its class to this medium, and contains no level
+	Displaced     bool                   `protobuf:"varint,7,opt,name=displaced,proto3" json:"displaced,omitempty"`                        // with medium: the class uses all drives until its medium can take it back
+	Layout        *SysLayout             `protobuf:"bytes,8,opt,name=layout,proto3" json:"layout,omitempty"`                               // from format 5 on: if set, the row contains nothing else
+	ClassDrives   uint32                 `protobuf:"varint,9,opt,name=class_drives,json=classDrives,proto3" json:"class_drives,omitempty"` // from format 5 on: cluster.Protection.ClassDrives; if set, the row contains nothing else
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15036,6 +15037,13 @@ func (x *SysLevel) GetLayout() *SysLayout {
 		return x.Layout
 	}
 	return nil
+}
+
+func (x *SysLevel) GetClassDrives() uint32 {
+	if x != nil {
+		return x.ClassDrives
+	}
+	return 0
 }
 
 // SysLayout is a cluster.Layout.
@@ -20927,7 +20935,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"protection\x18d \x03(\v2\x17.cairn.meta.v1.SysLevelR\n" +
 	"protection\x12\x1b\n" +
 	"\trelink_ms\x18< \x01(\x03R\brelinkMs\x12$\n" +
-	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\xfa\x01\n" +
+	"\x0ekeep_before_ms\x18\x16 \x01(\x03R\fkeepBeforeMs\"\x9d\x02\n" +
 	"\bSysLevel\x12#\n" +
 	"\rstorage_class\x18\x01 \x01(\tR\fstorageClass\x12\x12\n" +
 	"\x04mode\x18\x02 \x01(\tR\x04mode\x12\x16\n" +
@@ -20937,7 +20945,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05nodes\x18\x05 \x01(\bR\x05nodes\x12\x16\n" +
 	"\x06medium\x18\x06 \x01(\tR\x06medium\x12\x1c\n" +
 	"\tdisplaced\x18\a \x01(\bR\tdisplaced\x120\n" +
-	"\x06layout\x18\b \x01(\v2\x18.cairn.meta.v1.SysLayoutR\x06layout\"\xd8\x01\n" +
+	"\x06layout\x18\b \x01(\v2\x18.cairn.meta.v1.SysLayoutR\x06layout\x12!\n" +
+	"\fclass_drives\x18\t \x01(\rR\vclassDrives\"\xd8\x01\n" +
 	"\tSysLayout\x12.\n" +
 	"\x05hosts\x18\x01 \x03(\v2\x18.cairn.meta.v1.SysSharedR\x05hosts\x12.\n" +
 	"\x05disks\x18\x02 \x03(\v2\x18.cairn.meta.v1.SysSharedR\x05disks\x12!\n" +

@@ -4756,6 +4756,7 @@ func (m *SysLevel) CloneVT() *SysLevel {
 	r.Medium = m.Medium
 	r.Displaced = m.Displaced
 	r.Layout = m.Layout.CloneVT()
+	r.ClassDrives = m.ClassDrives
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -14277,6 +14278,9 @@ func (this *SysLevel) EqualVT(that *SysLevel) bool {
 		return false
 	}
 	if !this.Layout.EqualVT(that.Layout) {
+		return false
+	}
+	if this.ClassDrives != that.ClassDrives {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -30761,6 +30765,11 @@ func (m *SysLevel) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ClassDrives != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ClassDrives))
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.Layout != nil {
 		size, err := m.Layout.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -41267,6 +41276,9 @@ func (m *SysLevel) SizeVT() (n int) {
 	if m.Layout != nil {
 		l = m.Layout.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.ClassDrives != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ClassDrives))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -76630,6 +76642,25 @@ func (m *SysLevel) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ClassDrives", wireType)
+			}
+			m.ClassDrives = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ClassDrives |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/rangestate"
+	"cairn/s3api/objects"
 	"cairn/server/monitoring/overview"
 	"cairn/server/status"
 	"cairn/storage"
@@ -25,6 +26,7 @@ func (c *Core) makeKnown(m ranges) {
 	cfg := repair.CensusConfig{
 		Damage: c.Repair.Damage, Named: func() repair.Named { return &named{c: c} }, Topology: c.Controller.Topology, Stores: c.store, Refers: m,
 		Chunks: c.estimateChunks, Progress: c.walkFile(censusName), Now: c.env.Now,
+		Review: func(chunks []repair.NamedChunk) { c.Repair.Reencoder.Review(chunks) },
 	}
 	if c.node != nil {
 		cfg.Here, cfg.Peers = c.leadsSystem, c.censusSnapshots
@@ -128,7 +130,7 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 		if err != nil {
 			return err
 		}
-		version := "null"
+		version, class := "null", objects.PlacementClass(object.GetAttributes(), object.GetTiering())
 		if !object.NullVersion {
 			version = rangestate.IDOf(object).String()
 		}
@@ -139,7 +141,7 @@ func (n *named) add(ctx context.Context, chunks []repair.NamedChunk, b storage.B
 			}
 			for i := range segs {
 				for _, ref := range segs[i].Chunks {
-					chunks = append(chunks, repair.NamedChunk{Owner: storage.Owner{Bucket: b, Key: key, Write: segs[i].Write}, Ref: ref, Version: version})
+					chunks = append(chunks, repair.NamedChunk{Owner: storage.Owner{Bucket: b, Key: key, Write: segs[i].Write}, Ref: ref, Class: class, Version: version})
 				}
 				off += segs[i].Length
 			}

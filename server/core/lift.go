@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 
 	"cairn/cluster"
@@ -10,6 +11,7 @@ import (
 	"cairn/server/monitoring/overview"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/placement"
 	"cairn/storage/repair"
 	"cairn/storage/rewrite"
 )
@@ -18,6 +20,9 @@ import (
 func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
 	return repair.NewReencoder(repair.ReencoderConfig{
 		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, NeedReencoding: plan.NeedReencoding, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
+		Misplaced: func() plan.Misplaced {
+			return plan.MisplacedIn(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}))
+		},
 		Rewriter: &rewrite.Rewriter{Plane: c.Bodies, Propose: m.Rewrite, BirthMS: c.Meta.NowMS, Topology: c.Controller.Topology},
 	})
 }

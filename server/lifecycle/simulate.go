@@ -34,6 +34,10 @@ type Simulation struct {
 	actions map[simKey]*Sim // by Run
 	order   map[string]int  // of the rules
 	kept    int             // examples
+
+	// With suspended versioning, the delete marker of an expiration destroys the null version, which is a later row.
+	markedKey storage.Key
+	marking   rules.Action
 }
 
 type simKey struct {
@@ -119,7 +123,7 @@ func (s *Simulation) page(b *bucket, rows []rangestate.LifecycleRow, next *range
 			continue
 		}
 		p.facts(row)
-		if a := b.rules.Decide(&p.object, s.AtMS); a.What != rules.Nothing && (a.What != rules.Transition || movable(a.Class)) {
+		if a := s.decide(p, row); a.What != rules.Nothing && (a.What != rules.Transition || movable(a.Class)) {
 			s.add(p, row, a)
 		}
 	}
@@ -131,6 +135,19 @@ func (s *Simulation) page(b *bucket, rows []rangestate.LifecycleRow, next *range
 		}
 	}
 	return next
+}
+
+// decide returns what happens to a row, whose facts are in p.
+func (s *Simulation) decide(p *page, row *rangestate.LifecycleRow) rules.Action {
+	a := p.bucket.rules.Decide(&p.object, s.AtMS)
+	switch {
+	case s.Bucket.Versioning != metapb.Versioning_VERSIONING_SUSPENDED:
+	case a.What == rules.Expire:
+		s.markedKey, s.marking = p.key, a
+	case p.key == s.markedKey && row.Object.GetNullVersion() && !p.object.Marker && a.What != rules.RemoveNoncurrent:
+		return rules.Action{What: rules.RemoveNoncurrent, Rule: s.marking.Rule, DueMS: s.marking.DueMS}
+	}
+	return a
 }
 
 // add adds an action to the results.

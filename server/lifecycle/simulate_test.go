@@ -230,3 +230,25 @@ func TestSimulationSums(t *testing.T) {
 		}
 	})
 }
+
+func TestSimulationCountsTheNullVersionThatAMarkerDestroys(t *testing.T) {
+	inDay(t, func(t *testing.T) {
+		w := newWorld()
+		w.put("key", 70).NullVersion = true
+		w.put("key", 100).NullVersion = false
+		w.rules(expiring("e", "", 1))
+		for versioning, want := range map[metapb.Versioning]int64{metapb.Versioning_VERSIONING_SUSPENDED: 70, metapb.Versioning_VERSIONING_ENABLED: 0} {
+			w.bucket.Versioning = versioning
+			sims, err := w.simulation(time.Now().Add(3*aDay), 1).Run(t.Context())
+			var destroyed int64
+			for _, s := range sims {
+				if !s.Marker {
+					destroyed += s.Bytes
+				}
+			}
+			if err != nil || destroyed != want {
+				t.Errorf("%v: got %+v and %v, want %d bytes destroyed", versioning, sims, err, want)
+			}
+		}
+	})
+}

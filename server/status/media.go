@@ -18,6 +18,8 @@ type Media struct {
 	Drives  []Medium      `json:"drives"`          // the fastest first
 	Classes []ClassMedium `json:"classes"`         // those that have placement groups of their own
 	Hints   []string      `json:"hints,omitempty"` // what would make the store faster, in whole sentences
+
+	ColdProblem string `json:"cold_problem,omitempty"` // why archives cannot stay on the cold drives, with advice
 }
 
 // Medium is the drives of one kind.

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"fmt"
 	"io"
+	"math"
 	"strings"
 	"text/tabwriter"
 
@@ -16,8 +18,9 @@ type Prediction struct {
 	Drives    int   `json:"drives"`
 	RawBytes  int64 `json:"raw_bytes"`
 	Outcome
-	Media        *Media    `json:"media,omitempty"`        // absent if no drive has a label
-	Alternatives []Outcome `json:"alternatives,omitempty"` // the other levels that the drives can give
+	Classes      []ClassSpace `json:"classes,omitempty"`      // STANDARD first
+	Media        *Media       `json:"media,omitempty"`        // absent if no drive has a label
+	Alternatives []Outcome    `json:"alternatives,omitempty"` // the other levels that the drives can give
 }
 
 // Print writes the prediction for people.
@@ -41,9 +44,43 @@ func (p *Prediction) Print(w io.Writer) {
 		terminal.Fprintf(t, "unused\t%s of the larger drives, because data there would have less protection\n", Bytes(p.UnusedBytes))
 	}
 	printLines(t, "protection", strings.Split(strings.ReplaceAll(p.Protection.Text, " With ", "\nWith "), "\n"))
+	printLines(t, "classes", p.classLines())
 	printLines(t, "media", p.Media.lines(true))
+	if p.Media != nil && p.Media.ColdProblem != "" {
+		terminal.Fprintf(t, "\t%s.\n", p.Media.ColdProblem)
+	}
 	if len(p.Alternatives) > 0 {
 		terminal.Fprintf(t, "\nOther levels, for STANDARD:\n\t%s\n", outcomeHeading)
 		printAlternatives(t, "", p.Alternatives)
 	}
+}
+
+// ClassSpace is the space that large objects take in storage classes that share their placement groups.
+type ClassSpace struct {
+	Classes  []string `json:"classes"`
+	Scheme   string   `json:"scheme"`   // "10+2"; unequal drives can have several
+	Overhead float64  `json:"overhead"` // bytes on drives for each stored byte, before compression
+}
+
+// classLines compares the space of each class with that of STANDARD.
+func (p *Prediction) classLines() (lines []string) {
+	for i, c := range p.Classes {
+		line := fmt.Sprintf("%s as %s: %.2f times the size", strings.Join(c.Classes, ", "), c.Scheme, c.Overhead)
+		if i > 0 {
+			line += ", " + saving(p.Classes[0].Overhead, c.Overhead)
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// saving describes a change of the used space.
+func saving(before, after float64) string {
+	switch percent := math.Round(100 * (before - after) / max(1, before)); {
+	case percent > 0:
+		return fmt.Sprintf("saves %.0f%%", percent)
+	case percent < 0:
+		return fmt.Sprintf("takes %.0f%% more", -percent)
+	}
+	return "saves nothing"
 }

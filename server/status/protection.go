@@ -16,6 +16,8 @@ type Protection struct {
 	Tolerance
 	Planned Tolerance `json:"planned"` // for STANDARD, when each drive is a disk that works and all data is where it belongs
 	Text    string    `json:"text"`    // Tolerance in a sentence, followed by the reasons why it is less than Planned
+
+	Shortfall string `json:"shortfall,omitempty"` // why colder classes cannot get the protection of STANDARD, with advice
 }
 
 // Space is the room for further objects.

@@ -98,6 +98,9 @@ func (a *SimulatedAction) name() string {
 func printActions(w io.Writer, all []SimulatedAction) {
 	for _, a := range all {
 		terminal.Fprintf(w, "  %-32s %10d  %10s  on drives %s -> %s", a.name(), a.Count, Bytes(a.Bytes), Bytes(a.DrivesBefore), Bytes(a.DrivesAfter))
+		if a.Class != "" {
+			terminal.Fprintf(w, " (%s without compression)", saving(float64(a.DrivesBefore), float64(a.DrivesAfter)))
+		}
 		if a.EarlyByteDays > 0 {
 			terminal.Fprintf(w, "  early by %s GiB-days", gbDays(a.EarlyByteDays))
 		}

@@ -329,7 +329,7 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 			temporary = append(temporary, g)
 		case !plan.Fits(v.topology, &g.pg):
 			poor = append(poor, g)
-		case g.pg.Scheme == plan.Scheme:
+		case g.pg.Scheme == plan.Scheme && !plan.Overflows(v.topology, &g.pg):
 			planned = append(planned, g)
 		case (g.pg.Scheme.K == 1) == (plan.Scheme.K == 1):
 			similar = append(similar, g)

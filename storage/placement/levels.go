@@ -60,6 +60,14 @@ func levels(p cluster.Protection, class storage.StorageClass) []level {
 	case cluster.LevelZone:
 		return append(domainLevels(ZoneDomain, l.ExtraDrive, 1), append(domainLevels(NodeDomain, l.ExtraDrive, 1), driveLevels(1)...)...)
 	}
+	if IsColder(class) {
+		drives := max(1, p.ClassDrives)
+		all := domainLevels(ZoneDomain, false, drives)
+		if l.Nodes {
+			all = append(all, domainLevels(NodeDomain, false, drives)...)
+		}
+		return append(all, driveLevels(drives)...)
+	}
 	var all []level
 	drives := 1
 	if !t.InZone {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"cairn/cluster"
+	"cairn/storage"
 )
 
 // preference is a set of drives for a class.
@@ -32,6 +33,12 @@ func onMedium(d cluster.Drive, medium cluster.Label) bool {
 // OnMedium returns those of some drives that can hold the plan's shards.
 func (p Plan) OnMedium(drives []cluster.Drive) []cluster.Drive {
 	return slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !onMedium(d, p.Medium) || p.layout.Waits(d.ID) })
+}
+
+// Overflows reports whether a group of archives has a drive that the plan does not prefer. It dates from a time when
+// the cold drives were full or too few.
+func (p Plan) Overflows(t *cluster.Topology, pg *cluster.PG) bool {
+	return SameTarget(p.Class) == storage.Glacier && slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return !p.drive(t.Drives[id]) })
 }
 
 // headroomShare is the part of an SSD that shards leave to the metadata: one part in this many.

@@ -50,7 +50,7 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 		if len(layout.Disks) > 0 {
 			disks = onePerDisk(layout, slices.DeleteFunc(slices.Clone(drives), func(d cluster.Drive) bool { return !keep(d) || d.State == cluster.DriveRemoved }))
 		}
-		p, ok := planOn(levels(protection, class), disks, keep, small, target.Cold)
+		p, ok := planOn(levels(protection, class), disks, keep, small, widthOf(protection, class))
 		p.Medium, p.layout = choice.medium, layout
 		if ok && (best.level < 0 || p.level < best.level) {
 			best = p
@@ -70,7 +70,7 @@ func PlanFor(protection cluster.Protection, class storage.StorageClass, drives [
 
 // planOn returns the best level that the drives for which keep returns true can reach, with the layout that uses the
 // least space.
-func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) bool, small, wide bool) (Plan, bool) {
+func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) bool, small bool, w width) (Plan, bool) {
 	p := newPool(drives, keep)
 	if p.total == 0 {
 		return Plan{}, false
@@ -80,16 +80,16 @@ func planOn(levels []level, drives []cluster.Drive, keep func(cluster.Drive) boo
 		switch {
 		case l.domain == NodeDomain && l.inZone && len(p.zones) > 1:
 		case l.domain == NodeDomain:
-			s = overZones(l, newPool(byDomain(drives, NodeDomain), keep), small, wide)
+			s = overZones(l, newPool(byDomain(drives, NodeDomain), keep), small, w)
 		case l.domain == ZoneDomain:
-			s = overZones(l, p, small, wide)
+			s = overZones(l, p, small, w)
 			if !p.hasNodeInTwoZones() {
 				s.onNode = s.most
 			}
 		case l.inZone:
 			s = insideOneZone(l, p, small)
 		default:
-			s = overDrives(l, p.total, small)
+			s = w.widen(overDrives(l, p.total, small), l, p)
 		}
 		if s.n == 0 {
 			continue
@@ -131,14 +131,10 @@ func (p Plan) pool(drives []cluster.Drive) pool {
 // overZones distributes shards over zones. It returns the layout that uses the least space for the level. If several
 // are equal, it prefers one that survives the loss of any two drives, and then the narrowest one, or the widest one for
 // archives.
-func overZones(l level, p pool, small, wide bool) (best shape) {
-	width := widthHot
-	if wide {
-		width = widthCold
-	}
+func overZones(l level, p pool, small bool, w width) (best shape) {
 	for q := 1; q <= len(p.zones[0].drives); q++ {
-		for n := 2; n <= min(p.room(q), width); n++ {
-			k := n - q - l.extra
+		for n := 2; n <= min(p.room(q), w.shards); n++ {
+			k := n - max(q+l.extra, w.parityMin(l, n))
 			if small {
 				k = min(k, 1)
 			}
@@ -146,7 +142,7 @@ func overZones(l level, p pool, small, wide bool) (best shape) {
 			if l.domain == NodeDomain {
 				s.most, s.onNode, s.zones = n, q, 1
 			}
-			if k >= 1 && s.meets(l) && (best.n == 0 || s.betterThan(best, wide && !small)) {
+			if k >= 1 && s.meets(l) && (best.n == 0 || s.betterThan(best, w.widest && !small)) {
 				best = s
 			}
 		}
@@ -209,6 +205,8 @@ func (p Plan) lack(t Target, chosen cluster.Level) string {
 		return fmt.Sprintf("the level %s needs three %ss, or two with two drives each", chosen, chosen.Mode)
 	case chosen.Mode != cluster.LevelUnset:
 		return fmt.Sprintf("the level %s needs drives in at least two %ss", chosen, chosen.Mode)
+	case t.Drives == 0 && p.Domain == ZoneDomain:
+		return "" // the target of a colder class is the zone, and its second drive is optional
 	case t.InZone:
 		return "surviving any drive inside one zone needs two drives in a zone"
 	case p.Zones < 2:
@@ -277,8 +275,13 @@ func (p Plan) CanExtend(o Plan) bool {
 // none of its drives is removed, and its layout reaches the level of the plan. It must also be on the plan's medium,
 // unless it is temporary: during an outage, redundancy on another medium is better than none.
 func (p Plan) Fits(t *cluster.Topology, pg *cluster.PG) bool {
+	return SameTarget(pg.Class) == SameTarget(p.Class) && p.Accepts(t, pg)
+}
+
+// Accepts is Fits for a group of any class.
+func (p Plan) Accepts(t *cluster.Topology, pg *cluster.PG) bool {
 	if SameTarget(pg.Class) != SameTarget(p.Class) {
-		return false
+		p.rule.inZone = false // more zones are no less safe
 	}
 	if p.Medium != "" && !pg.Temporary && slices.ContainsFunc(pg.Drives, func(id storage.DriveID) bool { return !onMedium(t.Drives[id], p.Medium) }) {
 		return false

@@ -10,6 +10,8 @@
 // them for each class. A plan contains the level that it reached and what that survives.
 //
 // A store's cluster.Protection selects the levels. With one zone, nodes take the place of zones in everything below.
+// It also says how many drives the colder classes survive. So the store decides how safe they are, and the class only
+// how wide its stripes may be: see widthOf.
 //
 // # Shared hardware
 //
@@ -58,13 +60,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage"
-)
-
-// Maximum number of shards in a stripe. A wider stripe uses less space, but needs more disk reads per megabyte.
-const (
-	widthHot     = 12 // for classes with frequent reads
-	widthCold    = 16 // for archives
-	widthOneZone = 8  // for layouts in one zone, which cannot distribute shards over zones
 )
 
 // Target defines which simultaneous failures a class should survive.

@@ -19,6 +19,7 @@ import (
 type NamedChunk struct {
 	Owner storage.Owner
 	Ref   *metapb.ChunkRef
+	Class storage.StorageClass // whose placement groups its version uses; "" for an upload in progress
 
 	Version, Upload string // the ID that clients see: of its version, or of its upload in progress
 }
@@ -49,6 +50,7 @@ type CensusConfig struct {
 	Here     func() bool                    // whether this node runs the census for the entire store; nil means yes
 	Peers    func(context.Context) [][]byte // returns the Snapshot of the other nodes
 	Chunks   func(context.Context) int64    // estimates the size of a pass
+	Review   func([]NamedChunk)             // gets each page of chunks, and must not block; may be nil
 	Progress Progress                       // nil: a restart begins a new pass
 	Now      func() time.Time               // wall clock; default time.Now
 	Every    time.Duration                  // period of the passes; default ScrubPassEvery
@@ -238,6 +240,9 @@ func (c *Census) walk(ctx context.Context, cursor *walker.Cursor[censusPosition]
 			return err
 		}
 		chunks = slices.DeleteFunc(chunks, func(n NamedChunk) bool { return pos.endsBefore(n.Owner.Bucket, n.Owner.Key) })
+		if c.cfg.Review != nil {
+			c.cfg.Review(chunks)
+		}
 		suspects := c.suspects(ctx, cursor, chunks)
 		for i := range suspects {
 			began := time.Now()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/plan"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -41,13 +42,15 @@ type ReencoderConfig struct {
 	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
 	// are closed.
 	NeedReencoding func(*cluster.Topology) []storage.PGID
-	Stores         Stores
-	Complete       Complete                   // called before an orphan is removed
-	Local          func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first active drive of a group is responsible for it
-	Logger         *slog.Logger
-	Parallel       int           // chunks copied at a time, at most two if they are large; default 16
-	PageMax        int           // list entries per drive kept in memory; default 4096
-	StepTime       time.Duration // duration after which a step ends; default 500 ms
+	// Misplaced returns plan.MisplacedIn for the present topology and space. Only Review needs it.
+	Misplaced func() plan.Misplaced
+	Stores    Stores
+	Complete  Complete                   // called before an orphan is removed
+	Local     func(storage.DriveID) bool // reports whether a drive is on this node; nil: all are. The node with the first active drive of a group is responsible for it
+	Logger    *slog.Logger
+	Parallel  int           // chunks copied at a time, at most two if they are large; default 16
+	PageMax   int           // list entries per drive kept in memory; default 4096
+	StepTime  time.Duration // duration after which a step ends; default 500 ms
 }
 
 // Reencoder is the worker that rewrites the data in placement groups that no longer fit the store, because they were
@@ -69,8 +72,9 @@ type Reencoder struct {
 	warner warner
 	mu     struct {
 		sync.Mutex
-		status []ReencodeGroup
-		left   int64
+		status    []ReencodeGroup
+		left      int64
+		misplaced []NamedChunk // up to misplacedMax
 	}
 }
 
@@ -139,7 +143,7 @@ func (l *Reencoder) Step(ctx context.Context) (done int64, more bool, err error)
 	if l.run == nil {
 		g := l.pick()
 		if g == nil {
-			return 0, false, nil
+			return l.rewriteMisplaced(ctx)
 		}
 		l.run = &reencodePass{reencodeState: g, srcs: sources(t, &g.pg, l.cfg.Stores), count: ReencodeGroup{PG: g.pg.ID}}
 	}
@@ -360,39 +364,52 @@ func (l *Reencoder) reencode(ctx context.Context, run *reencodePass, c *chunk,
 		return false, err
 	}
 	defer keys.Lock(h.Owner)()
+	reencoded, held, err := l.rewrite(ctx, h.Owner, c.id, func(object storage.StorageClass) storage.StorageClass {
+		return placement.RewriteClass(l.cfg.Topology(), run.pg.Class, cmp.Or(object, run.pg.Class))
+	})
+	if !held {
+		return false, l.handleOrphan(ctx, run, c, &h)
+	}
+	return reencoded, err
+}
+
+// rewrite stores a chunk again. classFor chooses the class, given that of its object. held is false only if it is
+// certain that no version or part refers to the chunk.
+func (l *Reencoder) rewrite(ctx context.Context, owner storage.Owner, id storage.ChunkID,
+	classFor func(storage.StorageClass) storage.StorageClass) (rewritten, held bool, err error) {
 	for range 3 { // the version may be changed at the same time
-		holder, err := l.cfg.Meta.Holder(ctx, h.Owner, c.id)
+		holder, err := l.cfg.Meta.Holder(ctx, owner, id)
 		if err != nil {
-			return false, err
+			return false, true, err
 		}
 		if holder == nil {
-			return false, l.handleOrphan(ctx, run, c, &h)
+			return false, false, nil
 		}
-		row := Row{ID: RowID{Bucket: h.Owner.Bucket, Key: h.Owner.Key}, Row: holder}
+		row := Row{ID: RowID{Bucket: owner.Bucket, Key: owner.Key}, Row: holder}
 		data, err := l.cfg.Meta.Data(ctx, row)
 		if err != nil {
-			return false, err
+			return false, true, err
 		}
-		is := func(ref *metapb.ChunkRef) bool { return string(ref.Id) == string(c.id[:]) }
+		is := func(ref *metapb.ChunkRef) bool { return string(ref.Id) == string(id[:]) }
 		if !slices.ContainsFunc(data.GetChunks(), is) {
 			continue
 		}
-		w, err := l.cfg.Meta.Written(ctx, h.Owner)
+		w, err := l.cfg.Meta.Written(ctx, owner)
 		if err != nil {
-			return false, err
+			return false, true, err
 		}
 		_, ok, err := l.cfg.Rewriter.Do(ctx, &rewrite.Job{
-			Owner: h.Owner, Class: placement.RewriteClass(l.cfg.Topology(), run.pg.Class, cmp.Or(w.Class, run.pg.Class)), Data: data, Moves: is,
+			Owner: owner, Class: classFor(w.Class), Data: data, Moves: is,
 			Op: &metapb.RewriteDataOp{
-				Bucket: uint64(h.Owner.Bucket), Key: []byte(h.Owner.Key), VersionSeq: holder.VersionSeq, UploadSeq: holder.UploadSeq, Part: holder.Part,
+				Bucket: uint64(owner.Bucket), Key: []byte(owner.Key), VersionSeq: holder.VersionSeq, UploadSeq: holder.UploadSeq, Part: holder.Part,
 				WriteId: holder.WriteId,
 			},
 		})
 		if ok || err != nil {
-			return ok, err
+			return ok, true, err
 		}
 	}
-	return false, errs.New(errs.Conflict, "lift", chunkName(h.Owner, c.id), "it is changed again and again")
+	return false, true, errs.New(errs.Conflict, "lift", chunkName(owner, id), "it is changed again and again")
 }
 
 // handleOrphan handles a chunk to which no version or part refers: it removes the chunk if it is an orphan.

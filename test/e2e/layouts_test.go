@@ -323,7 +323,7 @@ func TestOneCommandProtectsStoresOfFormat3(t *testing.T) {
 	}{
 		{"10,10,10", "1+2", "2+1", status.Tolerance{Drives: 1}, status.Tolerance{Drives: 1}},
 		{"4,4,8,8", "2+2", "3+1", status.Tolerance{Drives: 1}, status.Tolerance{Drives: 1}},
-		{"4,4,4,4/4,4,4,4/4,4,4,4", "6+2", "7+5", status.Tolerance{Drives: 1}, status.Tolerance{Drives: 1, Node: true}}, // as STANDARD_IA does
+		{"4,4,4,4/4,4,4,4/4,4,4,4", "6+2", "7+5", status.Tolerance{Drives: 1}, status.Tolerance{Drives: 1, Node: true}}, // as ONEZONE_IA does
 	} {
 		t.Run(layoutName(c.layout), func(t *testing.T) {
 			t.Parallel() // most of the time is spent waiting

@@ -66,6 +66,7 @@ func (w *world) checkSetup(seed uint64) {
 		s.exportKeys()
 		s.readProtection()
 	}
+	s.fillColderClasses()
 	w.logf("status says %q", s.said)
 	s.killAll()
 
@@ -136,29 +137,75 @@ func (w *world) newSetup(random *rand.Rand, plainObjects bool) *setup {
 // fill stores objects in the metadata, as copies and as shards. There are enough to use most placement
 // groups, because an empty one would make a claim seem too cautious.
 func (s *setup) fill(random *rand.Rand) {
-	send := func(r request) {
-		var err error
-		if r.method, r.bucket = http.MethodPut, unversionedBucket; !eventually(startTimeout, func() bool { _, err = s.send(r); return err == nil }) {
-			s.world.violate(NoService, "a PUT of %q fails with %v", r.key, err)
-		}
-	}
-	send(request{})
+	s.mustSend(request{method: http.MethodPut})
 	var user admin.UserKey
 	if err := s.runJSON(&user, "user create", "reader", "--bucket", unversionedBucket, "--read-only"); err != nil {
 		s.world.violate(NoService, "a user cannot be created: %v", err)
 	}
 	s.user = sigv4.Keys{AccessKey: user.AccessKey, SecretKey: user.SecretKey}
-	for _, class := range []string{"STANDARD", []string{"STANDARD_IA", "ONEZONE_IA", "GLACIER_IR"}[random.IntN(3)]}[:1+random.IntN(3)/2] {
-		for n, size := range slices.Concat([]int{100}, slices.Repeat([]int{2000, 2000, 132_000}, 12)) {
-			key, body := fmt.Sprint(class, n), make([]byte, size)
-			_, _ = rand.NewChaCha8([32]byte{byte(len(s.objects))}).Read(body) // it never fails
-			s.objects[key] = body
-			header := map[string]string{"X-Amz-Storage-Class": class}
-			if !s.plainObjects {
-				header["X-Amz-Server-Side-Encryption"] = "AES256"
-			}
-			send(request{key: key, body: body, header: header})
+	for _, class := range []string{"STANDARD", []string{"REDUCED_REDUNDANCY", "ONEZONE_IA", "INTELLIGENT_TIERING"}[random.IntN(3)]}[:1+random.IntN(3)/2] {
+		s.store(class+"/", class, slices.Concat([]int{100}, slices.Repeat([]int{2000, 2000, 132_000}, 12)))
+	}
+}
+
+// mustSend repeats a request to the bucket until it succeeds.
+func (s *setup) mustSend(r request) {
+	var err error
+	if r.bucket = unversionedBucket; !eventually(startTimeout, func() bool { _, err = s.send(r); return err == nil }) {
+		s.world.violate(NoService, "a %s of %q fails with %v", r.method, r.key, err)
+	}
+}
+
+// store uploads an object of each size, and returns their keys.
+func (s *setup) store(prefix, class string, sizes []int) (keys []string) {
+	for _, size := range sizes {
+		key, body := fmt.Sprint(prefix, len(s.objects)), make([]byte, size)
+		_, _ = rand.NewChaCha8([32]byte{byte(len(s.objects))}).Read(body) // it never fails
+		s.objects[key], keys = body, append(keys, key)
+		header := map[string]string{"X-Amz-Storage-Class": class}
+		if !s.plainObjects {
+			header["X-Amz-Server-Side-Encryption"] = "AES256"
 		}
+		s.mustSend(request{method: http.MethodPut, key: key, body: body, header: header})
+	}
+	return keys
+}
+
+// fillColderClasses gives each colder class objects of every size, by uploads and by a lifecycle rule. That must not
+// change what status says. It restores the archives, so that they can be read.
+func (s *setup) fillColderClasses() {
+	before, sizes, classes, rules := s.said, []int{100, 2000, 20_000, 132_000}, map[string]string{}, ""
+	for _, class := range []string{"STANDARD_IA", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"} {
+		for _, key := range append(s.store(class+"/", class, sizes), s.store(class+"/", "STANDARD", sizes)...) {
+			classes[key] = class
+		}
+		rules += element("Rule", element("ID", class)+element("Status", "Enabled")+
+			element("Filter", element("And", element("Prefix", class+"/")+element("ObjectSizeGreaterThan", 1)))+
+			element("Transition", element("Date", "2000-01-01T00:00:00Z")+element("StorageClass", class)))
+	}
+	s.mustSend(request{method: http.MethodPut, query: query("lifecycle", ""), body: []byte(element("LifecycleConfiguration", rules))})
+	var archives []string
+	for _, key := range sortedKeys(classes) {
+		if s.awaitHeader(key, "X-Amz-Storage-Class", classes[key]); classes[key] == "GLACIER" || classes[key] == "DEEP_ARCHIVE" {
+			s.mustSend(request{method: http.MethodPost, key: key, query: query("restore", ""), body: []byte(element("RestoreRequest", element("Days", 3000)))})
+			archives = append(archives, key)
+		}
+	}
+	for _, key := range archives {
+		s.awaitHeader(key, "X-Amz-Restore", `ongoing-request="false"`)
+	}
+	if s.readProtection(); s.said != before {
+		s.world.violate(FalseTolerance, "status says %q, but %q when colder classes have objects", before, s.said)
+	}
+}
+
+// awaitHeader waits until a header of an object begins with a text.
+func (s *setup) awaitHeader(key, name, want string) {
+	if !eventually(repairTimeout, func() bool {
+		got, err := s.send(request{method: http.MethodHead, bucket: unversionedBucket, key: key})
+		return err == nil && strings.HasPrefix(got.header.Get(name), want)
+	}) {
+		s.world.violate(NoService, "%s never gets the header %s: %s", key, name, want)
 	}
 }
 

@@ -101,8 +101,8 @@ func TestPlanRejectsImpossibleLevels(t *testing.T) {
 func TestPlanShowsMedia(t *testing.T) {
 	drives := "1T:meta" + strings.Repeat(" 2T:ssd", 3) + strings.Repeat(" 16T:hdd", 9)
 	code, out, errOut := runPlan(t, "--media", "hdd,standard=SSD", drives)
-	for _, want := range []string{"meta: 1 drive", "ssd: 3 drives", "STANDARD on ssd as 1+2: room for about 2.0 TiB", "GLACIER on hdd as 7+1: room for about 126",
-		"With objects in STANDARD_IA, "} {
+	for _, want := range []string{"meta: 1 drive", "ssd: 3 drives", "STANDARD on ssd as 1+2: room for about 2.0 TiB", "GLACIER on hdd as 7+2: room for about 112",
+		"With objects in ONEZONE_IA: "} {
 		if code != ExitOK || !strings.Contains(out, want) || strings.Contains(out, "unused") {
 			t.Errorf("want %q and no unused space, got %s%s", want, out, errOut)
 		}
@@ -113,6 +113,22 @@ func TestPlanShowsMedia(t *testing.T) {
 	} {
 		if code, _, errOut := runPlan(t, "--media", media, "4T:ssd 4T:hdd 4T:hdd"); code != ExitUsage || !strings.Contains(errOut, want) {
 			t.Errorf("%s: want exit code %d and %q, got %d and %q", media, ExitUsage, want, code, errOut)
+		}
+	}
+}
+
+func TestPlanShowsWhatEachClassSaves(t *testing.T) {
+	for drives, lines := range map[string][]string{
+		strings.Repeat(" 4T", 8):            {"GLACIER_IR as 6+2: 1.33 times the size, saves nothing"},
+		strings.Repeat(" 4T", 24):           {"STANDARD as 6+2: 1.33 times", "GLACIER_IR as 10+2: 1.20 times the size, saves 10%", "DEEP_ARCHIVE as 17+3: 1.18 times the size, saves 12%"},
+		strings.Repeat(" 4T 4T 4T:cold", 3): {"DEEP_ARCHIVE as 1+2: 3.00 times the size, takes 100% more"},
+		strings.Repeat(" 4T 4T 4T:cold", 2): {"The cold drives are too few"},
+	} {
+		_, out, errOut := runPlan(t, drives)
+		for _, want := range lines {
+			if !strings.Contains(out, want) {
+				t.Errorf("want %q, got %s%s", want, out, errOut)
+			}
 		}
 	}
 }

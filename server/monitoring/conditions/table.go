@@ -9,7 +9,7 @@ import (
 
 // Table returns all conditions, in the order of the manual.
 func Table() []Row {
-	return slices.Concat(ofData(), ofChecks(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
+	return slices.Concat(ofData(), ofColderClasses(), ofChecks(), ofKeys(), ofNodes(), ofBuckets(), ofDisks(), ofHistories(), replicationConditions(), importConditions())
 }
 
 // ofData returns the conditions of objects and metadata.

@@ -19,8 +19,9 @@ type Evidence struct {
 	Outdated      []storage.PGID                // including those without known data, in order
 	SeenEmpty     map[storage.PGID]bool         // see MoveTracker.SeenEmpty
 	Occupied      map[storage.StorageClass]bool // see OccupiedClasses
-	MissedShards  int                           // the most shards that a chunk in the repair queue lacks
-	UploadRepairs bool                          // uploads in progress lack shards
+	Shortfall     plan.Shortfall
+	MissedShards  int  // the most shards that a chunk in the repair queue lacks
+	UploadRepairs bool // uploads in progress lack shards
 }
 
 // facts is a set of circumstances that a judgment takes into account. Without any, there is only the current layout of
@@ -35,6 +36,7 @@ const (
 	savedKeys
 	unseenDisks // a secret is on any disk that cairn cannot tell from its own
 	otherClasses
+	shortfall // those of Evidence.Shortfall, even without objects: a lifecycle rule may move some there at any time
 	olderGroups
 	lateUploads
 	removedDrives
@@ -113,7 +115,7 @@ func (j *judge) counts(f facts, class storage.StorageClass, pg *cluster.PG) bool
 		return false
 	}
 	own := placement.SameTarget(pg.Class)
-	return own == class || f&otherClasses != 0 && j.inUse(own)
+	return own == class || f&otherClasses != 0 && j.inUse(own) || f&shortfall != 0 && slices.Contains(j.Shortfall.Classes, own)
 }
 
 func (j *judge) inUse(class storage.StorageClass) bool {

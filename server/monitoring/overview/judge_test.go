@@ -161,8 +161,8 @@ func TestPredictionCoversSmallObjectsOfColderClasses(t *testing.T) {
 		machines = append(machines, Machine{Name: name, Zone: cluster.Zone(name), Sizes: []int64{4 << 40, 4 << 40}, Labels: []string{"hdd", "hdd"}})
 	}
 	p, err := Predict(machines, cluster.Level{Mode: cluster.LevelAuto}, nil)
-	if got := p.Protection; err != nil || got.Drives != 1 || !got.Zone || got.Planned.Drives != 2 || !strings.Contains(got.Text, "STANDARD_IA") || p.Media.Classes[1].Survives != "any zone" {
-		t.Errorf("got %+v, %+v, %v; want two drives only for STANDARD", got, p.Media, err)
+	if got := p.Protection; err != nil || got.Drives != 2 || !got.Zone || got.Planned.Drives != 2 || strings.Contains(got.Text, "STANDARD_IA") || p.Media.Classes[1].Survives != "any zone, or any two drives" {
+		t.Errorf("got %+v, %+v, %v; want two drives for the colder classes too", got, p.Media, err)
 	}
 }
 

@@ -98,7 +98,10 @@ func (h *hardware) withLevel(class storage.StorageClass, l cluster.Level) cluste
 	if l.Mode == cluster.LevelRedundant { // the controller changes this later, but only for the store
 		l.Nodes = class != "" || placement.AutoLevel(p.Layout, h.homes, h.sizes).Nodes
 	}
-	return p.With(class, l)
+	if p = p.With(class, l); class == "" {
+		p.ClassDrives = plan.ClassDrives(&h.topology, p)
+	}
+	return p
 }
 
 // predictedGroups is the number of placement groups of each kind from which a level is judged.

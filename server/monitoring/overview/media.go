@@ -20,6 +20,7 @@ func Media(t *cluster.Topology, spaces placement.Spaces, drives []status.Drive, 
 		free = freeBytes(homes, spaces, drives)
 	}
 	out := &status.Media{Drives: mediaOf(drives), Classes: classMedia(t.Protection, homes, free), Hints: mediaHints(t, spaces, drives)}
+	out.ColdProblem = coldProblem(t.Protection, homes, spaces)
 	for i := range out.Classes {
 		out.Classes[i].Full = full(storage.StorageClass(out.Classes[i].Class))
 	}

@@ -59,13 +59,14 @@ func Predict(machines []Machine, level cluster.Level, media Assignment) (out sta
 		return out, errors.New(why)
 	}
 	if h.topology.Protection = p; labeled {
-		out.Media = &status.Media{Drives: mediaOf(h.status.Drives), Classes: classMedia(p, h.homes, h.available)}
+		out.Media = &status.Media{Drives: mediaOf(h.status.Drives), Classes: classMedia(p, h.homes, h.available), ColdProblem: coldProblem(p, h.homes, nil)}
 	}
 	out.Drives, out.Machines, out.Outcome = len(h.homes), len(machines)-out.Witnesses, h.outcome(p, storage.Standard)
 	if len(machines) == 1 && len(h.status.Groups[0].Replicas) == 2 && out.Protection.Drives > 0 { // design rule 32
 		out.Protection.Text += " If it fails while the server is stopped, run 'cairn recover'."
 	}
 	h.addWeakerClasses(&out.Protection)
+	out.Classes = h.classSpace()
 	out.Alternatives = slices.DeleteFunc(h.alternatives(""), func(o status.Outcome) bool { return o.Level == out.Level })
 	return out, nil
 }

@@ -22,6 +22,7 @@ func AddProtection(e Evidence, s *status.Status) {
 	if len(s.Nodes) < 2 && s.Protection.Drives > 0 && slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Voters == 2 }) {
 		s.Protection.Text += " After a failure while the server is stopped, the start may ask for 'cairn recover'."
 	}
+	s.Protection.Shortfall = shortfallText(e.Topology, e.Shortfall)
 	s.Sharing, s.Assumption = j.domains.Sharing(), j.domains.Assumption()
 	now := j.now()
 	store := j.store(now, storage.Standard)
@@ -31,7 +32,7 @@ func AddProtection(e Evidence, s *status.Status) {
 	for i, g := range s.Groups {
 		s.Groups[i].Survives = fmt.Sprintf("Its voters survive %s.", j.tolerance(now&^uncertainty, j.metadata(now, g)))
 	}
-	j.addClasses(now &^ otherClasses)
+	j.addClasses(now &^ (otherClasses | shortfall))
 	j.addKeyRisks(now)
 }
 
@@ -160,6 +161,7 @@ func (j *judge) weaknesses() []weakness {
 		{true, sharedDisks, j.sharedDisk()},
 		{len(s.Nodes) > 1, dataDirs, "A node has " + j.keyHolder() + " on the disk of a drive, and would stop with that disk."},
 		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
+		{len(j.Shortfall.Classes) > 0, shortfall, "The colder storage classes survive less than STANDARD."},
 		{len(j.Unrewritten) > 0, olderGroups, "Protection is reduced until older objects are rewritten for the current drives."},
 		{len(j.Outdated) > 0, lateUploads, "Protection is reduced until no upload can use the previous layout."},
 		{true, failures, "Protection is reduced until all drives and metadata replicas work again."},

@@ -37,7 +37,7 @@ type store struct {
 	objects int
 }
 
-func withStore(t *testing.T, drives int, test func(*store)) {
+func withStore(t *testing.T, drives int, test func(*store), tune ...func(*core.Tuning)) {
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{t: t, disks: &disks{FS: vfsx.NewMem(), byDir: map[string]*disk{}}}
@@ -45,7 +45,12 @@ func withStore(t *testing.T, drives int, test func(*store)) {
 		s.Core, err = harness.Open(t.Context(), harness.Options{
 			FS: s.disks, Dir: "/data", Zones: 1, DrivesPerZone: drives,
 			Config: func(c *config.Config) { c.BufferBytes = 256 << 20 },
-			Tune:   func(t *core.Tuning) { t.Drive = func(d *drive.Config) { d.Rotating = true } },
+			Tune: func(t *core.Tuning) {
+				t.Drive = func(d *drive.Config) { d.Rotating = true }
+				for _, change := range tune {
+					change(t)
+				}
+			},
 		})
 		testkit.Must(t, err)
 		defer s.Close()

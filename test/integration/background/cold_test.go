@@ -156,7 +156,9 @@ func TestColdCosts(t *testing.T) {
 				key := f.name + "/" + string(class)
 				table = append(table, fmt.Sprintf("%-16s %-12s %9d %9d %6.2f", class, f.name, len(f.data), held[key], float64(held[key])/float64(len(f.data))))
 				cold := class == storage.Glacier || class == storage.DeepArchive || class == moved
-				if class != storage.Standard && held[key] >= standard {
+				// Small objects need as many copies as in STANDARD to survive two drives.
+				copied := len(f.data) < storage.ReplicateBelow && (class == storage.StandardIA || class == storage.GlacierIR)
+				if class != storage.Standard && !copied && held[key] >= standard {
 					s.Errorf("%s takes %d bytes, in STANDARD %d", key, held[key], standard)
 				}
 				if cold && strings.HasSuffix(f.name, "text") && held[key] > standard/3 {
@@ -193,7 +195,7 @@ func TestSmallColdCosts(t *testing.T) {
 			key := fmt.Sprint(storage.Glacier, n)
 			ref, cold, standard := s.row(key).GetData().GetChunks()[0], held[key], held[fmt.Sprint(storage.Standard, n)]
 			s.Logf("%6d bytes: %d+%d takes %6d (%.2f), STANDARD %6d (%.2f)", n, ref.K, ref.M, cold, float64(cold)/float64(n), standard, float64(standard)/float64(n))
-			if cold >= standard || (ref.K > 1) != (n >= storage.CopyArchivesBelow) || ref.K > 1 && float64(cold) > 1.65*float64(n) {
+			if ref.M != 2 || ref.K > 1 && cold >= standard || (ref.K > 1) != (n >= storage.CopyArchivesBelow) || ref.K > 1 && float64(cold) > 1.65*float64(n) {
 				s.Errorf("%s takes %d bytes as %d+%d, in STANDARD %d", key, cold, ref.K, ref.M, standard)
 			}
 		}

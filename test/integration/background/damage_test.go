@@ -82,14 +82,14 @@ func TestDamageIsKnownUntilMended(t *testing.T) {
 	})
 }
 
-// TestLostObjectsAreTold guards against this bug: both copies of a small object were lost, and only a verification
+// TestLostObjectsAreTold guards against this bug: all copies of a small object were lost, and only a verification
 // noticed it. This test neither reads nor verifies.
 func TestLostObjectsAreTold(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, false, func(s *store) {
 		s.fill()
 		_, err := s.Objects.PutObject(s.Context(), harness.Account, &objects.PutInput{
-			Bucket: "bucket", Key: "two copies", Body: harness.NewBody(s.noise(5000)), Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
+			Bucket: "bucket", Key: "copies", Body: harness.NewBody(s.noise(5000)), Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -102,21 +102,21 @@ func TestLostObjectsAreTold(t *testing.T) {
 		n := 0
 		for _, d := range s.Controller.Drives() {
 			for _, f := range s.frames(d) {
-				if key := f.Header.Owner.Key; key == "two copies" || key == "multi" && f.Payload >= 20_000 && f.Header.Layout.Scheme.K == 1 {
+				if key := f.Header.Owner.Key; key == "copies" || key == "multi" && f.Payload >= 20_000 && f.Header.Layout.Scheme.K == 1 {
 					s.rot(d, f, true)
 					n++
 				}
 			}
 		}
-		if n != 5 {
+		if n != 6 {
 			t.Fatalf("%d copies", n)
 		}
 		s.step(s.Repair.Census)
 		r, _ := s.look()
-		if r.Whole || r.LostObjects != 2 || len(r.Lost) != 2 || r.Lost[0].Key != "multi" || r.Lost[1].Key != "two copies" || r.Lost[1].Bucket != "bucket" {
+		if r.Whole || r.LostObjects != 2 || len(r.Lost) != 2 || r.Lost[0].Key != "copies" || r.Lost[1].Key != "multi" || r.Lost[1].Bucket != "bucket" {
 			t.Fatalf("%+v", r)
 		}
-		s.del("two copies")
+		s.del("copies")
 		s.step(s.Repair.Damage)
 		if r, _ = s.look(); r.LostObjects != 1 || r.Lost[0].Key != "multi" {
 			t.Fatalf("one was deleted: %+v", r)

@@ -186,9 +186,6 @@ func TestClassesAndMetadataUseTheirMedia(t *testing.T) {
 		s.wantOn("ssd", "hot/before", "hot/small", "logs/a", "archive/b")
 
 		s.rules(moving("logs/", 1, storage.GlacierIR), moving("archive/", 1, storage.GlacierIR))
-		if _, err := s.Protect(s.Context(), status.ProtectRequest{Level: "drives=2", Class: "STANDARD_IA"}); err != nil {
-			s.Fatal(err)
-		}
 		s.waitClass(storage.GlacierIR, "logs/a", "archive/b")
 		s.awaitRewrite()
 		s.wantOn("hdd", "logs/a", "archive/b")
@@ -196,7 +193,7 @@ func TestClassesAndMetadataUseTheirMedia(t *testing.T) {
 		s.wantAll()
 		s.wantClean()
 
-		s.awaitStatus("Any two drives can fail.", "STANDARD on ssd as 1+2", "STANDARD_IA on hdd as 6+2")
+		s.awaitStatus("Any two drives can fail.", "STANDARD on ssd as 1+2", "STANDARD_IA on hdd as 7+2")
 		for _, lost := range []string{"xy", "az", "ab", "ei"} {
 			s.without(lost, func(s *mixedStore) { s.wantAll() })
 		}

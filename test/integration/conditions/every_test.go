@@ -41,6 +41,8 @@ func unadvised() map[string]string {
 		"down":                  "TestInstall in test/release/dist follows its advice with systemd",
 		"replication-restored":  "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
 		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveWaitsForTheOperator in test/integration/failover follows its advice",
+		"class-weaker": "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit in test/integration/background follows its advice",
+		"cold-drives":  "TestArchivesStaySafeOnTooFewOrFullColdDrives in test/integration/background follows its advice",
 	}
 }
 

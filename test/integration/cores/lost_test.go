@@ -25,7 +25,17 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-// putCopies stores small objects in a class that keeps two copies of each.
+// keepTwoCopies lowers the level of the objects of putCopies, so that the loss of two drives destroys some.
+func keepTwoCopies(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	wait.NoError(t, time.Minute, func() error {
+		_, err := coreAt(n).Protect(t.Context(), status.ProtectRequest{Level: "zone", Class: "STANDARD_IA", Lower: true})
+		return err
+	})
+	time.Sleep(settle)
+}
+
+// putCopies stores small objects in STANDARD_IA, which keeps copies of them.
 func putCopies(t *testing.T, n *netcluster.Node, from, count int) {
 	t.Helper()
 	for i := from; i < from+count; i++ {
@@ -97,6 +107,7 @@ func TestDisksNotMounted(t *testing.T) {
 		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
 		const before, all = 400, 410 // one in twelve has both copies on the two disks
+		keepTwoCopies(t, c.Nodes[0])
 		putCopies(t, c.Nodes[0], 0, before)
 		gone := []*netcluster.Node{c.Nodes[3], c.Nodes[5]}
 		dirs := map[*netcluster.Node]string{}
@@ -189,6 +200,7 @@ func TestDisksNotMountedAfterAPowerCut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Workers: true, Plaintext: true})
 		defer end(t, c)
+		keepTwoCopies(t, c.Nodes[0])
 		putCopies(t, c.Nodes[0], 0, 100)
 		first, last := c.Nodes[3], c.Nodes[5]
 		dirs := map[*netcluster.Node]string{first: driveDir(first), last: driveDir(last)}
@@ -295,6 +307,7 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		if _, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), cores.Bucket); err != nil {
 			t.Fatal(err)
 		}
+		keepTwoCopies(t, c.Nodes[0])
 		putCopies(t, c.Nodes[0], 0, 300) // empty groups would need no word
 		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(cores.Node).Core
 		for _, n := range lost {
