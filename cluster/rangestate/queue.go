@@ -129,6 +129,9 @@ func (m *Machine) replicateChange(b *metapb.BucketRow, key []byte, row *metapb.O
 		}
 		if omitted { // so that a failover knows whether its comparison still holds
 			q.Omitted++
+			if m.format >= cluster.Format5 && !update && replication.OmitsKMS(b.Replication, destination, key, row) {
+				q.OmittedKms++
+			}
 			continue
 		}
 		if err := m.queueChange(b, id, q, key, row, update, &seq); err != nil {
@@ -298,6 +301,9 @@ func (m *Machine) splitQueues(child cluster.GroupID, childBounds bounds) error {
 		}
 		if first != 0 {
 			m.requestWalk(its, &metapb.ReplicationWalk{From: first}, s.OldestMs)
+		}
+		if q.OmittedKms > 0 && its.Walk == nil { // to count those that the child gets
+			m.requestWalk(its, &metapb.ReplicationWalk{}, m.now())
 		}
 		if w := its.Walk; w != nil {
 			w.Running = w.Id

@@ -32,6 +32,12 @@ func SendsDelete(destination string, q *metapb.QueueRow, tomb *metapb.ObjectRow)
 		s.GetRemovedAt() == 0 && s.GetChange() > q.GetSince() && !s.Existing
 }
 
+// SendsDeleteToAnyStore reports whether a queue may send a tombstone whichever store is its destination, because that
+// had no known ID at the time of the delete.
+func SendsDeleteToAnyStore(destination string, q *metapb.QueueRow, tomb *metapb.ObjectRow) bool {
+	return SendsDelete(destination, &metapb.QueueRow{Since: q.GetSince()}, tomb)
+}
+
 // allowDelete lets a queue send a row if that is a tombstone. It reports whether it has changed the row.
 func (m *Machine) allowDelete(id queueID, q *metapb.QueueRow, row *metapb.ObjectRow) bool {
 	if row.RemovedMs == 0 || m.format < cluster.Format4 || SendsDelete(id.destination, q, row) {

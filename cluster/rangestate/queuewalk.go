@@ -19,7 +19,7 @@ const EntriesMax = 1000
 func (m *Machine) requestWalk(q *metapb.QueueRow, want *metapb.ReplicationWalk, sinceMS int64) {
 	id := m.nextSeq()
 	if q.Walk == nil {
-		q.Walk = &metapb.ReplicationWalk{Running: id}
+		q.Walk, q.OmittedKms = &metapb.ReplicationWalk{Running: id}, 0
 	}
 	w := q.Walk
 	w.Id = id
@@ -86,11 +86,14 @@ func (m *Machine) applyWalkPage(op *metapb.WalkedOp) (*metapb.RangeResult, error
 			return nil, err
 		}
 	}
+	if m.format >= cluster.Format5 {
+		q.OmittedKms += uint64(op.OmittedKms)
+	}
 	switch w := q.Walk; {
 	case op.To != nil:
 		w.After, w.Examined = op.To, w.Examined+uint64(op.Examined)
 	case w.Running != w.Id:
-		w.Running, w.After, w.Examined = w.Id, nil, 0
+		w.Running, w.After, w.Examined, q.OmittedKms = w.Id, nil, 0, 0
 	default:
 		q.Walk = nil
 	}

@@ -381,6 +381,13 @@ groups:
         annotations:
           summary: "The restored store waits for another site"
           action: "'cairn replication status' says why. Start the other site or, if it is lost, run 'cairn replication failover --force' here"
+      - alert: CairnReplicationHeld
+        expr: max by (job, subject) (cairn_condition{condition="replication-held"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replication waits for your confirmation"
+          action: "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything"
       - alert: CairnReplicationMoving
         expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0
         for: 5m

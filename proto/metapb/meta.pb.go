@@ -3131,6 +3131,7 @@ type ReplicaRights struct {
 	BypassGovernance bool                   `protobuf:"varint,3,opt,name=bypass_governance,json=bypassGovernance,proto3" json:"bypass_governance,omitempty"` // to delete a version
 	Exact            bool                   `protobuf:"varint,4,opt,name=exact,proto3" json:"exact,omitempty"`                                               // both buckets are the same one of a whole store: the replica gets no default retention
 	Owner            bool                   `protobuf:"varint,5,opt,name=owner,proto3" json:"owner,omitempty"`                                               // the row names the account that has written the version, which is not the bucket's owner
+	Undelete         bool                   `protobuf:"varint,6,opt,name=undelete,proto3" json:"undelete,omitempty"`                                         // the version replaces its tombstone, because an operator has asked for that. From format 5 on
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -3196,6 +3197,13 @@ func (x *ReplicaRights) GetExact() bool {
 func (x *ReplicaRights) GetOwner() bool {
 	if x != nil {
 		return x.Owner
+	}
+	return false
+}
+
+func (x *ReplicaRights) GetUndelete() bool {
+	if x != nil {
+		return x.Undelete
 	}
 	return false
 }
@@ -5235,16 +5243,17 @@ type QueueRow struct {
 	Bytes         uint64                 `protobuf:"varint,6,opt,name=bytes,proto3" json:"bytes,omitempty"` // of the versions of waiting and failed entries
 	Sent          uint64                 `protobuf:"varint,7,opt,name=sent,proto3" json:"sent,omitempty"`   // number of entries that were completed; only rises, like the next two
 	SentBytes     uint64                 `protobuf:"varint,8,opt,name=sent_bytes,json=sentBytes,proto3" json:"sent_bytes,omitempty"`
-	Overflows     uint64                 `protobuf:"varint,9,opt,name=overflows,proto3" json:"overflows,omitempty"`                // changes that found the queue full and were left to a walk
-	Walk          *ReplicationWalk       `protobuf:"bytes,10,opt,name=walk,proto3" json:"walk,omitempty"`                          // absent: none is needed
-	Rewinds       uint64                 `protobuf:"varint,11,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                   // counts the commands that added entries before the newest one: a sender then reads from head again
-	Walked        uint64                 `protobuf:"varint,12,opt,name=walked,proto3" json:"walked,omitempty"`                     // the highest sequence of an entry that a walk has added
-	BehindMs      int64                  `protobuf:"varint,13,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"` // range time of the oldest change that the walk and its entries may have to send
-	Backfill      bool                   `protobuf:"varint,14,opt,name=backfill,proto3" json:"backfill,omitempty"`                 // they also send versions from before behind_ms
-	Error         string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                        // why nothing can be sent at present; empty: the last attempt reached the destination
-	ErrorMs       int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`    // range time since which there is an error
-	Mark          string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                          // of the destination, see sitepb.BucketState; empty: not known yet
-	Omitted       uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                   // changes that no enabled rule selected; only rises. From format 4 on
+	Overflows     uint64                 `protobuf:"varint,9,opt,name=overflows,proto3" json:"overflows,omitempty"`                      // changes that found the queue full and were left to a walk
+	Walk          *ReplicationWalk       `protobuf:"bytes,10,opt,name=walk,proto3" json:"walk,omitempty"`                                // absent: none is needed
+	Rewinds       uint64                 `protobuf:"varint,11,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // counts the commands that added entries before the newest one: a sender then reads from head again
+	Walked        uint64                 `protobuf:"varint,12,opt,name=walked,proto3" json:"walked,omitempty"`                           // the highest sequence of an entry that a walk has added
+	BehindMs      int64                  `protobuf:"varint,13,opt,name=behind_ms,json=behindMs,proto3" json:"behind_ms,omitempty"`       // range time of the oldest change that the walk and its entries may have to send
+	Backfill      bool                   `protobuf:"varint,14,opt,name=backfill,proto3" json:"backfill,omitempty"`                       // they also send versions from before behind_ms
+	Error         string                 `protobuf:"bytes,15,opt,name=error,proto3" json:"error,omitempty"`                              // why nothing can be sent at present; empty: the last attempt reached the destination
+	ErrorMs       int64                  `protobuf:"varint,16,opt,name=error_ms,json=errorMs,proto3" json:"error_ms,omitempty"`          // range time since which there is an error
+	Mark          string                 `protobuf:"bytes,17,opt,name=mark,proto3" json:"mark,omitempty"`                                // of the destination, see sitepb.BucketState; empty: not known yet
+	Omitted       uint64                 `protobuf:"varint,18,opt,name=omitted,proto3" json:"omitted,omitempty"`                         // changes that no enabled rule selected; only rises. From format 4 on
+	OmittedKms    uint64                 `protobuf:"varint,19,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"` // versions that the rules leave out for their SSE-KMS: an upper bound, which each pass of a walk counts again. From format 5 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5401,6 +5410,13 @@ func (x *QueueRow) GetMark() string {
 func (x *QueueRow) GetOmitted() uint64 {
 	if x != nil {
 		return x.Omitted
+	}
+	return 0
+}
+
+func (x *QueueRow) GetOmittedKms() uint64 {
+	if x != nil {
+		return x.OmittedKms
 	}
 	return 0
 }
@@ -11122,6 +11138,7 @@ type WalkedOp struct {
 	To            *VersionPos            `protobuf:"bytes,5,opt,name=to,proto3" json:"to,omitempty"`             // absent: the pass is complete
 	Versions      []*VersionPos          `protobuf:"bytes,6,rep,name=versions,proto3" json:"versions,omitempty"` // at most 1000
 	Examined      uint32                 `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
+	OmittedKms    uint32                 `protobuf:"varint,8,opt,name=omitted_kms,json=omittedKms,proto3" json:"omitted_kms,omitempty"` // of the examined versions: see QueueRow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11201,6 +11218,13 @@ func (x *WalkedOp) GetVersions() []*VersionPos {
 func (x *WalkedOp) GetExamined() uint32 {
 	if x != nil {
 		return x.Examined
+	}
+	return 0
+}
+
+func (x *WalkedOp) GetOmittedKms() uint32 {
+	if x != nil {
+		return x.OmittedKms
 	}
 	return 0
 }
@@ -19809,13 +19833,14 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x0fExpiryCondition\x12\x1c\n" +
 	"\tsuccessor\x18\x01 \x01(\x04R\tsuccessor\x12)\n" +
 	"\x10newer_noncurrent\x18\x02 \x01(\rR\x0fnewerNoncurrent\x12\x1b\n" +
-	"\ttags_hash\x18\x03 \x01(\x06R\btagsHash\"\xb8\x01\n" +
+	"\ttags_hash\x18\x03 \x01(\x06R\btagsHash\"\xd4\x01\n" +
 	"\rReplicaRights\x12!\n" +
 	"\frelease_hold\x18\x01 \x01(\bR\vreleaseHold\x12+\n" +
 	"\x11shorten_retention\x18\x02 \x01(\bR\x10shortenRetention\x12+\n" +
 	"\x11bypass_governance\x18\x03 \x01(\bR\x10bypassGovernance\x12\x14\n" +
 	"\x05exact\x18\x04 \x01(\bR\x05exact\x12\x14\n" +
-	"\x05owner\x18\x05 \x01(\bR\x05owner\"9\n" +
+	"\x05owner\x18\x05 \x01(\bR\x05owner\x12\x1a\n" +
+	"\bundelete\x18\x06 \x01(\bR\bundelete\"9\n" +
 	"\rOrderByDateOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\"\xb5\x01\n" +
@@ -20030,7 +20055,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"request_ms\x18\x03 \x01(\x03R\trequestMs\x12+\n" +
 	"\x11threshold_minutes\x18\x04 \x01(\rR\x10thresholdMinutes\x12\x18\n" +
 	"\afailure\x18\x05 \x01(\tR\afailure\x12\x1c\n" +
-	"\toperation\x18\x06 \x01(\tR\toperation\"\xe3\x03\n" +
+	"\toperation\x18\x06 \x01(\tR\toperation\"\x84\x04\n" +
 	"\bQueueRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x12\n" +
@@ -20051,7 +20076,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x05error\x18\x0f \x01(\tR\x05error\x12\x19\n" +
 	"\berror_ms\x18\x10 \x01(\x03R\aerrorMs\x12\x12\n" +
 	"\x04mark\x18\x11 \x01(\tR\x04mark\x12\x18\n" +
-	"\aomitted\x18\x12 \x01(\x04R\aomitted\"\xf8\x01\n" +
+	"\aomitted\x18\x12 \x01(\x04R\aomitted\x12\x1f\n" +
+	"\vomitted_kms\x18\x13 \x01(\x04R\n" +
+	"omittedKms\"\xf8\x01\n" +
 	"\x0fReplicationWalk\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x10\n" +
@@ -20536,7 +20563,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04site\x18\b \x01(\rR\x04site\"5\n" +
 	"\vFailedEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\x8b\x02\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xac\x02\n" +
 	"\bWalkedOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x18\n" +
@@ -20544,7 +20571,9 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\x04from\x18\x04 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x04from\x12)\n" +
 	"\x02to\x18\x05 \x01(\v2\x19.cairn.meta.v1.VersionPosR\x02to\x125\n" +
 	"\bversions\x18\x06 \x03(\v2\x19.cairn.meta.v1.VersionPosR\bversions\x12\x1a\n" +
-	"\bexamined\x18\a \x01(\rR\bexamined\"\x92\x01\n" +
+	"\bexamined\x18\a \x01(\rR\bexamined\x12\x1f\n" +
+	"\vomitted_kms\x18\b \x01(\rR\n" +
+	"omittedKms\"\x92\x01\n" +
 	"\bResyncOp\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\x04R\x06bucket\x12 \n" +
 	"\vdestination\x18\x02 \x01(\tR\vdestination\x12\x12\n" +

@@ -679,6 +679,7 @@ func (m *ReplicaRights) CloneVT() *ReplicaRights {
 	r.BypassGovernance = m.BypassGovernance
 	r.Exact = m.Exact
 	r.Owner = m.Owner
+	r.Undelete = m.Undelete
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -1302,6 +1303,7 @@ func (m *QueueRow) CloneVT() *QueueRow {
 	r.ErrorMs = m.ErrorMs
 	r.Mark = m.Mark
 	r.Omitted = m.Omitted
+	r.OmittedKms = m.OmittedKms
 	if len(m.unknownFields) > 0 {
 		r.unknownFields = make([]byte, len(m.unknownFields))
 		copy(r.unknownFields, m.unknownFields)
@@ -3476,6 +3478,7 @@ func (m *WalkedOp) CloneVT() *WalkedOp {
 	r.From = m.From.CloneVT()
 	r.To = m.To.CloneVT()
 	r.Examined = m.Examined
+	r.OmittedKms = m.OmittedKms
 	if rhs := m.Versions; rhs != nil {
 		tmpContainer := make([]*VersionPos, len(rhs))
 		for k, v := range rhs {
@@ -7717,6 +7720,9 @@ func (this *ReplicaRights) EqualVT(that *ReplicaRights) bool {
 	if this.Owner != that.Owner {
 		return false
 	}
+	if this.Undelete != that.Undelete {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8666,6 +8672,9 @@ func (this *QueueRow) EqualVT(that *QueueRow) bool {
 		return false
 	}
 	if this.Omitted != that.Omitted {
+		return false
+	}
+	if this.OmittedKms != that.OmittedKms {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -12280,6 +12289,9 @@ func (this *WalkedOp) EqualVT(that *WalkedOp) bool {
 		}
 	}
 	if this.Examined != that.Examined {
+		return false
+	}
+	if this.OmittedKms != that.OmittedKms {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -19338,6 +19350,16 @@ func (m *ReplicaRights) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Undelete {
+		i--
+		if m.Undelete {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Owner {
 		i--
 		if m.Owner {
@@ -21175,6 +21197,13 @@ func (m *QueueRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.OmittedKms != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OmittedKms))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x98
 	}
 	if m.Omitted != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Omitted))
@@ -26981,6 +27010,11 @@ func (m *WalkedOp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.OmittedKms != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OmittedKms))
+		i--
+		dAtA[i] = 0x40
 	}
 	if m.Examined != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Examined))
@@ -36509,6 +36543,9 @@ func (m *ReplicaRights) SizeVT() (n int) {
 	if m.Owner {
 		n += 2
 	}
+	if m.Undelete {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -37318,6 +37355,9 @@ func (m *QueueRow) SizeVT() (n int) {
 	}
 	if m.Omitted != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Omitted))
+	}
+	if m.OmittedKms != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.OmittedKms))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -39774,6 +39814,9 @@ func (m *WalkedOp) SizeVT() (n int) {
 	}
 	if m.Examined != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Examined))
+	}
+	if m.OmittedKms != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.OmittedKms))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -48344,6 +48387,26 @@ func (m *ReplicaRights) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Owner = bool(v != 0)
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Undelete", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Undelete = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -53627,6 +53690,25 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Omitted |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 19:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OmittedKms", wireType)
+			}
+			m.OmittedKms = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.OmittedKms |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -66783,6 +66865,25 @@ func (m *WalkedOp) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Examined |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OmittedKms", wireType)
+			}
+			m.OmittedKms = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.OmittedKms |= uint32(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

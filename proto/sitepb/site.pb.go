@@ -369,6 +369,7 @@ type Version struct {
 	// merge_store is the ID of the only store that may choose between this null version and a different one of its own. It is
 	// empty if none may, and absent if all may.
 	MergeStore    *string `protobuf:"bytes,9,opt,name=merge_store,json=mergeStore,proto3,oneof" json:"merge_store,omitempty"`
+	Undelete      bool    `protobuf:"varint,10,opt,name=undelete,proto3" json:"undelete,omitempty"` // see ReplicaRights
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -443,6 +444,13 @@ func (x *Version) GetMergeStore() string {
 		return *x.MergeStore
 	}
 	return ""
+}
+
+func (x *Version) GetUndelete() bool {
+	if x != nil {
+		return x.Undelete
+	}
+	return false
 }
 
 // The call "put" merges versions into the bucket.
@@ -1113,7 +1121,7 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12%\n" +
 	"\x0edelete_markers\x18\x02 \x01(\bR\rdeleteMarkers\x12'\n" +
 	"\x0fversion_deletes\x18\x03 \x01(\bR\x0eversionDeletes\x12\x17\n" +
-	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\xcf\x01\n" +
+	"\akms_key\x18\x04 \x01(\tR\x06kmsKey\"\xeb\x01\n" +
 	"\aVersion\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12*\n" +
 	"\x03row\x18\x02 \x01(\v2\x18.cairn.meta.v1.ObjectRowR\x03row\x12\x1b\n" +
@@ -1122,7 +1130,9 @@ const file_proto_sitepb_site_proto_rawDesc = "" +
 	"\n" +
 	"source_key\x18\b \x01(\tR\tsourceKey\x12$\n" +
 	"\vmerge_store\x18\t \x01(\tH\x00R\n" +
-	"mergeStore\x88\x01\x01B\x0e\n" +
+	"mergeStore\x88\x01\x01\x12\x1a\n" +
+	"\bundelete\x18\n" +
+	" \x01(\bR\bundeleteB\x0e\n" +
 	"\f_merge_store\"@\n" +
 	"\n" +
 	"PutRequest\x122\n" +

@@ -317,6 +317,16 @@ func (m *Version) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Undelete {
+		i--
+		if m.Undelete {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x50
+	}
 	if m.MergeStore != nil {
 		i -= len(*m.MergeStore)
 		copy(dAtA[i:], *m.MergeStore)
@@ -1172,6 +1182,9 @@ func (m *Version) SizeVT() (n int) {
 	if m.MergeStore != nil {
 		l = len(*m.MergeStore)
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Undelete {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2269,6 +2282,26 @@ func (m *Version) UnmarshalVT(dAtA []byte) error {
 			s := string(dAtA[iNdEx:postIndex])
 			m.MergeStore = &s
 			iNdEx = postIndex
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Undelete", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Undelete = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -190,3 +190,23 @@ func DescribeRow(key string, value []byte) string {
 	}
 	return ""
 }
+
+// DescribeWidening is like DescribeRow for an Import that may widen a permission. It returns "" for other ones, and for
+// those that come with the change of a row that it describes.
+func DescribeWidening(key string, value []byte) string {
+	switch kind, name, _ := strings.Cut(key, "/"); {
+	case kind == "b":
+		return "public access block of account " + name
+	case kind == "m":
+		return "group mappings of account " + name
+	case kind == "ldapdisabled":
+		return "disabled directory entry " + name
+	case len(value) == 0, kind == "a":
+		return ""
+	case kind == "k":
+		return "access key " + name
+	case kind == "w":
+		return "password of the user with the ID " + name
+	}
+	return DescribeRow(key, value)
+}

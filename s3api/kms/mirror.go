@@ -112,6 +112,8 @@ func (s *Service) Adopt(ctx context.Context, id string, text []byte, fromPrimary
 				return err
 			} else if shared {
 				row.Service, row.Remote = d.Row.Service, d.Row.Remote
+			} else if d.Row.Service != "" { // the service could not revoke local material
+				return errs.Newf(errs.InvalidArgument, operation, id, "the key is in the key service %s: add that service to both stores under this name", clip(d.Row.Service))
 			} else {
 				row.Versions = []version{newVersion(&ring, id, 1, now)}
 			}

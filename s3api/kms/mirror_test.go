@@ -94,3 +94,20 @@ func TestImportAddsTheMaterialToAnAdoptedKey(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestKeyOfAServiceGetsNoLocalMaterial(t *testing.T) {
+	west, east := newBench(t), newBench(t)
+	west.open = func(*kms.ExternalService) (kms.Wrapper, error) { return &vault{}, nil }
+	east.open = west.open
+	s := west.gateway()
+	id := west.services(s, "vault")[0]
+	all, err := s.Descriptions(t.Context())
+	west.ok(err)
+	if err := east.gateway().Adopt(t.Context(), id, all[id], true); !errs.Is(err, errs.InvalidArgument) {
+		t.Fatalf("got %v without the service, want InvalidArgument", err)
+	}
+	east.services(east.gateway(), "vault")
+	east.follow(s)
+	_, err = east.find(id)
+	east.ok(err)
+}

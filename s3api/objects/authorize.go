@@ -24,6 +24,9 @@ import (
 // An allowed request then counts for the rate limits of the bucket. Busy: one of them rejects it.
 func (s *Store) authorize(ctx context.Context, acct Account, b *Bucket, key storage.Key) error {
 	err := s.checkAccess(ctx, acct, b, key)
+	if err == nil {
+		err = s.mayServe(ctx, &acct, b)
+	}
 	if err != nil || acct.Request.Throttle == nil || acct.internal || b.defersToKeys(&acct, key) {
 		return err
 	}

@@ -141,6 +141,7 @@ func (s *Store) withReplica(ctx context.Context, acct Account, bucket string, v 
 		if err != nil {
 			return err
 		}
+		rights.Undelete = v.Undelete
 		if row.DeleteMarker || row.RemovedMs != 0 {
 			return fn(b, row, rights)
 		}

@@ -44,6 +44,14 @@ func (s *Store) mayWrite(ctx context.Context, b *Bucket) error {
 	return s.cfg.MayWrite(ctx)
 }
 
+// mayServe returns an error if the permissions that allow a request may have been revoked at another site.
+func (s *Store) mayServe(ctx context.Context, acct *Account, b *Bucket) error {
+	if b.Home.GetStore() == "" || s.cfg.MayServe == nil || acct.internal || acct.itself(b.Owner) {
+		return nil
+	}
+	return s.cfg.MayServe(ctx)
+}
+
 // Is reports whether the caller is the account with that ID, and not one of its users.
 func (a Account) Is(id string) bool { return a.itself(id) }
 

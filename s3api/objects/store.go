@@ -53,6 +53,8 @@ type Config struct {
 	ReadOnly func(context.Context) (string, error)
 	// MayWrite returns why clients cannot write to the buckets whose home is this store; nil: they can.
 	MayWrite func(context.Context) error
+	// MayServe returns why only their owners can use the buckets that have a home; nil: permissions decide.
+	MayServe func(context.Context) error
 	// OldStore returns the store from which buckets are imported; nil: none is.
 	OldStore func() OldStore
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a

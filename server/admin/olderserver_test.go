@@ -14,7 +14,7 @@ func TestReplicationClientAcceptsAServerWithoutGapsAndPlans(t *testing.T) {
 	if gaps, err := c.ReplicationGaps(t.Context(), ""); err != nil || len(gaps) > 0 {
 		t.Errorf("got the gaps %v (%v), want none from an older server", gaps, err)
 	}
-	if plan, err := c.PlanReplication(t.Context(), "docs", "east"); err != nil || len(plan.Unknown) != 1 {
+	if plan, err := c.PlanReplication(t.Context(), RuleRequest{Bucket: "docs", To: "east"}); err != nil || len(plan.Unknown) != 1 {
 		t.Errorf("got the plan %v (%v), want one unknown entry", plan, err)
 	}
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"cairn/s3api/routing"
 	"cairn/server/status"
@@ -44,14 +45,13 @@ var (
 	PlanReplication = Endpoint[RuleRequest, status.MergePlan]{
 		pattern: "GET /v1/replication/plan", action: "cairn:ChangeReplication", errors: siteErrors,
 		doc:     "`cairn replication add --plan`: the effects on the keys that the destination already has.",
-		request: func(c *codec, in *RuleRequest) { requiredBucket(c, &in.Bucket); c.text("to", &in.To) },
+		request: ruleParams,
 	}
 	AddReplication = Command[RuleRequest]{
 		pattern: "POST /v1/replication/rules", action: "cairn:ChangeReplication", errors: siteErrors,
 		doc: "`cairn replication add`. `to` is `SITE` or `SITE/BUCKET`.",
 		request: func(c *codec, in *RuleRequest) {
-			requiredBucket(c, &in.Bucket)
-			c.text("to", &in.To)
+			ruleParams(c, in)
 			c.strictBool(in.Bucket, "deletes", &in.Deletes)
 			c.strictBool(in.Bucket, "allow-loss", &in.AllowLoss)
 		},
@@ -71,12 +71,26 @@ var (
 			requiredBucket(c, &in.Bucket)
 			c.text("site", &in.Site)
 			c.strictBool(in.Bucket, "deletes", &in.Deletes)
+			c.strictBool(in.Bucket, "allow-loss", &in.AllowLoss)
+			c.strictBool(in.Bucket, "undelete", &in.Undelete)
 		},
 	}
 	VerifyReplication = List[SiteQuery, ComparisonLine]{
 		pattern: "POST /v1/replication/verify", action: "cairn:VerifyReplication", errors: siteErrors,
 		doc:     "`cairn replication verify`. Lines have `progress`, or the `report` of a destination.",
 		request: func(c *codec, q *SiteQuery) { c.text("bucket", &q.Bucket); c.text("site", &q.Site) },
+	}
+	GetReplicationHold = Endpoint[None, status.HoldPlan]{
+		pattern: "GET /v1/replication/hold", action: "cairn:ChangeReplication", errors: siteErrors,
+		doc: "`cairn replication confirm --plan`.",
+	}
+	ConfirmReplicationHold = Command[string]{
+		pattern: "POST /v1/replication/hold", action: "cairn:ChangeReplication", errors: siteErrors,
+		doc: "`cairn replication confirm`. `plan` is the `token` of its plan.",
+		request: func(c *codec, token *string) {
+			c.text("plan", token)
+			c.requireOf("", *token != "", "specify the token of the plan that you confirm")
+		},
 	}
 	GetHomes = Endpoint[string, status.Homes]{
 		pattern: "GET /v1/homes", action: "cairn:GetReplication", resource: routing.Bucket, errors: siteErrors, request: bucketParam,
@@ -98,6 +112,17 @@ var (
 func requiredBucket(c *codec, bucket *string) {
 	c.text("bucket", bucket)
 	c.requireOf("", *bucket != "", "specify a bucket")
+}
+
+// kmsKeyBytesMax is the limit of the KMS API for the name of a key.
+const kmsKeyBytesMax = 2048
+
+func ruleParams(c *codec, in *RuleRequest) {
+	requiredBucket(c, &in.Bucket)
+	c.text("to", &in.To)
+	c.text("kms-key", &in.KMSKey)
+	c.requireOf(in.Bucket, len(in.KMSKey) <= kmsKeyBytesMax && !strings.ContainsFunc(in.KMSKey, func(r rune) bool { return r <= ' ' || r > '~' }),
+		"kms-key must be the ID, alias or ARN of a key at the destination")
 }
 
 func isMirrorAction(action string) bool {
@@ -135,8 +160,8 @@ func (c *Client) ReplicationGaps(ctx context.Context, bucket string) ([]status.R
 }
 
 // PlanReplication calls PlanReplication, and accepts a server whose release does not have it.
-func (c *Client) PlanReplication(ctx context.Context, bucket, to string) (status.MergePlan, error) {
-	plan, err := PlanReplication.Call(ctx, c, RuleRequest{Bucket: bucket, To: to})
+func (c *Client) PlanReplication(ctx context.Context, rule RuleRequest) (status.MergePlan, error) {
+	plan, err := PlanReplication.Call(ctx, c, rule)
 	if isUnknownRoute(err) {
 		plan.Unknown, err = []string{"The server runs an older release, which cannot list the keys that the destination already has."}, nil
 	}
@@ -175,6 +200,7 @@ type SiteQuery struct{ Site, Bucket string }
 type RuleRequest struct {
 	Bucket, To         string // To is SITE or SITE/BUCKET
 	Deletes, AllowLoss bool
+	KMSKey             string // of the destination; may be empty
 }
 
 // DeletesRequest turns the replication of deletes of versions on or off.
@@ -185,13 +211,14 @@ type DeletesRequest struct {
 
 // ResyncRequest selects the destinations of a bucket that get what they lack.
 type ResyncRequest struct {
-	Bucket, Site string // Site may be empty
-	Deletes      bool
+	Bucket, Site                 string // Site may be empty
+	Deletes, AllowLoss, Undelete bool
 }
 
 // ResyncResponse is the response to /v1/replication/resync.
 type ResyncResponse struct {
 	Destinations []string `json:"destinations"`
+	Undeleted    uint64   `json:"undeleted,omitempty"` // versions that have returned to them
 }
 
 // ComparisonLine is an item of VerifyReplication. Exactly one field is set.

@@ -41,12 +41,14 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 	case "GET /v1/inventory", "GET /v1/bucket/past", "GET /v1/bucket/changes":
 		d = Disclosure{Actions: ListActions(), Bucket: bucket, Prefix: prefix}
 	case "cairn:GetInventory", "cairn:ListBucketHistory", "cairn:RestoreBucket", "cairn:PurgeHistory", "cairn:ReadEvents",
-		"cairn:TraceRequests", "cairn:VerifyReplication", "GET /v1/replication/plan":
+		"cairn:TraceRequests", "cairn:VerifyReplication", "GET /v1/replication/plan", "POST /v1/replication/resync":
 		d = Disclosure{Actions: ListActions(), Bucket: bucket}
 	case "cairn:SimulateLifecycle":
 		d = Disclosure{Actions: append(ListActions(), "s3:ListBucketMultipartUploads", "s3:GetLifecycleConfiguration"), Bucket: bucket}
 	case "cairn:ReadDeadEvents", "cairn:GetImport":
 		d.Actions = ListActions()
+	case "GET /v1/replication/hold":
+		d.Actions = append(ListActions(), "iam:ListUsers", "iam:ListAccessKeys")
 	case "cairn:BackupMetadata", "cairn:Import", "GET /v1/mirror", "POST /v1/mirror":
 		d.Actions = append(ListActions(), allKeys)
 	case "cairn:CreateJoinToken", "cairn:ExportKeys", "cairn:ChangeSites":

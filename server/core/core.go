@@ -313,6 +313,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	}
 	oc.Blocks, oc.ReadOnly, oc.AccountLimits = c.Identities, c.Identities.ReadOnly, c.Identities.AccountLimits
 	oc.MayWrite = func(ctx context.Context) error { return c.Failover.MayWrite(ctx) }
+	oc.MayServe = func(ctx context.Context) error { return c.Failover.MayServe(ctx) }
 	oc.OldStore = func() objects.OldStore { return c.Imports }
 	c.quotas.Enforcer = c.newQuotaEnforcer()
 	oc.Quotas = c.quotas.Enforcer

@@ -31,7 +31,7 @@ func (c *Core) makeReplication(pageRows int) {
 		Replication: func() *replicate.Service { return c.Replication },
 	})
 	c.Replication = replicate.New(replicate.Config{
-		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
+		Reconcile: c.Failover.Reconcile, Fence: c.Failover.Fence, Hold: c.Failover.Hold, Access: c.ruleAccess(), WalkRows: uint32(pageRows),
 		Meta: c.Meta, Objects: c.Objects, Sites: c.Sites, Led: ranges{c.Meta, c.Groups}.Ranges, Open: c.openDestination, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Imports = importer.New(importer.Config{

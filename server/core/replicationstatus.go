@@ -32,7 +32,7 @@ func (c *Core) replicationStatus(ctx context.Context, wait time.Duration) func(*
 		if last := c.replicated.Load(); last != nil && len(*last) > 0 {
 			s.Replication, s.ReplicationOutdated = *last, !fresh
 		}
-		if last := c.homes.Load(); last != nil && (last.Mirror != nil || len(last.Homes) > 0 || last.Closed != "") {
+		if last := c.homes.Load(); last != nil && (last.Mirror != nil || len(last.Homes) > 0 || last.Closed != "" || len(last.Held) > 0) {
 			s.Failover = last
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/admin"
 	"cairn/server/core"
+	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -48,6 +49,8 @@ func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context)
 		}),
 		admin.Resync.Handle(s.resync),
 		admin.VerifyReplication.Handle(s.verifyReplication),
+		admin.GetReplicationHold.Handle(func(ctx context.Context, _ admin.None) (status.HoldPlan, error) { return c.Failover.PlanHold(ctx) }),
+		admin.ConfirmReplicationHold.Handle(c.Failover.ConfirmHold),
 		admin.GetHomes.Handle(c.Failover.Status),
 		admin.Failover.Handle(s.failover),
 		admin.Mirror.Handle(s.failover),
@@ -71,7 +74,7 @@ func (s *service) planReplication(ctx context.Context, in admin.RuleRequest) (st
 	if err != nil {
 		return status.MergePlan{}, err
 	}
-	return s.core.Replication.PlanRule(ctx, by, in.Bucket, destination)
+	return s.core.Replication.PlanRule(ctx, by, in.Bucket, destination, in.KMSKey)
 }
 
 func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) error {
@@ -79,7 +82,7 @@ func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) erro
 	if err != nil {
 		return err
 	}
-	return s.core.Replication.AddRule(ctx, by, in.Bucket, destination, in.Deletes, in.AllowLoss)
+	return s.core.Replication.AddRule(ctx, by, in.Bucket, destination, replicate.RuleOptions{Deletes: in.Deletes, AllowLoss: in.AllowLoss, KMSKey: in.KMSKey})
 }
 
 func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin.ResyncResponse, err error) {
@@ -88,6 +91,22 @@ func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin
 		return out, err
 	}
 	for _, r := range all {
+		if err := s.core.Replication.CheckResync(ctx, in.Bucket, r.Destination(), in.AllowLoss); err != nil {
+			return out, err
+		}
+	}
+	for _, r := range all {
+		if in.Undelete {
+			sent, err := s.core.Replication.Undelete(ctx, in.Bucket, r.Destination())
+			if out.Undeleted += sent; err != nil {
+				return out, err
+			}
+		}
+		if in.AllowLoss {
+			if err := s.core.Replication.AllowLoss(ctx, in.Bucket, r.Destination()); err != nil {
+				return out, err
+			}
+		}
 		if err := s.core.Replication.Resync(ctx, in.Bucket, r.Destination(), in.Deletes); err != nil {
 			return out, err
 		}

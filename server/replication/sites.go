@@ -76,6 +76,9 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	if old >= 0 && at.Kind == site.S3 && all[old].Endpoint != at.Endpoint {
 		return test, s.moveSite(ctx, at)
 	}
+	if err := s.core.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err != nil {
+		return test, err
+	}
 	return test, s.core.Sites.Put(ctx, at, spec.Replace)
 }
 
@@ -87,6 +90,9 @@ func (s *service) moveSite(ctx context.Context, at site.Site) error {
 	}
 	rules = slices.DeleteFunc(rules, func(r status.Replication) bool { return r.WriteBack }) // the import guards its writes
 	if err := s.core.Replication.CheckEndpoint(ctx, at, rules); err != nil {
+		return err
+	}
+	if err := s.core.Failover.PrepareSite(ctx, at.Name, true); err != nil {
 		return err
 	}
 	if err := s.core.Sites.Put(ctx, at, true); err != nil {
@@ -113,8 +119,7 @@ func (s *service) testSite(ctx context.Context, in admin.SiteQuery) (status.Site
 	case at.Region != was.Region:
 		return test, errs.Newf(errs.InvalidRequest, "site", in.Site, "the site is now in region %s, not %s: register it again with --replace", at.Region, was.Region)
 	case at.Store != was.Store:
-		test.Notes = append(test.Notes, fmt.Sprintf("The endpoint led to store %s when the site was registered, and now leads to another one. Replication continues, and sends it all versions that it lacks. "+
-			"If that is intended, register the site again with --replace", was.Store))
+		return test, errs.New(errs.InvalidRequest, "site", in.Site, site.ErrOtherStore.Error())
 	case !slices.Equal(at.Rejects, was.Rejects):
 		test.Notes = append(test.Notes, "The site rejected other features when it was registered. To use the present ones, register it again with --replace")
 	}

@@ -27,9 +27,10 @@ type Mirror struct {
 
 // Homes contains the homes of all buckets that have one, and the role of the store.
 type Homes struct {
-	Homes  []Home  `json:"homes"`
-	Mirror *Mirror `json:"mirror,omitempty"`
-	Closed string  `json:"closed,omitempty"` // why the homes that are here accept no writes: the store was restored
+	Homes  []Home   `json:"homes"`
+	Mirror *Mirror  `json:"mirror,omitempty"`
+	Closed string   `json:"closed,omitempty"` // why the homes that are here accept no writes: the store was restored
+	Held   []string `json:"held,omitempty"`   // what waits for a confirmation, in whole sentences
 }
 
 // Actions of a Failover. Those that take a bucket apply to the whole store without one, except for the first two.
@@ -60,3 +61,26 @@ type FailoverPlan struct {
 	Merge    *MergePlan `json:"merge,omitempty"`
 	Result   string     `json:"result,omitempty"` // empty if only the plan was requested
 }
+
+// HoldPlan lists what has come back from the past, and waits for an operator's confirmation.
+type HoldPlan struct {
+	Token   string       `json:"token,omitempty"`   // identifies the holds; empty: nothing waits
+	Reasons []string     `json:"reasons,omitempty"` // whole sentences
+	Changes []HeldChange `json:"changes,omitempty"` // the first ones
+	Queued  uint64       `json:"queued,omitempty"`  // all changes in the queues that have held ones
+}
+
+// HeldChange is a delete, a weaker lock or another ACL that is not sent without a confirmation.
+type HeldChange struct {
+	Bucket      string `json:"bucket"`
+	Destination string `json:"destination"`
+	Key         string `json:"key"`
+	Effect      string `json:"effect"` // one of Held*
+}
+
+// Effects of held changes at their destination. Queues store them.
+const (
+	HeldDelete = "delete"
+	HeldLock   = "weaker lock"
+	HeldACL    = "ACL"
+)

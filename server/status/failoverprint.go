@@ -31,6 +31,12 @@ func (h *Homes) Print(w io.Writer) {
 	if h.Closed != "" && (h.Mirror == nil || h.Mirror.Error != h.Closed) {
 		terminal.Fprintf(w, "! Writes are stopped, because %s.\n", h.Closed)
 	}
+	for _, text := range h.Held {
+		terminal.Fprintf(w, "! %s\n", text)
+	}
+	if len(h.Held) > 0 {
+		fmt.Fprintln(w, "To list what waits and to release it, run 'cairn replication confirm'.")
+	}
 	if len(h.Homes) == 0 {
 		return
 	}
@@ -51,6 +57,26 @@ func (h *Homes) Print(w io.Writer) {
 		terminal.Fprintf(t, "%s\t%s\t%s\n", home.Bucket, where, until)
 	}
 	t.Flush()
+}
+
+// Print writes what waits, and how to reject it.
+func (p *HoldPlan) Print(w io.Writer) {
+	for _, text := range p.Reasons {
+		terminal.Fprintf(w, "! %s\n", text)
+	}
+	if len(p.Changes) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "! These changes wait. Their destinations may have the last copies:")
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, c := range p.Changes {
+		terminal.Fprintf(t, "  %s\t%s\t%q\n", c.Effect, c.Destination, c.Bucket+"/"+c.Key)
+	}
+	t.Flush()
+	if more := int(p.Queued) - len(p.Changes); more > 0 {
+		terminal.Fprintf(w, "  and up to %d more\n", more)
+	}
+	fmt.Fprintln(w, "To reject deletes, first run 'cairn replication deletes BUCKET off' here or, in a whole store, 'cairn replication resync BUCKET --undelete' at the other site. To keep a lock or ACL, set it again there.")
 }
 
 func (m *Mirror) print(w io.Writer) {

@@ -34,6 +34,9 @@ type Replication struct {
 	SentBytes uint64 `json:"sent_bytes"`
 	Overflows uint64 `json:"overflows"`         // changes that found a queue full and were left to a walk
 	Omitted   uint64 `json:"omitted,omitempty"` // changes that no enabled rule selected
+	// OmittedKMS is an upper bound of the versions that the rules leave out for their SSE-KMS. A resync counts again.
+	OmittedKMS uint64 `json:"omitted_kms,omitempty"`
+	Held       bool   `json:"held,omitempty"` // some failed changes wait for a confirmation: see HoldPlan
 
 	Error      string               `json:"error,omitempty"` // why nothing can be sent at present
 	ErrorSince time.Time            `json:"error_since,omitzero"`
@@ -54,6 +57,7 @@ type ReplicationComparison struct {
 	Differing uint64    `json:"differing"`
 	Lacking   uint64    `json:"lacking"`
 	Behind    bool      `json:"behind,omitempty"`
+	Older     uint64    `json:"older,omitempty" since:"5"`
 }
 
 // Drained reports whether everything that was queued has arrived. A paused destination may still lack changes.
@@ -87,7 +91,7 @@ const (
 	DiffersProperties = "properties"  // tags, legal hold or retention
 	DiffersAccess     = "access"      // owner, ACL or KMS key
 	DiffersOmitted    = "omitted"     // the destination does not have the version, and no rule sends it
-	DiffersDeleted    = "deleted"     // the version was deleted at the destination, and is never sent again
+	DiffersDeleted    = "deleted"     // the version was deleted at the destination, and is sent again only on request
 	DiffersNotDeleted = "not-deleted" // the version was deleted here, and the destination still has it
 )
 
@@ -108,7 +112,8 @@ type ReplicationReport struct {
 	Bytes        uint64 `json:"bytes"`    // their size
 	Skipped      uint64 `json:"skipped"`  // versions and delete markers that no rule selects
 	Differing    uint64 `json:"differing"`
-	Lacking      uint64 `json:"lacking"`          // of Differing: all except versions that only the destination has, and that no rule removes
+	Lacking      uint64 `json:"lacking"`          // of Differing: all except Older, and versions that only the destination has and no rule removes
+	Older        uint64 `json:"older,omitempty"`  // of Differing: missing versions from before a rule for new objects
 	Behind       bool   `json:"behind,omitempty"` // changes that had not arrived yet may explain all of Lacking
 	Basic        bool   `json:"basic,omitempty"`  // the site's release compares no owners, ACLs and parts
 

@@ -44,6 +44,8 @@ func (r *Replication) state() string {
 		return "paused"
 	case r.Error != "":
 		return "INTERRUPTED"
+	case r.Held:
+		return "HELD"
 	case r.Failed > 0:
 		return fmt.Sprintf("%d FAILED", r.Failed)
 	case r.Late():
@@ -54,7 +56,7 @@ func (r *Replication) state() string {
 		return "sending"
 	case r.Importing:
 		return fmt.Sprintf("importing (%d)", r.Uncopied)
-	case r.OmitsKMS:
+	case r.OmitsKMS || r.OmittedKMS > 0:
 		return "WITHOUT SSE-KMS"
 	case r.OmitsExisting:
 		return upToDateNew
@@ -68,6 +70,8 @@ func (c *ReplicationComparison) text() string {
 		return "never"
 	case c.Differing == 0:
 		return "equal on " + c.At.UTC().Format(time.DateOnly)
+	case c.Lacking == 0 && c.Older > 0:
+		return fmt.Sprintf("%d older missing on %s", c.Older, c.At.UTC().Format(time.DateOnly))
 	case c.Lacking == 0:
 		return fmt.Sprintf("%d more there on %s", c.Differing, c.At.UTC().Format(time.DateOnly))
 	case c.Behind:
@@ -107,6 +111,9 @@ func (r *Replication) limits() (lines []string) {
 	if r.DisabledRules > 0 && !r.Paused {
 		lines = append(lines, fmt.Sprintf("Disabled rules: %d. Changes that only they select are not sent, and the table does not cover them.", r.DisabledRules))
 	}
+	if r.Omitted > 0 {
+		lines = append(lines, fmt.Sprintf("Changes that no rule has selected, and that were not sent: %d.", r.Omitted))
+	}
 	if r.OmitsExisting {
 		lines = append(lines, "A rule has no ExistingObjectReplication, so it does not send the versions from before it was enabled. "+
 			fmt.Sprintf("To send any that are missing, run 'cairn replication resync %s'.", r.Bucket))
@@ -142,6 +149,9 @@ func (r *Replication) problems() (lines []string) {
 	}
 	if r.OmitsKMS {
 		add("! The bucket encrypts with SSE-KMS by default, and its rules leave such objects out. Name a key at the destination with PutBucketReplication.")
+	}
+	if r.OmittedKMS > 0 {
+		add("! Versions with SSE-KMS that the rules have left out: up to %d. To send them, name a key of the destination with 'cairn replication add BUCKET SITE --kms-key KEY'. A resync counts them again.", r.OmittedKMS)
 	}
 	if r.Differs() {
 		add("! The comparison of %s found %s. To list them, run 'cairn replication verify %s'.", moment(r.Comparison.At), count(int(r.Comparison.Differing), "difference"), r.Bucket)
@@ -198,7 +208,7 @@ func (r *ReplicationReport) Print(w io.Writer) {
 		{DiffersContent, "date, size, checksum, headers or parts differ: run 'cairn verify' on both sites, and write the object again"},
 		{DiffersOmitted, "only this store has the version, because no rule sends it. Objects with SSE-KMS need a rule that names a key at the destination"},
 		{DiffersExtra, "the destination may have the only copy of the version. To get it, " + resync + " there, with a rule back to this store"},
-		{DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. It is never sent again: to replicate it, copy it to a new version"},
+		{DiffersDeleted, "the version was deleted at the destination, so this may be its only copy. To send it again, " + resync + " with --undelete"},
 		{DiffersNotDeleted, fmt.Sprintf("the version was deleted here, and the destination may have the last copy. Only if all these deletes were intended, run 'cairn replication deletes %s on' and then 'cairn replication resync %[1]s --site %s --deletes'", r.Bucket, r.Site)},
 	} {
 		if kinds[advice[0]] {

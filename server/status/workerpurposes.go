@@ -60,6 +60,7 @@ func WorkerPurposes() map[string]string {
 		"replication":           "copies changes to other sites",
 		"monthly comparison":    "compares buckets with other sites",
 		"import":                "copies from an old store",
+		"failover cleanup":      "ends interrupted moves, and holds and consents that are no longer needed",
 		"failover role":         "tracks the role of this site",
 		"failover heartbeat":    "keeps in contact with the other site",
 		"failover mirror":       "mirrors settings to the other site",

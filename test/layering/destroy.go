@@ -176,6 +176,7 @@ func destroyers() map[string]proof {
 		"server/migration/importer.putRow":              {"the progress or report of an import", "a later import or comparison replaces it", ""},
 		"server/replication/failover.recordHomeTimes":   {"what is known about the home of a bucket that is gone", derived, ""},
 		"server/replication/replicate.ResetDestination": {"the result of a comparison whose site has another endpoint", derived, ""},
+		"server/replication/replicate.EndConsents":      {"the consent to a loss at a site", "without it, the sender destroys nothing", "test/integration/failover TestSenderDestroysNoForeignObjectWithoutConsent"},
 		"server/replication/replicate.compareDue":       {"the result of a comparison whose destination is gone", derived, ""},
 		"server/replication/site.Remove":                {"the settings of a site", "an operator asked for it", ""},
 		"cluster/rangestate.promote":                    {"a noncurrent row", "the same command makes it the current version", "cluster/rangestate TestRandom"},

@@ -34,6 +34,7 @@ const (
 	WrongRate         Check = "wrong-rate"        // a rate limit admits too many requests, or none
 	WrongBucketAccess Check = "bucket-access"     // a bucket is not as public or private as a command has made it
 	FalseEqual        Check = "false-equal"       // "equal", but clients see a difference
+	FalseUndelete     Check = "false-undelete"    // a resync with --undelete has succeeded, but the destination lacks a version
 	FalseFailover     Check = "false-failover"    // a planned failover has succeeded, but clients see a difference
 	FalseImport       Check = "false-import"      // an import has finished without problems, but a version is missing
 	FalseRelease      Check = "false-release"     // 'salvage release' has succeeded without --force, but a version cannot be read

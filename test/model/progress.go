@@ -27,6 +27,7 @@ func (w *world) requireProgress() {
 		}
 	}
 	for _, s := range w.stores() {
+		s.checkMovesEnd()
 		s.checkLastBurst()
 		s.checkExpiry()
 		s.checkQueues()

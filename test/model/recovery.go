@@ -96,7 +96,9 @@ func restoreMetadata(c *call) error {
 	time.Sleep(time.Duration(len(s.machines)-1) * 2 * time.Second)
 	c.ref.rollBack(s.name, s.backup.at, false)
 	s.damage.dataLost, s.snapshot = true, savepoint{}
-	return s.restoreBackup(args...)
+	err := s.restoreBackup(args...)
+	c.ref.holdDeletes(s.name, err == nil)
+	return err
 }
 
 // restoreBackup runs the restore, with --replace if that is demanded. It checks that the older metadata is kept.

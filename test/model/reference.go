@@ -305,6 +305,7 @@ func (r *reference) rollBack(site string, t time.Time, dataKept bool) {
 	}
 	for _, f := range r.flows {
 		f.reviveSince(t)
+		f.held = f.held && f.from != site
 	}
 	for _, g := range r.grants {
 		g.on(site).forgetSince(t)
@@ -396,6 +397,7 @@ type flow struct {
 	bucket     string // empty: all
 	deletes    bool   // of versions
 	oldDeletes bool   // an operator has asked for the deletes from before the flow
+	held       bool   // its site was restored, so it sends no delete before a confirmation
 }
 
 func (f *flow) carries(bucket string) bool { return f.bucket == "" || f.bucket == bucket }
@@ -403,10 +405,18 @@ func (f *flow) carries(bucket string) bool { return f.bucket == "" || f.bucket =
 func (r *reference) addFlow(from, to, bucket string, deletes bool) {
 	// The scan of an earlier request may still be running.
 	old := slices.ContainsFunc(r.flows, func(f *flow) bool { return f.oldDeletes && f.from == from && f.to == to })
-	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old})
+	r.flows = append(r.flows, &flow{period{from: time.Now()}, from, to, bucket, deletes, old, false})
 	r.reopenBuckets(to)
 	if to == r.secondary && from != r.primary { // the secondary passes on what a third site sends
 		r.reopenBuckets(r.primary)
+	}
+	r.spreadDeletes()
+}
+
+// holdDeletes begins or ends the hold of a site. It concerns neither whole stores nor imports.
+func (r *reference) holdDeletes(site string, held bool) {
+	for _, f := range filter(r.flows, func(f *flow) bool { return f.from == site && f.bucket != "" && f.to != oldStore }) {
+		f.held = held
 	}
 	r.spreadDeletes()
 }
@@ -427,7 +437,7 @@ func (r *reference) spreadDeletes() {
 			for _, v := range r.versions {
 				from := v.on(f.from)
 				withheld := !f.oldDeletes && !r.unanswered[v.bucket] && !from.deleted.IsZero() && from.lastDelete.Before(f.period.from)
-				if f.active() && f.deletes && f.carries(v.bucket) && (from.deleteSent || !from.mayBeDeleted.IsZero() && !withheld) {
+				if f.active() && f.deletes && !f.held && f.carries(v.bucket) && (from.deleteSent || !from.mayBeDeleted.IsZero() && !withheld) {
 					v.on(f.to).deleteSent = true
 				}
 			}

@@ -39,6 +39,7 @@ func (w *world) settle() {
 	}
 	if len(w.ref.flows) > 0 {
 		time.Sleep(catchUpTime)
+		w.confirmHolds()
 		w.learnSecondaryAccess()
 	}
 	for _, s := range w.stores() {

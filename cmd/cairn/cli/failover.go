@@ -138,7 +138,7 @@ func printHomes(ctx context.Context, d Deps, client *admin.Client, bucket string
 	if err != nil {
 		return explain(client, err)
 	}
-	if len(homes.Homes) > 0 || homes.Mirror != nil {
+	if len(homes.Homes) > 0 || homes.Mirror != nil || len(homes.Held) > 0 {
 		fmt.Fprintln(d.Stdout)
 		homes.Print(d.Stdout)
 	}

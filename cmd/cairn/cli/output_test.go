@@ -58,7 +58,7 @@ func (a *all) handlers() []admin.Handler {
 		respond(admin.GetHomes), respond(admin.EncryptBuckets), respond(admin.GetEncryption), respond(admin.ListKeys),
 		respond(admin.GetKey), respond(admin.CreateKey), respond(admin.GetAudit), respond(admin.Relink),
 		respond(admin.ReleaseUnnamed), respond(admin.GetAlarms), respond(admin.GetCaller),
-		respond(admin.Failover), respond(admin.Mirror), respond(admin.ListWorkers),
+		respond(admin.Failover), respond(admin.Mirror), respond(admin.GetReplicationHold), respond(admin.ListWorkers),
 		respond(admin.ListGroupMappings), respond(admin.AddGroupMapping), succeed(admin.RemoveGroupMapping),
 		respond(admin.GetRestore, &status.RestoreJob{}),
 		admin.GetChanges.Handle(func(context.Context, status.ChangesQuery, func(status.ScanProgress)) (*status.Changes, error) {
@@ -142,7 +142,7 @@ func TestFullDisk(t *testing.T) {
 		"site add":  {"x", "--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")},
 		"site list": {}, "site test": {"x"}, "site remove": {"x"}, "replication add": {"b", "x"}, "replication status": {},
 		"replication verify": {}, "replication resync": {"b"}, "replication deletes": {"b", "on"},
-		"replication home": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
+		"replication home": {}, "replication confirm": {}, "replication mirror": {"x"}, "replication failover": {"--force"},
 		"lifecycle status": {}, "lifecycle simulate": {"b"}, "usage": {}, "inventory": {"b"}, "auth explain": {"ID"},
 		"ldap set":  {"ldaps://x", "--bind-dn", "x", "--user-base", "x", "--password-file", secretFile(t, "secret")},
 		"ldap show": {}, "ldap test": {}, "ldap sync": {}, "ldap remove": {}, "trace": {}, "doctor": {},

@@ -14,11 +14,12 @@ import (
 )
 
 type replicationCmd struct {
-	Add     replicationAddCmd     `cmd:"" effect:"changes" help:"Replicate a bucket's objects to a site, except those with SSE-KMS or SSE-C."`
+	Add     replicationAddCmd     `cmd:"" effect:"changes" help:"Replicate a bucket's objects to a site."`
 	Status  replicationStatusCmd  `cmd:"" effect:"reads" help:"Show the lag of each destination, and what fails."`
 	Verify  replicationVerifyCmd  `cmd:"" effect:"changes" help:"Compare buckets with their destinations."`
 	Resync  replicationResyncCmd  `cmd:"" effect:"changes" help:"Send all versions that a bucket's destinations lack."`
 	Deletes replicationDeletesCmd `cmd:"" effect:"changes" help:"Turn the replication of deletes of versions on or off."`
+	Confirm replicationConfirmCmd `cmd:"" effect:"removes" help:"List and release what waits after a restore or a forced failover."`
 
 	Home     homeCmd     `cmd:"" effect:"removes" help:"Show or choose the only site that accepts a bucket's writes."`
 	Mirror   mirrorCmd   `cmd:"" effect:"removes" help:"Replicate the whole store: users, permissions and all buckets."`
@@ -32,15 +33,16 @@ type replicationAddCmd struct {
 	Deletes bool       `name:"deletes" help:"Also replicate permanent deletes of versions."`
 	Plan    bool       `name:"plan" help:"Only list the keys of the destination that would change."`
 	Loss    bool       `name:"allow-loss" help:"Add the rule even if keys of the destination permanently lose a version."`
+	KMSKey  string     `name:"kms-key" placeholder:"KEY" help:"Also replicate objects with SSE-KMS, and encrypt them with this key of the destination."`
 
 	messageFlag `embed:""`
 }
 
 // Help is shown under the usage line.
 func (replicationAddCmd) Help() string {
-	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags, storage classes or objects with SSE-KMS, use 'aws s3api put-bucket-replication' (docs/replication.md).
+	return `Tests the destination, and lists its keys that would change. Then it adds one rule for existing and new objects, delete markers, and changes of replicas. The bucket's other rules stay. For prefixes, tags or storage classes, use 'aws s3api put-bucket-replication' (docs/replication.md).
 
-Objects with SSE-C cannot be replicated. A site of kind s3 gets only the latest state of each key, with its own version IDs and dates.`
+Objects with SSE-KMS need --kms-key, and those with SSE-C cannot be replicated. A site of kind s3 gets only the latest state of each key, with its own version IDs and dates.`
 }
 
 // Run is called by kong.
@@ -49,7 +51,8 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	plan, err := client.PlanReplication(ctx, a.Bucket, a.To)
+	rule := admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss, KMSKey: a.KMSKey}
+	plan, err := client.PlanReplication(ctx, rule)
 	if err != nil {
 		return explain(client, err)
 	}
@@ -63,12 +66,13 @@ func (a *replicationAddCmd) Run(ctx context.Context, d Deps) error {
 	case plan.Lost > 0 && !a.Loss:
 		return errors.New("nothing was changed, because the destination would lose versions: copy them to other keys there, or add --allow-loss")
 	}
-	rule := admin.RuleRequest{Bucket: a.Bucket, To: a.To, Deletes: a.Deletes, AllowLoss: a.Loss}
 	if err := admin.AddReplication.Call(ctx, client, rule); err != nil {
 		return explain(client, err)
 	}
-	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n"+
-		"This rule leaves out objects with SSE-KMS. They need a rule that names a key at the destination (docs/replication.md).\n", a.Bucket, a.To)
+	_, err = terminal.Fprintf(d.Stdout, "replicating %s to %s, including existing objects: 'cairn replication status %[1]s' shows the progress\n", a.Bucket, a.To)
+	if err == nil && a.KMSKey == "" {
+		_, err = fmt.Fprintln(d.Stdout, "This rule leaves out objects with SSE-KMS, unless you have named a key of the destination with --kms-key.")
+	}
 	return err
 }
 
@@ -261,10 +265,12 @@ func (v *replicationVerifyCmd) Run(ctx context.Context, d Deps) error {
 }
 
 type replicationResyncCmd struct {
-	Flags   adminFlags `embed:""`
-	Bucket  string     `arg:"" name:"bucket" help:"The bucket."`
-	Site    string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
-	Deletes bool       `name:"deletes" help:"Also send the deletes of versions that no rule sent at their time. The destination may have the last copies."`
+	Flags    adminFlags `embed:""`
+	Bucket   string     `arg:"" name:"bucket" help:"The bucket."`
+	Site     string     `name:"site" placeholder:"SITE" help:"Only destinations at this site."`
+	Deletes  bool       `name:"deletes" help:"Also send the deletes of versions that no rule sent at their time. The destination may have the last copies."`
+	Undelete bool       `name:"undelete" help:"First send the versions again that were deleted at a cairn destination, and wait for them."`
+	Loss     bool       `name:"allow-loss" help:"Permanently replace the present objects of a site of kind s3 that did not come from this store."`
 
 	messageFlag `embed:""`
 }
@@ -282,9 +288,12 @@ func (r *replicationResyncCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	started, err := admin.Resync.Call(ctx, client, admin.ResyncRequest{Bucket: r.Bucket, Site: r.Site, Deletes: r.Deletes})
+	started, err := admin.Resync.Call(ctx, client, admin.ResyncRequest{Bucket: r.Bucket, Site: r.Site, Deletes: r.Deletes, AllowLoss: r.Loss, Undelete: r.Undelete})
 	if err != nil {
 		return explain(client, err)
+	}
+	if r.Undelete {
+		terminal.Fprintf(d.Stdout, "deleted versions that were sent again: %d\n", started.Undeleted)
 	}
 	for _, to := range started.Destinations {
 		terminal.Fprintf(d.Stdout, "resynchronizing %s to %s: 'cairn replication status %[1]s --wait' waits for the end\n", r.Bucket, to)

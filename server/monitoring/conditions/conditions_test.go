@@ -39,7 +39,7 @@ func TestFound(t *testing.T) {
 		Level:        &status.Level{Unmet: "the level drives=2 needs at least three drives", Held: "New drives get no data"},
 		Certificates: []status.Certificate{status.NewCertificate(status.CertificateS3, "a", now.Add(24*time.Hour), now)}, Clocks: []string{"node a: its clock is off"},
 		Replication: []status.Replication{{Site: "east", Error: "unreachable"}, {Site: "north", LagSeconds: 901, Failed: 1, Comparison: &status.ReplicationComparison{Differing: 1, Lacking: 1}}},
-		Failover:    &status.Homes{Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
+		Failover:    &status.Homes{Held: []string{"deletes"}, Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
 		SetAside:    []status.SetAside{{Path: "/1/old", Reason: "outdated"}},
 		Import:      &status.Import{Error: "unreachable", Failed: 1},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},

@@ -2,6 +2,7 @@ package conditions
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"cairn/server/status"
@@ -53,6 +54,15 @@ func replicationConditions() []Row {
 		Title: "The restored store waits for another site",
 		Do:    "'cairn replication status' says why. Start the other site or, if it is lost, run 'cairn replication failover --force' here",
 		find:  func(v *View) []found { return one(v.Status.Failover != nil && v.Status.Failover.Closed != "") },
+	}, {
+		Name: "replication-held", Severity: status.Warning, After: time.Minute,
+		When:  "deletes, weaker locks or wider permissions wait after a restore, the return of a former primary, or the replacement of a site",
+		Title: "Replication waits for your confirmation",
+		Do:    "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything",
+		find: func(v *View) []found {
+			f := v.Status.Failover
+			return one(f != nil && len(f.Held) > 0 || slices.ContainsFunc(v.Status.Replication, func(r status.Replication) bool { return r.Held && !r.Paused }))
+		},
 	}, {
 		Name: "replication-moving", Severity: status.Critical, After: 5 * time.Minute,
 		When:  "a failover has not finished, so no site accepts writes",

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"time"
 
 	"cairn/cluster"
@@ -48,6 +49,7 @@ type stalenessRow struct {
 type authority struct {
 	stalenessRow
 	role      *roleRow
+	hold      *holdRow
 	era       cluster.Era
 	recorded  bool // there is a stalenessRow
 	supported bool // the store's format has it
@@ -58,7 +60,7 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := &authority{era: cluster.EraOf(store.GetVersion()), supported: cluster.Format(store.GetStoreFormat()) >= cluster.Format4, role: &roleRow{}}
+	st := &authority{era: cluster.EraOf(store.GetVersion()), supported: cluster.Format(store.GetStoreFormat()) >= cluster.Format4, role: &roleRow{}, hold: &holdRow{}}
 	if st.Era = st.era; cluster.Format(store.GetStoreFormat()) < cluster.Format3 {
 		return st, nil
 	}
@@ -68,6 +70,9 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	row, err := rows.Get[stalenessRow](t, stalenessKey)
 	if row != nil {
 		st.stalenessRow, st.recorded = *row, true
+	}
+	if err == nil {
+		st.hold, err = readHold(t, st)
 	}
 	return st, err
 }
@@ -142,6 +147,11 @@ func (s *Service) changeStaleness(ctx context.Context, fn func(*authority)) erro
 		if fn(st); st.recorded && st.Era == old.Era && st.Alone == old.Alone && st.Diverged == old.Diverged && slices.Equal(st.Behind, old.Behind) {
 			return nil
 		}
+		if st.Era != old.Era { // without its own row, the hold goes by that era
+			if err := t.Put(holdKey, st.hold); err != nil {
+				return err
+			}
+		}
 		return t.Put(stalenessKey, &st.stalenessRow)
 	})
 }
@@ -158,7 +168,8 @@ func markBehind(t *rows.Tx, store string, hash []byte) error {
 	case st.Alone != forced && !slices.Contains(st.Behind, store):
 		st.Behind = append(st.Behind, store)
 	}
-	return t.Put(stalenessKey, &st.stalenessRow)
+	st.hold.wentBack()
+	return cmp.Or(t.Put(stalenessKey, &st.stalenessRow), t.Put(holdKey, st.hold))
 }
 
 // awaitStartupContact returns the authority when this node has heard from the peers, or has waited for them long
@@ -210,13 +221,15 @@ func (s *Service) mayLead(ctx context.Context) error {
 	return err
 }
 
-// closedStatus returns status.Homes.Closed.
-func (s *Service) closedStatus(ctx context.Context) (string, error) {
+// closedStatus returns Closed and Held of status.Homes.
+func (s *Service) closedStatus(ctx context.Context) (closed string, held []string, err error) {
 	st, err := s.authority(ctx)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
-	return st.whyClosed(), nil
+	// Whoever may see the status need not be allowed to list users.
+	held, err = s.holdReasons(ctx, st, func(all []string) string { return strconv.Itoa(len(all)) + " in all" })
+	return st.whyClosed(), held, err
 }
 
 // contactPeersAtStartup asks the peers once after the start of this node.
@@ -380,6 +393,9 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
+	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
+		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: see 'cairn replication confirm'.", st.role.Site)
+	}
 	if err != nil || c.Action != status.FailoverForce && (c.Action != status.FailoverMirror || st.role.active() && st.role.Peer == c.sites.store(c.Site)) {
 		return err
 	}

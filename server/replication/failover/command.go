@@ -30,6 +30,7 @@ type command struct {
 	first  func(context.Context) error
 	run    func(context.Context) error
 	proofs map[uint64]*proof // by the IDs of their buckets
+	frozen uint64            // number of the role during a move of the whole store
 }
 
 func (c *command) addStep(format string, args ...any) {
@@ -70,7 +71,7 @@ func (s *Service) Do(ctx context.Context, in status.Failover) (status.FailoverPl
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
-	if err := c.run(ctx); err != nil {
+	if err := c.runAlive(ctx); err != nil {
 		return status.FailoverPlan{}, err
 	}
 	s.cfg.Logger.Info("home or role changed", "action", in.Action, "bucket", in.Bucket, "site", in.Site)

@@ -87,7 +87,7 @@ func (c *command) planMerges(ctx context.Context, merges []*sitepb.Item) error {
 	}
 	c.plan.Merge = &status.MergePlan{}
 	for _, item := range merges {
-		if err := c.cfg.Replication().PlanMerge(ctx, c.plan.Merge, item.Key, c.Site+"/"+item.Key, true, func(ctx context.Context, in *sitepb.CompareRequest) (*sitepb.CompareResponse, error) {
+		if err := c.cfg.Replication().PlanMerge(ctx, c.plan.Merge, item.Key, c.Site+"/"+item.Key, func(ctx context.Context, in *sitepb.CompareRequest) (*sitepb.CompareResponse, error) {
 			out := &sitepb.CompareResponse{}
 			return out, link.Call(ctx, &site.Call{Name: sitepb.CallVersions, In: &sitepb.VersionsRequest{Bucket: item.Key, Page: in}, Out: out})
 		}); err != nil {
@@ -167,7 +167,7 @@ func (c *command) planBuckets(snap *snapshot, theirs map[string]*sitepb.ItemDige
 		c.warn("Both stores have these buckets: %s. Their objects are merged, and the settings of this store replace those of site %s, including lifecycle rules.", joinNames(merged), c.Site)
 	}
 	if len(keyed) > 0 {
-		c.warn("Site %s gets the KMS keys of these buckets, but generates its own key material, even for keys in a key service that it does not have: %s.", c.Site, joinNames(keyed))
+		c.warn("Site %s gets the KMS keys of these buckets, but generates its own key material. Objects with a key in a key service wait until it has that service too: %s.", c.Site, joinNames(keyed))
 	}
 	return merges, nil
 }
@@ -266,6 +266,7 @@ func (c *command) handOverStore(ctx context.Context) error {
 		return err
 	}
 	if frozen.Moving {
+		c.frozen = frozen.Number
 		if err = c.sendSettings(ctx); err != nil {
 			err = refuse("the failover was cancelled: %v", err)
 		}
@@ -327,7 +328,7 @@ func (c *command) forceStore(ctx context.Context) error {
 			since = "are as they were at " + state.Equal.Format(time.RFC3339)
 		}
 		c.warn("Users, permissions and bucket settings %s. Later changes at site %s may be lost permanently: delete again any access key that you deleted since. "+
-			"Before that site returns, also revoke again any other access, because its unsent objects get the permissions of this store.", since, role.Site)
+			"When that site returns, it lists these changes, and its unsent objects wait until you have confirmed the list there.", since, role.Site)
 	}
 	c.plan.Result = "this store is the primary"
 	c.run = func(ctx context.Context) error {

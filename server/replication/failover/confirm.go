@@ -3,10 +3,13 @@ package failover
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/s3api/rows"
+	"cairn/server/replication/site"
 )
 
 // confirmWait limits how long the peers of a bucket are asked.
@@ -43,8 +46,11 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 	if err != nil || b.Home.GetStore() != c.s.self() {
 		return err
 	}
-	var d siteDirectory
-	d, err = c.s.cfg.Sites.List(ctx)
+	st, err := c.s.freshAuthority(ctx)
+	if err != nil {
+		return err
+	}
+	d, err := c.s.possibleHomes(ctx, b, st.role)
 	if err != nil {
 		return err
 	}
@@ -52,10 +58,6 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 		if last := c.unreachable[p.site]; time.Since(last.at) < contactInterval {
 			return last.err
 		}
-	}
-	st, err := c.s.freshAuthority(ctx)
-	if err != nil {
-		return err
 	}
 	for _, a := range c.s.exchangeHomes(ctx, d, []*metapb.SysBucket{b}, c.s.self(), "")[0] {
 		// A new store without a rule back cannot take over. The secondary may have done so at another endpoint.
@@ -68,4 +70,22 @@ func (c *Confirmer) Confirm(ctx context.Context, bucket string) error {
 		return err
 	}
 	return c.s.MayWrite(ctx) // the peers may have shown that this store has gone back in time
+}
+
+// possibleHomes returns the sites that can take over a bucket. One that only keeps a copy has never learned its home.
+func (s *Service) possibleHomes(ctx context.Context, b *metapb.SysBucket, role *roleRow) (siteDirectory, error) {
+	var row *homeRow
+	if err := s.cfg.Meta.System(ctx, func(r sysstate.Reader) (err error) {
+		row, err = rows.GetOrNew[homeRow](rows.New(r, operation), homeKey(b.Id))
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	all, err := s.cfg.Sites.List(ctx)
+	peers := slices.DeleteFunc(siteDirectory(all).peers(b), func(p peer) bool {
+		return slices.Contains(row.Outside, p.destination()) && !(role.active() && p.site == role.Site)
+	})
+	return slices.DeleteFunc(all, func(at site.Site) bool {
+		return !slices.ContainsFunc(peers, func(p peer) bool { return p.site == at.Name })
+	}), err
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
@@ -249,18 +251,31 @@ func (s *Service) heartbeat(ctx context.Context) error {
 		delete(gone, homeKey(b.Id))
 		return b.Home.GetStore() == ""
 	})
-	news := map[string]*homeRow{} // nil: remove the row
+	news := map[string]func(*homeRow){} // nil: remove the row
 	for key := range gone {
 		news[key] = nil
 	}
 	for i, responses := range s.exchangeHomes(ctx, d, buckets, s.self(), "") {
 		for _, a := range responses {
-			if err = cmp.Or(err, a.err); a.store == a.GetHome().GetStore() && a.CompleteMs != 0 {
-				news[homeKey(buckets[i].Id)] = &homeRow{From: a.store, Until: time.UnixMilli(a.CompleteMs).UTC()}
-			}
+			err = cmp.Or(err, a.err)
 		}
+		news[homeKey(buckets[i].Id)] = func(row *homeRow) { row.learn(responses) }
 	}
 	return errors.Join(err, s.recordHomeTimes(ctx, news))
+}
+
+// learn updates the row with the responses of all peers of its bucket.
+func (row *homeRow) learn(responses []*peerResponse) {
+	var outside []string
+	for _, a := range responses {
+		if a.store == a.GetHome().GetStore() && a.CompleteMs != 0 {
+			row.From, row.Until = a.store, time.UnixMilli(a.CompleteMs).UTC()
+		}
+		if a.err == nil && !a.Member || a.err != nil && slices.Contains(row.Outside, a.destination()) {
+			outside = append(outside, a.destination())
+		}
+	}
+	row.Outside = outside
 }
 
 func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error) {
@@ -278,8 +293,8 @@ func (s *Service) homeKeys(ctx context.Context) (keys map[string]bool, err error
 	return keys, err
 }
 
-// recordHomeTimes stores From and Until of rows, or removes them.
-func (s *Service) recordHomeTimes(ctx context.Context, news map[string]*homeRow) error {
+// recordHomeTimes changes rows, or removes those without a function.
+func (s *Service) recordHomeTimes(ctx context.Context, news map[string]func(*homeRow)) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(news)), sysstate.IdentityKeysMax) {
 		if err := rows.Change(ctx, rows.Quiet(s.cfg.Meta), operation, func(t *rows.Tx) error {
 			err := t.Load(keys...)
@@ -289,8 +304,13 @@ func (s *Service) recordHomeTimes(ctx context.Context, news map[string]*homeRow)
 					err = t.Remove(key)
 				} else if err == nil {
 					if row, err = rows.GetOrNew[homeRow](t, key); err == nil {
-						row.From, row.Until = news[key].From, news[key].Until
-						err = t.Put(key, row)
+						before := *row
+						if news[key](row); s.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
+							row.Outside = nil
+						}
+						if !reflect.DeepEqual(before, *row) {
+							err = t.Put(key, row)
+						}
 					}
 				}
 			}

@@ -18,13 +18,16 @@
 //
 // Rows in the system group (package rows):
 //
-//	history/doubt         doubtRow
+//	history/doubt         stalenessRow
+//	history/hold          holdRow
 //	history/own           historyRow
 //	history/peers/STORE   peerRow
 //	history/strangers     peerRow
 //	homes/BUCKETID        homeRow
 //	mirror/local          localRow
+//	mirror/mover          moverRow
 //	mirror/role           roleRow
+//	mirror/shared         sharedRow
 //	mirror/state          stateRow
 package failover
 
@@ -82,6 +85,7 @@ const (
 
 	contactInterval   = 10 * time.Second // how often other sites are asked while nothing changes
 	pollInterval      = time.Second      // how often the primary looks for changes of its settings
+	cleanupInterval   = 2 * time.Second
 	bucketConcurrency = 8
 	listedMax         = 20 // names or problems in a plan or a status
 
@@ -122,7 +126,19 @@ func (s *Service) Run(ctx context.Context) {
 	s.contactPeersAtStartup(ctx)
 	loops.Go(func() { s.runPeriodically(ctx, "failover role", pollInterval, (&stalenessTask{Service: s}).step) })
 	loops.Go(func() { s.runPeriodically(ctx, "failover heartbeat", contactInterval, s.heartbeat) })
+	loops.Go(func() { s.runCleanup(ctx) })
 	s.runPeriodically(ctx, "failover mirror", pollInterval, (&mirrorTask{Service: s}).step)
+}
+
+// runCleanup ends interrupted moves, and the holds and consents that are no longer needed, until ctx ends.
+func (s *Service) runCleanup(ctx context.Context) {
+	moves, holds := &moveTask{Service: s}, &holdTask{Service: s}
+	s.runPeriodically(ctx, "failover cleanup", cleanupInterval, func(ctx context.Context) error {
+		if st, err := s.authority(ctx); err != nil || !st.recorded && st.supported { // the store never had a site
+			return err
+		}
+		return errors.Join(moves.step(ctx), holds.step(ctx), s.cfg.Replication().EndConsents(ctx))
+	})
 }
 
 // runPeriodically calls step periodically while this node leads. With many buckets or users, it pauses longer.

@@ -75,6 +75,8 @@ func (o outgoingFencer) describe(ctx context.Context, call string, f *sitepb.Fen
 		return err
 	case st.whyIsolated() != "" && call != sitepb.CallCompare:
 		return errors.New(st.whyIsolated())
+	case st.whyUnsent() != "" && call != sitepb.CallCompare:
+		return errors.New(st.whyUnsent())
 	}
 	if f.Origin, f.Role = originOf(o.bucket), st.role.toProto(); !carriesObjects(call) || st.role.Primary != o.self() {
 		return nil
@@ -151,6 +153,9 @@ func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call 
 // replicas exactly as they are, without the bucket's protections, and these are not sent to the peer. So only the
 // peer may get it for objects. A peer of an earlier release sends no fence, and has never shown a stamp.
 func (s *Service) admitOrdinary(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
+	if f.GetTo() != "" && f.To != s.self() {
+		return acct, refuse("%v", site.ErrOtherStore)
+	}
 	if carriesObjects(call) && f != nil {
 		return acct, nil
 	}

@@ -30,6 +30,8 @@ type homeRow struct {
 	// All writes that the store From has acknowledged before Until, by its clock, have arrived here.
 	From  string    `json:"from,omitempty"`
 	Until time.Time `json:"until,omitzero"`
+	// Outside contains the destinations that did not share the home at their last response, and so cannot take it over.
+	Outside []string `json:"outside,omitempty" since:"5"`
 }
 
 // peer is a bucket of another cairn store to which a bucket replicates.
@@ -174,6 +176,9 @@ func (s *Service) adoptHome(ctx context.Context, d siteDirectory, name string, t
 	}
 	if b.Home.GetStore() == s.self() && theirs.Store != s.self() {
 		s.cfg.Logger.Warn("another site has taken over as the bucket's home", "bucket", name, "site", d.displayName(theirs.Store))
+		if err := s.holdReturned(ctx); err != nil {
+			return nil, err
+		}
 	}
 	return s.raiseHome(ctx, d, b, theirs.Number, theirs.Store, true)
 }

@@ -30,6 +30,7 @@ type snapshot struct {
 type summary struct {
 	config uint64
 	hash   []byte
+	slots  []byte // see sharedRow
 }
 
 func (s *Service) snapshot(ctx context.Context) (snap *snapshot, err error) {
@@ -101,7 +102,7 @@ func (s *Service) summary(ctx context.Context) (summary, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cachedSummary = summary{snap.config, sum.Sum(nil)}
+	s.cachedSummary = summary{snap.config, sum.Sum(nil), snap.slots()}
 	return s.cachedSummary, nil
 }
 

@@ -32,6 +32,9 @@ func (c *command) move(ctx context.Context, buckets []*metapb.SysBucket, to stri
 	if err == nil {
 		err = await(ctx, func() error { return c.confirmProofs(ctx, closed) })
 	}
+	if err == nil && c.frozen != 0 {
+		err = c.changeMover(ctx, func(r *moverRow) { r.Proved = c.frozen })
+	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanUpTimeout)
 		defer cancel()

@@ -208,6 +208,9 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 		}
 		items = items[len(in.Items):]
 	}
+	if err := s.recordShared(ctx, snap.slots()); err != nil {
+		return sent, nil, err
+	}
 	var confirmed []*metapb.SysBucket
 	for key, b := range snap.buckets {
 		if snap.items[key] != nil && !rejected[key] {

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -97,6 +98,12 @@ func (s *Service) changeRole(ctx context.Context, fn func(*roleRow) error) (role
 		if !before.active() || before.Peer != role.Peer {
 			*state = stateRow{Ticket: state.Ticket}
 		}
+		// A planned move hands over with the next number, when everything has arrived.
+		if planned := before.Moving && role.Number == before.Number+1; before.Primary == s.self() && role.isSecondaryOf(before.Peer) && !planned {
+			if err := s.holdUnsent(t); err != nil {
+				return err
+			}
+		}
 		state.Ticket, state.Synced = state.Ticket+1, 0
 		return cmp.Or(t.Put(roleKey, role), t.Put(stateKey, state), iam.SetReadOnly(t, role.readOnly()))
 	})
@@ -133,6 +140,7 @@ func (s *Service) adoptRole(ctx context.Context, from string, theirs *sitepb.Rol
 	})
 	if err == nil && stepsDown {
 		s.cfg.Logger.Warn("another site has taken over as the primary", "site", role.Site)
+		err = s.narrowUnsent(ctx)
 	}
 	return role, err
 }
@@ -172,10 +180,17 @@ func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push
 	if err == nil && reply.GetYields() && now.active() {
 		now, err = s.takeOver(ctx, now)
 	}
+	equal := string(sum.hash) == string(out.Hash)
+	if err == nil && equal {
+		err = s.recordShared(ctx, sum.slots)
+	}
+	if err == nil && equal && now.isSecondaryOf(out.Store) {
+		err = s.changeHold(ctx, func(h *holdRow) { h.Outdated = false })
+	}
 	if err != nil {
 		return contactResult{}, err
 	}
-	return contactResult{now, string(sum.hash) == string(out.Hash), reply.GetRemembers()}, nil
+	return contactResult{now, equal, reply.GetRemembers()}, nil
 }
 
 // replacedPeerError returns the error for a site whose endpoint leads to another store than the peer.
@@ -200,15 +215,19 @@ func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitep
 	if out.Role, out.Hash = role.toProto(), sum.hash; err != nil || !role.isSecondaryOf(in.Store) {
 		return out, err
 	}
-	equal := string(out.Hash) == string(in.Hash)
-	return out, s.changeState(ctx, func(role *roleRow, state *stateRow) error {
+	equal, synced := string(out.Hash) == string(in.Hash), false
+	err = s.changeState(ctx, func(role *roleRow, state *stateRow) error {
 		if equal {
 			state.Equal = s.cfg.Now().UTC()
 		}
-		if role.Number == in.Role.GetNumber() && (equal || in.Ticket != 0 && in.Ticket == state.Ticket) {
+		if synced = role.Number == in.Role.GetNumber() && (equal || in.Ticket != 0 && in.Ticket == state.Ticket); synced {
 			state.Synced = in.Config
 		}
 		state.Synced = min(state.Synced, in.Config) // the count of a primary goes back with a snapshot
 		return nil
 	})
+	if err == nil && synced {
+		err = errors.Join(s.recordShared(ctx, sum.slots), s.changeHold(ctx, func(h *holdRow) { h.Outdated, h.Unsent = false, nil }))
+	}
+	return out, err
 }

@@ -94,6 +94,9 @@ func (s *Service) join(ctx context.Context, at string, in *sitepb.JoinRequest) (
 func (s *Service) serveItems(ctx context.Context, in *sitepb.ItemsRequest) (*sitepb.ItemsResponse, error) {
 	out := &sitepb.ItemsResponse{}
 	if !in.Plan && in.After == "" {
+		if err := s.narrowUnsent(ctx); err != nil {
+			return nil, err
+		}
 		if err := s.changeState(ctx, func(role *roleRow, state *stateRow) error {
 			if !role.isSecondaryOf(in.Store) {
 				return notSecondary()
@@ -140,6 +143,9 @@ func (s *Service) serveApply(ctx context.Context, in *sitepb.ApplyRequest) (*sit
 	}
 	with, err := s.cfg.Identities.IdentityKey(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.recordDropped(ctx, in.Items); err != nil {
 		return nil, err
 	}
 	var role *roleRow

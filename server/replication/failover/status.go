@@ -44,7 +44,7 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 	if out.Mirror, err = s.mirrorStatus(ctx, buckets); err != nil {
 		return out, err
 	}
-	out.Closed, err = s.closedStatus(ctx)
+	out.Closed, out.Held, err = s.closedStatus(ctx)
 	return out, err
 }
 
@@ -67,7 +67,7 @@ func (s *Service) ProblemStatus(ctx context.Context) (out status.Homes, err erro
 	if out.Mirror, err = s.mirrorStatus(ctx, nil); err != nil {
 		return out, err
 	}
-	out.Closed, err = s.closedStatus(ctx)
+	out.Closed, out.Held, err = s.closedStatus(ctx)
 	return out, err
 }
 

@@ -107,7 +107,7 @@ func (s *Service) Compare(ctx context.Context, bucket, destination string, progr
 		}
 		report.Behind = queuesExplain(before, after, destination, report.Lacking)
 	}
-	result := &status.ReplicationComparison{At: s.cfg.Now().UTC().Truncate(time.Second), Compared: report.Compared, Differing: report.Differing, Lacking: report.Lacking, Behind: report.Behind}
+	result := &status.ReplicationComparison{At: s.cfg.Now().UTC().Truncate(time.Second), Compared: report.Compared, Differing: report.Differing, Lacking: report.Lacking, Behind: report.Behind, Older: report.Older}
 	return report, rows.Change(ctx, s.cfg.Meta, "replication", func(t *rows.Tx) error { return t.Put(comparisonKey(b, destination), result) })
 }
 

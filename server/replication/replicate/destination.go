@@ -42,7 +42,8 @@ type Change struct {
 	Quick bool
 	Err   error // the result
 
-	seq uint64 // in the queue
+	seq      uint64 // in the queue
+	undelete bool   // see Service.Undelete
 }
 
 // ErrLarge is the result of a quick change that depends on the transfer of a large version. The change is sent again
@@ -75,6 +76,7 @@ type Difference struct {
 	Fixable   bool   // sending the version may remove the difference
 
 	changes []byte // see sitepb.Digest
+	older   bool   // the version is missing because it is from before a rule for new objects
 }
 
 // Source is the local bucket of a queue.
@@ -89,6 +91,7 @@ type Source struct {
 	row     *metapb.SysBucket
 	planned *metapb.ReplicationConfig // replaces the stored rules in Rules; may be nil
 	mark    string                    // of the destination as its sender has last heard it; may be ""
+	hold    Hold                      // of its sender
 	keys    *keyLocks
 	objects *objects.Store
 	access  ruleauth.Checker

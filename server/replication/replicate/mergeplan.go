@@ -20,10 +20,15 @@ import (
 // mergedKeysShown is the number of keys that a plan lists for each of its counts.
 const mergedKeysShown = 1000
 
-// PlanMerge adds to a plan what replication does to the keys that a bucket and a cairn destination both have. With
-// both, it goes in both directions and includes objects with SSE-KMS. call replaces the call "compare" unless it is
-// nil, or the site's release does not have it.
-func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket, destination string, both bool, call CompareCall) error {
+// PlanMerge adds to a plan what replication of everything in both directions does to the keys that a bucket and a cairn
+// destination both have. call replaces the call "compare" unless the site's release does not have it.
+func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket, destination string, call CompareCall) error {
+	return s.planMerge(ctx, &mergePlanner{plan: plan, both: true}, bucket, destination, call)
+}
+
+// planMerge runs a planner. call may be nil.
+func (s *Service) planMerge(ctx context.Context, m *mergePlanner, bucket, destination string, call CompareCall) error {
+	plan := m.plan
 	b, err := s.bucket(ctx, 0, bucket)
 	if err != nil {
 		return err
@@ -55,7 +60,7 @@ func (s *Service) PlanMerge(ctx context.Context, plan *status.MergePlan, bucket,
 	case first.Detail == sitepb.Detail_DETAIL_BASIC:
 		plan.Unknown = append(plan.Unknown, fmt.Sprintf("The site of %s runs an older release, which reports no dates. The list assumes the worst for both sites.", destination))
 	}
-	m := &mergePlanner{plan: plan, both: both, undated: first.Detail == sitepb.Detail_DETAIL_BASIC}
+	m.undated = first.Detail == sitepb.Detail_DETAIL_BASIC
 	m.sides[0].bucket = bucket
 	m.sides[1].site, m.sides[1].bucket = replication.Split(destination)
 	return m.run(ctx, s.source(b, destination), call)
@@ -92,6 +97,7 @@ func (s *Service) planCopiesAt(ctx context.Context, plan *status.MergePlan, b *m
 type mergePlanner struct {
 	plan    *status.MergePlan
 	both    bool
+	rules   *metapb.ReplicationConfig // of this store, unless both is set
 	undated bool
 	key     []byte
 	sides   [2]mergeSide // this store, and the other one
@@ -128,7 +134,7 @@ func (m *mergePlanner) run(ctx context.Context, src *Source, call CompareCall) e
 			if i < 0 {
 				m.add(nil, theirs, false)
 			} else {
-				m.add(pairs.mine[i], theirs, m.both || rows[i].Row.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_SSE_KMS)
+				m.add(pairs.mine[i], theirs, m.both || !replication.OmitsKMS(m.rules, src.Destination, rows[i].Key, rows[i].Row))
 			}
 			return true
 		}

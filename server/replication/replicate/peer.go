@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -43,7 +44,24 @@ func (p peer) Test(ctx context.Context, _ *Source, rules []*metapb.ReplicationRu
 	for _, r := range rules {
 		in.Needs = append(in.Needs, &sitepb.Need{Prefix: r.GetFilter().GetPrefix(), DeleteMarkers: r.GetDeleteMarkers(), VersionDeletes: r.GetVersionDeletes(), KmsKey: r.KmsKey})
 	}
-	return out, p.link.Call(ctx, &site.Call{Bucket: p.bucket, Name: sitepb.CallState, In: in, Out: out})
+	if err := p.link.Call(ctx, &site.Call{Bucket: p.bucket, Name: sitepb.CallState, In: in, Out: out}); err != nil {
+		return out, err
+	}
+	return out, p.checkStore(out)
+}
+
+// checkStore returns an error if a state is not that of the registered store. Other stores reject the call themselves,
+// unless they run an earlier release. state may be nil.
+func (p peer) checkStore(state *sitepb.BucketState) error {
+	if want := p.link.Site.Store; want != "" && state != nil && state.Store != want {
+		return site.ErrOtherStore
+	}
+	return nil
+}
+
+// isOtherStore reports whether an error is site.ErrOtherStore, of this store or in the response of the other one.
+func isOtherStore(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "leads to another store than the registered one")
 }
 
 // transfer is a change with its version.
@@ -111,7 +129,7 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 	for some := range slices.Chunk(all, max(readsMin, (len(all)+readConcurrency-1)/readConcurrency)) {
 		reads.Go(func() {
 			for _, t := range some {
-				t.open(ctx, src)
+				p.open(ctx, src, t)
 			}
 		})
 	}
@@ -139,11 +157,15 @@ func (p peer) Send(ctx context.Context, src *Source, changes []*Change) (state *
 }
 
 // open reads the version, with its data if that goes in the batch.
-func (t *transfer) open(ctx context.Context, src *Source) {
+func (p peer) open(ctx context.Context, src *Source, t *transfer) {
 	if t.v, t.Err = src.Open(ctx, t.Key, t.VersionSeq); t.v == nil {
 		return
 	}
-	if t.wire = src.wireVersion(t.v); !t.Update && t.small() && !t.v.Row.DeleteMarker && t.v.Row.RemovedMs == 0 {
+	if t.Err = p.checkHold(ctx, src, t.Key, t.v.Row); t.Err != nil {
+		return
+	}
+	t.wire = src.wireVersion(t.v)
+	if t.wire.Undelete = t.undelete; !t.Update && t.small() && !t.v.Row.DeleteMarker && t.v.Row.RemovedMs == 0 {
 		t.read(ctx)
 	}
 }
@@ -168,6 +190,9 @@ func (p peer) put(ctx context.Context, all []*transfer) (state *sitepb.BucketSta
 			in.Versions, call.Data = append(in.Versions, t.wire), append(call.Data, t.data)
 		}
 		if err := p.link.Call(ctx, call); err != nil {
+			return nil, err
+		}
+		if err := p.checkStore(out.State); err != nil {
 			return nil, err
 		}
 		if len(out.Results) != len(in.Versions) {

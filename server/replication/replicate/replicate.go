@@ -37,7 +37,7 @@ import (
 	"cairn/storage/worker"
 )
 
-// Config configures a Service. All fields except Reconcile and Fence are required.
+// Config configures a Service. All fields except Reconcile, Hold and Fence are required.
 type Config struct {
 	Meta    *metaclient.Client
 	Objects *objects.Store
@@ -48,6 +48,8 @@ type Config struct {
 	Open func(link *site.Link, bucket string) Destination
 	// Reconcile is called when a bucket and its destination at a site have different homes; nil: nothing happens.
 	Reconcile func(ctx context.Context, bucket, site string)
+	// Hold returns what waits for an operator at a site. It is called often, and must be cheap; nil: nothing waits.
+	Hold func(ctx context.Context, site string) (Hold, error)
 	// Fence returns the link with which a bucket calls a destination at a cairn site; nil: calls have no fences.
 	Fence  func(link *site.Link, b *metapb.SysBucket, destination string) *site.Link
 	Now    func() time.Time

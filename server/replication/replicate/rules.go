@@ -14,34 +14,47 @@ import (
 	"cairn/storage/errs"
 )
 
+// RuleOptions are the choices for AddRule.
+type RuleOptions struct {
+	Deletes   bool   // of versions
+	AllowLoss bool   // of the objects that PlanRule lists as lost
+	KMSKey    string // of the destination; "": objects with SSE-KMS are left out, unless an earlier call has named one
+}
+
 // AddRule adds a rule that sends everything in a bucket to a destination, including existing objects. If an earlier
 // call has added one, it is replaced. by is the account that changes the bucket; without an ID, its owner.
-// With allowLoss, the rule may replace null versions of the destination. PlanRule lists the present ones.
-func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, deletes, allowLoss bool) error {
+func (s *Service) AddRule(ctx context.Context, by objects.Account, bucket, destination string, opt RuleOptions) error {
 	name, _ := replication.Split(destination)
 	at, err := s.cfg.Sites.Get(ctx, name)
 	if err != nil {
 		return err
 	}
 	var mergeStore string
-	if allowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
+	if opt.AllowLoss && s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) {
 		mergeStore = at.Store
 	}
-	return s.changeRules(ctx, by, bucket, addRuleChange(bucket, destination, mergeStore, deletes))
+	by, cfg, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, mergeStore, opt))
+	if err == nil && opt.AllowLoss {
+		err = s.AllowLoss(ctx, bucket, destination)
+	}
+	if err != nil {
+		return err
+	}
+	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
 }
 
 // PlanRule returns the errors of AddRule, or its effects on the keys that the destination has. It changes nothing.
-func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, destination string) (plan status.MergePlan, err error) {
+func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, destination, kmsKey string) (plan status.MergePlan, err error) {
 	name, _ := replication.Split(destination)
 	at, err := s.cfg.Sites.Get(ctx, name)
 	if err != nil {
 		return plan, err
 	}
-	_, rules, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, "", false))
+	_, rules, err := s.changedRules(ctx, by, bucket, addRuleChange(bucket, destination, "", RuleOptions{KMSKey: kmsKey}))
 	switch {
 	case err != nil:
 	case at.Kind == site.Cairn:
-		err = s.PlanMerge(ctx, &plan, bucket, destination, false, nil)
+		err = s.planMerge(ctx, &mergePlanner{plan: &plan, rules: rules}, bucket, destination, nil)
 	default:
 		err = s.planCopies(ctx, &plan, bucket, destination, rules)
 	}
@@ -49,13 +62,16 @@ func (s *Service) PlanRule(ctx context.Context, by objects.Account, bucket, dest
 }
 
 // addRuleChange returns the change of AddRule.
-func addRuleChange(bucket, destination, mergeStore string, deletes bool) func(*metapb.ReplicationConfig) error {
+func addRuleChange(bucket, destination, mergeStore string, opt RuleOptions) func(*metapb.ReplicationConfig) error {
 	name, remote := replication.Split(destination)
 	rule := &metapb.ReplicationRule{
 		Id: "all-to-" + name + "-" + remote, Filter: &metapb.LifecycleFilter{}, Site: name, Bucket: remote, Arn: replication.ARN(name, remote),
 		DeleteMarkers: new(true), Existing: new(true), ReplicaChanges: new(true), MergeStore: mergeStore,
 	}
-	if deletes {
+	if opt.KMSKey != "" {
+		rule.KmsKey, rule.KmsObjects = opt.KMSKey, new(true)
+	}
+	if opt.Deletes {
 		rule.VersionDeletes = new(true)
 	}
 	return func(cfg *metapb.ReplicationConfig) error {
@@ -65,7 +81,10 @@ func addRuleChange(bucket, destination, mergeStore string, deletes bool) func(*m
 				return errs.New(errs.InvalidState, "replication", bucket, "the bucket's rules have S3's first format: give each a Filter and a Priority with PutBucketReplication")
 			case r.Id == rule.Id && replication.Destination(r) == destination:
 				rule.Priority = r.Priority
-				if !deletes { // 'cairn replication deletes' turns them off
+				if opt.KMSKey == "" {
+					rule.KmsKey, rule.KmsObjects = r.KmsKey, r.KmsObjects
+				}
+				if !opt.Deletes { // 'cairn replication deletes' turns them off
 					rule.VersionDeletes = r.VersionDeletes
 				}
 			case r.Id == rule.Id || replication.Destination(r) == destination:

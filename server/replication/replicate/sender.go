@@ -29,7 +29,7 @@ const (
 
 var errRulesChanged = errors.New("the replication rules have changed")
 
-// sender sends the entries of one queue under one version of its rules. It ends when these change.
+// sender sends the entries of one queue under one version of its rules and its hold. It ends when these change.
 type sender struct {
 	svc  *Service
 	id   queueID
@@ -37,6 +37,7 @@ type sender struct {
 	stop context.CancelCauseFunc
 
 	rules   []*metapb.ReplicationRule // the enabled ones; set before the pools start
+	hold    Hold                      // set with them
 	leased  atomic.Int64              // when the last read of the rules began, since made
 	created time.Time
 	renew   slots
@@ -96,6 +97,9 @@ func (d *sender) run() {
 	defer d.stop(nil)
 	began := time.Now()
 	b, err := d.bucketRow(d.ctx)
+	if err == nil {
+		d.hold, err = d.svc.hold(d.ctx, d.id.destination)
+	}
 	if err != nil {
 		retry.Sleep(d.ctx, time.Second)
 		return
@@ -152,6 +156,12 @@ func (d *sender) bucketRow(ctx context.Context) (b *metapb.BucketRow, err error)
 // holdLease returns nil if the sender's rules were in force less than objects.RulesLease ago. A change of the rules is
 // acknowledged only after that time, so a removed rule sends nothing afterwards, not even from a node that is cut off.
 func (d *sender) holdLease(ctx context.Context) error {
+	// A hold begins together with the role that lets a call through, so it cannot wait for the lease.
+	if hold, err := d.svc.hold(ctx, d.id.destination); err != nil {
+		return err
+	} else if hold != d.hold {
+		d.stop(errRulesChanged)
+	}
 	fresh := func() bool { return time.Since(d.created)-time.Duration(d.leased.Load()) < objects.RulesLease/2 }
 	if fresh() {
 		return context.Cause(d.ctx)
@@ -201,7 +211,7 @@ func (d *sender) connect(ctx context.Context) (*Source, Destination, error) {
 	src := d.svc.source(b, d.id.destination)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	src.mark = d.state.GetMark()
+	src.mark, src.hold = d.state.GetMark(), d.hold
 	return src, to, err
 }
 

@@ -150,7 +150,8 @@ func summarizeQueues(b *metapb.SysBucket, destination string, queues []*metapb.Q
 		}
 		r.Pending, r.Failed, r.PendingBytes = r.Pending+row.Waiting, r.Failed+row.Failed, r.PendingBytes+row.Bytes
 		r.Sent, r.SentBytes, r.Overflows = r.Sent+row.Sent, r.SentBytes+row.SentBytes, r.Overflows+row.Overflows
-		r.Omitted += row.Omitted
+		r.Omitted, r.OmittedKMS = r.Omitted+row.Omitted, r.OmittedKMS+row.OmittedKms
+		r.Held = r.Held || slices.ContainsFunc(q.Failed, isHeld)
 		r.Walking, r.Examined = r.Walking || row.Walk != nil, r.Examined+row.GetWalk().GetExamined()
 		oldest, backfill = min(oldest, cmp.Or(q.OldestMs, nowMS)), backfill || q.Backfill
 		if row.Error != "" && (r.Error == "" || at(row.ErrorMs).Before(r.ErrorSince)) {

@@ -34,28 +34,31 @@ func (s *Service) Verify(ctx context.Context, bucket, destination string, progre
 		return status.ReplicationReport{}, err
 	}
 	// Versions that only the destination has are counted apart. A backup has many, which must not hide what it lacks.
-	var lacking, surplus differenceSample
+	var lacking, older, surplus differenceSample
 	if err := v.scan(ctx, func(diffs []Difference) {
 		for _, d := range diffs {
-			if d.Kind == status.DiffersExtra || d.Kind == status.DiffersNotDeleted && !d.Fixable {
+			switch {
+			case d.older:
+				older.add(d)
+			case d.Kind == status.DiffersExtra || d.Kind == status.DiffersNotDeleted && !d.Fixable:
 				surplus.add(d)
-			} else {
+			default:
 				lacking.add(d)
 			}
 		}
-		if v.report.Differing = lacking.count + surplus.count; progress != nil {
+		if v.report.Differing = lacking.count + older.count + surplus.count; progress != nil {
 			progress(v.report)
 		}
 	}); err != nil {
 		return v.report, err
 	}
-	for _, kind := range []*differenceSample{&lacking, &surplus} {
+	for _, kind := range []*differenceSample{&lacking, &older, &surplus} {
 		if err := v.recheck(ctx, kind); err != nil {
 			return v.report, err
 		}
 	}
-	v.report.Differing, v.report.Lacking = lacking.count+surplus.count, lacking.count
-	shown := slices.Concat(lacking.first, surplus.first)
+	v.report.Differing, v.report.Lacking, v.report.Older = lacking.count+older.count+surplus.count, lacking.count, older.count
+	shown := slices.Concat(lacking.first, older.first, surplus.first)
 	for _, d := range shown[:min(len(shown), differencesShown)] {
 		v.report.Differences = append(v.report.Differences, status.ReplicationDifference{Key: string(d.Key), VersionID: d.VersionID, Kind: d.Kind})
 	}
@@ -123,9 +126,33 @@ func (v *verifier) scan(ctx context.Context, fn func([]Difference)) (err error) 
 		if err := v.testKeys(ctx, page); err != nil {
 			return err
 		}
+		if err := v.markOlder(ctx, page, diffs); err != nil {
+			return err
+		}
 		v.count(page)
 		fn(diffs)
 		after = page.Through
+	}
+	return nil
+}
+
+// markOlder marks the missing versions of a page that were never queued, because their rule is only for new objects.
+func (v *verifier) markOlder(ctx context.Context, page *Page, diffs []Difference) error {
+	for i, d := range diffs {
+		n, found := slices.BinarySearchFunc(page.Rows, &metapb.VersionPos{Key: d.Key, Seq: d.Seq}, func(r *metapb.KeyedRow, at *metapb.VersionPos) int {
+			return rangestate.ComparePos(posOf(r), at)
+		})
+		if !found || v.exact || d.Kind != status.DiffersMissing || v.src.RuleFor(page, page.Rows[n]).GetExisting() {
+			continue
+		}
+		change := page.Rows[n].Row.GetSync().GetChange()
+		if diffs[i].older = change == 0; change != 0 { // it may have been queued for another destination
+			q, err := v.src.queueOf(ctx, d.Key)
+			if err != nil {
+				return err
+			}
+			diffs[i].older = change <= q.GetSince()
+		}
 	}
 	return nil
 }

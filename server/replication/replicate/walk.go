@@ -55,6 +55,11 @@ func (d *sender) walkPage(ctx context.Context) (more bool, err error) {
 	if !last {
 		op.To = page.Through
 	}
+	for _, r := range page.Rows {
+		if replication.OmitsKMS(page.Rules, d.id.destination, r.Key, r.Row) {
+			op.OmittedKms++
+		}
+	}
 	if op.Versions, err = d.missingVersions(ctx, q, page); err != nil {
 		return true, err
 	}

@@ -48,10 +48,15 @@ func OpenGuarded(link *site.Link, name string, guard Guard) replicate.Destinatio
 	return b
 }
 
-// guarded returns a step that asks the guard first.
+// guarded returns a step that asks the guard first or, without one, checks for loss.
 func (t *transfer) guarded(ctx context.Context, k *keyState, step func() error) func() error {
 	if t.guard == nil {
-		return step
+		return func() error {
+			if err := t.checkLoss(ctx, k); err != nil {
+				return err
+			}
+			return step()
+		}
 	}
 	return func() error {
 		w := &Write{Bucket: t.name, Key: t.key, Row: k.want}

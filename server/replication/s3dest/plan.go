@@ -3,7 +3,6 @@ package s3dest
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/client"
 	"cairn/server/replication/replicate"
-	"cairn/server/replication/site"
 	"cairn/server/status"
 )
 
@@ -21,9 +19,8 @@ const planBatchSize = 1000
 
 // Plan implements replicate.Planner. Each key that both sites have costs a request.
 func (b *bucket) Plan(ctx context.Context, src *replicate.Source, found func(key, effect string)) error {
-	// A store that does not report its versioning counts as one without it.
-	var versioning Versioning
-	if _, err := b.doXML(ctx, &site.Request{Method: http.MethodGet, Query: "versioning="}, &versioning); isTemporary(err) {
+	versioning, err := b.versioning(ctx)
+	if err != nil {
 		return err
 	}
 	for after := ""; ; {
@@ -120,6 +117,5 @@ func hasOriginal(ctx context.Context, src *replicate.Source, k *keyState) (bool,
 	}
 	name, seq := []byte(k.name), uint64(k.remote.mark.Seq)
 	rows, _, err := src.Rows(ctx, &metapb.VersionPos{Key: name, Seq: seq + 1}, &metapb.VersionPos{Key: name, Seq: seq}, 1)
-	return len(rows) == 1 && rows[0].Row.RemovedMs == 0 && idOf(rows[0].Row) == k.remote.mark && k.remote.hasSize(rows[0].Row.Size) &&
-		strings.Trim(k.remote.etag, `"`) == rows[0].Row.Etag, err
+	return len(rows) == 1 && rows[0].Row.RemovedMs == 0 && idOf(rows[0].Row) == k.remote.mark && k.remote.hasData(rows[0].Row), err
 }

@@ -166,6 +166,9 @@ func (t *transfer) next(ctx context.Context, k *keyState) (step func() error, er
 	if err != nil || len(updates) == 0 {
 		return nil, cmp.Or(err, k.unsentProperties())
 	}
+	if err := t.checkHeldLocks(ctx, k, updates); err != nil {
+		return nil, err
+	}
 	return func() (err error) {
 		t.fenced = false
 		for i := 0; i < len(updates) && err == nil; i++ {

@@ -34,6 +34,9 @@ type Call struct {
 // ErrNoReplication means that a site does not understand cairn's calls.
 var ErrNoReplication = errors.New("the site is not a cairn store that supports replication: upgrade it, or register it with --kind s3")
 
+// ErrOtherStore means that the store at a site's endpoint has another ID than at its registration.
+var ErrOtherStore = errors.New("the site's endpoint leads to another store than the registered one, so nothing is sent: correct the endpoint or, to fill that store, register the site again with --replace")
+
 // Fencer provides and receives the fences of calls. An error fails the call.
 type Fencer interface {
 	// Before returns the fence of a call that is about to be made.

@@ -39,8 +39,9 @@ func unadvised() map[string]string {
 		"node-cloned":           "it ends without a command: TestCloneIsReported",
 		"crypto-fault":          "it needs a faulty processor: TestFailedSelfTestIsReported simulates one",
 		"down":                  "TestInstall in test/release/dist follows its advice with systemd",
+		"replication-held":      "TestRestoredRuleSendsNoDeleteWithoutConfirmation in test/integration/failover follows its advice",
 		"replication-restored":  "TestRestoredPrimaryWaitsForItsSecondary in test/integration/failover follows its advice",
-		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveWaitsForTheOperator in test/integration/failover follows its advice",
+		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveEndsWithOrWithoutTheOperator in test/integration/failover follows its advice",
 		"class-weaker": "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit in test/integration/background follows its advice",
 		"cold-drives":  "TestArchivesStaySafeOnTooFewOrFullColdDrives in test/integration/background follows its advice",
 	}
@@ -103,6 +104,7 @@ func untold() map[string]string {
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",
 		"the store is not ready for replication": upgrade, "the site cannot receive replicas until": upgrade, "run 'cairn replication resync %s'": "the state 'site differs' follows it",
 		"'cairn replication failover --force'": sites, "the store cannot take KMS keys until": upgrade,
+		"'cairn replication confirm'":             sites,
 		"Only if all these deletes were intended": "TestResyncSendsOldDeletesOnlyOnRequest in test/integration/failover follows it",
 		"If that site rejects the release":        "TestAdviceForADeleteThatAHoldStopsCanBeFollowed in test/integration/failover follows it",
 		"If that site is lost, run":               sites, "on the site that is to be its home": sites, "'cairn replication home %s'": sites, "'cairn replication mirror --stop'": sites, "'cairn replication failover --cancel'": sites,

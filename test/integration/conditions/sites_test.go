@@ -129,15 +129,14 @@ func siteStates() []advised {
 			allow(s.nodes["east"])
 		}},
 		{name: "site differs", id: "replication-differs:east", cause: func(s *advisedStore) {
-			east, add := s.startEast()
-			s.do(add)
-			s.newObjectsOnly()
+			east := s.replicate()
+			(&advisedStore{machine: east}).deleteVersion("0")
 			for _, m := range []*machine{s.machine, east} { // the monthly comparison finds it
 				m.ahead.Store(int64(31 * 24 * time.Hour))
 			}
 		}, first: func(s *advisedStore) {
-			for _, command := range advice(s.says(false, "cairn replication verify photos", "4 differences")) {
-				s.do(command)
+			for _, command := range advice(s.says(false, "cairn replication verify photos", "1 difference")) {
+				s.do(command + " --undelete")
 			}
 			s.arrived()
 		}, last: func(s *advisedStore) { s.want("are equal: 4 versions") }},
@@ -227,7 +226,8 @@ func TestSiteCommandsWorkFromRegistrationToRemoval(t *testing.T) {
 		east.start()
 		east.send("PUT", "/photos", "")
 		east.versioning("Enabled")
-		shown += s.says(true, "cairn site test east", "now leads to another one")
+		shown += s.says(false, "cairn site test east", "leads to another store")
+		s.do(add + " --replace --yes")
 		s.until("the new store has everything", func() bool { _, failed := s.run("cairn replication verify"); return failed == "" })
 
 		shown += s.do("cairn site list --json") + s.do("cairn status --json") + s.says(true, "cairn audit find --json", "PutSitesEast") + s.log.String()

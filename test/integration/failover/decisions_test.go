@@ -77,6 +77,7 @@ func TestHomeExpiresAfterItsBackupWasReplaced(t *testing.T) {
 		w.west.drain()
 		vault.startEmpty()
 		vault.root.makeBucket("docs")
+		w.west.register(vault, vault.root)
 		time.Sleep(time.Minute)
 		vault.root.gets("GET docs/k", "x")
 		w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))

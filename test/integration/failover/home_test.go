@@ -170,7 +170,7 @@ func TestFirstHomeNeedsReplicationInBothDirections(t *testing.T) {
 	})
 }
 
-func TestInterruptedMoveWaitsForTheOperator(t *testing.T) {
+func TestInterruptedMoveEndsWithOrWithoutTheOperator(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.both("docs")
@@ -182,10 +182,14 @@ func TestInterruptedMoveWaitsForTheOperator(t *testing.T) {
 		w.west.fails("replication failover docs --to east --yes --wait 2s", "cancelled", "--timeout")
 		w.west.root.do("PUT docs/open", "again")
 
+		backlog(w.west, w.east, "docs/large", "y")
+		w.interrupt("replication failover docs --to east --yes")
+		w.west.root.accepts("PUT docs/k")
+		w.east.root.rejects("PUT docs/k", "", closed)
+
 		for _, then := range []string{"--cancel", "--to east"} {
 			backlog(w.west, w.east, "docs/large", then[2:3])
 			w.interrupt("replication failover docs --to east --yes")
-			time.Sleep(30 * time.Second) // the move must not end without the operator
 			w.west.root.rejects("PUT docs/k", "", closed)
 			w.east.root.rejects("PUT docs/k", "", closed)
 			w.west.condition("replication-moving", true)

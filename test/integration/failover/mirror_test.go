@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -169,7 +170,7 @@ func TestPlannedFailoverOfStoreSurvivesAPowerCut(t *testing.T) {
 		w.west.root.do("PUT docs", "")
 		w.west.root.gets("GET docs?replication", "cairn-whole-store")
 
-		// The primary loses power while it waits. Afterwards, nothing is accepted until the operator decides.
+		// The primary loses power while it waits. The operator need not wait until the move is canceled.
 		backlog(w.west, w.east, "docs/large", "x")
 		w.interrupt("replication failover --to east --yes")
 		w.west.do("replication status", "A failover has begun")
@@ -177,6 +178,45 @@ func TestPlannedFailoverOfStoreSurvivesAPowerCut(t *testing.T) {
 		w.west.do("replication failover --cancel")
 
 		w.thereAndBack()
+	})
+}
+
+func TestInterruptedFailoverOfStoreEndsByItself(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		backlog(w.west, w.east, "docs/large", "x")
+		w.interrupt("replication failover --to east --yes")
+		w.west.root.accepts("PUT docs/k")
+		w.west.root.accepts("PUT new")
+		w.east.root.rejects("PUT docs/k", "", closed)
+
+		// A move that is only slow continues.
+		w.west.drain()
+		backlog(w.west, w.east, "docs/large", "y")
+		w.west.do("replication failover --to east --yes --timeout 5m")
+	})
+}
+
+func TestFailoverThatHasMovedAHomeIsCompletedWithoutItsNode(t *testing.T) {
+	tier.Integration(t)
+	twoSitesOf(t, 2, func(w *world) {
+		w.mirrored("docs")
+		for n := range 24 { // more than move at the same time
+			w.west.root.do(fmt.Sprint("PUT later", n), "")
+		}
+		w.west.drain()
+		w.heal() // with its latency, each step of the move takes time
+		var command sync.WaitGroup
+		command.Go(func() { _, _ = w.west.run("replication failover --to east --yes") }) // ends with its server
+		w.west.root.gets("PUT docs/k", "home site east")
+		w.cut()
+		w.west.powerCut()
+		command.Wait()
+		w.link()
+		w.west.start()
+		w.east.root.accepts("PUT new")
+		w.east.root.accepts("PUT later9/k")
 	})
 }
 

@@ -44,6 +44,8 @@ func TestStatusSaysWhatTheRulesLeaveOut(t *testing.T) {
 		w.west.do("replication status --wait", "up to date (new objects)", "no ExistingObjectReplication", "cairn replication resync docs", "Disabled rules: 1")
 		w.west.shows("status", "up to date (new objects)")
 		w.west.fails("replication verify", "missing", `"in/old"`)
+		w.west.do("replication status", "1 older missing")
+		w.west.condition("replication-differs", false)
 		w.west.do("replication resync docs")
 		w.west.drain()
 		w.west.do("replication verify", "are equal")

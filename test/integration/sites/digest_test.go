@@ -148,7 +148,7 @@ func TestMergePlanOfSeveralPagesFindsEveryKey(t *testing.T) {
 			w.east.put(key, testkit.Content(1, 1))
 		}
 		w.west.put("only there", nil)
-		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket)
+		plan, err := w.east.core().Replication.PlanRule(t.Context(), harness.Account, bucket, "west/"+bucket, "")
 		if w.east.must(err); plan.Changed != 2 || plan.Lost != 0 || plan.Keys[0].Key != "k0999" || plan.Keys[1].Key != "k2099" {
 			t.Errorf("got %+v, want k0999 and k2099 changed and nothing lost", plan)
 		}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"cairn/server/admin"
+)
+
+type replicationConfirmCmd struct {
+	yesFlag `embed:""`
+	Flags   adminFlags `embed:""`
+	Plan    bool       `name:"plan" help:"Only list what waits."`
+
+	messageFlag `embed:""`
+
+	token string // of the plan that was shown; "": nothing waits
+}
+
+// Help is shown under the usage line.
+func (replicationConfirmCmd) Help() string {
+	return `Old rules, permissions and unsent changes come back with a restore of the metadata, or with a former primary. cairn holds what could delete or expose data until you confirm it. Run the command on the store that has come back. See docs/replication.md.`
+}
+
+func (c *replicationConfirmCmd) removal() string {
+	if c.Plan || c.token == "" {
+		return ""
+	}
+	return "This releases everything in the list. Deletes at other sites are permanent."
+}
+
+func (c *replicationConfirmCmd) showPlan(ctx context.Context, d Deps) error {
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	plan, err := admin.GetReplicationHold.Call(ctx, client, admin.None{})
+	if err != nil {
+		return explain(client, err)
+	}
+	d.setResult(plan)
+	plan.Print(d.Stdout)
+	if c.token = plan.Token; c.token == "" {
+		_, err = fmt.Fprintln(d.Stdout, "Nothing waits for a confirmation.")
+	}
+	return err
+}
+
+// Run is called by kong.
+func (c *replicationConfirmCmd) Run(ctx context.Context, d Deps) error {
+	if c.Plan || c.token == "" {
+		return nil
+	}
+	client, err := c.Flags.client(d)
+	if err != nil {
+		return err
+	}
+	if err := admin.ConfirmReplicationHold.Call(ctx, client, c.token); err != nil {
+		return explain(client, err)
+	}
+	_, err = fmt.Fprintln(d.Stdout, "confirmed: 'cairn replication status' shows the progress")
+	return err
+}

@@ -1,0 +1,296 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+	"cairn/proto/metapb"
+	"cairn/s3api/replication"
+	"cairn/s3api/rows"
+	"cairn/server/replication/replicate"
+	"cairn/server/status"
+)
+
+// What comes back from the past must not destroy or expose anything before an operator has confirmed it. As for the
+// layout of data, a restore begins a hold by itself: the store is then in another era than the row.
+//
+//	After                        This waits                              And ends by itself
+//	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete anything
+//	                             in a pair, all requests but the owner's when the primary's settings have arrived
+//	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
+//	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
+//	a site was replaced          queued deletes that name no store       if there are none
+const holdKey = "history/hold"
+
+// holdRow says what waits. Earlier releases ignore it.
+type holdRow struct {
+	Era   cluster.Era `json:"era,omitempty"`
+	Count uint64      `json:"count,omitempty"` // rises when more is held, so that a confirmation covers only its plan
+
+	// See replicate.Hold for these.
+	Restored   bool             `json:"restored,omitempty"`
+	ReturnedMS int64            `json:"returned_ms,omitempty"`
+	ReplacedMS map[string]int64 `json:"replaced_ms,omitempty"` // by site
+
+	Outdated bool `json:"outdated,omitempty"` // the other store of the pair may have later permissions
+	// Unsent contains the slots in which this former primary has unsent changes, until it has the new one's settings.
+	Unsent  []int    `json:"unsent,omitempty"`
+	Dropped []string `json:"dropped,omitempty"` // the first of these changes that the new primary has replaced
+}
+
+// readHold reads the hold of a store whose other rows are in st.
+func readHold(t *rows.Tx, st *authority) (*holdRow, error) {
+	h, err := rows.Get[holdRow](t, holdKey)
+	if err != nil {
+		return nil, err
+	}
+	if h == nil {
+		h = &holdRow{Era: st.Era}
+	}
+	if h.Era != st.era {
+		h.Era = st.era
+		h.wentBack()
+	}
+	return h, nil
+}
+
+func (h *holdRow) wentBack() { h.Count, h.Restored, h.Outdated = h.Count+1, true, true }
+
+func (h *holdRow) returned(nowMS int64) { h.Count, h.ReturnedMS = h.Count+1, nowMS }
+
+func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
+
+// editHold calls fn, and stores the hold that it leaves.
+func editHold(t *rows.Tx, fn func(*authority) error) error {
+	st, err := readAuthority(t)
+	if err != nil || !st.supported && !st.recorded {
+		return err
+	}
+	before, err := readHold(t, st)
+	if err != nil {
+		return err
+	}
+	if err := fn(st); err != nil || reflect.DeepEqual(before, st.hold) {
+		return err
+	}
+	return t.Put(holdKey, st.hold)
+}
+
+// changeHold is editHold in a transaction of its own, which may call fn more than once.
+func (s *Service) changeHold(ctx context.Context, fn func(*holdRow)) error {
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+		return editHold(t, func(st *authority) error { fn(st.hold); return nil })
+	})
+}
+
+// holdReturned begins the hold of a home that learns of its successor. Many homes that move together share one change.
+func (s *Service) holdReturned(ctx context.Context) error {
+	return s.changeHold(ctx, func(h *holdRow) {
+		if now := s.cfg.Meta.NowMS(); now-h.ReturnedMS > cleanupInterval.Milliseconds()/2 {
+			h.returned(now)
+		}
+	})
+}
+
+// Hold implements replicate.Config.Hold.
+func (s *Service) Hold(ctx context.Context, at string) (replicate.Hold, error) {
+	st, err := s.authority(ctx)
+	if err != nil {
+		return replicate.Hold{}, err
+	}
+	return replicate.Hold{Restored: st.hold.Restored, ReturnedMS: st.hold.ReturnedMS, ReplacedMS: st.hold.ReplacedMS[at]}, nil
+}
+
+// PrepareSite must precede the registration of a site. replaced means that its name has stood for another store.
+func (s *Service) PrepareSite(ctx context.Context, at string, replaced bool) error {
+	// Without that row, the restore of a backup from now on would pass for a restart.
+	if err := s.changeStaleness(ctx, func(*authority) {}); err != nil || !replaced {
+		return err
+	}
+	return s.changeHold(ctx, func(h *holdRow) {
+		if h.ReplacedMS == nil {
+			h.ReplacedMS = map[string]int64{}
+		}
+		h.Count, h.ReplacedMS[at] = h.Count+1, s.cfg.Meta.NowMS()
+	})
+}
+
+// hasOldPermissions reports whether the other store of the pair may have revoked what this one allows.
+func (st *authority) hasOldPermissions() bool {
+	return st.hold.Outdated && st.role.active() && (st.role.isSecondaryOf(st.role.Peer) || st.whyClosed() != "")
+}
+
+// whyUnsent returns why a former primary neither sends nor serves its objects, or "".
+func (st *authority) whyUnsent() string {
+	switch {
+	case !st.role.isSecondaryOf(st.role.Peer):
+	case len(st.hold.Dropped) > 0:
+		return "the new primary has replaced permissions that this store had changed: its objects wait for 'cairn replication confirm'"
+	case len(st.hold.Unsent) > 0:
+		return "this store was the primary, and its objects wait until it has compared its permissions with those of the new one"
+	}
+	return ""
+}
+
+// MayServe returns InvalidState if this store must not act on its permissions for the buckets that have a home.
+func (s *Service) MayServe(ctx context.Context) error {
+	switch st, err := s.authority(ctx); {
+	case err != nil:
+		return err
+	case st.hasOldPermissions():
+		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn replication confirm'")
+	case st.whyUnsent() != "":
+		return refuse("%s", st.whyUnsent())
+	}
+	return nil
+}
+
+// deletingRules returns the destinations whose restored rules can destroy something. At a site of kind s3, every rule
+// can, because the sender replaces its locks whatever their dates.
+func (s *Service) deletingRules(ctx context.Context) (all []string, err error) {
+	d, err := s.cfg.Sites.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	buckets, err := s.buckets(ctx)
+	for _, b := range buckets {
+		for _, destination := range replication.Destinations(b.Replication) {
+			rules := replication.RulesTo(b.Replication, destination)
+			if !slices.ContainsFunc(rules, isMirrorRule) && slices.ContainsFunc(rules, func(r *metapb.ReplicationRule) bool {
+				return r.GetVersionDeletes() || siteDirectory(d).store(r.Site) == ""
+			}) {
+				all = append(all, b.Name+" to "+destination)
+			}
+		}
+	}
+	return all, err
+}
+
+// holdReasons returns what waits even if no change is queued. join makes a text of a list.
+func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]string) string) (reasons []string, err error) {
+	if st.hold.Restored {
+		rules, err := s.deletingRules(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if len(rules) > 0 {
+			reasons = append(reasons, fmt.Sprintf("This store was restored, so deletes and weaker locks wait. Repeat any later changes of the replication rules that can delete: %s.", join(rules)))
+		}
+	}
+	if st.hasOldPermissions() {
+		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the owners of replicated buckets can use them until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
+	}
+	if len(st.hold.Dropped) > 0 {
+		reasons = append(reasons, fmt.Sprintf("Site %s took over without the last changes of this store, which may have revoked access. Repeat them at the primary: %s.", st.role.Site, join(st.hold.Dropped)))
+	}
+	return reasons, nil
+}
+
+// PlanHold lists what waits for a confirmation.
+func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error) {
+	st, err := s.freshAuthority(ctx)
+	if err != nil {
+		return plan, err
+	}
+	h := st.hold
+	plan.Reasons, err = s.holdReasons(ctx, st, func(all []string) string { return strings.Join(all, ", ") })
+	if err == nil && (h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS) > 0) {
+		err = s.cfg.Replication().ListHeld(ctx, &plan)
+	}
+	if len(plan.Reasons)+len(plan.Changes) > 0 {
+		sites := map[string]bool{} // a confirmation releases only those that its plan has shown
+		for _, c := range plan.Changes {
+			at, _ := replication.Split(c.Destination)
+			sites[at] = true
+		}
+		plan.Token = fmt.Sprintf("%s-%d", h.token(), len(sites))
+	}
+	return plan, err
+}
+
+// ConfirmHold releases what the plan with a token has listed. InvalidState: more is held now.
+func (s *Service) ConfirmHold(ctx context.Context, token string) error {
+	plan, err := s.PlanHold(ctx)
+	if err != nil {
+		return err
+	}
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+		return editHold(t, func(st *authority) error {
+			h := st.hold
+			if token != plan.Token || !strings.HasPrefix(token, h.token()+"-") {
+				return refuse("nothing was changed, because the list of what waits has changed: repeat the command")
+			}
+			// While all objects wait, the senders have not found the deletes among them for the plan.
+			if len(plan.Changes) > 0 && st.whyUnsent() == "" {
+				h.ReturnedMS = 0
+			}
+			for _, c := range plan.Changes {
+				at, _ := replication.Split(c.Destination)
+				delete(h.ReplacedMS, at)
+			}
+			h.Count, h.Restored, h.Outdated, h.Dropped = h.Count+1, false, false, nil
+			return nil
+		})
+	})
+}
+
+// holdTask ends the holds that have nothing to hold.
+type holdTask struct {
+	*Service
+	token string
+	since time.Time // when it first saw the hold with that token
+}
+
+func (t *holdTask) step(ctx context.Context) error {
+	st, err := t.authority(ctx)
+	if err != nil {
+		return err
+	}
+	h := st.hold
+	if t.token != h.token() { // the change that has begun the hold gets time to complete
+		t.token, t.since = h.token(), t.cfg.Now()
+		return nil
+	}
+	if !h.Restored && !h.Outdated && h.ReturnedMS == 0 && len(h.ReplacedMS) == 0 {
+		return nil
+	}
+	rules, err := t.deletingRules(ctx)
+	if err != nil {
+		return err
+	}
+	queues, err := t.cfg.Queues(ctx, "")
+	if err != nil {
+		return err
+	}
+	queues = slices.DeleteFunc(queues, func(q status.Replication) bool { return q.Drained() || q.CompleteUntil.After(t.since) })
+	return rows.Change(ctx, t.cfg.Meta, operation, func(tx *rows.Tx) error {
+		// The ranges of a pending bucket may still act on its former rules.
+		if pending, err := tx.Reader.PendingBuckets(0, 1); err != nil || len(pending) > 0 {
+			return err
+		}
+		return editHold(tx, func(st *authority) error {
+			if h := st.hold; h.token() == t.token {
+				h.Restored, h.Outdated = h.Restored && len(rules) > 0, st.hasOldPermissions()
+				h.endDrained(queues)
+			}
+			return nil
+		})
+	})
+}
+
+// endDrained ends the holds of queued changes that concern none of the queues which still have such changes.
+func (h *holdRow) endDrained(behind []status.Replication) {
+	if len(behind) == 0 {
+		h.ReturnedMS = 0
+	}
+	for at := range h.ReplacedMS {
+		if !slices.ContainsFunc(behind, func(q status.Replication) bool { return q.Site == at }) {
+			delete(h.ReplacedMS, at)
+		}
+	}
+}

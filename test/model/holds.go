@@ -1,0 +1,81 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"cairn/cluster"
+)
+
+func confirmHold(c *call) error {
+	if len(c.ref.flows) == 0 {
+		return errSkip
+	}
+	_, err := c.site.confirmHold()
+	return err
+}
+
+func (s *site) confirmHold() (released bool, err error) {
+	s.world.ref.holdDeletes(s.name, false) // before the command, which may work although it fails
+	out, err := s.run("replication confirm", "--yes")
+	return strings.Contains(out, "confirmed"), err
+}
+
+// confirmHolds releases all that waits. A former primary lists its settings first, and then its deletes.
+func (w *world) confirmHolds() {
+	for _, s := range slices.Repeat(w.stores(), 2) {
+		if released, _ := s.confirmHold(); released { // an error shows as a queue that never empties
+			time.Sleep(catchUpTime)
+		}
+	}
+}
+
+// undelete sends the versions again that the destinations of a bucket have deleted.
+func undelete(c *call) error {
+	r := c.ref
+	f, ok := pick(c, c.flows())
+	if !ok || f.to == oldStore {
+		return errSkip
+	}
+	here, err := c.site.auditBucket(c.Bucket)
+	if err != nil {
+		return err
+	}
+	var deleted []*version
+	for _, v := range here.sorted(r) {
+		if p := v.on(f.to); !p.deleted.IsZero() {
+			p.deleted, deleted = time.Time{}, append(deleted, v)
+		}
+	}
+	if err := c.do("replication resync", c.Bucket, "--site", f.to, "--undelete"); err != nil || !r.quiet(c.site.name, c.Bucket) {
+		return err
+	}
+	there, err := c.world.site(f.to).auditBucket(c.Bucket)
+	for _, v := range deleted {
+		// Of two null versions only one stays, and 'replication add' leaves out SSE-KMS.
+		if err == nil && v.id != nullID && !v.kms && !there.has(v) && !r.bucketsEnded[[2]string{f.to, c.Bucket}] {
+			c.refute(FalseUndelete, "%s has sent its deleted versions again, but %s lacks %v", c.site.name, f.to, v)
+		}
+	}
+	c.count(FalseUndelete)
+	return err
+}
+
+// checkMovesEnd checks that no interrupted move needs an operator.
+func (s *site) checkMovesEnd() {
+	if len(s.world.ref.flows) == 0 {
+		return
+	}
+	s.require(NoProgress, func() error {
+		st, err := s.status()
+		if err != nil || st.Failover == nil || st.Failover.Closed != "" || st.Format.Store < uint32(cluster.Format5) {
+			return err
+		}
+		if f := st.Failover; len(f.Homes) > 0 || f.Mirror != nil && f.Mirror.Moving {
+			return fmt.Errorf("a move has not ended: %+v", f.Homes)
+		}
+		return nil
+	})
+}
