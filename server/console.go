@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"cairn/s3api"
+	"cairn/s3api/credentials"
 	"cairn/s3api/routing"
 	"cairn/s3api/sts"
 	adminapi "cairn/server/admin"
@@ -69,7 +70,9 @@ func (s *Server) logins() (list []console.Login, err error) {
 		}
 		list = append(list, console.Login{Name: l.Title(), Role: l.Role, Scope: l.Scope(),
 			SignIn: func(ctx context.Context, params url.Values) (string, error) { return codes.SignIn(ctx, client, params) },
-			Redeem: func(ctx context.Context, params url.Values) (string, error) { return codes.Redeem(ctx, client, params) }})
+			Redeem: func(ctx context.Context, params url.Values) (string, credentials.UserInfo, error) {
+				return codes.Redeem(ctx, client, params)
+			}})
 	}
 	return list, nil
 }

@@ -36,10 +36,14 @@ type Conn struct {
 	stop     func() bool
 	now      time.Time
 	proven   cluster.Time
-	parents  map[string][]Group // the groups that directly contain a group, by its ID
+	parents  map[string][]Group // the groups that directly contain a group, by its DN
 	fallback bool               // the server is not the first one
 	damaged  error              // why eachUser has skipped a user
 	mappings func() ([]iam.NamedMapping, error)
+
+	server       int    // index of its URL
+	skipped      string // why the servers before it are not used
+	ignoresPause bool   // of the service account, because an operator tests it
 }
 
 // Open connects to the first server that responds. The connection ends with ctx. NotFound: there is no directory.
@@ -49,28 +53,57 @@ func (s *Service) Open(ctx context.Context) (*Conn, error) {
 		return nil, err
 	}
 	var failures []string
-	for i, address := range l.URLs {
-		c, err := s.connect(ctx, l, address, new(Report))
+	for i, rejections := 0, 0; i < len(l.URLs) && rejections < rejectionsMax; i++ {
+		c, err := s.connect(ctx, l, i, nil)
 		if err == nil && i < len(l.URLs)-1 { // a server may accept the bind, but fail to search
-			if err = c.requireUsers(); err != nil {
-				c.Close()
-			}
+			err = c.requireUsers()
+		}
+		if err == nil && i > 0 {
+			err = c.requireKnownIDs()
 		}
 		if err == nil {
-			c.fallback = i > 0
+			c.fallback, c.skipped = i > 0, strings.Join(failures, "; ")
 			return c, nil
 		}
-		failures = append(failures, address+": "+errs.Message(err))
+		if c != nil {
+			c.Close()
+		} else if errors.Is(err, errServiceRejected) {
+			rejections++
+		}
+		failures = append(failures, l.URLs[i]+": "+errs.Message(err))
 	}
 	return nil, unavailable("%s", strings.Join(failures, "; "))
+}
+
+// requireKnownIDs returns an error if the server has mapped groups, but none with its ID. It is then no replica, and
+// all users would seem to be deleted. Failing searches for groups must not keep users from being blocked.
+func (c *Conn) requireKnownIDs() (mismatch error) {
+	mappings, _ := c.mappings()
+	for _, m := range mappings {
+		if m.Source != iam.DirectorySource || m.Missing || !IsDN(m.ExternalName) {
+			continue
+		}
+		if g, err := c.Group(m.ExternalName); err == nil && g.ID == m.External {
+			return nil
+		} else if err == nil {
+			mismatch = c.otherID(g.DN)
+		}
+	}
+	return mismatch
+}
+
+func (c *Conn) otherID(dn string) error {
+	return unavailable("%s has another %s than on the first server", dn, c.idAttribute())
 }
 
 func unavailable(format string, args ...any) error {
 	return errs.New(errs.Unavailable, "", "", strings.TrimRight(fmt.Sprintf(format, args...), ": \x00")) // of go-ldap's errors
 }
 
-// connect connects to one server, and adds its steps to the report.
-func (s *Service) connect(ctx context.Context, l *iam.LDAP, address string, report *Report) (_ *Conn, err error) {
+// connect connects to the server with an index. A test passes the report for its steps, and others nil.
+func (s *Service) connect(ctx context.Context, l *iam.LDAP, server int, report *Report) (_ *Conn, err error) {
+	address, isTest := l.URLs[server], report != nil
+	report = cmp.Or(report, new(Report))
 	u, err := url.Parse(address)
 	if err != nil {
 		return nil, err
@@ -85,14 +118,14 @@ func (s *Service) connect(ctx context.Context, l *iam.LDAP, address string, repo
 	abort := func() { _ = raw.Close() } // go-ldap has no contexts
 	defer context.AfterFunc(dialing, abort)()
 	c := &Conn{settings: l, raw: raw, stop: context.AfterFunc(ctx, abort), now: s.cfg.Identities.Now(), parents: map[string][]Group{}}
-	c.proven = s.cfg.Time()
+	c.proven, c.server, c.ignoresPause = s.cfg.Time(), server, isTest
 	c.mappings = sync.OnceValues(func() ([]iam.NamedMapping, error) { return s.users.Mappings(ctx) })
 	if err = c.startTLS(u); dialing.Err() != nil {
 		err = fmt.Errorf("no response within %v", connectTimeout)
 	}
 	if report.add("TLS", "the certificate is valid", err, "Use a host name from the server's certificate, and specify its CA. "+
 		"ldaps:// is for port 636, and ldap:// needs StartTLS") {
-		err = c.bindService()
+		err = s.bindService(dialing, c)
 		report.add("bind", l.BindDN, err, "Check the DN of the service account and its password")
 	}
 	if err != nil {
@@ -120,10 +153,6 @@ func (c *Conn) startTLS(u *url.URL) error {
 	c.ldap = ldap.NewConn(secure, true)
 	c.ldap.Start()
 	return nil
-}
-
-func (c *Conn) bindService() error {
-	return c.ldap.Bind(c.settings.BindDN, string(c.settings.Password))
 }
 
 // Close closes the connection.
@@ -167,17 +196,28 @@ func (c *Conn) read(base, dn, filter string, attributes ...string) ([]*ldap.Entr
 // empty results without an error, which must not count as proof that users or groups are gone. The DN except does not
 // count either.
 func (c *Conn) requireAny(what, base, filter, except string) error {
-	result, err := c.ldap.Search(&ldap.SearchRequest{BaseDN: base, Scope: ldap.ScopeWholeSubtree, Filter: filter,
-		Attributes: []string{c.idAttribute()}, SizeLimit: 2})
-	if result != nil {
-		for _, e := range result.Entries {
-			if !SameDN(e.DN, except) {
-				_, err = c.idOf(e)
-				return err
+	_, err := c.findAny(what, base, filter, except)
+	return err
+}
+
+// findAny is requireAny, and returns the entry's ID and DN.
+func (c *Conn) findAny(what, base, filter, except string) (found Group, failed error) {
+	// Entries from before a server had the attribute lack an ID.
+	for _, filter := range []string{filter, "(&" + filter + "(" + c.idAttribute() + "=*))"} {
+		result, err := c.ldap.Search(&ldap.SearchRequest{BaseDN: base, Scope: ldap.ScopeWholeSubtree, Filter: filter,
+			Attributes: []string{c.idAttribute()}, SizeLimit: 2})
+		for _, e := range cmp.Or(result, &ldap.SearchResult{}).Entries {
+			if found.DN = e.DN; !SameDN(e.DN, except) {
+				if found.ID, failed = c.idOf(e); failed == nil {
+					return found, nil
+				}
 			}
 		}
+		if failed == nil {
+			return Group{}, unavailable("the service account sees no %s in %s: %v", what, base, cmp.Or(err, errors.New("the result is empty")))
+		}
 	}
-	return unavailable("the service account sees no %s in %s: %v", what, base, cmp.Or(err, errors.New("the result is empty")))
+	return Group{}, failed
 }
 
 // IsDN reports whether a text is a distinguished name with at least two parts.

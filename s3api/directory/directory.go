@@ -2,7 +2,7 @@
 // the root account at the first sign-in. Requests are authorized by the rows of that user, and never wait for the
 // directory. One node compares these rows with the directory every minute.
 //
-// Users and groups are identified by objectGUID or entryUUID, because names and DNs change and are reused. Only a
+// Users and groups are identified by an ID (kinds.go), because names and DNs change and are reused. Only a
 // complete and successful search changes a user. Referrals are not followed, and all connections use verified TLS.
 package directory
 
@@ -40,6 +40,8 @@ type Service struct {
 	syncing *semaphore.Weighted             // guards cursor
 	cursor  string                          // the entry after which the check of groups continues
 	trouble atomic.Pointer[string]
+
+	serviceBinds [urlsMax]*semaphore.Weighted // like binds, by server
 }
 
 // New returns a Service. It reads nothing.
@@ -57,6 +59,9 @@ func New(cfg Config) (s *Service, err error) {
 	s.wrong.Max, s.wrong.Pause = 20, 30*time.Second
 	for i := range s.binds {
 		s.binds[i] = semaphore.NewWeighted(1)
+	}
+	for i := range s.serviceBinds {
+		s.serviceBinds[i] = semaphore.NewWeighted(1)
 	}
 	s.users, err = cfg.Identities.In(cfg.Account)
 	return s, err

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"encoding/binary"
 	"encoding/hex"
-	"math"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-ldap/ldap/v3"
 
@@ -40,37 +38,38 @@ type user struct {
 	err         error    // why its state is unknown
 }
 
-// Group is a group of the directory.
+// Group is a group of the directory. Without an ID, it cannot be mapped, but it can be in a mapped group.
 type Group struct{ ID, DN string }
 
-func (c *Conn) idAttribute() string {
-	if c.settings.ActiveDirectory {
-		return "objectGUID"
-	}
-	return "entryUUID"
-}
+func (c *Conn) idAttribute() string { return cmp.Or(c.settings.IDAttribute, standardID(c.settings)) }
 
+func (c *Conn) hasBinaryIDs() bool { return strings.EqualFold(c.idAttribute(), objectGUID) }
+
+// idOf accepts UUIDs and hashes. Shorter values, such as names and numbers, are reused.
 func (c *Conn) idOf(e *ldap.Entry) (string, error) {
 	id := e.GetEqualFoldAttributeValue(c.idAttribute())
-	if c.settings.ActiveDirectory {
+	if c.hasBinaryIDs() {
 		id = hex.EncodeToString([]byte(id))
 	}
-	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err != nil || len(raw) != 16 {
-		return "", unavailable("the service account cannot read %s of %s", c.idAttribute(), e.DN)
+	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err != nil || len(raw) != 16 && len(raw) != 32 {
+		return "", unavailable("the service account cannot read %s of %s, or it is no UUID", c.idAttribute(), e.DN)
 	}
 	return strings.ToLower(id), nil
 }
 
 func (c *Conn) idFilter(id string) string {
-	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err == nil && c.settings.ActiveDirectory {
+	if raw, err := hex.DecodeString(strings.ReplaceAll(id, "-", "")); err == nil && c.hasBinaryIDs() {
 		id = string(raw)
 	}
 	return equals(c.idAttribute(), id)
 }
 
 func (c *Conn) userAttributes() []string {
-	return []string{c.idAttribute(), c.settings.NameAttribute, "userAccountControl", "accountExpires", "objectSid", "primaryGroupID",
-		"uid", "pwdAccountLockedTime", "pwdEndTime", "nsAccountLock", "shadowExpire", "entryCSN", "modifyTimestamp"}
+	names := []string{c.idAttribute(), c.settings.NameAttribute, "objectSid", "primaryGroupID", "uid", "entryCSN", "modifyTimestamp"}
+	for _, rule := range c.blockRules() {
+		names = append(names, rule.attribute)
+	}
+	return names
 }
 
 func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
@@ -95,45 +94,6 @@ func (c *Conn) parseUser(e *ldap.Entry) (u user, err error) {
 // versionOf returns a text that sorts by the time of the entry's last change, or "".
 func versionOf(e *ldap.Entry) string {
 	return cmp.Or(e.GetEqualFoldAttributeValue("entryCSN"), strings.TrimSuffix(e.GetEqualFoldAttributeValue("modifyTimestamp"), "Z"))
-}
-
-// setBlock ignores lockouts after wrong passwords. Otherwise, a stranger could stop the programs of any user.
-func (c *Conn) setBlock(u *iam.LDAPEntry, e *ldap.Entry) error {
-	const accountDisable = 2
-	text := e.GetEqualFoldAttributeValue
-	switch end, attribute := expiryOf(e); {
-	case c.settings.ActiveDirectory && text("userAccountControl") == "":
-		return unavailable("the service account cannot read userAccountControl of %s", e.DN)
-	case number(e, "userAccountControl")&accountDisable != 0, strings.EqualFold(text("nsAccountLock"), "true"):
-		u.Blocked = blockedDisabled // a server may compute nsAccountLock, so it can vanish from an unchanged entry
-	case strings.HasPrefix(text("pwdAccountLockedTime"), "00000101"):
-		u.Blocked, u.BlockedBy = blockedDisabled, "pwdAccountLockedTime"
-	case attribute != "" && (c.proven.Reached(end) || !end.After(c.now)):
-		// The node's clock may be ahead, so only the store's time ends sessions permanently.
-		u.Blocked, u.BlockedBy, u.Provisional = blockedExpired, attribute, !c.proven.Reached(end)
-	}
-	return nil
-}
-
-// expiryOf returns the earliest expiry of an entry, and its attribute; "": there is none.
-func expiryOf(e *ldap.Entry) (end time.Time, attribute string) {
-	const ticksPerSecond, secondsFrom1601, secondsPerDay = 10_000_000, 11_644_473_600, 86_400
-	consider := func(name string, set bool, at time.Time) {
-		if set && (attribute == "" || at.Before(end)) {
-			end, attribute = at, name
-		}
-	}
-	ticks, days := number(e, "accountExpires"), min(number(e, "shadowExpire"), math.MaxInt32)
-	at, err := time.Parse("20060102150405Z0700", e.GetEqualFoldAttributeValue("pwdEndTime"))
-	consider("accountExpires", ticks > 0, time.Unix(ticks/ticksPerSecond-secondsFrom1601, 0))
-	consider("shadowExpire", days > 0, time.Unix(days*secondsPerDay, 0))
-	consider("pwdEndTime", err == nil, at)
-	return end, attribute
-}
-
-func number(e *ldap.Entry, attribute string) int64 {
-	n, _ := strconv.ParseInt(e.GetEqualFoldAttributeValue(attribute), 10, 64) // 0 if it is missing
-	return n
 }
 
 // only returns the single entry of a result. NotFound: there is none, or there are several.
@@ -255,12 +215,20 @@ func (c *Conn) searchGroups(alternatives string) (groups []Group, err error) {
 	}
 	for _, e := range result.Entries {
 		id, err := c.idOf(e)
-		if err != nil {
+		if err != nil && c.mayBeMapped(e.DN) {
 			return nil, err
 		}
 		groups = append(groups, Group{id, e.DN})
 	}
 	return groups, nil
+}
+
+// mayBeMapped reports whether a group without an ID could have a mapping, whose Deny must not get lost.
+func (c *Conn) mayBeMapped(dn string) bool {
+	mappings, err := c.mappings()
+	return err != nil || slices.ContainsFunc(mappings, func(m iam.NamedMapping) bool {
+		return m.Source == iam.DirectorySource && SameDN(m.ExternalName, dn)
+	})
 }
 
 // directGroups returns the groups that list a user. A uid that several entries share does not say which of them a group
@@ -295,12 +263,12 @@ func (c *Conn) groupsOf(u user) ([]Group, error) {
 		return nil, err
 	}
 	for i := 0; i < len(groups); i++ {
-		parents, known := c.parents[groups[i].ID]
+		parents, known := c.parents[groups[i].DN]
 		if !known {
 			if parents, err = c.searchGroups(c.memberFilter(groups[i].DN)); err != nil {
 				return nil, err
 			}
-			c.parents[groups[i].ID] = parents
+			c.parents[groups[i].DN] = parents
 		}
 		for _, p := range parents {
 			if !slices.Contains(groups, p) {
@@ -315,7 +283,12 @@ func (c *Conn) groupsOf(u user) ([]Group, error) {
 }
 
 func (c *Conn) requireGroups() error {
-	return c.requireAny("groups with members", c.settings.GroupBase, "(&"+anyGroup+anyMember+")", "")
+	_, err := c.anyGroupWithMembers()
+	return err
+}
+
+func (c *Conn) anyGroupWithMembers() (Group, error) {
+	return c.findAny("groups with members", c.settings.GroupBase, "(&"+anyGroup+anyMember+")", "")
 }
 
 // result adds the groups to a user. A blocked user has none.
@@ -326,7 +299,9 @@ func (c *Conn) result(u user) (iam.LDAPResult, error) {
 	}
 	groups, err := c.groupsOf(u)
 	for _, g := range groups {
-		r.Groups = append(r.Groups, g.ID)
+		if g.ID != "" {
+			r.Groups = append(r.Groups, g.ID)
+		}
 	}
 	slices.Sort(r.Groups)
 	return r, err

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/go-ldap/ldap/v3"
@@ -21,9 +20,7 @@ const (
 	urlsMax             = 4
 	defaultMaxFailures  = 4
 	defaultPauseMinutes = 30 // Active Directory forgets wrong passwords after this time, by default
-	activeDirectoryOID  = "1.2.840.113556.1.4.800"
-	anyPerson           = "(|(objectClass=person)(objectClass=posixAccount))"
-	anyADPerson         = "(&(objectCategory=person)(objectClass=user))"
+	inactiveDaysMax     = 36500
 )
 
 // Report lists the steps of a test.
@@ -74,6 +71,10 @@ func validate(l *iam.LDAP) error {
 		return errors.New("the user filter must be an LDAP filter without a placeholder, such as (objectClass=person): cairn adds the name")
 	case !regexp.MustCompile(`^[A-Za-z0-9-]*$`).MatchString(l.NameAttribute):
 		return errors.New("the name attribute must be one attribute, such as uid or mail")
+	case !regexp.MustCompile(`^[A-Za-z0-9-]*$`).MatchString(l.IDAttribute + *cmp.Or(l.ExpiryAttribute, new(""))):
+		return errors.New("the ID and the expiry must each be one attribute, such as entryUUID or loginExpirationTime")
+	case l.InactiveDays != nil && (*l.InactiveDays < 0 || *l.InactiveDays > inactiveDaysMax):
+		return fmt.Errorf("specify 1 to %d inactive days, or 0 for no limit", inactiveDaysMax)
 	case l.MaxFailures < 1 || l.PauseMinutes < 1 || l.PauseMinutes > 24*60:
 		return errors.New("allow at least one wrong password, and choose a pause of 1 to 1440 minutes")
 	}
@@ -89,17 +90,19 @@ func (s *Service) Set(ctx context.Context, settings iam.LDAPSettings, password s
 	if err := validate(l); err != nil {
 		return r, errs.New(errs.InvalidArgument, "", "", err.Error())
 	}
-	if l.UserFilter == "" { // dropping a filter would admit the people whom it excludes
-		switch old, err := s.cfg.Identities.LDAP(ctx); {
-		case errs.Is(err, errs.NotFound), errs.Is(err, errs.Corrupt):
-		case err != nil:
-			return r, err
-		case old.UserFilter != anyPerson && old.UserFilter != anyADPerson:
-			l.UserFilter = old.UserFilter
-			r.add("filter", "keeping "+l.UserFilter, nil, "")
-		}
+	saved, err := s.cfg.Identities.LDAP(ctx)
+	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) {
+		saved = &iam.LDAP{}
+	} else if err != nil {
+		return r, err
 	}
-	if s.testServers(ctx, l, !force, &r); r.Failed {
+	// Dropping one of these settings would admit the people whom it excludes.
+	if l.UserFilter == "" && saved.UserFilter != "" && !isDefaultFilter(saved.UserFilter) {
+		l.UserFilter = saved.UserFilter
+		r.add("filter", "keeping "+l.UserFilter, nil, "")
+	}
+	l.ExpiryAttribute, l.InactiveDays = updated(saved.ExpiryAttribute, l.ExpiryAttribute), updated(saved.InactiveDays, l.InactiveDays)
+	if s.testServers(ctx, l, saved, !force, &r); r.Failed {
 		return r, nil
 	}
 	return r, s.cfg.Identities.SetLDAP(ctx, l.LDAPSettings, password)
@@ -111,25 +114,40 @@ func (s *Service) Test(ctx context.Context, name, password string) (r Report, er
 	if err != nil {
 		return r, err
 	}
-	if s.testServers(ctx, l, false, &r); r.Failed || name == "" {
+	if s.testServers(ctx, l, l, false, &r); r.Failed || name == "" {
 		return r, nil
 	}
 	err = s.testUser(ctx, name, password, &r)
 	return r, err
 }
 
-func (s *Service) testServers(ctx context.Context, l *iam.LDAP, keepAccess bool, r *Report) {
+// updated returns an optional setting after a change, in which nil keeps it and an empty value removes it.
+func updated[T comparable](saved, change *T) *T {
+	if change != nil && *change == *new(T) {
+		return nil
+	}
+	return cmp.Or(change, saved)
+}
+
+// testServers tests each server. If the settings are to replace the saved ones, the first server completes them.
+func (s *Service) testServers(ctx context.Context, l, saved *iam.LDAP, keepAccess bool, r *Report) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for _, address := range l.URLs {
-		c, err := s.connect(ctx, l, address, r)
+	var sample Group // of the first server that has one
+	for i, rejections, complete := 0, 0, l == saved; i < len(l.URLs) && rejections < rejectionsMax; i++ {
+		c, err := s.connect(ctx, l, i, r)
 		if err != nil {
+			if errors.Is(err, errServiceRejected) {
+				rejections++
+			}
 			continue
 		}
-		if kind, err := c.detect(); r.add("server", kind, err, "Allow the service account to read the root DSE") {
-			r.add("users", "found in "+l.UserBase, c.requireAny("users", l.UserBase, c.anyUser(), ""),
-				"Check the user base, the user filter, the name attribute and the permissions of the service account")
-			r.add("groups", "found in "+l.GroupBase, c.requireGroups(), "Check the group base and the permissions of the service account")
+		k, err := c.detect()
+		if err == nil && !complete {
+			err, complete = s.applyDefaults(ctx, c, k, saved.IDAttribute), true
+		}
+		if r.add("server", k.name+", with IDs in "+c.idAttribute(), err, "Allow the service account to read the root DSE and the bases") {
+			sample = c.testEntries(sample, r)
 		}
 		if keepAccess && !r.Failed {
 			r.add("access", "no known user or mapped group is excluded", s.checkExclusions(ctx, c),
@@ -137,6 +155,27 @@ func (s *Service) testServers(ctx context.Context, l *iam.LDAP, keepAccess bool,
 		}
 		c.Close()
 	}
+}
+
+// testEntries tests what the service account can read. It compares a group of an earlier server, or else returns one.
+func (c *Conn) testEntries(sample Group, r *Report) Group {
+	l := c.settings
+	hasUsers := r.add("users", "found in "+l.UserBase, c.requireAny("users", l.UserBase, c.anyUser(), ""),
+		"Check the user base, the user filter, the attributes for names and IDs, and the permissions of the service account")
+	own, err := c.anyGroupWithMembers()
+	r.add("groups", "found in "+l.GroupBase, err, "Check the group base and the permissions of the service account")
+	if sample.ID != "" {
+		if own, err = c.Group(sample.DN); err == nil && own.ID != sample.ID {
+			err = c.otherID(own.DN)
+		}
+		r.add("replica", "has the same IDs", err, "Name only replicas of one directory")
+		return sample
+	}
+	if hasUsers {
+		readable, err := c.testBlockRules()
+		r.add("locks", readable, err, "Allow the service account to read and search that attribute, or remove its setting")
+	}
+	return own
 }
 
 // checkExclusions returns an error if the settings of a connection exclude users who have access, or mapped groups.
@@ -166,23 +205,6 @@ func (s *Service) checkExclusions(ctx context.Context, c *Conn) error {
 		}
 	}
 	return err
-}
-
-// detect returns the kind of the server, and completes the settings with its defaults.
-func (c *Conn) detect() (kind string, err error) {
-	root, err := c.ldap.Search(&ldap.SearchRequest{Filter: "(objectClass=*)", Attributes: []string{"supportedCapabilities"}})
-	if err != nil {
-		return "", err
-	}
-	l := c.settings
-	l.ActiveDirectory = len(root.Entries) > 0 &&
-		slices.Contains(root.Entries[0].GetEqualFoldAttributeValues("supportedCapabilities"), activeDirectoryOID)
-	kind, name, filter := "LDAP", "uid", anyPerson
-	if l.ActiveDirectory {
-		kind, name, filter = "Active Directory", "sAMAccountName", anyADPerson
-	}
-	l.NameAttribute, l.UserFilter = cmp.Or(l.NameAttribute, name), cmp.Or(l.UserFilter, filter)
-	return kind, nil
 }
 
 func (s *Service) testUser(ctx context.Context, name, password string, r *Report) error {

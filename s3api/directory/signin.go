@@ -65,10 +65,13 @@ func (s *Service) signIn(ctx context.Context, name, password string) (*policy.Id
 	}
 	defer c.Close()
 	u, err := c.userByName(name)
-	if errs.Is(err, errs.NotFound) || err == nil && u.Blocked != "" {
-		return nil, wrongPassword()
-	} else if err != nil {
+	switch {
+	case errs.Is(err, errs.NotFound): // the name is not logged, because it may be a password in the wrong field
+		return nil, s.refuse("", "no single entry has this name and matches the user filter", wrongPassword())
+	case err != nil:
 		return nil, err
+	case u.Blocked != "":
+		return nil, s.refuse(u.DN, u.Blocked, wrongPassword())
 	}
 	if err := s.verifyUnlessPaused(ctx, c, u, password); err != nil {
 		return nil, err
@@ -79,15 +82,21 @@ func (s *Service) signIn(ctx context.Context, name, password string) (*policy.Id
 		e, err = s.createOrUpdate(ctx, c, u.LDAPEntry)
 	}
 	if isRefusal(err, iam.UnmodifiableEntity) {
-		return nil, denied("This store cannot create users now. Sign in at the primary store first")
+		return nil, s.refuse(u.DN, "unknown at this secondary", denied("This store cannot create users now. Sign in at the primary store first"))
 	} else if err != nil {
 		return nil, err
 	}
 	who, err := s.cfg.Identities.UserByID(ctx, s.cfg.Account, e.ID)
 	if err == nil && who.Disabled {
-		return nil, denied("Your user is disabled in this store. Ask an administrator")
+		return nil, s.refuse(u.DN, "disabled in cairn", denied("Your user is disabled in this store. Ask an administrator"))
 	}
 	return who, err
+}
+
+// refuse logs the reason for a refusal, which the response may not reveal, and returns that response.
+func (s *Service) refuse(dn, why string, response error) error {
+	s.cfg.Logger.Info("login refused", "provider", iam.DirectorySource, "dn", dn, "why", why)
+	return response
 }
 
 func isRefusal(err error, codes ...string) bool {
@@ -102,12 +111,16 @@ func (s *Service) verifyUnlessPaused(ctx context.Context, c *Conn, u user, passw
 		return err
 	}
 	defer turn.Release(1)
-	if n, err := s.cfg.Identities.LDAPFailures(ctx, c.settings, u.ID); err != nil || n >= c.settings.MaxFailures {
-		return cmp.Or(err, wrongPassword())
+	if n, err := s.cfg.Identities.LDAPFailures(ctx, c.settings, u.ID); err != nil {
+		return err
+	} else if n >= c.settings.MaxFailures {
+		return s.refuse(u.DN, "paused after wrong passwords", wrongPassword())
 	}
 	err := s.verify(ctx, c, u, password)
-	if ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
-		return wrongPassword()
+	// 389 Directory Server and FreeIPA use the other two codes for locked and expired accounts.
+	if !errors.Is(err, errServiceRejected) &&
+		ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultConstraintViolation, ldap.LDAPResultUnwillingToPerform) {
+		return s.refuse(u.DN, err.Error(), wrongPassword())
 	}
 	return err
 }
@@ -121,7 +134,7 @@ func (s *Service) verify(ctx context.Context, c *Conn, u user, password string) 
 	if err != nil {
 		return err
 	}
-	return c.bindService()
+	return s.bindService(ctx, c)
 }
 
 // createOrUpdate reads the entry again after the IAM user, so that it cannot overwrite a newer result.
@@ -141,8 +154,10 @@ func (s *Service) createOrUpdate(ctx context.Context, c *Conn, entry iam.LDAPEnt
 	if err != nil {
 		return nil, err
 	}
-	if groups, err := s.mappedGroups(ctx, r.Groups); err != nil || len(groups) == 0 {
-		return nil, cmp.Or(err, denied("None of your groups has access to this store. Ask an administrator"))
+	if groups, err := s.mappedGroups(ctx, r.Groups); err != nil {
+		return nil, err
+	} else if len(groups) == 0 {
+		return nil, s.refuse(entry.DN, "in no mapped group", denied("None of your groups has access to this store. Ask an administrator"))
 	}
 	name, err := s.UserName(ctx, r.Entry, nil)
 	if err != nil {
@@ -169,7 +184,7 @@ func (s *Service) mappedGroups(ctx context.Context, ids []string) (names []strin
 }
 
 // UserName returns the aws:username that the user of an entry has, or would get. It never changes, and gets a suffix if
-// another user has the name, another directory user had it, or it is reserved. So no person inherits a home folder.
+// another user has or had the name, or if it is reserved. So no person inherits a home folder.
 func (s *Service) UserName(ctx context.Context, entry iam.LDAPEntry, reserved map[string]bool) (string, error) {
 	if e, err := s.users.LDAPUser(ctx, entry.ID); err != nil {
 		return "", err

@@ -34,7 +34,7 @@ func (s *Service) Run(ctx context.Context, leads func() bool) {
 	}
 }
 
-// Trouble returns why the latest round on this node failed, or "".
+// Trouble returns why the latest round on this node failed or could not use the first server, or "".
 func (s *Service) Trouble() string { return *cmp.Or(s.trouble.Load(), new("")) }
 
 // SyncResult describes one round.
@@ -43,6 +43,8 @@ type SyncResult struct {
 	Blocked int `json:"blocked"`
 	// GroupsPending means that later rounds check the groups of the remaining users.
 	GroupsPending bool `json:"groups_pending,omitempty"`
+	// Warning says why the first server was not used.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Sync compares the known users with the directory. NotFound: there is no directory.
@@ -59,7 +61,7 @@ func (s *Service) Sync(ctx context.Context) (r SyncResult, err error) {
 	}
 	unpromoted := s.cfg.Identities.PromoteLDAPBlocks(round) // first, because the directory may be down
 	if r, err = s.sync(round); err == nil {
-		s.trouble.Store(nil)
+		s.trouble.Store(new(r.Warning))
 	} else if ctx.Err() == nil {
 		s.trouble.Store(new(errs.Message(err)))
 	}
@@ -73,6 +75,9 @@ func (s *Service) sync(ctx context.Context) (r SyncResult, failed error) {
 		return r, err
 	}
 	defer c.Close()
+	if c.fallback {
+		r.Warning = "no known user can gain a group or be enabled while the first server fails: " + c.skipped
+	}
 	update := func(e *iam.Entity, u user) {
 		if err := s.update(ctx, c, e, u); !isRefusal(err, iam.ConcurrentModification, iam.NoSuchEntity) {
 			failed = cmp.Or(failed, err)
@@ -213,7 +218,8 @@ func (s *Service) checkUnblock(ctx context.Context, c *Conn, e *iam.Entity, u us
 		return nil
 	}
 	old := e.LDAP
-	if old.BlockedVersion != "" && u.raw.GetEqualFoldAttributeValue(old.BlockedBy) == "" && versionOf(u.raw) <= old.BlockedVersion {
+	vanished := slices.Contains(c.userAttributes(), old.BlockedBy) && u.raw.GetEqualFoldAttributeValue(old.BlockedBy) == ""
+	if old.BlockedVersion != "" && vanished && versionOf(u.raw) <= old.BlockedVersion {
 		return unavailable("%s stays blocked, because its entry has no newer change: allow the service account to read %s",
 			u.DN, old.BlockedBy)
 	}

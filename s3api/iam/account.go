@@ -295,5 +295,6 @@ func (s *Service) ProviderByURL(ctx context.Context, account, issuer string) (*P
 		return nil, errs.New(errs.NotFound, "iam", issuer, "the account has no provider of OpenID Connect with this URL")
 	}
 	hosts := strings.Fields(strings.Join(policy.TagValue(o.Tags, TagOf, HostsTag), " "))
-	return &Provider{ARN: o.ARN(), URL: o.URL, ClientIDs: o.ClientIDs, Thumbprints: o.Thumbprints, Hosts: hosts}, nil
+	claim := strings.TrimSpace(strings.Join(policy.TagValue(o.Tags, TagOf, GroupsClaimTag), ""))
+	return &Provider{ARN: o.ARN(), URL: o.URL, ClientIDs: o.ClientIDs, Thumbprints: o.Thumbprints, Hosts: hosts, GroupsClaim: claim}, nil
 }

@@ -280,7 +280,7 @@ func (d *Directory) Delete(ctx context.Context, kind Kind, name string) error {
 
 // remove removes an entity to which nothing belongs except a boundary.
 func (d *Directory) remove(t *rows.Tx, e *Entity) error {
-	if err := errors.Join(d.bound(t, e, ""), unlinkLDAP(t, e), removeOrigins(t, e.ID)); err != nil {
+	if err := errors.Join(d.bound(t, e, ""), unlinkLDAP(t, e), d.reserveLocalName(t, e), removeOrigins(t, e.ID)); err != nil {
 		return err
 	}
 	for _, k := range []string{membersKey(e.ID), nameKey(d.number, e.Kind, e.Name), entityKey(e.ID)} {
@@ -348,10 +348,10 @@ func (d *Directory) Rename(ctx context.Context, kind Kind, name, newName, newPat
 	return d.update(ctx, kind, name, func(t *rows.Tx, e *Entity) error {
 		before := nameKey(d.number, kind, e.Name)
 		if newName != "" {
-			e.Name = newName
-			if err := reserveLDAPName(t, e, newName); err != nil {
+			if err := errors.Join(d.reserveLocalName(t, e), reserveLDAPName(t, e, newName)); err != nil {
 				return err
 			}
+			e.Name = newName
 		}
 		if newPath != "" {
 			e.Path = newPath

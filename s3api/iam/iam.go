@@ -123,7 +123,11 @@ type Provider struct {
 	ClientIDs   []string
 	Thumbprints []string // SHA-1 in hex; none: the certificate authorities of the system decide
 	Hosts       []string // other hosts that may serve its keys and tokens, from its tag HostsTag
+	GroupsClaim string   // the claim that lists groups, from its tag GroupsClaimTag; "": groups
 }
 
 // HostsTag is the key of the tag that contains Provider.Hosts, separated by spaces.
 const HostsTag = "cairn:hosts"
+
+// GroupsClaimTag is the key of the tag that contains Provider.GroupsClaim.
+const GroupsClaimTag = "cairn:groups-claim"

@@ -2,6 +2,7 @@ package iam
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"cairn/cluster"
@@ -29,6 +30,12 @@ type LDAPSettings struct {
 	// After MaxFailures wrong passwords, cairn sends no password of that user to the directory for PauseMinutes.
 	MaxFailures  int `json:"max_failures,omitempty" since:"4"`
 	PauseMinutes int `json:"pause_minutes,omitempty" since:"4"`
+	// IDAttribute identifies users and groups; "": objectGUID in Active Directory, and entryUUID elsewhere.
+	IDAttribute string `json:"id_attribute,omitempty" since:"5"`
+	// ExpiryAttribute is a further attribute with the time at which an account ends, and InactiveDays the time after the
+	// last login at which it does. In a change, nil keeps the saved value, and an empty value removes it.
+	ExpiryAttribute *string `json:"expiry_attribute,omitempty" since:"5"`
+	InactiveDays    *int    `json:"inactive_days,omitempty" since:"5"`
 }
 
 // LDAP is the stored connection to a directory.
@@ -67,11 +74,15 @@ func (s *Service) SetLDAP(ctx context.Context, settings LDAPSettings, password s
 	if err != nil {
 		return err
 	}
+	needs := cluster.Format4
+	if settings.IDAttribute != "" || settings.ExpiryAttribute != nil || settings.InactiveDays != nil {
+		needs = cluster.Format5
+	}
 	return s.change(ctx, func(t *rows.Tx) error {
 		if store, err := t.Reader.Store(); err != nil {
 			return err
-		} else if cluster.Format(store.GetStoreFormat()) < cluster.Format4 {
-			return errs.New(errs.NotImplemented, "", "", "the store is not ready for a directory: finish its upgrade with 'cairn cluster finalize'")
+		} else if cluster.Format(store.GetStoreFormat()) < needs {
+			return errs.New(errs.NotImplemented, "", "", "the store is not ready for this directory: finish its upgrade with 'cairn cluster finalize'")
 		}
 		l := &LDAP{settings, key.Seal([]byte(password), ldapPasswordPurpose), draw("", idBytes), draw("", idBytes)}
 		if old, err := rows.Get[LDAP](t, ldapKey); err == nil && old != nil {
@@ -101,9 +112,13 @@ type ldapFailuresRow struct {
 	Last  time.Time `json:"last,omitzero" since:"4"`
 }
 
+func (s *Service) isRecentFailure(l *LDAP, row *ldapFailuresRow) bool {
+	return s.Now().Sub(row.Last).Abs() <= time.Duration(l.PauseMinutes)*time.Minute
+}
+
 func (s *Service) ldapFailures(t *rows.Tx, l *LDAP, entry string) (int, error) {
 	row, err := rows.GetOrNew[ldapFailuresRow](t, ldapFailuresKey(entry))
-	if err != nil || s.Now().Sub(row.Last).Abs() > time.Duration(l.PauseMinutes)*time.Minute {
+	if err != nil || !s.isRecentFailure(l, row) {
 		return 0, err
 	}
 	return row.Count, nil
@@ -129,5 +144,38 @@ func (s *Service) RecordLDAPAttempt(ctx context.Context, l *LDAP, entry string, 
 			return err
 		}
 		return t.Put(ldapFailuresKey(entry), &ldapFailuresRow{n + 1, s.Now()})
+	})
+}
+
+// ldapServiceKey names the count of a server's rejections of the service account. New settings begin a new count.
+func ldapServiceKey(l *LDAP, server int) string {
+	return ldapFailuresKey(fmt.Sprintf("service-%s-%d", l.Revision, server))
+}
+
+// LDAPServiceFailures returns how often in a row the server with this index has rejected the saved password, and
+// whether the last time is less than a pause ago. The count does not expire, because that of the server may not.
+func (s *Service) LDAPServiceFailures(ctx context.Context, l *LDAP, server int) (n int, recent bool, err error) {
+	err = s.view(ctx, func(t *rows.Tx) error {
+		row, err := rows.GetOrNew[ldapFailuresRow](t, ldapServiceKey(l, server))
+		if err == nil {
+			n, recent = row.Count, s.isRecentFailure(l, row)
+		}
+		return err
+	})
+	return n, recent, err
+}
+
+// RecordLDAPServiceBind counts a rejection of the saved password, or resets the count.
+func (s *Service) RecordLDAPServiceBind(ctx context.Context, l *LDAP, server int, accepted bool) error {
+	return s.changeLocal(ctx, func(t *rows.Tx) error {
+		key := ldapServiceKey(l, server)
+		if accepted {
+			return t.Remove(key)
+		}
+		row, err := rows.GetOrNew[ldapFailuresRow](t, key)
+		if err != nil {
+			return err
+		}
+		return t.Put(key, &ldapFailuresRow{row.Count + 1, s.Now()})
 	})
 }

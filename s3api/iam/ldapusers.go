@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"cairn/cluster"
 	"cairn/s3api/rows"
 	"cairn/storage/errs"
 )
@@ -205,7 +206,7 @@ func (r *LDAPResult) checkSettings(t *rows.Tx) error {
 
 // ldapNameRow outlives its user, like the objects in a folder that is named after aws:username.
 type ldapNameRow struct {
-	Entry string `json:"entry,omitempty" since:"4"`
+	Entry string `json:"entry,omitempty" since:"4"` // "": a local user
 }
 
 // ldapNameKey uses a hash, because a directory allows names of any length and with any characters.
@@ -230,6 +231,18 @@ func reserveLDAPName(t *rows.Tx, u *Entity, name string) error {
 		return nil
 	}
 	return t.Put(ldapNameKey(name), &ldapNameRow{u.LDAP.ID})
+}
+
+// reserveLocalName keeps directory users from getting the name that a local user of their account gives up. A directory
+// may be connected only later.
+func (d *Directory) reserveLocalName(t *rows.Tx, e *Entity) error {
+	if e.Kind != KindUser || e.LDAP != nil || e.Service != nil || d.id != d.s.cfg.Accounts[0].ID {
+		return nil
+	}
+	if store, err := t.Reader.Store(); err != nil || cluster.Format(store.GetStoreFormat()) < cluster.Format5 {
+		return err
+	}
+	return t.Put(ldapNameKey(cmp.Or(e.Original, e.Name)), &ldapNameRow{})
 }
 
 // ldapDisabledRow outlives a disabled user. Otherwise, the next sign-in would create an enabled one.

@@ -51,3 +51,14 @@ func TestKeysComeOnlyFromNamedHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestOmittedGroupsEscapeNoConditionOfATrustPolicy(t *testing.T) {
+	s, i := newFederated(t)
+	s.dir.role.Trust = parse(t, policy.ParseTrust, `{"Effect":"Allow","Principal":{"Federated":"`+s.dir.provider.ARN+`"},"Action":"sts:*",
+		"Condition":{"ForAllValues:StringNotEquals":{"`+strings.TrimPrefix(s.dir.provider.URL, "https://")+`:groups":"guests"}}}`)
+	for omitted, want := range map[bool]int{false: 200, true: 403} {
+		if status, _ := s.web(i.token(t, map[string]any{"hasgroups": omitted})); status != want {
+			t.Errorf("groups omitted: %v: got %d, want %d", omitted, status, want)
+		}
+	}
+}

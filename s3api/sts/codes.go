@@ -2,6 +2,7 @@ package sts
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/storage/errs"
 )
@@ -63,24 +65,24 @@ func (c *Codes) SignIn(ctx context.Context, of Client, params url.Values) (strin
 	return at.String(), nil
 }
 
-// Redeem exchanges a code for a token. params are the request parameters except the client. AccessDenied: the provider
-// rejects the code.
-func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token string, err error) {
+// Redeem exchanges a code for a token and further claims. params are the request parameters except the client.
+// AccessDenied: the provider rejects the code.
+func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token string, info credentials.UserInfo, err error) {
 	select {
 	case c.places <- struct{}{}:
 		defer func() { <-c.places }()
 	default:
-		return "", errs.New(errs.Busy, "sign in", of.Issuer, "too many concurrent sign-ins: try again in a moment")
+		return "", info, errs.New(errs.Busy, "sign in", of.Issuer, "too many concurrent sign-ins: try again in a moment")
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchMax)
+	ctx, cancel := context.WithTimeout(ctx, 2*fetchMax)
 	defer cancel()
 	provider, is, err := c.find(ctx, &of)
 	if err != nil {
-		return "", err
+		return "", info, err
 	}
 	client, err := c.providers.client(provider, is.Tokens)
 	if err != nil {
-		return "", errs.New(errs.Unavailable, "sign in", provider.URL, err.Error())
+		return "", info, errs.New(errs.Unavailable, "sign in", provider.URL, err.Error())
 	}
 	// Following a redirect would send the code and the secret to another URL.
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return errors.New("it leads elsewhere") }
@@ -94,22 +96,44 @@ func (c *Codes) Redeem(ctx context.Context, of Client, params url.Values) (token
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, is.Tokens, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", err
+		return "", info, err
 	}
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	if of.Secret != "" && inHeader {
 		r.SetBasicAuth(url.QueryEscape(of.ID), url.QueryEscape(of.Secret))
 	}
 	var out struct {
-		Token string `json:"id_token"`
+		Token  string `json:"id_token"`
+		Access string `json:"access_token"`
 	}
 	if err := read(client, r, &out); err != nil {
-		return "", errs.New(errs.AccessDenied, "sign in", provider.URL, err.Error())
+		return "", info, errs.New(errs.AccessDenied, "sign in", provider.URL, err.Error())
 	}
 	if out.Token == "" {
-		return "", errs.New(errs.AccessDenied, "sign in", provider.URL, "it gives no ID token: does it know this client for OpenID Connect?")
+		return "", info, errs.New(errs.AccessDenied, "sign in", provider.URL, "it gives no ID token: does it know this client for OpenID Connect?")
 	}
-	return out.Token, nil
+	return out.Token, c.userInfo(ctx, provider, is.UserInfo, out.Access), nil
+}
+
+// userInfo reads the claims that a provider may leave out of its ID tokens.
+func (c *Codes) userInfo(ctx context.Context, provider *iam.Provider, endpoint, accessToken string) (info credentials.UserInfo) {
+	if endpoint == "" || accessToken == "" {
+		return info
+	}
+	client, err := c.providers.client(provider, endpoint)
+	if err != nil { // Google and Entra ID have it on another host, and need no claim from there
+		c.providers.log.Info("UserInfo endpoint not used", "provider", provider.URL, "why", err)
+		return info
+	}
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint, nil)
+	if err == nil {
+		r.Header = http.Header{"Authorization": {"Bearer " + accessToken}, "Accept": {"application/json"}}
+		err = read(client, r, (*json.RawMessage)(&info.Claims))
+	}
+	if info.Err = err; err != nil {
+		c.providers.log.Warn("cannot read UserInfo of an identity provider", "provider", provider.URL, "err", err)
+	}
+	return info
 }
 
 // find returns the provider of a client and its metadata. It sets the client ID if that is missing.

@@ -15,11 +15,14 @@ import (
 func TestCodes(t *testing.T) {
 	s, i := newFederated(t)
 	elsewhere := newIssuer(t)
-	tokens, answer := i.URL+"/token", ""
+	tokens, userInfo, answer := i.URL+"/token", i.URL+"/userinfo", ""
 	i.wrong = func(w http.ResponseWriter, r *http.Request) bool {
 		switch r.URL.Path {
 		case "/realm/.well-known/openid-configuration":
-			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q,"authorization_endpoint":%q,"token_endpoint":%q}`, i.URL+"/realm", i.URL+"/keys", i.URL+"/auth?realm=1", tokens)
+			fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q,"authorization_endpoint":%q,"token_endpoint":%q,"userinfo_endpoint":%q}`,
+				i.URL+"/realm", i.URL+"/keys", i.URL+"/auth?realm=1", tokens, userInfo)
+		case "/userinfo":
+			fmt.Fprintf(w, `{"sub":%q}`, r.Header.Get("Authorization"))
 		case "/token":
 			id, secret, _ := r.BasicAuth()
 			if err := r.ParseForm(); err != nil {
@@ -28,7 +31,7 @@ func TestCodes(t *testing.T) {
 			answer = fmt.Sprint(r.Method, id, " ", secret, r.PostForm)
 			switch r.PostForm.Get("code") {
 			case "good":
-				fmt.Fprint(w, `{"id_token":"a.b.c"}`)
+				fmt.Fprint(w, `{"id_token":"a.b.c","access_token":"access"}`)
 			case "away":
 				http.Redirect(w, r, elsewhere.URL+"/token", http.StatusTemporaryRedirect)
 			default:
@@ -46,7 +49,11 @@ func TestCodes(t *testing.T) {
 		t.Errorf("%s %v, want %s", to, err, want)
 	}
 	redeem := func(code string) (string, error) {
-		return codes.Redeem(t.Context(), client, url.Values{"code": {code}, "code_verifier": {"v"}})
+		token, info, err := codes.Redeem(t.Context(), client, url.Values{"code": {code}, "code_verifier": {"v"}})
+		if want := `{"sub":"Bearer access"}`; err == nil && (string(info.Claims) == want) != strings.HasPrefix(userInfo, i.URL) {
+			t.Errorf("UserInfo at %s: got %s, want %s only from the provider's host", userInfo, info.Claims, want)
+		}
+		return token, err
 	}
 	if token, err := redeem("good"); err != nil || token != "a.b.c" {
 		t.Errorf("%s %v", token, err)
@@ -59,6 +66,11 @@ func TestCodes(t *testing.T) {
 	}
 	if _, err := redeem("away"); err == nil {
 		t.Error("it follows to elsewhere")
+	}
+	userInfo = elsewhere.URL + "/userinfo"
+	codes = sts.NewCodes(sts.Config{Roles: s.dir})
+	if _, err := redeem("good"); err != nil {
+		t.Errorf("UserInfo elsewhere: got %v, want the token", err)
 	}
 	tokens = elsewhere.URL + "/token"
 	codes = sts.NewCodes(sts.Config{Roles: s.dir})

@@ -72,11 +72,12 @@ func (h *held) has(id string) bool {
 
 // about is the metadata that a provider publishes.
 type about struct {
-	Issuer  string   `json:"issuer"`
-	Keys    string   `json:"jwks_uri"`
-	SignIn  string   `json:"authorization_endpoint"`
-	Tokens  string   `json:"token_endpoint"`
-	Secrets []string `json:"token_endpoint_auth_methods_supported"`
+	Issuer   string   `json:"issuer"`
+	Keys     string   `json:"jwks_uri"`
+	SignIn   string   `json:"authorization_endpoint"`
+	Tokens   string   `json:"token_endpoint"`
+	UserInfo string   `json:"userinfo_endpoint"`
+	Secrets  []string `json:"token_endpoint_auth_methods_supported"`
 }
 
 func newProviders(cfg Config) *providers {

@@ -10,6 +10,7 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
@@ -39,7 +40,8 @@ type claims struct {
 	Transitive texts  `json:"https://aws.amazon.com/tags/transitive_tag_keys"`
 	Source     string `json:"https://aws.amazon.com/source_identity"`
 
-	profile map[string][]string // the claims groups, roles, hd and email
+	all     claimSet
+	profile map[string][]string // the claims groups, roles, hd and email: see collectProfile
 }
 
 // flatTag is the prefix of claims that contain one tag each, for providers that cannot nest claims.
@@ -70,16 +72,7 @@ func (t *claims) UnmarshalJSON(b []byte) error {
 		t.Tags.Principal[key] = values
 	}
 	t.Tags.Transitive = append(t.Tags.Transitive, t.Transitive...)
-	t.profile = map[string][]string{}
-	for _, name := range []string{"groups", "roles", "hd", "email"} {
-		var values texts // no standard defines most of them, so another form counts as a missing claim
-		if json.Unmarshal(all[name], &values) == nil && len(values) > 0 {
-			t.profile[name] = values
-		}
-	}
-	if strings.Trim(string(all["email_verified"]), `"`) != "true" { // some providers send a text
-		delete(t.profile, "email")
-	}
+	t.all = all
 	return nil
 }
 
@@ -124,6 +117,9 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := token.collectProfile(provider, role, credentials.UserInfoOf(c.Context)); err != nil {
+		return nil, denied(s.logRefusal(token, role, err.Error()))
+	}
 	session, err := s.ofRole(c, role, false)
 	if err != nil {
 		return nil, err
@@ -153,7 +149,7 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 	for _, action := range actions {
 		var no *query.Error
 		if errors.As(allow(keys{c, session.Tags, token.Tags.Transitive, token.Source}, who, role.Account, role.Trust, action, arn), &no) {
-			return nil, denied(no.Why)
+			return nil, denied(s.logRefusal(token, role, no.Why))
 		}
 	}
 	out, err := s.assumed(c, session)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"cairn/s3api/client"
+	"cairn/s3api/credentials"
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
 )
@@ -31,9 +32,9 @@ type Login struct {
 	Scope string // that the console requests, such as "openid profile email"
 	// SignIn is the address at which a browser signs in, with parameters of the request for a code.
 	SignIn func(ctx context.Context, params url.Values) (string, error)
-	// Redeem returns the ID token for a code. Nothing in it has been verified. AccessDenied: the provider does not return
-	// one.
-	Redeem func(ctx context.Context, params url.Values) (string, error)
+	// Redeem returns the ID token and further claims for a code. Nothing in them has been verified. AccessDenied: the
+	// provider returns no token.
+	Redeem func(ctx context.Context, params url.Values) (string, credentials.UserInfo, error)
 }
 
 // A login is in progress between the request that begins it and the one with which the browser returns. The data for
@@ -135,7 +136,7 @@ func (c *console) finishLogin(w http.ResponseWriter, r *http.Request) (aside boo
 		c.cfg.Logger.Info("identity provider rejected login", "login", login.Name, "why", q.Get("error"), "description", q.Get("error_description"))
 		return aside, loginRefused
 	}
-	token, err := login.Redeem(r.Context(), url.Values{"code": {q.Get("code")}, "redirect_uri": {string(back)}, "code_verifier": {derived(secret, "verifier")}})
+	token, info, err := login.Redeem(r.Context(), url.Values{"code": {q.Get("code")}, "redirect_uri": {string(back)}, "code_verifier": {derived(secret, "verifier")}})
 	var said tokenClaims
 	if err == nil {
 		if said, err = readClaims(token); err == nil && said.Nonce != derived(secret, "nonce") {
@@ -144,7 +145,8 @@ func (c *console) finishLogin(w http.ResponseWriter, r *http.Request) (aside boo
 	}
 	var t Ticket
 	if err == nil {
-		t, err = c.assume(r, login.Role, said.session(), token)
+		said.addNames(info)
+		t, err = c.assume(r.WithContext(credentials.WithUserInfo(r.Context(), info)), login.Role, said.session(), token)
 	}
 	if err == nil && len(t.Token) > ticketMax {
 		err = errs.Newf(errs.AccessDenied, "sign in", "", "the tags that the provider gives take %d bytes in the session's token, and browsers keep %d", len(t.Token), ticketMax)
@@ -191,6 +193,14 @@ func readClaims(token string) (c tokenClaims, err error) {
 	return c, nil
 }
 
+// addNames takes the names from UserInfo if the token has none.
+func (t *tokenClaims) addNames(info credentials.UserInfo) {
+	var more tokenClaims
+	if t.User == "" && t.Email == "" && json.Unmarshal(info.Claims, &more) == nil && more.Subject == t.Subject {
+		t.User, t.Email, t.Verified = more.User, more.Email, more.Verified
+	}
+}
+
 // session returns the name of the role's session, which logs and the console show.
 func (t *tokenClaims) session() string {
 	name := t.User
@@ -207,7 +217,7 @@ func (t *tokenClaims) session() string {
 	return name[:min(len(name), 64)]
 }
 
-var errNoRole = errors.New("the role is not for them")
+var errNoRole = errors.New("the person cannot assume the role")
 
 // assume makes STS create a session of a role for a token, as for any other client.
 func (c *console) assume(from *http.Request, role, session, token string) (t Ticket, err error) {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"cairn/s3api/credentials"
 	"cairn/storage/errs"
 )
 
@@ -28,17 +29,18 @@ func (p *provider) signIn(_ context.Context, params url.Values) (string, error) 
 	return "https://login.test/auth?" + params.Encode(), nil
 }
 
-func (p *provider) redeem(_ context.Context, params url.Values) (string, error) {
+func (p *provider) redeem(_ context.Context, params url.Values) (_ string, info credentials.UserInfo, _ error) {
 	proof := sha256.Sum256([]byte(params.Get("code_verifier")))
 	if params.Get("code") != "good" || base64.RawURLEncoding.EncodeToString(proof[:]) != p.asked.Get("code_challenge") || params.Get("redirect_uri") != p.asked.Get("redirect_uri") {
-		return "", errs.New(errs.AccessDenied, "", "", "invalid_grant")
+		return "", info, errs.New(errs.AccessDenied, "", "", "invalid_grant")
 	}
 	nonce := p.nonce
 	if nonce == "" {
 		nonce = p.asked.Get("nonce")
 	}
-	claims := fmt.Sprintf(`{"nonce":%q,"sub":"1","email":"ann@example.com","email_verified":true}`, nonce)
-	return "head." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".signature", nil
+	claims := fmt.Sprintf(`{"nonce":%q,"sub":"1"}`, nonce)
+	info.Claims = []byte(`{"sub":"1","email":"ann@example.com","email_verified":true}`)
+	return "head." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".signature", info, nil
 }
 
 // TestLoginElsewhere follows a browser to an identity provider and back, and tries logins that must fail.
@@ -50,6 +52,9 @@ func TestLoginElsewhere(t *testing.T) {
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "ann@example.com" || r.Header.Get("Authorization") != "" {
 				t.Errorf("STS is asked %v %v", r.Form, err)
+			}
+			if credentials.UserInfoOf(r.Context()).Claims == nil {
+				t.Error("STS gets only the token, want the claims of UserInfo too")
 			}
 			if refused {
 				w.WriteHeader(http.StatusForbidden)

@@ -168,6 +168,41 @@ func TestSlapdWithADuplicateUIDAndWithoutPersons(t *testing.T) {
 	s.expect(0, set+" --force")
 }
 
+// callIAM sends an action as root, which must succeed.
+func (p *process) callIAM(action string, form ...string) {
+	p.t.Helper()
+	root := sdktest.Signer{Key: p.access, Secret: p.secret, Service: "iam"}
+	if code, text := root.PostForm(p.t, http.DefaultClient, p.url()+"/", append(form, "Action", action, "Version", "2010-05-08")...); code != 200 {
+		p.t.Fatalf("%s: got %d %s, want 200", action, code, text)
+	}
+}
+
+// mapFinance lets the group finance read.
+func (s *ldapStore) mapFinance() {
+	s.callIAM("CreateGroup", "GroupName", "auditors")
+	s.callIAM("AttachGroupPolicy", "GroupName", "auditors", "PolicyArn", "arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess")
+	s.expect(0, "mapping add finance --provider ldap --group auditors")
+}
+
+func TestSlapdDoesNotLockTheServiceAccountAfterANewPassword(t *testing.T) {
+	tier.Integration(t)
+	d := startSlapd(t)
+	s := startLDAPStore(t, d)
+	d.add(ldaptest.DN("policy"), "objectClass", "device\npwdPolicy", "cn", "policy", "pwdAttribute", "userPassword",
+		"pwdLockout", "TRUE", "pwdMaxFailure", "3")
+	d.set(personDN("cairn"), "pwdPolicySubentry", ldaptest.DN("policy"))
+	set := s.setCommand("ldaps://" + d.secure)
+	s.expect(0, set)
+	s.mapFinance()
+	d.set(personDN("cairn"), "userPassword", "another")
+	for range 5 {
+		s.signIn(503, "ann")
+	}
+	s.expect(1, "ldap sync", "pauses its binds")
+	s.expect(0, set+" --password-file "+d.write("new.password", "another"))
+	s.lists(200, s.signIn(200, "ann"))
+}
+
 func TestStoreFollowsSambaActiveDirectory(t *testing.T) {
 	tier.Release(t)
 	if !inOwnNetwork(t) {

@@ -3,7 +3,10 @@
 package e2e
 
 import (
+	"crypto/tls"
+	"encoding/json"
 	"net/http"
+	"net/http/cookiejar"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,6 +26,45 @@ func TestMinioGoAssumesNoRole(t *testing.T) {
 	_, err := p.client().CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("lake")})
 	testkit.Must(t, err)
 	command(t, p.env(), "", minioGo(t, t.TempDir()), "lake", "sts")
+}
+
+// Dex has no further list in its tokens, so the name of its user stands for a claim with groups.
+func TestDexLoginUsesTheChosenClaimAndLogsARefusal(t *testing.T) {
+	tier.Release(t)
+	at := freePorts(t, 1)[0]
+	origin, arn := "http://"+at, "arn:aws:iam::"+policy.AccountNumber(config.AccountID(config.RootName))
+	dex, secret := startDex(t, origin+"/api/login"), filepath.Join(t.TempDir(), "secret")
+	testkit.Must(t, os.WriteFile(secret, []byte("the secret"), 0o600))
+	p := start(t, "--console-listen", at, "--log-level", "info",
+		"--console-login", "name=Dex,scopes=profile+email+groups,issuer="+dex.URL+",role="+arn+":role/staff,secret-file="+secret)
+	host := strings.TrimPrefix(dex.URL, "https://")
+	p.callIAM("CreateOpenIDConnectProvider", "Url", dex.URL, "ClientIDList.member.1", "cairn", "ThumbprintList.member.1", dex.Thumbprint)
+	p.callIAM("CreateRole", "RoleName", "staff", "AssumeRolePolicyDocument", `{"Version": "2012-10-17", "Statement": {"Effect": "Allow",
+		"Principal": {"Federated": "`+arn+`:oidc-provider/`+host+`"}, "Action": "sts:AssumeRoleWithWebIdentity",
+		"Condition": {"ForAnyValue:StringEquals": {"`+host+`:groups": "Kilgore Trout"}}}}`)
+	jar, err := cookiejar.New(nil)
+	testkit.Must(t, err)
+	browser := &http.Client{Jar: jar, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // Dex signs its own
+	login := func(want string) {
+		r, err := http.NewRequest("POST", origin+"/api/login", strings.NewReader(`{"name":"Dex","page":"`+origin+`/"}`))
+		testkit.Must(t, err)
+		r.Header = http.Header{"Origin": {origin}, "X-Cairn-Console": {"1"}, "Content-Type": {"application/json"}}
+		_, body := sdktest.Send(t, browser, r)
+		var next struct{ URL string }
+		testkit.Must(t, json.Unmarshal([]byte(body), &next))
+		end, err := browser.Get(next.URL)
+		testkit.Must(t, err)
+		if end.Body.Close(); end.Request.URL.String() != origin+want {
+			t.Fatalf("the login ends at %s, want %s", end.Request.URL, want)
+		}
+	}
+	login("/?login=unknown")
+	if log, err := os.ReadFile(p.log.Name()); err != nil || !strings.Contains(string(log), "authors") {
+		t.Errorf("got %v and the log %s, want the groups of the refused person", err, log)
+	}
+	p.callIAM("TagOpenIDConnectProvider", "OpenIDConnectProviderArn", arn+":oidc-provider/"+host,
+		"Tags.member.1.Key", "cairn:groups-claim", "Tags.member.1.Value", "name")
+	login("/")
 }
 
 // TestConsoleGroupsFollowDex: an administrator maps two groups in the console, and a person signs in at a real Dex.

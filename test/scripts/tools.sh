@@ -54,6 +54,7 @@ works() { # TOOL
   rclone | restic) "$1" version ;;
   nginx) any -v -- nginx /usr/sbin/nginx ;;
   slapd) /usr/sbin/slapd -VV ;;
+  389-ds-base) /usr/sbin/dscreate --help && found /usr/sbin/ns-slapd ;;
   samba) samba-tool --version && found /usr/sbin/samba && found /usr/share/samba/setup/provision.ldif ;;
   chromium) chromium --version ;;
   caddy) caddy version ;;
@@ -126,7 +127,7 @@ compiler) tools=(gcc) ;;
 clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd sftp htpasswd fuse3 certbot pebble) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba 389-ds-base) ;;
 *)
   echo "usage: test/scripts/tools.sh [compiler|clients|brokers|install]" >&2
   exit 2

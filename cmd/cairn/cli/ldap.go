@@ -34,6 +34,9 @@ type ldapSetCmd struct {
 	Groups   string     `name:"group-base" placeholder:"DN" help:"Where cairn searches for groups. Default: the user base."`
 	Filter   string     `name:"user-filter" placeholder:"FILTER" help:"An LDAP filter for users. Default: the saved one, or all persons."`
 	Name     string     `name:"name-attribute" placeholder:"NAME" help:"The attribute for signing in. Default: uid or sAMAccountName."`
+	ID       string     `name:"id-attribute" placeholder:"NAME" help:"The attribute with the UUIDs of users and groups. Default: the one in use, or the server's usual one."`
+	Expiry   *string    `name:"expiry-attribute" placeholder:"NAME" help:"A further attribute with the time at which an account ends, or '' for none. Default: the saved one."`
+	Inactive *int       `name:"inactive-days" placeholder:"DAYS" help:"Block users this long after their lastLoginTime, or 0 for never. Default: the saved value."`
 	Failures int        `name:"max-failures" default:"4" help:"Pause a user's sign-in after this many wrong passwords."`
 	Pause    int        `name:"pause-minutes" default:"30" help:"The length of that pause."`
 	Force    bool       `name:"force" help:"Save the settings even if they exclude known users or mapped groups."`
@@ -43,7 +46,8 @@ type ldapSetCmd struct {
 // Run is called by kong.
 func (c *ldapSetCmd) Run(ctx context.Context, d Deps) (err error) {
 	spec := &admin.LDAPSpec{LDAPSettings: iam.LDAPSettings{URLs: c.URLs, BindDN: c.BindDN, UserBase: c.Users, GroupBase: c.Groups,
-		UserFilter: c.Filter, NameAttribute: c.Name, MaxFailures: c.Failures, PauseMinutes: c.Pause}, Force: c.Force}
+		UserFilter: c.Filter, NameAttribute: c.Name, MaxFailures: c.Failures, PauseMinutes: c.Pause,
+		IDAttribute: c.ID, ExpiryAttribute: c.Expiry, InactiveDays: c.Inactive}, Force: c.Force}
 	if spec.CA, err = readCA(c.CA); err != nil {
 		return usage(err)
 	}
@@ -120,6 +124,15 @@ func (c *ldapShowCmd) Run(ctx context.Context, d Deps) error {
 			strings.Join(l.URLs, " "), l.BindDN, l.UserBase, l.GroupBase)
 		terminal.Fprintf(d.Stdout, "user filter     %s\nname attribute  %s\nmax failures    %d\npause           %d min\n",
 			l.UserFilter, l.NameAttribute, l.MaxFailures, l.PauseMinutes)
+		if l.IDAttribute != "" {
+			terminal.Fprintf(d.Stdout, "ID attribute    %s\n", l.IDAttribute)
+		}
+		if l.ExpiryAttribute != nil {
+			terminal.Fprintf(d.Stdout, "expiry          %s\n", *l.ExpiryAttribute)
+		}
+		if l.InactiveDays != nil {
+			terminal.Fprintf(d.Stdout, "inactive days   %d\n", *l.InactiveDays)
+		}
 	}
 	return nil
 }
@@ -172,6 +185,9 @@ func (c *ldapSyncCmd) Run(ctx context.Context, d Deps) error {
 		return printJSON(d.Stdout, r)
 	}
 	terminal.Fprintf(d.Stdout, "Users checked: %d. Blocked by the directory: %d.\n", r.Users, r.Blocked)
+	if r.Warning != "" {
+		terminal.Fprintf(d.Stdout, "Warning: %s.\n", r.Warning)
+	}
 	if r.GroupsPending {
 		terminal.Fprintf(d.Stdout, "cairn has checked the groups of only some users, and continues in the background.\n")
 	}

@@ -52,12 +52,14 @@ type Server struct {
 	CA  []byte
 	tls *tls.Config
 
-	mu      sync.Mutex
-	entries map[string]entry
-	created int
-	fault   Fault
-	delay   time.Duration
-	wrong   int
+	mu       sync.Mutex
+	entries  map[string]entry
+	created  int
+	fault    Fault
+	delay    time.Duration
+	wrong    int
+	root     entry
+	rejected string // a DN whose password has changed
 }
 
 func must[T any](v T, err error) T {
@@ -150,6 +152,14 @@ func (s *Server) SetGroup(name string, members ...string) {
 	})
 }
 
+// SetRoot sets the only attribute of the root DSE.
+func (s *Server) SetRoot(attribute, value string) {
+	s.locked(func() { s.root = entry{attribute: {value}} })
+}
+
+// RejectPassword makes the binds of one user fail; "": of none.
+func (s *Server) RejectPassword(name string) { s.locked(func() { s.rejected = DN(name) }) }
+
 // Fail sets the fault.
 func (s *Server) Fail(f Fault) { s.locked(func() { s.fault = f }) }
 
@@ -202,7 +212,7 @@ func (s *Server) respond(op *ber.Packet) (responses []*ber.Packet, open bool) {
 	case s.fault == Down:
 		return nil, false
 	case op.Tag == ldap.ApplicationBindRequest:
-		if password := op.Children[2].Data.String(); password != "" && password != Password {
+		if password := op.Children[2].Data.String(); password != "" && (password != Password || op.Children[1].Data.String() == s.rejected) {
 			code, s.wrong = ldap.LDAPResultInvalidCredentials, s.wrong+1
 		}
 		return []*ber.Packet{result(ldap.ApplicationBindResponse, code)}, true
@@ -210,6 +220,9 @@ func (s *Server) respond(op *ber.Packet) (responses []*ber.Packet, open bool) {
 		return nil, true
 	}
 	base := op.Children[0].Data.String()
+	if base == "" && s.root != nil {
+		responses = append(responses, s.root.encode(""))
+	}
 	for dn, e := range s.entries {
 		if (base == Base || base == dn) && s.fault != Hidden && (s.fault != GroupsHidden || e["uid"] != nil) && e.matches(op.Children[6]) {
 			responses = append(responses, e.encode(dn))

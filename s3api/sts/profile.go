@@ -1,0 +1,82 @@
+package sts
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-jose/go-jose/v4/json"
+
+	"cairn/s3api/credentials"
+	"cairn/s3api/iam"
+	"cairn/s3api/policy"
+)
+
+// claimSet contains the claims of an ID token or of UserInfo.
+type claimSet map[string]json.RawMessage
+
+// find returns the claim with a name, or else at a path such as realm_access.roles, or nil.
+func (s claimSet) find(name string) json.RawMessage {
+	var inner claimSet
+	if first, rest, nested := strings.Cut(name, "."); s[name] == nil && nested && json.Unmarshal(s[first], &inner) == nil {
+		return inner.find(rest)
+	}
+	return s[name]
+}
+
+// values returns the texts of a claim. No standard defines most claims, so another form counts as a missing claim.
+func (s claimSet) values(name string) (values texts) {
+	if json.Unmarshal(s.find(name), &values) != nil {
+		return nil
+	}
+	return values
+}
+
+// isTrue also accepts a text, which some providers send.
+func (s claimSet) isTrue(name string) bool { return strings.Trim(string(s[name]), `"`) == "true" }
+
+// omits reports whether the provider says that it has left out a claim, as Entra ID does with more than 200 groups.
+func (s claimSet) omits(name string) bool {
+	return s.find("_claim_names."+name) != nil || name == "groups" && s.isTrue("hasgroups")
+}
+
+// collectProfile takes each claim of the profile from the token, or else from UserInfo. It returns an error if a claim
+// that matters for the role is unknown rather than absent, because the session could then escape a Deny.
+func (t *claims) collectProfile(provider *iam.Provider, role *iam.Role, info credentials.UserInfo) error {
+	var more claimSet
+	if info.Claims != nil && (json.Unmarshal(info.Claims, &more) != nil || !slices.Equal(more.values("sub"), texts{t.Subject})) {
+		more, info.Err = nil, errors.New("its response does not name the subject of the ID token")
+	}
+	_, issuer, _ := strings.Cut(provider.URL, "://")
+	mapped := slices.ContainsFunc(role.Identity.RoleGroups, func(g policy.MappedGroup) bool { return g.Source == provider.URL || g.Source == "" })
+	t.profile = map[string][]string{}
+	for _, key := range []string{"groups", "roles", "hd", "email"} {
+		name, from := key, t.all
+		if key == "groups" {
+			name = cmp.Or(provider.GroupsClaim, key)
+		}
+		if from.find(name) == nil {
+			from = more
+		}
+		matters := key == "groups" && mapped || role.Trust.TestsKey(issuer+":"+key)
+		switch values := from.values(name); {
+		case len(values) > 0 && (key != "email" || from.isTrue("email_verified")):
+			t.profile[key] = values
+		case !matters:
+		case t.all.omits(name) || more.omits(name):
+			return fmt.Errorf("the provider has left out the claim %s: let it send only the values that this application needs", name)
+		case from.find(name) == nil && info.Err != nil:
+			return fmt.Errorf("the ID token has no claim %s, and UserInfo has failed: %w", name, info.Err)
+		}
+	}
+	return nil
+}
+
+// logRefusal logs why the holder of a valid token cannot assume a role, and returns that reason with the groups.
+func (s *service) logRefusal(t *claims, role *iam.Role, why string) string {
+	groups := fmt.Sprintf("%.2000s", strings.Join(t.profile["groups"], ", "))
+	s.cfg.Logger.Info("login refused", "provider", t.Issuer, "subject", t.Subject, "role", role.ARN, "groups", groups, "why", why)
+	return why + "; groups received: " + cmp.Or(groups, "none")
+}
