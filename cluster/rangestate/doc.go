@@ -180,7 +180,8 @@
 //
 // New writes are replicated to the old store, where a later listing finds them. Such an echo has a later date than its
 // original, and could hide a newer write. An echo of an object has cairn's mark in its metadata. A delete marker has no
-// metadata, so none is imported that is dated after the key's first delete marker here.
+// metadata, so none is imported that is dated after the key's first delete marker here. From format 5 on, each echo
+// gets an alias, and that doubt remains only for keys with a write-back whose result is unknown.
 //
 // # History
 //

@@ -38,7 +38,7 @@ func (m *Machine) growth(r pebble.Reader, cmd *metapb.RangeCommand) (g cluster.G
 	case *metapb.RangeCommand_Import:
 		return cluster.GrowthLarge, true
 	case *metapb.RangeCommand_AmendImport:
-		if op.AmendImport.GetForget() || op.AmendImport.GetDiscard() {
+		if op.AmendImport.GetForget() || op.AmendImport.GetDiscard() || op.AmendImport.GetWriteBack() != nil {
 			return cluster.GrowthNone, true
 		}
 		return cluster.GrowthLarge, true

@@ -135,7 +135,7 @@ func (m *Machine) importVersions(op *metapb.ImportOp) ([]byte, error) {
 	for _, k := range op.Keys {
 		one := refuse(errs.WrongRange, "")
 		if contains(&m.bounds, op.Bucket, k.Key) {
-			if one, err = m.importKey(b, k, op.ListedMs); err != nil {
+			if one, err = m.importKey(b, k, op); err != nil {
 				return nil, err
 			}
 		}
@@ -178,17 +178,18 @@ func (m *Machine) checkImport(op *metapb.ImportOp) string {
 // keyImport is the import of some versions of one key.
 type keyImport struct {
 	*Machine
-	bucket   *metapb.BucketRow
-	name     []byte
-	row      *metapb.ImportKeyRow
-	newest   *metapb.ObjectRow // before the command; nil: none
-	listedMS int64
+	bucket    *metapb.BucketRow
+	name      []byte
+	row       *metapb.ImportKeyRow
+	newest    *metapb.ObjectRow // before the command; nil: none
+	listedMS  int64
+	allowLoss bool
 }
 
 // importKey adds the new entries of a key. Each gets the number of its date, as far as the order of the listing allows:
 // dates can be equal, and some stores date a multipart object by the start of its upload.
-func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, listedMS int64) (*metapb.RangeResult, error) {
-	in := &keyImport{Machine: m, bucket: b, name: k.Key, listedMS: listedMS}
+func (m *Machine) importKey(b *metapb.BucketRow, k *metapb.ImportKey, op *metapb.ImportOp) (*metapb.RangeResult, error) {
+	in := &keyImport{Machine: m, bucket: b, name: k.Key, listedMS: op.ListedMs, allowLoss: op.AllowLoss}
 	if err := in.load(); err != nil {
 		return nil, err
 	}
@@ -285,12 +286,12 @@ func (in *keyImport) classify(e *metapb.ImportEntry) (*metapb.RangeResult, error
 		if holds, err := in.aliasIsValid(alias); holds || err != nil {
 			return importResult(metapb.ImportOutcome_IMPORT_KNOWN, alias.Seq), err
 		}
-		wasEcho = alias.Seq == 0
+		wasEcho = alias.Seq == 0 && !row.DeleteMarker
 	}
 	// cairn sends its own writes to the old store. Such a copy has a later date, and must not return as a new version.
 	since := func(ms int64) bool { return ms != 0 && e.AtMs >= ms-writeBackSkewMS }
 	switch mayEcho := !row.DeleteMarker && since(in.row.TouchedMs); {
-	case row.DeleteMarker && since(in.row.MarkerMs), mayEcho && e.Writer == metapb.ImportEntry_EITHER:
+	case !in.wouldBeRecorded(e) && (row.DeleteMarker && since(in.row.MarkerMs) || mayEcho && e.Writer == metapb.ImportEntry_EITHER):
 		return importResult(metapb.ImportOutcome_IMPORT_DOUBTFUL, 0), nil
 	case (mayEcho || wasEcho) && e.Writer == metapb.ImportEntry_UNKNOWN:
 		return importResult(metapb.ImportOutcome_IMPORT_NEEDS_WRITER, 0), nil
@@ -299,7 +300,8 @@ func (in *keyImport) classify(e *metapb.ImportEntry) (*metapb.RangeResult, error
 	case in.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER && (!row.NullVersion || row.DeleteMarker):
 		return refuse(errs.InvalidState, "the bucket has versioning in the old store, and not in cairn"), nil
 	case e.CheckOnly:
-		return importResult(metapb.ImportOutcome_IMPORT_LACKING, 0), nil
+		refused, err := in.protectOwnData(row, uint64(storage.ImportedNumber(min(e.AtMs, in.now()))))
+		return cmp.Or(refused, importResult(metapb.ImportOutcome_IMPORT_LACKING, 0)), err
 	}
 	return importResult(metapb.ImportOutcome_IMPORT_ADDED, 0), nil
 }
@@ -379,6 +381,9 @@ func (in *keyImport) recordNull(e *metapb.ImportEntry, seq uint64) error {
 // add inserts a version with the number seq, or with the next free one up to highest, or else with a lower one.
 func (in *keyImport) add(e *metapb.ImportEntry, seq, highest uint64) (*metapb.RangeResult, error) {
 	b, row := in.bucket, e.Row
+	if refused, err := in.protectOwnData(row, seq); refused != nil || err != nil {
+		return refused, err
+	}
 	if row.NullVersion {
 		null, isCurrent, err := in.findVersion(b.Id, in.name, storage.VersionID{})
 		switch {

@@ -62,6 +62,8 @@ func (m *Machine) amend(b *metapb.BucketRow, op *metapb.AmendImportOp, have *met
 	switch {
 	case b.Import == nil:
 		return refuse(errs.InvalidState, "the import of the bucket has ended"), nil
+	case op.WriteBack != nil && op.Fill == nil && m.format >= cluster.Format5:
+		return m.recordWriteBack(b, op, have, isCurrent)
 	case have.GetOrigin() != nil && len(op.Baseline) > 0 && op.Fill == nil && m.format >= cluster.Format4:
 		setBaseline(have, op.Baseline)
 		return &metapb.RangeResult{Ok: true}, m.store(b.Id, op.Key, have, isCurrent)

@@ -40,10 +40,11 @@ var (
 		request: func(c *codec, o *importer.FinishOptions) {
 			c.boolean("remove-deleted", &o.RemoveDeleted)
 			c.flag("merge-late", &o.MergeLate) // older servers reject the parameter
+			c.flag("allow-loss", &o.AllowLoss)
 			c.boolean("accept-problems", &o.AcceptProblems)
 			for name, values := range c.query {
 				c.requireOf(name, slices.Contains(c.names, name) && c.unambiguous(name) && (values[0] == "true" || values[0] == "false"),
-					"the parameters are remove-deleted, merge-late and accept-problems, each true or false")
+					"the parameters are remove-deleted, merge-late, allow-loss and accept-problems, each true or false")
 			}
 		},
 	}

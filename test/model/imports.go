@@ -8,6 +8,7 @@ import (
 // importState is the state of the import of the old store into the first site.
 type importState struct {
 	started  bool
+	protects bool // it has begun in a format in which no marker hides a write
 	running  bool
 	switched bool       // the operator has declared that no client writes to the old store
 	late     []*version // written there after that, and not merged
@@ -20,6 +21,7 @@ func startImport(c *call) error {
 		return errSkip
 	}
 	c.imports.started, c.imports.running = true, true
+	c.imports.protects = to.format > format4
 	c.ref.addFlow(oldStore, to.name, importedBucket, true)
 	args := append(old.credentialFlags(), "--no-users", "--timeout", "30s")
 	_, err := to.run("import start", append(args, oneOf(c, nil, []string{"--no-write-back"})...)...)
@@ -58,6 +60,31 @@ func (c *call) checkImported(claim string) error {
 	return err
 }
 
+// checkWritesAreVisible checks that no delete marker of the old store hides a write at the first site. It skips keys
+// that lack a version, which may have been between the two.
+func (c *call) checkWritesAreVisible() {
+	r, to := c.ref, c.sites[0]
+	if !c.imports.protects || r.clocksWrong {
+		return
+	}
+	found, err := to.auditBucket(importedBucket)
+	if err != nil {
+		return
+	}
+	for _, marker := range found.sorted(r) {
+		all := r.versionsOf(marker.bucket, marker.key)
+		n := len(all)
+		if !marker.marker || marker.origin != oldStore || n < 2 || all[n-1] != marker || len(filter(all, found.has)) < n {
+			continue
+		}
+		write := all[n-2]
+		mayBeNewer := func(v *version) bool { return !r.precedes(v, write) }
+		if write.origin == to.name && !write.marker && r.precedes(write, marker) && !slices.ContainsFunc(all[:n-2], mayBeNewer) {
+			c.refute(FalseImport, "%s has imported %v, which hides its own %v", to.name, marker, write)
+		}
+	}
+}
+
 // endImport cancels the import, or finishes it and checks its report.
 func endImport(c *call) error {
 	r, to := c.ref, c.sites[0]
@@ -79,6 +106,7 @@ func endImport(c *call) error {
 		}
 		c.imports.late, args = nil, append(args, "--merge-late")
 	}
+	defer c.checkWritesAreVisible()
 	if _, err := to.run("import finish", args...); err != nil {
 		c.imports.merging = c.imports.merging || slices.Contains(args, "--merge-late")
 		return err

@@ -318,6 +318,7 @@ type importFinishCmd struct {
 	Flags          adminFlags `embed:""`
 	RemoveDeleted  bool       `name:"remove-deleted" help:"Delete the copies of versions that were deleted in the old store after they were copied."`
 	MergeLate      bool       `name:"merge-late" help:"Import the writes, delete markers, tags, locks and lifecycle rules that reached the old store after 'cairn import switched'."`
+	AllowLoss      bool       `name:"allow-loss" help:"Let newer objects of the old store replace those that cairn had before the import, in buckets without versioning."`
 	AcceptProblems bool       `name:"accept-problems" help:"Finish in spite of problems. Versions that could not be copied disappear from cairn."`
 	NoWait         bool       `name:"no-wait" help:"Return immediately. 'cairn import status' shows the progress."`
 	Wait           importWait `embed:""`
@@ -338,6 +339,9 @@ func (c *importFinishCmd) removal() string {
 	if c.MergeLate {
 		text += " Late writes and deletes in the old store replace or hide objects in cairn."
 	}
+	if c.AllowLoss {
+		text += " Newer objects of the old store permanently replace those that cairn had before the import."
+	}
 	if c.AcceptProblems {
 		text += " Versions that could not be copied disappear from cairn, and stay only in the old store."
 	}
@@ -350,7 +354,7 @@ func (c *importFinishCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	options := importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AcceptProblems: c.AcceptProblems}
+	options := importer.FinishOptions{RemoveDeleted: c.RemoveDeleted, MergeLate: c.MergeLate, AllowLoss: c.AllowLoss, AcceptProblems: c.AcceptProblems}
 	if err := admin.FinishImport.Call(ctx, client, options); err != nil {
 		return explainImport(client, err)
 	}

@@ -53,10 +53,8 @@ func (c *comparison) compareEarlierCopy(ctx context.Context, src *source, e *ent
 		return ProblemDiffers, "its tags and locks cannot be compared: " + explain(err), nil
 	}
 	own := row.GetAttributes()
-	longer := reported.LockUntilMs >= own.GetLockUntilMs()+1000 // the write-back rounds up to seconds
-	retained := reported.LockUntilMs > src.nowMS() && (longer || reported.LockMode == "COMPLIANCE" && own.GetLockMode() != reported.LockMode)
 	tagged := slices.ContainsFunc(reported.Tags, func(tag *metapb.KV) bool { return !slices.ContainsFunc(own.GetTags(), tag.EqualVT) })
-	if retained || tagged || reported.LegalHold && !own.GetLegalHold() {
+	if src.retainsLonger(reported, own) || tagged || reported.LegalHold && !own.GetLegalHold() {
 		return ProblemDiffers, "it was written in cairn before this import, and its copy in the old store has further tags or locks: set them in cairn", nil
 	}
 	return "", "", nil

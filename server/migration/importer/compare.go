@@ -238,7 +238,7 @@ func (c *comparison) compare(ctx context.Context) error {
 
 // prepare makes a merge a part of the comparison.
 func (c *comparison) prepare(m *merge) *merge {
-	m.checks = true
+	m.checks, m.allowLoss = true, c.repairs != nil && c.repairs.AllowLoss
 	m.admits = func(i int) bool {
 		return c.mergesLate() || c.repairs != nil && c.isBeforeSwitch(m.src, &m.page.entries[i]) && !m.nullConflicts[i]
 	}
@@ -266,6 +266,12 @@ func (c *comparison) compareNext(ctx context.Context, p *scan) error {
 				c.cross.addUnlisted(e)
 			}
 			return c.compareKnown(ctx, m.src, &e, row, found)
+		})
+	}
+	m.writtenBack = func(ctx context.Context, key string, row *metapb.ObjectRow) error {
+		e := &entry{key: key, id: normalizeVersionID(rangestate.IDOf(row).String())}
+		return t.count(c.row.Name, e, func(found *findings) (kind, why string, err error) {
+			return c.compareCopy(ctx, m.src, key, row, found)
 		})
 	}
 	if err := p.merge(ctx, m); err != nil {

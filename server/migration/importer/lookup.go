@@ -148,6 +148,7 @@ func (s *Service) refresh(ctx context.Context, src *source, b *objects.Bucket, k
 	askedMS := src.nowMS()
 	a, err := src.head(ctx, versionRef{b.Name, string(key), version})
 	switch e := client.AsError(err); {
+	case err == nil && native && (a.markedSeq() != row.Seq && a.version() != "" || hasOtherCopy(b, row, a)): // the range decides
 	case err == nil && native:
 		// A doubt is left to the merge, which remembers its result.
 		if echo, ifMD5, err := s.matchWriteBackByHeaders(ctx, src, b, a); echo != notWrittenBack && ifMD5 == "" || err != nil {

@@ -38,6 +38,9 @@ type merge struct {
 	// unlisted is called for a row that the page lacks and that is kept, with whether the old store still has the version.
 	// The calls are concurrent. nil: these rows are not looked for.
 	unlisted func(ctx context.Context, key string, row *metapb.ObjectRow, exists bool) error
+	// writtenBack is called likewise for the versions that were written in cairn and have a copy in the old store.
+	writtenBack func(ctx context.Context, key string, row *metapb.ObjectRow) error
+	allowLoss   bool // see FinishOptions
 
 	index map[[2]string]int // of the entries, by key and ID
 	// For each entry:
@@ -70,12 +73,18 @@ func shared(b *objects.Bucket) bool { return b.Import.GetState() == metapb.Bucke
 // hasFormat4 reports whether the ranges can check entries, and the rows of the import can have all their fields.
 func (s *Service) hasFormat4() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format4) }
 
+// hasFormat5 reports whether the ranges record write-backs, and protect the data that cairn already has.
+func (s *Service) hasFormat5() bool { return s.cfg.Meta.CommandVersion() >= uint32(cluster.Format5) }
+
 // matchRows matches rows with the page's entries. The old store may have deleted the others.
 func (m *merge) matchRows(ctx context.Context, rows []*metapb.KeyedRow) error {
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(headConcurrency)
 	for _, r := range rows {
 		key, row := string(r.Key), r.Row
+		if m.writtenBack != nil && row.Origin == nil && rangestate.WrittenBack(m.bucket.Import, row) != nil {
+			checks.Go(func() error { return m.writtenBack(ctx, key, row) })
+		}
 		if row.Origin == nil || row.RemovedMs != 0 {
 			continue
 		}
@@ -84,7 +93,7 @@ func (m *merge) matchRows(ctx context.Context, rows []*metapb.KeyedRow) error {
 		case listed && m.page.entries[i].same(row):
 			m.rows[i] = row
 		case listed && row.NullVersion: // the range decides which one is newer
-			m.nullConflicts[i] = true
+			m.nullConflicts[i] = !m.allowLoss || rangestate.FromOldStore(m.bucket.Import, row)
 		case !listed && !rangestate.FromOldStore(m.bucket.Import, row): // the old store has never had it
 		case listed && m.droppable(row) && !m.checks:
 			checks.Go(func() error { return m.s.removeImported(ctx, m.bucket, key, row, false) })
@@ -223,7 +232,11 @@ func (m *merge) identifyWriter(ctx context.Context, e *entry) (metapb.ImportEntr
 	case err != nil:
 		return 0, err
 	case echo == certainlyWrittenBack: // if that has replaced the listed version, nothing is left to import
-		return metapb.ImportEntry_CAIRN, nil
+		original, err := m.s.version(ctx, m.bucket, storage.Key(e.key), a.markedSeq())
+		if hasOtherCopy(m.bucket, original, a) && m.src.isAfterCutoff(e, m.bucket.Import.GetRecordedMs()) {
+			return metapb.ImportEntry_EITHER, err // the range knows whether it has recorded all copies
+		}
+		return metapb.ImportEntry_CAIRN, err
 	case echo == likelyWrittenBack:
 		return metapb.ImportEntry_EITHER, nil
 	case !a.mayMatch(row):
@@ -271,7 +284,7 @@ func (m *merge) propose(ctx context.Context, runs [][]int, writers []metapb.Impo
 		keys = append(keys, k)
 	}
 	for len(keys) > 0 {
-		op := &metapb.ImportOp{Bucket: uint64(m.bucket.ID), ListedMs: m.page.listedMS, Keys: keys}
+		op := &metapb.ImportOp{Bucket: uint64(m.bucket.ID), ListedMs: m.page.listedMS, Keys: keys, AllowLoss: m.allowLoss}
 		res, err := m.s.cfg.Meta.Do(ctx, m.bucket.ID, storage.Key(keys[0].Key), &metapb.RangeCommand{Op: &metapb.RangeCommand_Import{Import: op}})
 		if err != nil {
 			return err

@@ -141,6 +141,9 @@ func (w *jobRunner) setBucketState(ctx context.Context, b *objects.Bucket, chang
 		if to = (&metapb.BucketImport{}); w.hasFormat4() {
 			to.Id, to.Store = w.cfg.Meta.Random64(), w.job.Store
 		}
+		if w.hasFormat5() {
+			to.RecordedMs = w.cfg.Meta.NowMS()
+		}
 	}
 	if change(to); to.EqualVT(b.Import) {
 		return nil

@@ -40,7 +40,10 @@ func writeBackRule(bucket string, there metapb.Versioning, removals bool) *metap
 // version that cairn has copied or that a client has replaced.
 func (s *Service) GuardWrite(ctx context.Context, w *s3dest.Write) error {
 	w.Describe = s.hasFormat4()
-	return toSenderError(s.guard(ctx, w))
+	if err := s.guard(ctx, w); err != nil {
+		return toSenderError(err)
+	}
+	return s.recordWrite(ctx, w)
 }
 
 // GuardProperties implements s3dest.Guard. The old store keeps the tags and locks that were changed there. Changes of

@@ -24,6 +24,9 @@ type Write struct {
 	// Describe is set by a guard that wants the Content of the version in its mark. Nodes before format 4 cannot read
 	// such a mark.
 	Describe bool
+	// Done is set by a guard that needs the result: the store's version ID and ETag for the copy, or nil if the store has
+	// certainly created none. It is not called if the result is unknown.
+	Done func(*metapb.WriteBackCopy) error
 }
 
 // Guard protects a store that has data of its own.
@@ -70,8 +73,21 @@ func (t *transfer) guarded(ctx context.Context, k *keyState, step func() error) 
 			return err
 		}
 		k.describe = w.Describe
-		return step()
+		err := step()
+		rejected := statusOf(err) >= http.StatusBadRequest && statusOf(err) < http.StatusInternalServerError
+		switch {
+		case w.Done != nil && err == nil:
+			return w.Done(k.created)
+		case w.Done != nil && rejected:
+			return cmp.Or(w.Done(nil), err)
+		}
+		return err
 	}
+}
+
+// copyOf returns what a write has created, from the headers and the ETag of its response.
+func copyOf(response http.Header, etag string) *metapb.WriteBackCopy {
+	return &metapb.WriteBackCopy{VersionId: response.Get("X-Amz-Version-Id"), Etag: strings.Trim(etag, `"`)}
 }
 
 // isOrigin reports whether the wanted version was imported from the destination's object. They may differ in their

@@ -39,6 +39,8 @@ type keyState struct {
 	first *metapb.ObjectRow
 	live  bool
 
+	created *metapb.WriteBackCopy // by the last write
+
 	// Decisions of a Guard:
 	describe bool
 	kept     [rangestate.PropertyCount]bool

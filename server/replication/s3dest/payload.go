@@ -79,5 +79,6 @@ func (b *bucket) put(ctx context.Context, k *keyState, v *replicate.Version, hea
 	}
 	maps.Copy(header, b.preconditions(featureIfPut, k.remote))
 	got, err := b.putPayload(ctx, p, k.name, "", header)
+	k.created = copyOf(got, got.Get("ETag"))
 	return got.Get("ETag"), err
 }

@@ -149,8 +149,8 @@ func (t *transfer) next(ctx context.Context, k *keyState) (step func() error, er
 		return nil, errSameBucket
 	case act == actionRemove:
 		return t.guarded(ctx, k, func() error {
-			_, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.preconditions(featureIfDelete, k.remote)})
-			t.fenced = false
+			got, _, err := t.do(ctx, &site.Request{Method: http.MethodDelete, Key: t.key, Header: t.preconditions(featureIfDelete, k.remote)})
+			t.fenced, k.created = false, copyOf(got, "")
 			return err
 		}), nil
 	case act == actionWrite && k.remote != nil && t.unencrypted(k) && (k.remote.mark == idOf(k.want) || t.written == idOf(k.want)):

@@ -84,6 +84,8 @@ func (p part) matches(want *payload) bool {
 type multipart struct {
 	key, id string
 	parts   map[int]part // that it had when it was found; read-only
+
+	completed http.Header // of the response to its completion
 }
 
 func (u *multipart) query() string { return "uploadId=" + sigv4.EscapeQuery(u.id) }
@@ -168,7 +170,9 @@ func (b *bucket) sendParts(ctx context.Context, k *keyState, v *replicate.Versio
 	} else if !now.same(k.remote) {
 		return "", &site.Error{Status: http.StatusPreconditionFailed}
 	}
-	return b.complete(ctx, u, parts, b.preconditions(featureIfComplete, k.remote))
+	etag, err = b.complete(ctx, u, parts, b.preconditions(featureIfComplete, k.remote))
+	k.created = copyOf(u.completed, etag)
+	return etag, err
 }
 
 // labelNumber returns the number of the label in an upload with that many parts.
@@ -236,7 +240,7 @@ func (b *bucket) complete(ctx context.Context, u *multipart, parts []part, heade
 		return "", err
 	}
 	var out struct{ ETag, Code, Message string }
-	if _, err := b.doXML(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out); err != nil {
+	if u.completed, err = b.doXML(ctx, &site.Request{Method: http.MethodPost, Key: u.key, Query: u.query(), Header: header, Body: body}, &out); err != nil {
 		return "", err
 	}
 	switch out.Code { // S3 sends its status before it knows the result

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/cluster"
+	"cairn/server/core"
 	"cairn/server/migration/importer"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
@@ -16,10 +18,13 @@ func (w *world) settle() {
 	w.copied()
 }
 
+// inFormat4 keeps a store from recording its write-backs.
+func inFormat4(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = cluster.Format4, true }
+
 func TestDeleteAfterUndeleteIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1, 1)
+		w := newSkewedWorld(t, 1, 1, 0, inFormat4)
 		w.old.makeBucket("history", versioned)
 		w.old.put("history/k", []byte("data"))
 		w.start()
@@ -55,7 +60,7 @@ func TestCopyOfAVersionRemovedBeforeTheImportIsReported(t *testing.T) {
 func TestLackingVersionWithFullMetadataIsReported(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := newWorld(t, 3, 1)
+		w := newSkewedWorld(t, 3, 1, 0, inFormat4)
 		w.old.makeBucket("history", versioned)
 		w.old.put("history/k", []byte("one"))
 		w.start(func(o *importer.Options) { o.NoWriteBack = true })

@@ -51,7 +51,7 @@ func TestLateChangesNeedARequest(t *testing.T) {
 		w.new.put("plain/covered", []byte("new"))
 		time.Sleep(time.Minute)
 
-		late := []string{"late history/emptied", "late history/expired", "late history/retagged", "late plain/own", "late plain/replaced", "late plain/added", "late plain/covered", "late plain/"}
+		late := []string{"late history/emptied", "differs history/expired", "late history/retagged", "late plain/own", "late plain/replaced", "late plain/added", "late plain/covered", "late plain/"}
 		before := slices.Concat(w.new.view("plain"), w.new.view("history"))
 		w.compare(late...)
 		w.finish(importer.FinishOptions{}, importer.Blocked, late...)
@@ -61,7 +61,11 @@ func TestLateChangesNeedARequest(t *testing.T) {
 		}
 		w.old.want("plain/covered", "", "late")
 
+		w.finish(importer.FinishOptions{MergeLate: true}, importer.Blocked, "differs history/expired")
+		w.new.want("history/expired", "", "new")
+		w.new.put("history/expired", []byte("again"))
 		w.finish(importer.FinishOptions{MergeLate: true}, importer.Finished)
+		w.new.want("history/expired", "", "again")
 		for path, text := range map[string]string{"history/emptied": absent, "plain/own": "late", "plain/replaced": "late", "plain/added": "late", "plain/covered": "new"} {
 			w.new.want(path, "", text)
 		}
