@@ -32,7 +32,7 @@ func (s *Service) bindService(ctx context.Context, c *Conn) error {
 		return err
 	}
 	if failures > 0 && !c.ignoresPause && (recent || failures >= l.MaxFailures-1) {
-		return fmt.Errorf("%w, so cairn pauses its binds: save a new password with 'cairn ldap set', or retry with 'cairn ldap test'",
+		return fmt.Errorf("%w, so cairn pauses its binds: save its new password (see 'cairn ldap set --help'), or retry with 'cairn ldap test'",
 			errServiceRejected)
 	}
 	if err = c.sendServicePassword(); errors.Is(err, errServiceRejected) || err == nil && failures > 0 {

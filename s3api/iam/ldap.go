@@ -32,7 +32,7 @@ type LDAPSettings struct {
 	PauseMinutes int `json:"pause_minutes,omitempty" since:"4"`
 	// IDAttribute identifies users and groups; "": objectGUID in Active Directory, and entryUUID elsewhere.
 	IDAttribute string `json:"id_attribute,omitempty" since:"5"`
-	// ExpiryAttribute is a further attribute with the time at which an account ends, and InactiveDays the time after the
+	// ExpiryAttribute is a further attribute with the time when an account ends, and InactiveDays the time after the
 	// last login at which it does. In a change, nil keeps the saved value, and an empty value removes it.
 	ExpiryAttribute *string `json:"expiry_attribute,omitempty" since:"5"`
 	InactiveDays    *int    `json:"inactive_days,omitempty" since:"5"`

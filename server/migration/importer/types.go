@@ -55,7 +55,7 @@ type FinishOptions struct {
 	RemoveDeleted bool `json:"remove_deleted,omitempty"`
 	// MergeLate imports what was changed in the old store after clients had switched (ProblemLate).
 	MergeLate bool `json:"merge_late,omitempty" since:"4"`
-	// AllowLoss lets newer objects of the old store replace those that buckets without versioning had before the import.
+	// AllowLoss lets newer objects of the old store replace those that unversioned buckets had before the import.
 	AllowLoss bool `json:"allow_loss,omitempty" since:"5"`
 	// AcceptProblems finishes in spite of problems. Versions that could not be copied disappear from cairn.
 	AcceptProblems bool `json:"accept_problems,omitempty"`

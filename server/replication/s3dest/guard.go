@@ -24,7 +24,7 @@ type Write struct {
 	// Describe is set by a guard that wants the Content of the version in its mark. Nodes before format 4 cannot read
 	// such a mark.
 	Describe bool
-	// Done is set by a guard that needs the result: the store's version ID and ETag for the copy, or nil if the store has
+	// Done is set by a guard that needs the result: the version ID and ETag of the copy, or nil if the store has
 	// certainly created none. It is not called if the result is unknown.
 	Done func(*metapb.WriteBackCopy) error
 }
