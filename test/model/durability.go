@@ -15,7 +15,8 @@ import (
 // that moment would leave them, takes away the drives that may fail according to status, and audits the copy.
 func (c *call) runAndCutPower(run func(*call) error) error {
 	s := c.site
-	if !s.mayDrill(NotDurable) || c.excused(NotDurable, "faults have exceeded the promise", !s.damage.exceeded.IsZero()) {
+	if !s.mayDrill(NotDurable) || c.excused(NotDurable, "faults have exceeded the promise", !s.damage.exceeded.IsZero()) ||
+		c.excused(NotDurable, "the reference does not know written-back copies", s.name == oldStore && c.imports.started) {
 		return run(c)
 	}
 	var claim tolerance
