@@ -92,6 +92,7 @@ func TestActivatingAKeyEnablesNoUser(t *testing.T) {
 	l.iam("UpdateAccessKey", "UserName", "zoe", "AccessKeyId", l.keys["zoe"][0], "Status", "Inactive")
 	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))
 	l.iam("UpdateAccessKey", "UserName", "zoe", "AccessKeyId", l.keys["zoe"][0], "Status", "Active")
+	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0], KeyOnly: true}))
 	l.wants(403, "zoe", "GET", "/team/a", nil)
 	l.wants(403, "svc", "GET", "/team/a", nil)
 	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe"}))

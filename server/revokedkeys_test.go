@@ -68,14 +68,24 @@ func TestEnablingAUserLeavesALeakedKeyInactive(t *testing.T) {
 
 func TestEnablingAUserWithOneKeyRevokesTheOther(t *testing.T) {
 	l, m := serviceLab(t, "")
-	l.secondKey("replaced", "svc")
-	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "svc"}))
-	m.call(204, "POST update-service-account?accessKey=svc", `!{"newStatus":"on"}`)
-	l.wants(403, "replaced", "GET", "/team/a", nil)
-	l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "svc"}))
-	l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "svc"}))
-	l.wants(403, "replaced", "GET", "/team/a", nil)
-	l.wants(200, "svc", "GET", "/team/a", nil)
+	for _, c := range []struct {
+		user   string
+		enable func()
+	}{
+		{"svc", func() { m.call(204, "POST update-service-account?accessKey=svc", `!{"newStatus":"on"}`) }},
+		{"zoe", func() {
+			l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: "zoe", AccessKey: l.keys["zoe"][0]}))
+		}},
+	} {
+		l.secondKey("replaced", c.user)
+		l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
+		c.enable()
+		l.wants(403, "replaced", "GET", "/team/a", nil)
+		l.must(nil, admin.DisableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
+		l.must(nil, admin.EnableUser.Call(t.Context(), l.admin, admin.UserSelector{Name: c.user}))
+		l.wants(403, "replaced", "GET", "/team/a", nil)
+		l.wants(200, c.user, "GET", "/team/a", nil)
+	}
 }
 
 func TestEditingADescriptionKeepsTheSecondKey(t *testing.T) {

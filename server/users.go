@@ -317,6 +317,8 @@ func (s *Server) setUserKeys(ctx context.Context, in admin.UserSelector, enabled
 		return err
 	case in.AccessKey == "":
 		return d.SetUserDisabled(ctx, in.Name, !enabled)
+	case enabled && !in.KeyOnly:
+		return d.EnableWithKey(ctx, in.Name, keys[0])
 	}
 	return d.SetKey(ctx, in.Name, keys[0], enabled)
 }

@@ -27,6 +27,21 @@ func setDisabled(t *rows.Tx, u *Entity, disabled bool) error {
 	})
 }
 
+// EnableWithKey activates a key. If its user is disabled, it enables the user with only that key.
+func (d *Directory) EnableWithKey(ctx context.Context, user, id string) error {
+	return d.update(ctx, KindUser, user, func(t *rows.Tx, u *Entity) error {
+		_, row, err := d.key(t, user, id)
+		if err == nil && u.Disabled {
+			err = enableWithoutKeys(t, u)
+		}
+		if err != nil {
+			return err
+		}
+		row.Inactive, row.Revoked = false, false
+		return d.storeKey(t, id, row, nil)
+	})
+}
+
 // enableWithoutKeys enables a disabled user, before the caller activates one key. The operator has chosen that key, so
 // the others must not return when the user is enabled another time.
 func enableWithoutKeys(t *rows.Tx, u *Entity) error {

@@ -14,8 +14,8 @@ import (
 // Leak is everything that came from an access key.
 type Leak struct {
 	Credentials []LeakedCredential // that still exist, each after its creator
-	// Incomplete means that the key may have created others of which there is no record: it is from before format 5, or a
-	// row is damaged.
+	// Incomplete means that the key may have created others of which there is no record: it is from before format 5,
+	// or a row is damaged.
 	Incomplete bool
 
 	origins []string // all, each after its creator

@@ -33,8 +33,13 @@ var (
 		doc: "Creates a password for one sign-in, which replaces any existing one.",
 	}
 	EnableUser = Command[UserSelector]{
-		pattern: "POST /v1/users/{name}/enable", action: "cairn:ChangeUsers", errors: userErrors, request: userStateParams,
-		doc: "Enables the user, or only one of the keys.",
+		pattern: "POST /v1/users/{name}/enable", action: "cairn:ChangeUsers", errors: userErrors,
+		doc: "Enables the user with all keys, or with one. With `key-only=true`, a disabled user stays disabled.",
+		request: func(c *codec, in *UserSelector) {
+			userStateParams(c, in)
+			c.flag("key-only", &in.KeyOnly)
+			c.require(!in.KeyOnly || in.AccessKey != "", "key-only needs the parameter key")
+		},
 	}
 	DisableUser = Command[UserSelector]{
 		pattern: "POST /v1/users/{name}/disable", action: "cairn:ChangeUsers", errors: userErrors, request: userStateParams,
@@ -73,6 +78,7 @@ var (
 type UserSelector struct {
 	Name, AccessKey string
 	Replay          string // an encoded iam.Replay, if a file enables or disables the user
+	KeyOnly         bool   // for EnableUser. Released clients do not send it, and expect that the user is enabled with the key
 }
 
 func userStateParams(c *codec, in *UserSelector) {

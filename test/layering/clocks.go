@@ -130,6 +130,7 @@ func clockDecisions() map[string]string {
 		"s3api.check":                   received,
 		"s3api.lockAsked":               received,
 		"s3api.retainUntil":             received,
+		"server.account":                received,
 		"s3api.signature":               received,
 		"s3api.usedAt":                  received,
 		"s3api/sigv4.Check":             received,

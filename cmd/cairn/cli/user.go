@@ -358,7 +358,7 @@ func (f *keyFlags) set(ctx context.Context, d Deps, enabled bool, done string) e
 	if enabled {
 		change = admin.EnableUser
 	}
-	if err := change.Call(ctx, client, admin.UserSelector{Name: f.Name, AccessKey: f.Key}); err != nil {
+	if err := change.Call(ctx, client, admin.UserSelector{Name: f.Name, AccessKey: f.Key, KeyOnly: f.Key != ""}); err != nil {
 		return explain(client, err)
 	}
 	_, err = terminal.Fprintf(d.Stdout, "%s is %s\n", f.what(), done)
