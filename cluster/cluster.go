@@ -151,6 +151,8 @@ type Topology struct {
 	Paused    bool       // data movement is paused, except for data that lacks redundancy
 	KeepMS    int64      // set after the metadata was restored from a backup or recovered: chunks born before this time (unix ms) are kept even if no row names them; 0: not set
 	Relink    int64      // likewise: rows may lack chunks born since this time (unix ms), and a search for these chunks is running; 0: finished
+
+	RestByDefault bool // hard disks rest without the operator's consent, because the store was created that way
 }
 
 // Younger reports whether a placement group was created after this topology. A newer topology contains it.

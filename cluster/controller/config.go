@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -75,6 +76,12 @@ type Groups interface {
 	Time() cluster.Time
 }
 
+// Values of Config.Rest.
+const (
+	RestOn  = "on"
+	RestOff = "off"
+)
+
 // Config of a Controller. DataDir, Slots, FS, Now, Rand and Groups are required.
 type Config struct {
 	DataDir string // absolute; made if missing
@@ -114,6 +121,9 @@ type Config struct {
 
 	KeepFormat bool // the store's format stays as it is
 
+	Rest string        // whether hard disks rest: RestOn, RestOff, or anything else for the default of the store
+	Day  time.Duration // between the windows of resting drives; 0 is 24 h
+
 	// Waiting is called with the drives that a start waits for, without which the store finds no leader. It may be nil.
 	Waiting func(why string)
 
@@ -130,6 +140,7 @@ type Config struct {
 
 // complete fills in defaults and checks what can be checked without looking at any disk.
 func (c *Config) complete() error {
+	c.Day = cmp.Or(c.Day, 24*time.Hour)
 	if c.Cluster != nil {
 		if err := c.completeCluster(); err != nil {
 			return err

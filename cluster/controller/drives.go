@@ -36,6 +36,9 @@ type localDrives struct {
 	publishing chan struct{}
 	part       atomic.Pointer[localPart] // see localPartOf
 
+	hasHardDisks atomic.Bool               // one was opened since the start
+	windowEnd    atomic.Pointer[time.Time] // see InWindow
+
 	regMu          sync.Mutex    // held over writing the registry
 	regPoke        chan struct{} // wakes registryLoop
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
@@ -58,6 +61,7 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 		})
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
+	view.wakeMetadata = ld.WakeMetadata
 	return ld
 }
 
@@ -77,6 +81,9 @@ type slot struct {
 	checkStartedAt atomic.Int64  // unix ns of the start of a check that has not ended; 0 is none
 
 	rolledBack atomic.Pointer[rollback] // see recordRollback
+
+	mayRest atomic.Bool // see manageRest
+	window  restWindow  // slot loop only
 
 	drv           *drive.Drive    // open; nil if not
 	id            storage.DriveID // of drv, or of the drive that was open here last

@@ -178,6 +178,8 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	}
 	ld.recordLocally(s, ident)
 	cfg.Identity, cfg.OnFail = ident, func(error) { poke(s.poke) }
+	cfg.OnWake = func(cause storage.WakeCause) { ld.wakePartners(ident.DriveID, cause) }
+	ld.hasHardDisks.CompareAndSwap(false, cfg.Rotating)
 	d, err := drive.Open(cfg)
 	if err != nil {
 		return err
@@ -331,7 +333,8 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 			s.rolledBack.Store(&rollback{why, lost})
 			poke(ld.poked)
 		},
-		Writes: func() uint64 { return uint64(d.AppendedBytes()) },
+		Writes:       func() uint64 { return uint64(d.AppendedBytes()) },
+		DefersWrites: func() bool { return ld.defersWrites(s, d) },
 		Fail: func(err error) {
 			d.Fail(err)
 			poke(s.poke)

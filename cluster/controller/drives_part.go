@@ -16,6 +16,8 @@ type localPart struct {
 	topology *cluster.Topology
 	drives   []cluster.Drive // including removed ones, sorted by zone and path
 
+	duties func() map[storage.DriveID]driveDuties // computed at the first call
+
 	mu     sync.Mutex
 	epochs map[storage.DriveID]map[storage.PGID]storage.Epoch
 }
@@ -25,6 +27,7 @@ func (ld *localDrives) localPartOf(t *cluster.Topology) *localPart {
 		return p
 	}
 	p := &localPart{topology: t, epochs: map[storage.DriveID]map[storage.PGID]storage.Epoch{}}
+	p.duties = sync.OnceValue(func() map[storage.DriveID]driveDuties { return dutiesOf(t) })
 	for _, d := range t.Drives {
 		if d.Node == ld.cfg.Node {
 			p.drives = append(p.drives, d)

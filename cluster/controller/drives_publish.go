@@ -108,9 +108,12 @@ func (ld *localDrives) pushEpochs(t *cluster.Topology, slots []*slot, wait time.
 		if len(news) == 0 {
 			continue
 		}
+		if d.Resting() {
+			d.BeginWake(storage.WakeTopology)
+		}
 		wg.Go(func() {
 			if err := d.SetEpochs(ctx, news); err != nil {
-				if d.Failed() == nil {
+				if d.Failed() == nil && !d.Resting() {
 					ld.logOnce("epochs "+s.name, slog.LevelWarn, fmt.Sprintf("the drive %s does not take epochs: %v", s.Path, err))
 				}
 				return

@@ -96,6 +96,12 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 		return "", errs.Newf(kind, "replace", s.Path, format, args...)
 	}
 	w.mu.Lock()
+	d := s.drv
+	w.mu.Unlock()
+	if d != nil && d.Resting() && d.Wake(ctx, storage.WakeOperator) != nil { // its disk may have been exchanged
+		w.checkSlot(ctx, s)
+	}
+	w.mu.Lock()
 	open, closing := s.drv != nil, s.closing
 	w.mu.Unlock()
 	if open {

@@ -206,7 +206,7 @@ func (sm *speedMonitor) probeAll(ctx context.Context, regular bool) (probing boo
 		sm.mu.Lock()
 		d := s.drv
 		sm.mu.Unlock()
-		if d != nil && d.Failed() == nil {
+		if d != nil && d.Failed() == nil && !d.Resting() { // a spin-up would look slow
 			all = append(all, probeTarget{s, d, s.speed.latest(d.ID(), regular)})
 		}
 	}

@@ -30,6 +30,7 @@ type DriveStatus struct {
 	OldImage   bool          // it is rejected as an old image or a copy, and not readmitted yet
 	RolledBack time.Time     // when it was readmitted as an old image; zero: never, or long ago
 	CatchingUp bool          // since then, it lacks shards, or the metadata lacks replicas
+	Rest       *RestStatus   // nil unless it is an open hard disk
 }
 
 // DriveStatus returns the state of every slot, in the configured order.
@@ -44,7 +45,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium, OldImage: image}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
-			st.Speed = s.speedOf(id)
+			st.Speed, st.Rest = s.speedOf(id), ld.restStatus(d)
 			var slow string
 			st.Slow, slow = ld.speed.slowText(s, id)
 			st.Trouble = cmp.Or(trouble, slow)

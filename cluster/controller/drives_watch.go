@@ -57,14 +57,15 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	defer s.checkStartedAt.Store(0)
 	if d != nil {
 		err := d.Failed()
-		if err == nil {
-			if err = d.Check(); err == nil {
-				w.updateUsage(s, d)
-			}
+		if err == nil && !d.Resting() {
+			err = d.Check()
 		}
 		if err != nil {
 			w.drives.failSlot(s, d, err)
+			return
 		}
+		w.drives.manageRest(s, d)
+		w.updateUsage(s, d)
 		return
 	}
 	if closing != nil {
@@ -338,8 +339,8 @@ func (w *slotWatcher) updateUsage(s *slot, d *drive.Drive) {
 	if err != nil {
 		return // a write will report the error
 	}
-	if usage, err := w.cfg.FS.GetDiskUsage(s.Path); err == nil {
-		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID())}, w.view.Topology()
+	if usage, err := d.DiskUsage(); err == nil {
+		space, t := placement.Space{Total: int64(usage.TotalBytes), Free: max(0, free-reserve), Speed: s.speedOf(d.ID()), Resting: d.Resting()}, w.view.Topology()
 		if t.Format >= cluster.Format4 {
 			w.mu.Lock()
 			space.Disk = string(s.disks)

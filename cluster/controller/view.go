@@ -27,6 +27,8 @@ type clusterView struct {
 	spaces   usageCache
 	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
 
+	wakeMetadata func(context.Context) // localDrives.WakeMetadata
+
 	// The local copy of the system group lags behind its leader, so each has its own cache.
 	localCache, leaderCache sysstate.TopologyCache
 	baseView                atomic.Pointer[topologyView] // see replicaView
@@ -60,6 +62,7 @@ func newClusterView(e *env) *clusterView {
 		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
 	}
 	cv.meta = metaclient.New(metaclient.Config{
+		Wake:   func(ctx context.Context) { cv.wakeMetadata(ctx) },
 		Groups: groups, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
 	})
 	return cv

@@ -44,14 +44,14 @@ func (k *usageCache) update(news placement.Spaces) {
 }
 
 func spaceRow(id storage.DriveID, s placement.Space) *nodepb.DriveSpace {
-	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), Disk: s.Disk, TakesUs: latenciesToWire(s.Takes), Slow: s.Slow}
+	return &nodepb.DriveSpace{Id: id[:], Total: uint64(s.Total), Free: uint64(s.Free), Headroom: uint64(s.Headroom), Disk: s.Disk, TakesUs: latenciesToWire(s.Takes), Slow: s.Slow, Resting: s.Resting}
 }
 
 func spacesOf(rows []*nodepb.DriveSpace) placement.Spaces {
 	out := make(placement.Spaces, len(rows))
 	for _, r := range rows {
 		if len(r.GetId()) == len(storage.DriveID{}) {
-			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Disk: r.Disk, Speed: speedFromWire(r)}
+			out[storage.DriveID(r.Id)] = placement.Space{Total: int64(r.Total), Free: int64(r.Free), Headroom: int64(r.Headroom), Disk: r.Disk, Resting: r.Resting, Speed: speedFromWire(r)}
 		}
 	}
 	return out

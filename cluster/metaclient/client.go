@@ -86,6 +86,9 @@ type Config struct {
 	GroupsMS func() int64
 	// Served is called for each read of a key that a leader in this process serves. It must be cheap, and may be nil.
 	Served func(cluster.GroupID, cluster.Pos)
+
+	// Wake returns when the disks with metadata spin. It precedes the timeout of each command, and may be nil.
+	Wake func(context.Context)
 }
 
 // Client proposes commands and reads in the metadata groups. It is safe for concurrent use.
@@ -108,6 +111,9 @@ type Client struct {
 
 // New returns a Client.
 func New(cfg Config) *Client {
+	if cfg.Wake == nil {
+		cfg.Wake = func(context.Context) {}
+	}
 	if cfg.Timeout == 0 {
 		cfg.Timeout = 15 * time.Second
 	}
@@ -242,6 +248,7 @@ func (c *Client) DoGroup(ctx context.Context, g cluster.GroupID, cmd *metapb.Ran
 }
 
 func (c *Client) run(ctx context.Context, group func() (cluster.GroupID, error), cmd *metapb.RangeCommand) (*metapb.RangeResult, error) {
+	c.cfg.Wake(ctx)
 	cmd.Version, cmd.DayMs, cmd.SureMs = c.CommandVersion(), encodeDay(c.cfg.Day), c.cfg.Time().UnixMilli()
 	cmd.HistoryDayMs = encodeDay(c.cfg.HistoryDay)
 	cmd.Site = c.site(cmd.Version)
@@ -387,6 +394,7 @@ func (c *Client) Keeps(chunk storage.ChunkID) bool { return chunk.BirthMS() < c.
 // Sys proposes a command to the system group. If the command already has a version that is newer than the store's
 // format, Sys keeps it.
 func (c *Client) Sys(ctx context.Context, cmd *metapb.SysCommand) (*metapb.SysResult, error) {
+	c.cfg.Wake(ctx)
 	cmd.Version = max(cmd.Version, c.CommandVersion())
 	if len(cmd.Id) == 0 {
 		cmd.Id = make([]byte, 16)

@@ -224,6 +224,7 @@ func (c *Client) EachRange(ctx context.Context, b storage.BucketID, mk func(from
 // without being executed twice. Events in a result reports that the command wrote events, for any of its entries. by is
 // the requester that these events name; nil is the store itself.
 func (c *Client) Delete(ctx context.Context, by *metapb.Requester, op *metapb.DeleteObjectsOp) ([]*metapb.RangeResult, error) {
+	c.cfg.Wake(ctx)
 	results := make([]*metapb.RangeResult, len(op.Entries))
 	left := make([]int, len(op.Entries))
 	for i := range left {
@@ -303,6 +304,7 @@ func (c *Client) deleteSome(ctx context.Context, id []byte, issued []issue, by *
 
 // Touch records when versions were read, with one command per range. It can be repeated safely.
 func (c *Client) Touch(ctx context.Context, entries []*metapb.TouchEntry) error {
+	c.cfg.Wake(ctx)
 	return c.retry(ctx, func(ctx context.Context) error {
 		for range hopsMax {
 			known := c.learned.count.Load()

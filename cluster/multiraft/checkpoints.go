@@ -144,6 +144,8 @@ func (ds *driveStore) changes() uint64 {
 	return ds.log.Changes() + ds.d.Writes()
 }
 
+func (ds *driveStore) defersWrites() bool { return ds.d.DefersWrites != nil && ds.d.DefersWrites() }
+
 // trusted reports whether nothing speaks against the drive.
 func (ds *driveStore) trusted() bool { return ds.isRefused() == nil && !ds.checkpoints.reported.Load() }
 
@@ -168,7 +170,9 @@ func (h *Host) Checkpoint(ctx context.Context) {
 	for _, ds := range drives {
 		witnesses := ds.hasReplicas()
 		if !witnesses && spare > 0 {
-			witnesses, spare = true, spare-1
+			if witnesses = true; !ds.defersWrites() { // otherwise, another drive must do it as well
+				spare--
+			}
 		}
 		for _, c := range latest {
 			if was := ds.witnessedOf(c.Drive); ds.d.ID != c.Drive && (witnesses || was.Sole) {
@@ -184,14 +188,14 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 	if !ds.trusted() || !c.writing.CompareAndSwap(false, true) {
 		return false
 	}
-	changes := ds.changes()
+	changes, defers := ds.changes(), ds.defersWrites()
 	row := checkpointRow{Format: rowFormat, Own: Checkpoint{Drive: ds.d.ID, Start: ds.starts.self, Number: c.latest()}}
 	if changes != c.changes {
 		row.Own.Number += 1 + rand.Uint64N(numberStepMax)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if changes == c.changes && !c.unsaved || !ds.users.Enter() {
+	if changes == c.changes && (!c.unsaved || defers) || !ds.users.Enter() {
 		c.writing.Store(false)
 		return false
 	}

@@ -76,6 +76,9 @@ type Drive struct {
 	Pair bool
 	// Writes returns a number that grows when the drive stores data beside the metadata; see Checkpoint. nil: it has none.
 	Writes func() uint64
+	// DefersWrites reports whether the checkpoints of other drives should stay in memory for now, so that the disk can
+	// stop. nil: never.
+	DefersWrites func() bool
 	// IgnoreRefusal lets the drive act although an earlier start was rejected permanently. It is for the recovery of a
 	// stopped store. The refusal stays on the drive until AcceptRollback or Recover, and other drives can repeat it.
 	IgnoreRefusal bool

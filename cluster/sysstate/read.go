@@ -46,6 +46,8 @@ func emptyTopology(st *metapb.SysStore) *cluster.Topology {
 		Groups:  map[cluster.GroupID]cluster.Group{},
 		Paused:  st.GetMovesPaused(),
 
+		RestByDefault: st.GetRestByDefault(),
+
 		Absorbed:   st.GetMerged(),
 		Protection: protectionFromRows(st.GetProtection()),
 	}

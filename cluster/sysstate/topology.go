@@ -48,6 +48,7 @@ func (t *tx) birth(op *metapb.InitStoreOp) error {
 		return err
 	}
 	st := &metapb.SysStore{Format: 1, Id: op.StoreId, CreatedMs: t.now, NextBucket: 1, NextGroup: 1, NextPg: 1, StoreFormat: op.StoreFormat, Protection: op.Protection}
+	st.RestByDefault = cluster.Format(op.StoreFormat) >= cluster.Format5
 	known := map[storage.DriveID]bool{}
 	for _, d := range op.Drives {
 		id, err := checkDrive(d)

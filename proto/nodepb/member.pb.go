@@ -814,6 +814,7 @@ type DriveSpace struct {
 	Slow          bool                   `protobuf:"varint,5,opt,name=slow,proto3" json:"slow,omitempty"`                             // its node finds it much slower than its peers
 	Headroom      uint64                 `protobuf:"varint,6,opt,name=headroom,proto3" json:"headroom,omitempty"`                     // from format 4 on: further free bytes that only metadata may use
 	Disk          string                 `protobuf:"bytes,7,opt,name=disk,proto3" json:"disk,omitempty"`                              // from format 4 on: equal for the drives of a node that share a disk
+	Resting       bool                   `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`                       // from format 5 on: its disk may have stopped
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -895,6 +896,13 @@ func (x *DriveSpace) GetDisk() string {
 		return x.Disk
 	}
 	return ""
+}
+
+func (x *DriveSpace) GetResting() bool {
+	if x != nil {
+		return x.Resting
+	}
+	return false
 }
 
 type TopologyRequest struct {
@@ -1560,7 +1568,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\vunreachable\x18I \x03(\tR\vunreachable\x1a;\n" +
 	"\rClocksMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa5\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xbf\x01\n" +
 	"\n" +
 	"DriveSpace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
@@ -1569,7 +1577,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btakes_us\x18\x04 \x03(\x04R\atakesUs\x12\x12\n" +
 	"\x04slow\x18\x05 \x01(\bR\x04slow\x12\x1a\n" +
 	"\bheadroom\x18\x06 \x01(\x04R\bheadroom\x12\x12\n" +
-	"\x04disk\x18\a \x01(\tR\x04disk\"=\n" +
+	"\x04disk\x18\a \x01(\tR\x04disk\x12\x18\n" +
+	"\aresting\x18\b \x01(\bR\aresting\"=\n" +
 	"\x0fTopologyRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\fR\x05since\"Z\n" +

@@ -1457,6 +1457,94 @@ func (x *ShardListSums) GetSums() []uint64 {
 	return nil
 }
 
+type ShardWakeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Behind        bool                   `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"` // for background work
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardWakeRequest) Reset() {
+	*x = ShardWakeRequest{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardWakeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardWakeRequest) ProtoMessage() {}
+
+func (x *ShardWakeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardWakeRequest.ProtoReflect.Descriptor instead.
+func (*ShardWakeRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ShardWakeRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *ShardWakeRequest) GetBehind() bool {
+	if x != nil {
+		return x.Behind
+	}
+	return false
+}
+
+type ShardWakeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardWakeResponse) Reset() {
+	*x = ShardWakeResponse{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardWakeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardWakeResponse) ProtoMessage() {}
+
+func (x *ShardWakeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardWakeResponse.ProtoReflect.Descriptor instead.
+func (*ShardWakeResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{26}
+}
+
 var File_proto_nodepb_shard_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_shard_proto_rawDesc = "" +
@@ -1559,7 +1647,11 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\rR\x05index\"7\n" +
 	"\rShardListSums\x12\x12\n" +
 	"\x04days\x18\x01 \x03(\x04R\x04days\x12\x12\n" +
-	"\x04sums\x18\x02 \x03(\x06R\x04sums2\x81\x04\n" +
+	"\x04sums\x18\x02 \x03(\x06R\x04sums\"@\n" +
+	"\x10ShardWakeRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x16\n" +
+	"\x06behind\x18\x02 \x01(\bR\x06behind\"\x13\n" +
+	"\x11ShardWakeResponse2\xc6\x04\n" +
 	"\x06Shards\x12I\n" +
 	"\x06Remove\x12\x1e.cairn.node.ShardRemoveRequest\x1a\x1f.cairn.node.ShardRemoveResponse\x12A\n" +
 	"\x04List\x12\x1c.cairn.node.ShardListRequest\x1a\x19.cairn.node.ShardListPage0\x01\x12L\n" +
@@ -1567,7 +1659,8 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x06Header\x12\x1e.cairn.node.ShardHeaderRequest\x1a\x1f.cairn.node.ShardHeaderResponse\x12F\n" +
 	"\x05Sizes\x12\x1d.cairn.node.ShardSizesRequest\x1a\x1e.cairn.node.ShardSizesResponse\x12?\n" +
 	"\x06Digest\x12\x1c.cairn.node.ShardReadRequest\x1a\x17.cairn.node.ShardDigest\x12G\n" +
-	"\bListSums\x12 .cairn.node.ShardListSumsRequest\x1a\x19.cairn.node.ShardListSums2M\n" +
+	"\bListSums\x12 .cairn.node.ShardListSumsRequest\x1a\x19.cairn.node.ShardListSums\x12C\n" +
+	"\x04Wake\x12\x1c.cairn.node.ShardWakeRequest\x1a\x1d.cairn.node.ShardWakeResponse2M\n" +
 	"\aGateway\x12B\n" +
 	"\aQuiesce\x12\x1a.cairn.node.QuiesceRequest\x1a\x1b.cairn.node.QuiesceResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
@@ -1583,7 +1676,7 @@ func file_proto_nodepb_shard_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_shard_proto_rawDescData
 }
 
-var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardID)(nil),              // 0: cairn.node.ShardID
 	(*ShardHeader)(nil),          // 1: cairn.node.ShardHeader
@@ -1610,13 +1703,15 @@ var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*QuiesceResponse)(nil),      // 22: cairn.node.QuiesceResponse
 	(*ShardListSumsRequest)(nil), // 23: cairn.node.ShardListSumsRequest
 	(*ShardListSums)(nil),        // 24: cairn.node.ShardListSums
-	(*Error)(nil),                // 25: cairn.node.Error
+	(*ShardWakeRequest)(nil),     // 25: cairn.node.ShardWakeRequest
+	(*ShardWakeResponse)(nil),    // 26: cairn.node.ShardWakeResponse
+	(*Error)(nil),                // 27: cairn.node.Error
 }
 var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.ShardHeader.id:type_name -> cairn.node.ShardID
 	1,  // 1: cairn.node.ShardAppend.header:type_name -> cairn.node.ShardHeader
 	2,  // 2: cairn.node.ShardAppendBatch.appends:type_name -> cairn.node.ShardAppend
-	25, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
+	27, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
 	4,  // 4: cairn.node.ShardAcks.acks:type_name -> cairn.node.ShardAck
 	0,  // 5: cairn.node.ShardReadRequest.id:type_name -> cairn.node.ShardID
 	9,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
@@ -1630,17 +1725,19 @@ var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	19, // 14: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
 	7,  // 15: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
 	23, // 16: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
-	21, // 17: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
-	11, // 18: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
-	13, // 19: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
-	16, // 20: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
-	18, // 21: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
-	20, // 22: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
-	6,  // 23: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
-	24, // 24: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
-	22, // 25: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
-	18, // [18:26] is the sub-list for method output_type
-	10, // [10:18] is the sub-list for method input_type
+	25, // 17: cairn.node.Shards.Wake:input_type -> cairn.node.ShardWakeRequest
+	21, // 18: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
+	11, // 19: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
+	13, // 20: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
+	16, // 21: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
+	18, // 22: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
+	20, // 23: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
+	6,  // 24: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
+	24, // 25: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
+	26, // 26: cairn.node.Shards.Wake:output_type -> cairn.node.ShardWakeResponse
+	22, // 27: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
+	19, // [19:28] is the sub-list for method output_type
+	10, // [10:19] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
 	10, // [10:10] is the sub-list for extension extendee
 	0,  // [0:10] is the sub-list for field type_name
@@ -1658,7 +1755,7 @@ func file_proto_nodepb_shard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_shard_proto_rawDesc), len(file_proto_nodepb_shard_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -29,6 +29,7 @@ const (
 	Shards_Sizes_FullMethodName     = "/cairn.node.Shards/Sizes"
 	Shards_Digest_FullMethodName    = "/cairn.node.Shards/Digest"
 	Shards_ListSums_FullMethodName  = "/cairn.node.Shards/ListSums"
+	Shards_Wake_FullMethodName      = "/cairn.node.Shards/Wake"
 )
 
 // ShardsClient is the client API for Shards service.
@@ -47,6 +48,7 @@ type ShardsClient interface {
 	Sizes(ctx context.Context, in *ShardSizesRequest, opts ...grpc.CallOption) (*ShardSizesResponse, error)
 	Digest(ctx context.Context, in *ShardReadRequest, opts ...grpc.CallOption) (*ShardDigest, error)
 	ListSums(ctx context.Context, in *ShardListSumsRequest, opts ...grpc.CallOption) (*ShardListSums, error)
+	Wake(ctx context.Context, in *ShardWakeRequest, opts ...grpc.CallOption) (*ShardWakeResponse, error)
 }
 
 type shardsClient struct {
@@ -136,6 +138,16 @@ func (c *shardsClient) ListSums(ctx context.Context, in *ShardListSumsRequest, o
 	return out, nil
 }
 
+func (c *shardsClient) Wake(ctx context.Context, in *ShardWakeRequest, opts ...grpc.CallOption) (*ShardWakeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardWakeResponse)
+	err := c.cc.Invoke(ctx, Shards_Wake_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ShardsServer is the server API for Shards service.
 // All implementations must embed UnimplementedShardsServer
 // for forward compatibility.
@@ -152,6 +164,7 @@ type ShardsServer interface {
 	Sizes(context.Context, *ShardSizesRequest) (*ShardSizesResponse, error)
 	Digest(context.Context, *ShardReadRequest) (*ShardDigest, error)
 	ListSums(context.Context, *ShardListSumsRequest) (*ShardListSums, error)
+	Wake(context.Context, *ShardWakeRequest) (*ShardWakeResponse, error)
 	mustEmbedUnimplementedShardsServer()
 }
 
@@ -182,6 +195,9 @@ func (UnimplementedShardsServer) Digest(context.Context, *ShardReadRequest) (*Sh
 }
 func (UnimplementedShardsServer) ListSums(context.Context, *ShardListSumsRequest) (*ShardListSums, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListSums not implemented")
+}
+func (UnimplementedShardsServer) Wake(context.Context, *ShardWakeRequest) (*ShardWakeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Wake not implemented")
 }
 func (UnimplementedShardsServer) mustEmbedUnimplementedShardsServer() {}
 func (UnimplementedShardsServer) testEmbeddedByValue()                {}
@@ -323,6 +339,24 @@ func _Shards_ListSums_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Shards_Wake_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardWakeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ShardsServer).Wake(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Shards_Wake_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ShardsServer).Wake(ctx, req.(*ShardWakeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Shards_ServiceDesc is the grpc.ServiceDesc for Shards service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -353,6 +387,10 @@ var Shards_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListSums",
 			Handler:    _Shards_ListSums_Handler,
+		},
+		{
+			MethodName: "Wake",
+			Handler:    _Shards_Wake_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

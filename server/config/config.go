@@ -99,6 +99,7 @@ type Config struct {
 	MetaVoters      int           `name:"meta-voters" env:"CAIRN_META_VOTERS" default:"${meta_voters}" placeholder:"N" group:"safety" help:"Number of voting metadata replicas: 1, 3 or 5, each on a different drive. 0 uses as many as the drives allow (default ${meta_voters})."`
 	FinalizeAfter   time.Duration `name:"finalize-after" env:"CAIRN_FINALIZE_AFTER" default:"${finalize_after}" placeholder:"DURATION" group:"safety" help:"How long all nodes must run a new version before the upgrade is finalized (default ${finalize_after}). Until then, you can return to the previous version. 0 finalizes immediately. 'cairn cluster finalize' does not wait."`
 	Reserve         Size          `name:"reserve" env:"CAIRN_RESERVE" default:"${reserve}" placeholder:"SIZE" group:"safety" help:"Free space to reserve on every drive, so that deletes, metadata and restarts work on a full drive. 0 reserves 1 GiB or 5% of the file system, whichever is less."`
+	DriveRest       string        `name:"drive-rest" env:"CAIRN_DRIVE_REST" default:"${drive_rest}" placeholder:"MODE" group:"safety" help:"Leave idle hard disks alone, so that the operating system can stop them: on, off or auto (default ${drive_rest}). A resting disk is checked once a day. auto is on, except in stores that 0.4.0 or earlier has created."`
 	SealKeyFile     string        `name:"seal-key-file" env:"CAIRN_SEAL_KEY_FILE" placeholder:"FILE" group:"safety" help:"File with the seal key, which encrypts all other keys of the store: 64 hex digits. Older seal keys can follow, one per line. Use the same file on every node. You can instead put the key itself in CAIRN_SEAL_KEY or the systemd credential cairn.seal-key. Otherwise, cairn uses a key in the data directory."`
 	EncryptMetadata bool          `name:"encrypt-metadata" env:"CAIRN_ENCRYPT_METADATA" group:"safety" help:"Encrypt object keys, tags and all other metadata on this node's drives. You can change this at any start; cairn then converts the existing metadata."`
 	StandardCrypto  bool          `name:"standard-crypto" env:"CAIRN_STANDARD_CRYPTO" group:"safety" help:"Turn off cairn's own assembly for AES-GCM, MD5 and SHA-256, and use Go's standard library instead. Large transfers then need more CPU time. You can change this at any start."`
@@ -196,7 +197,7 @@ const ConsoleOff = "off"
 func Default() Config {
 	return Config{
 		DataDir: "./data", Listen: "127.0.0.1:9000", AdminListen: "127.0.0.1:9001", ConsoleListen: ConsoleDefault,
-		Zones: 1, DrivesPerZone: 1, Region: "us-east-1",
+		Zones: 1, DrivesPerZone: 1, DriveRest: "auto", Region: "us-east-1",
 		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20,
 		ShutdownBound: 15 * time.Second, ObjectOwnership: "BucketOwnerEnforced", DefaultEncryption: EncryptAES256, LifecycleDay: 24 * time.Hour, RestoreTimeMax: RestoreTimeMax, FinalizeAfter: 24 * time.Hour,
 		AccessLogEvery:  5 * time.Minute,
@@ -472,6 +473,9 @@ func (c *Config) checkS3(bad func(string, ...any)) {
 	}
 	if !slices.Contains([]string{"BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"}, c.ObjectOwnership) {
 		bad("object-ownership is %q: use BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter", c.ObjectOwnership)
+	}
+	if c.DriveRest != "auto" && c.DriveRest != "on" && c.DriveRest != "off" {
+		bad("drive-rest is %q: use on, off or auto", c.DriveRest)
 	}
 	if c.DefaultEncryption != EncryptAES256 && c.DefaultEncryption != EncryptNone {
 		bad("default-encryption is %q: use AES256 or none", c.DefaultEncryption)

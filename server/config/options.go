@@ -15,7 +15,7 @@ func Options() []kong.Option {
 		kong.Vars{
 			"data_dir": d.DataDir, "listen": d.Listen, "admin_listen": d.AdminListen, "console_listen": d.ConsoleListen,
 			"zones": strconv.Itoa(d.Zones), "drives_per_zone": strconv.Itoa(d.DrivesPerZone),
-			"region": d.Region, "meta_voters": strconv.Itoa(d.MetaVoters), "reserve": d.Reserve.String(),
+			"region": d.Region, "meta_voters": strconv.Itoa(d.MetaVoters), "reserve": d.Reserve.String(), "drive_rest": d.DriveRest,
 			"max_requests": strconv.Itoa(d.MaxRequests), "split_load": strconv.Itoa(d.SplitLoad), "metrics_buckets": strconv.Itoa(d.BucketGauges), "buffer_bytes": d.BufferBytes.String(),
 			"cache_bytes": d.CacheBytes.String(), "memory_limit": d.MemoryLimit.String(),
 			"shutdown_timeout": d.ShutdownBound.String(), "finalize_after": d.FinalizeAfter.String(), "object_ownership": d.ObjectOwnership, "default_encryption": d.DefaultEncryption, "lifecycle_day": d.LifecycleDay.String(), "restore_time_max": d.RestoreTimeMax.String(),

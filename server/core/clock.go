@@ -92,7 +92,7 @@ func (k *clockKeeper) copyToDrives(now multiraft.KeptClock) {
 	}
 	copied := map[*drive.Drive]bool{}
 	for _, d := range k.drives() {
-		copied[d] = k.copied[d] || d.Failed() == nil && escrow.UpdateDriveFile(d, clockCopyName, clockBytesMax, func([]byte) ([]byte, error) { return json.Marshal(now) }) == nil
+		copied[d] = k.copied[d] || d.Failed() == nil && !d.Resting() && escrow.UpdateDriveFile(d, clockCopyName, clockBytesMax, func([]byte) ([]byte, error) { return json.Marshal(now) }) == nil
 	}
 	k.copied = copied
 }

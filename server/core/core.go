@@ -139,6 +139,8 @@ type Tuning struct {
 	PageRows int
 	// ScrubMetadataAfter is the time from the start to the first scrub of the metadata; 0 is 15 minutes.
 	ScrubMetadataAfter time.Duration
+	// ScrubEvery is the period of scrub and census; 0 is repair.ScrubPassEvery.
+	ScrubEvery time.Duration
 	// HistoryDay is the length of a day of a bucket's history. No setting changes it, because that would free versions
 	// before the promised time.
 	HistoryDay time.Duration
@@ -237,6 +239,7 @@ type Core struct {
 
 	metadataScrub *checker.MetadataScrub
 	metadataCheck *checker.MetadataCheck
+	keysRotated   atomic.Bool // of the metadata, since the last step of metadataEncrypter
 }
 
 // RepairWorkers are the parts of package repair.
@@ -278,7 +281,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 			return nil, err
 		}
 	}
-	c.disks.Read = env.Disks
+	c.disks.Read, c.disks.Resting = env.Disks, c.restsOn
 	c.cache = pebble.NewCache(cacheBytes(&cfg, os.DirFS("/")) + int64(len(tune.Controller.Slots))*writeBuffers)
 	tune.Raft.Cache = c.cache
 	if env.Tune != nil {
@@ -384,7 +387,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 			c.Replication.Poke()
 		}
 	}
-	meta.GroupsMS, meta.Time = c.Groups.TimeMS, c.Groups.Time
+	meta.GroupsMS, meta.Time, meta.Wake = c.Groups.TimeMS, c.Groups.Time, c.Controller.WakeMetadata
 	tune.Chunks.Store, tune.Chunks.Topology, tune.Chunks.Renew, tune.Chunks.Local = c.Controller.Store, c.Controller.Topology, c.Controller.Renew, c.Controller.Local
 	tune.Chunks.Spaces = c.Controller.Spaces
 	tune.Chunks.OnBadShard = func(b chunkio.BadShard) {
@@ -487,7 +490,7 @@ func (c *Core) tuning() (Tuning, error) {
 	t.Controller = controller.Config{
 		Runner:  c.Runner,
 		DataDir: dir, FS: c.env.FS, Now: c.env.Now, Rand: c.env.Rand, Logger: c.env.Logger, Voters: c.cfg.MetaVoters, Classes: placed(),
-		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1),
+		FinalizeAfter: cmp.Or(c.cfg.FinalizeAfter, -1), Rest: c.cfg.DriveRest, Day: c.LifecycleDay(),
 	}
 	t.Controller.Slots, t.Controller.Waiting = slots, c.env.Waiting
 	sysfs := &smart.Reader{Sys: os.DirFS("/sys")}
@@ -558,8 +561,8 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	}
 	log := c.env.Logger
 	rangeTime := func() time.Time { return time.UnixMilli(c.Meta.NowMS()) } // chunks record their birth in this time, which may be ahead of the clock
-	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log, PageRows: tune.PageRows, ExpandRows: tune.PageRows})
-	c.makeKnown(m)
+	c.Garbage = garbage.New(garbage.Config{Meta: m, Plane: c.Chunks, Pins: readers, Logger: log, PageRows: tune.PageRows, ExpandRows: tune.PageRows, Resting: c.removalWaits, MetadataRests: c.Controller.MetadataRests})
+	c.makeKnown(m, tune.ScrubEvery)
 	c.makeRecovery(m)
 	known := c.Repair.Damage
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
@@ -567,9 +570,9 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m),
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
-		Scrub:  c.makeScrub(m, complete, rangeTime, tune.PageRows),
+		Scrub:  c.makeScrub(m, complete, rangeTime, tune),
 		Sweep: repair.NewSweep(repair.SweepConfig{
-			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, PageMax: tune.PageRows,
+			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, Rest: c.Controller, PageMax: tune.PageRows,
 		}),
 	}
 	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
@@ -612,20 +615,20 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{&c.dataDir, worker.Options{Interval: 4 * time.Second}},
 		{&c.quotas, worker.Options{Interval: limits.WatchInterval, BackoffMax: limits.WatchInterval}},
 		{&c.disks, worker.Options{Interval: overview.DiskHealthInterval}},
-		{c.metadataScrub, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
+		{whileMetadataAwake{c.metadataScrub, c.Controller}, worker.Options{Interval: scrubAfter / 3, BackoffMax: time.Hour}},
 		{c.Aside, worker.Options{Interval: recovery.AsideInterval}},
-		{c.metadataCheck, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
+		{whileMetadataAwake{c.metadataCheck, c.Controller}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Damage, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMin: 5 * time.Second, BackoffMax: 30 * time.Second}},
 		{trimmer{c.Chunks}, worker.Options{Interval: 30 * time.Second}},
-		{c.Splits, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
+		{whileMetadataAwake{c.Splits, c.Controller}, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
 		{c.Retriever, retrieverOptions()},
 		{c.Encrypt, encOptions},
-		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
+		{whileMetadataAwake{expirer, c.Controller}, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
-		{metadataEncrypter{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
+		{&metadataEncrypter{c: c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},
 		{keyServiceWatcher{c}, worker.Options{Interval: time.Minute, BackoffMax: time.Minute}},
 		{c.Escrow.RecoveryKeyWorker(), worker.Options{Interval: 5 * time.Second, BackoffMax: time.Minute}},
@@ -756,6 +759,7 @@ func (p progressFile) Save(b []byte) error { return vfsx.ReplaceFile(p.fs, p.pat
 
 // Close stops the workers, then the metadata plane and the drives. Requests must have ended.
 func (c *Core) Close() error {
+	c.Controller.WakeDrives(context.Background(), storage.WakeOperator) // the last writes have short deadlines
 	if c.stopWatch != nil {
 		c.stopWatch()
 	}

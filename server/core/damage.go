@@ -17,7 +17,7 @@ import (
 )
 
 // makeKnown creates the worker that remembers damage, and the census, which finds objects with too few shards left.
-func (c *Core) makeKnown(m ranges) {
+func (c *Core) makeKnown(m ranges, censusEvery time.Duration) {
 	c.Repair.Damage = repair.NewDamageRegistry(repair.DamageRegistryConfig{
 		Topology: c.Controller.Topology, Stores: c.store, Plane: c.Chunks, Refers: m, Logger: c.env.Logger, Now: c.env.Now, Time: c.Groups.Time,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, damageName), repair.DamageFileBytesMax},
@@ -25,8 +25,8 @@ func (c *Core) makeKnown(m ranges) {
 	c.found.File = progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, foundName), overview.FindingsBytes}
 	cfg := repair.CensusConfig{
 		Damage: c.Repair.Damage, Named: func() repair.Named { return &named{c: c} }, Topology: c.Controller.Topology, Stores: c.store, Refers: m,
-		Chunks: c.estimateChunks, Progress: c.walkFile(censusName), Now: c.env.Now,
 		Review: func(chunks []repair.NamedChunk) { c.Repair.Reencoder.Review(chunks) },
+		Chunks: c.estimateChunks, Progress: c.walkFile(censusName), Now: c.env.Now, Every: censusEvery, Resting: c.anyDriveRests,
 	}
 	if c.node != nil {
 		cfg.Here, cfg.Peers = c.leadsSystem, c.censusSnapshots

@@ -39,7 +39,7 @@ const (
 func (c *Core) makeInterrupted(m ranges) *repair.Interrupted {
 	return repair.NewInterrupted(repair.InterruptedConfig{
 		Table: c.Controller.Table, Stores: c.store, Refers: m,
-		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS,
+		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Resting: c.groupRests,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
 		Discarding: func() bool {
 			chunks, _ := c.discarder().Left()

@@ -12,6 +12,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/server/monitoring/doctor"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/errs"
 )
 
@@ -79,6 +80,7 @@ func (c *Core) describeMachine() status.NodeDiagnosis {
 }
 
 func (c *Core) measureDrive(ctx context.Context, t doctor.Task) (n status.NodeDiagnosis, err error) {
+	c.Controller.WakeDrives(ctx, storage.WakeOperator)
 	for _, d := range c.Controller.Drives() {
 		if d.Dir() != t.Drive {
 			continue

@@ -70,7 +70,7 @@ func (c *Core) drivesHere() (out []status.Drive) {
 		row := status.Drive{
 			ID: d.Drive.ID.String(), Node: string(d.Drive.Node), Zone: string(d.Drive.Zone), Path: d.Path, Label: string(d.Drive.Label), Detected: string(d.Detected),
 			State: d.Drive.State.String(), Trouble: d.Trouble, Fault: d.Fault, OldImage: d.OldImage, Retired: d.Retired, SlowSince: overview.TimeOf(d.Slow),
-			RolledBack: overview.TimeOf(d.RolledBack), CatchingUp: d.CatchingUp,
+			RolledBack: overview.TimeOf(d.RolledBack), CatchingUp: d.CatchingUp, Rest: restStatus(d.Rest),
 			BytesTotal: d.Stats.TotalBytes, BytesFree: d.Stats.FreeBytes, BytesLive: d.Stats.LiveBytes, BytesDead: d.Stats.DeadBytes,
 			Shards: d.Stats.Shards, LostShards: d.Stats.LostShards, Extents: int64(d.Stats.Extents), BelowReserve: fullDrive(spaces[d.Drive.ID], d.Stats.Full),
 			Slow: d.Speed.Slow, ReadSeconds: d.Speed.Takes[placement.SmallRead].Seconds(), WriteSeconds: d.Speed.Takes[placement.SmallWrite].Seconds(),

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
+	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
@@ -125,6 +126,8 @@ func (c *Core) RotateMetadataKeys() error {
 	if !c.cfg.EncryptMetadata {
 		return errs.New(errs.InvalidState, "", "metadata", "this node does not encrypt its metadata: start it with --encrypt-metadata")
 	}
+	c.Controller.WakeDrives(context.Background(), storage.WakeKeys)
+	defer c.keysRotated.Store(true)
 	return c.encrypted.Rotate()
 }
 
@@ -132,11 +135,20 @@ func (c *Core) RotateMetadataKeys() error {
 const rewriteRate = 4
 
 // metadataEncrypter is the worker that rewrites existing metadata tables in the form that new ones have.
-type metadataEncrypter struct{ c *Core }
+type metadataEncrypter struct {
+	c       *Core
+	settled bool       // the last step found nothing to do, so resting drives are skipped
+	seals   []seal.Key // of the operator, in that step
+}
 
-func (metadataEncrypter) Name() string { return "metadata-encryption" }
+func (*metadataEncrypter) Name() string { return "metadata-encryption" }
 
-func (m metadataEncrypter) Step(context.Context) (int64, bool, error) {
-	n, err := m.c.encrypted.Rewrite()
+func (m *metadataEncrypter) Step(ctx context.Context) (int64, bool, error) {
+	seals, _ := m.c.cfg.SealKeys() // the rewrite reports an error if it needs them
+	if m.c.keysRotated.Swap(false) || !m.settled || !slices.Equal(seals, m.seals) {
+		m.c.Controller.WakeDrives(ctx, storage.WakeKeys)
+	}
+	n, err := m.c.encrypted.RewriteExcept(m.c.restsAt)
+	m.settled, m.seals = n == 0 && err == nil, seals
 	return int64(n), n > 0, err
 }

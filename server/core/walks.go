@@ -42,10 +42,11 @@ func (c *Core) walksHere() (all []status.Walk) {
 	return all
 }
 
-func (c *Core) makeScrub(m ranges, complete repair.Complete, now func() time.Time, pageRows int) *repair.Scrub {
+func (c *Core) makeScrub(m ranges, complete repair.Complete, now func() time.Time, tune *Tuning) *repair.Scrub {
 	return repair.NewScrub(repair.ScrubConfig{
 		StartDelay: 2 * time.Minute, Topology: c.Controller.Topology, Stores: c.store, Local: c.Controller.Local, Plane: c.Repair.Damage.ObserveRebuilds(c.Chunks), Refers: m,
-		Complete: complete, Damage: c.Repair.Damage, Progress: c.walkFile(scrubName), Held: c.heldBy, Logger: c.env.Logger, Now: now, PageMax: pageRows,
+		Complete: complete, Damage: c.Repair.Damage, Progress: c.walkFile(scrubName), Held: c.heldBy, Logger: c.env.Logger, Now: now, PageMax: tune.PageRows,
+		PassEvery: tune.ScrubEvery, Rest: c.Controller,
 	})
 }
 

@@ -123,6 +123,8 @@ type Config struct {
 	Youngest func(ms int64) int64
 	Rand     func() uint64 // default math/rand/v2
 	Logger   *slog.Logger  // nil: no log
+	// Resting reports whether a move to a class would wake drives. It then waits for the round at midnight. nil: never.
+	Resting func(storage.StorageClass) bool
 
 	Parallel   int           // objects moved at the same time; default 2
 	QueueMax   int           // moves queued from one scan; default 256
@@ -181,6 +183,9 @@ type Worker struct {
 	blocked     map[storage.StorageClass]*block
 	status      board
 	rewriter    rewrite.Rewriter
+	// mayWake is set until the moves of the round at midnight are done, however long its scans take. The first round in
+	// a range counts as such, because a restart may have interrupted that one.
+	mayWake bool
 }
 
 // bucket is a bucket with its compiled rules.
@@ -248,7 +253,9 @@ func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
 		return done, false, err
 	}
 	w.finish()
-	return done, len(w.ends)+len(w.queue)+len(w.moves) > 0, nil
+	more = len(w.ends)+len(w.queue)+len(w.moves) > 0
+	w.mayWake = w.mayWake && more
+	return done, more, nil
 }
 
 // plan adds the scans that are due: all of them at certain times, and those of new rules and ranges.
@@ -276,6 +283,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	if !slices.Equal(led, w.led) {
 		for _, g := range led {
 			if !slices.Contains(w.led, g) { // this node has not scanned its rows yet
+				w.mayWake = true
 				w.scheduleScans(func(s *scan) bool { return s.group == g }, led)
 			}
 		}
@@ -287,6 +295,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	gone := func(s *scan) bool { return w.buckets[s.bucket] == nil || !slices.Contains(led, s.group) }
 	w.ends, w.moves = slices.DeleteFunc(w.ends, gone), slices.DeleteFunc(w.moves, gone)
 	if w.due() {
+		w.mayWake = w.mayWake || w.cfg.Time().ReachedMS(w.nextMS)
 		w.retryAt, w.nextMS = time.Time{}, w.nextDue()
 		w.scheduleScans(func(*scan) bool { return true }, led)
 	}

@@ -51,6 +51,11 @@ func (w *Worker) isBlocked(class storage.StorageClass) bool {
 	return b != nil && time.Now().Before(b.until)
 }
 
+// awaitsWindow reports whether a move waits because drives rest. One that has begun or failed does not.
+func (w *Worker) awaitsWindow(m *move) bool {
+	return !w.mayWake && m.part == 0 && w.blocked[m.action.Class] == nil && w.cfg.Resting != nil && w.cfg.Resting(m.action.Class)
+}
+
 // outcome is the result of a move, or of one step of it.
 type outcome int
 
@@ -82,6 +87,8 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 		case w.isBlocked(m.action.Class):
 			w.status.waits(b, m.action, w.blocked[m.action.Class].why)
 			w.moving.failed = true
+		case w.awaitsWindow(m):
+			w.status.postponed(b, m.action)
 		default:
 			batch = append(batch, m)
 		}

@@ -295,3 +295,10 @@ func (b *board) waits(bk *bucket, a rules.Action, err error) {
 	b.rule(bk.Name, a.Rule).waiting = err.Error()
 	b.troubleLocked(bk.Name, err)
 }
+
+// postponed is waits for resting drives, which are no trouble.
+func (b *board) postponed(bk *bucket, a rules.Action) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.rule(bk.Name, a.Rule).waiting = "the drives of the class rest until midnight UTC"
+}

@@ -14,6 +14,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
+	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
@@ -37,7 +38,8 @@ func (w *Aside) FreeDir(ctx context.Context, node cluster.NodeID, path string) e
 }
 
 func (w *Aside) freeLocal(ctx context.Context, path string) error {
-	_, entries := w.entries()
+	w.Controller.WakeDrives(ctx, storage.WakeOperator)
+	_, entries, _ := w.entries()
 	i := slices.IndexFunc(entries, func(e aside.Entry) bool { return e.Path == path })
 	if i < 0 {
 		return errs.Newf(errs.NotFound, "free", "", "cairn has not set %s aside: specify a directory as 'cairn status' lists it", path)

@@ -39,8 +39,10 @@ func (*Aside) Name() string { return "set aside" }
 
 // Step implements worker.Worker.
 func (w *Aside) Step(ctx context.Context) (int64, bool, error) {
-	fs, entries := w.entries()
-	var known []status.SetAside
+	fs, entries, resting := w.entries()
+	known := slices.DeleteFunc(w.List(), func(a status.SetAside) bool {
+		return !slices.ContainsFunc(resting, func(dir string) bool { return strings.HasPrefix(a.Path, dir+"/") })
+	})
 	sizes := map[string]int64{}
 	for _, e := range entries {
 		names, err := fs.List(e.Path)
@@ -78,13 +80,16 @@ func (w *Aside) forget(path string) {
 
 // entries returns the entries in the data directory and on the open drives, and a file system that does not wait
 // for these if they hang. A directory that contains a configured drive is no entry, whatever its name is.
-func (w *Aside) entries() (vfsx.FS, []aside.Entry) {
+// It leaves out resting drives, and returns their directories.
+func (w *Aside) entries() (_ vfsx.FS, _ []aside.Entry, resting []string) {
 	var dirs, inUse []string
 	if dir, err := filepath.Abs(w.DataDir); err == nil {
 		dirs, inUse = append(dirs, dir), append(inUse, dir)
 	}
 	for _, d := range w.Controller.DriveStatus() {
-		if inUse = append(inUse, d.Path); d.Open {
+		if inUse = append(inUse, d.Path); d.Rest != nil && d.Rest.Resting {
+			resting = append(resting, d.Path)
+		} else if d.Open {
 			dirs = append(dirs, d.Path)
 		}
 	}
@@ -96,5 +101,5 @@ func (w *Aside) entries() (vfsx.FS, []aside.Entry) {
 	}
 	return fs, slices.DeleteFunc(all, func(e aside.Entry) bool {
 		return slices.ContainsFunc(inUse, func(dir string) bool { return strings.HasPrefix(dir+"/", e.Path+"/") })
-	})
+	}), resting
 }

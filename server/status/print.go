@@ -27,6 +27,7 @@ func (s *Status) PrintAll(w io.Writer, now time.Time) {
 	s.printZones(w)
 	s.PrintDrives(w)
 	s.printDisks(w)
+	s.printRest(w)
 	s.printRemovals(w)
 	s.printGroups(w)
 	s.Load.print(w)
@@ -73,6 +74,9 @@ func (s *Status) printSummary(w io.Writer, now time.Time, all bool) {
 		line("load", "%s", load)
 	}
 	s.whoIsUp(line)
+	if text := s.restSummary(); text != "" {
+		line("resting", "%s", text)
+	}
 	s.protection(line)
 	if s.Sharing != "" {
 		line("protection", "%s", s.Sharing)

@@ -152,6 +152,7 @@ type Drive struct {
 	Disks         []Disk     `json:"disks,omitempty"`         // the disks of the file system, as far as the system reports them
 	RolledBack    *time.Time `json:"rolled_back,omitempty"`   // when an old image of it was readmitted, within the last day
 	CatchingUp    bool       `json:"catching_up,omitempty"`   // since then, it lacks shards, or the metadata lacks replicas
+	Rest          *DriveRest `json:"rest,omitempty"`          // only for a hard disk that works
 }
 
 // Values of Disk.Health.

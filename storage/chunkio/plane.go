@@ -51,6 +51,8 @@
 // cost others only speed. As on other drives, a stripe keeps its buffer until it is durable, and
 // can move to another group. Reads announce their runs, and rebuilds work run by run.
 //
+// A disk may have stopped. So the disks of a group are woken together before any deadline starts.
+//
 // # Full drives
 //
 // New chunks go to the emptier one of two random placement groups, and never to one that needs a

@@ -282,6 +282,11 @@ func (r *reader) nextPiece() (piece, error) {
 			r.preferNearest(c)
 		}
 	}
+	if len(r.ahead) == 0 || r.off == 0 { // at a new chunk, and after a slow client has paused
+		if err := r.plane.wake(r.ctx, r.chunk.group, r.lane, canRead); err != nil {
+			return piece{}, err
+		}
+	}
 	l := r.chunk.layout
 	i := int(r.off / int64(l.StripeBytes))
 	from := int(r.off % int64(l.StripeBytes))
@@ -354,10 +359,12 @@ func (r *reader) start(pc piece, buf *buffer) *stripeRead {
 	return s
 }
 
-// tryAgain reads a piece again if the topology has changed in the meantime, because its shards may have moved.
+// tryAgain reads a piece again if the topology has changed in the meantime, because its shards may have moved. It also
+// does so if it has needed a drive that was still waking.
 func (r *reader) tryAgain(pc piece, err error) (*stripeRead, [][]byte, error) {
+	woke := errs.Is(err, errs.Unavailable) && r.plane.wokeLately(pc.chunk.group) && r.plane.wake(r.ctx, pc.chunk.group, r.lane, nil) == nil
 	c, lookupErr := r.plane.readChunk(r.ctx, pc.chunk.ref)
-	if lookupErr != nil || c.view == pc.chunk.view || r.ctx.Err() != nil {
+	if lookupErr != nil || c.view == pc.chunk.view && !woke || r.ctx.Err() != nil {
 		return nil, nil, err
 	}
 	pc.chunk, r.runless = c, true

@@ -57,6 +57,10 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	if lost == 0 {
 		return nil
 	}
+	needed := func(p *Plane, g *group, waking uint64) bool { return waking&lost == 0 && canRead(p, g, waking|lost) }
+	if err := p.wake(ctx, c.group, background, needed); err != nil {
+		return err
+	}
 	ctx, end := context.WithCancel(ctx) // ends reads that are no longer needed
 	defer end()
 	more, stop := context.WithCancelCause(ctx)

@@ -21,6 +21,11 @@ func (p *Plane) Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool,
 	if err != nil {
 		return false, err
 	}
+	for _, ref := range refs {
+		if g := v.groups[storage.PGID(ref.Pg)]; g != nil && p.wake(ctx, g, background, canWrite) != nil {
+			return false, errs.Wrap(errs.Timeout, "chunkio.remove", "", ctx.Err())
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, p.cfg.ShardTimeout)
 	defer cancel()
 	type response struct {

@@ -72,6 +72,9 @@ type drive struct {
 	refused   [2]atomic.Int64 // it counts as full for clients, and background work, until this time (Unix ns), because it rejected data
 	slow      atomic.Bool     // its node reports that it is much slower than its peers: read others first and do not wait for it in writes
 	spared    atomic.Bool     // it is slow and not much emptier than others: writes do not choose it
+
+	waking atomic.Pointer[wakeCall] // in progress
+	woken  atomic.Int64             // when the latest one ended, like progress
 }
 
 // fullFor is how long a drive that rejected data as full is avoided. After that, there is newer information about its

@@ -284,6 +284,9 @@ func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.wake(w.ctx, g, w.lane, canWrite); err != nil { // before the chunk takes buffers
+		return nil, err
+	}
 	if want.by == byClient && len(w.chunks) == 0 && w.req.Size > length && p.view().tooLarge(w.req.Class, g, w.req.Size) {
 		return nil, noRoom(w.req.Class) // before the write fills the drives for all others
 	}
@@ -352,6 +355,9 @@ func (s *stripe) encode() (err error) {
 // ship encodes a stripe and sends its shards to the drives.
 func (w *writer) ship(s *stripe) error {
 	if err := s.encode(); err != nil {
+		return err
+	}
+	if err := w.plane.wake(w.ctx, s.chunk.group, w.lane, canWrite); err != nil { // the client may have paused
 		return err
 	}
 	if s.index == 0 {

@@ -17,7 +17,7 @@ type cohort struct {
 
 // enterAppend is enter for an append of this many bytes.
 func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
-	if !d.cfg.Rotating || !d.clients() {
+	if !d.cfg.Rotating || !d.HasClients() {
 		return s.enter(ctx, d)
 	}
 	for {

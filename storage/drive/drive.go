@@ -25,7 +25,7 @@ type Config struct {
 	FS       vfsx.FS
 	Dir      string
 	Identity Identity // if DriveID is set and Dir contains another drive, Open returns Foreign
-	Rotating bool     // the drive is a hard disk; this affects only speed and may change between starts
+	Rotating bool     // the drive is a hard disk; this affects only speed and resting, and may change between starts
 	Btrfs    bool     // a hole frees no space while any part of the same write is left, whatever the block count says; Open detects it
 
 	Cache     *pebble.Cache     // shared by all Pebble instances of a process; nil: a small separate one
@@ -35,6 +35,8 @@ type Config struct {
 	Logger *slog.Logger
 	OnFail func(error)      // called once, in a separate goroutine, when the drive fails
 	Now    func() time.Time // wall clock, for the age of tombstones
+
+	OnWake func(storage.WakeCause) // called when a rest ends, before the disk has spun up; must not block
 
 	ReserveBytes     int64         // the drive rejects appends of clients when less space is free: see writer.room; 0: no reserve
 	ExtentBytes      int64         // size at which an extent is sealed (1 GiB); at least one batch below 4 GiB
@@ -110,6 +112,7 @@ type Drive struct {
 	bad     badShards
 	sizes   sizes
 	probes  prober
+	rest    restGate
 
 	requests sync.Pool // *request; one pool per drive, because requests contain channels
 	scratch  sync.Pool // *scratch
@@ -160,6 +163,10 @@ func Open(cfg Config) (*Drive, error) {
 		stop:   make(chan struct{}),
 		closed: make(chan struct{}),
 		head:   make(chan struct{}, 1),
+	}
+	d.rest = restGate{d: d, opened: time.Now(), woken: time.Now(), wakes: map[storage.WakeCause]int64{}}
+	if cfg.Rotating {
+		d.fs = vfsx.Observe(cfg.FS, &d.rest)
 	}
 	d.gate = syncx.NewGate()
 	d.share.turn = make(chan struct{}, 1)
@@ -281,6 +288,9 @@ func (d *Drive) ID() storage.DriveID { return d.identity.DriveID }
 
 // Dir returns the directory of the drive.
 func (d *Drive) Dir() string { return d.dir }
+
+// Rotating reports whether the drive is a hard disk.
+func (d *Drive) Rotating() bool { return d.cfg.Rotating }
 
 // FS returns the file system through which the drive was opened.
 func (d *Drive) FS() vfsx.FS { return d.fs }
@@ -545,7 +555,7 @@ func (d *Drive) Stats() Stats {
 		}
 	}
 	if d.Failed() == nil {
-		if u, err := d.fs.GetDiskUsage(d.dir); err == nil {
+		if u, err := d.DiskUsage(); err == nil {
 			s.TotalBytes, s.FreeBytes = int64(u.TotalBytes), int64(u.AvailBytes)
 		}
 	}
@@ -557,10 +567,10 @@ func (d *Drive) Held() (bytes, shards int64) {
 	return d.extents.live.Load(), d.extents.liveFrames.Load()
 }
 
-// Space returns the number of free bytes on the drive and how many of them are its reserve. It queries the file system.
+// Space returns the number of free bytes on the drive and how many of them are its reserve. See DiskUsage.
 // Error: DriveFailed.
 func (d *Drive) Space() (free, reserve int64, err error) {
-	u, err := d.fs.GetDiskUsage(d.dir)
+	u, err := d.DiskUsage()
 	if err != nil {
 		return 0, 0, errs.Wrap(errs.DriveFailed, "drive.space", d.dir, err)
 	}

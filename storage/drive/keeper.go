@@ -139,6 +139,9 @@ func (k *keeper) run() {
 
 // work does the work that is due and returns the time of the next work, or zero if none is scheduled.
 func (k *keeper) work() (next time.Time) {
+	if k.d.Resting() {
+		return time.Time{} // the next wake pokes the keeper
+	}
 	k.step("flushing the index", k.take(&k.due.flush), k.flush, &k.due.flush)
 	k.step("clearing removed data", k.take(&k.due.clean), k.clean, &k.due.clean)
 	k.step("dropping old tombstones", k.take(&k.due.old), k.dropOld, &k.due.old)

@@ -55,6 +55,12 @@ func (d *Drive) Probe(_ context.Context, large bool) (read, write time.Duration,
 		return 0, 0, err
 	}
 	defer d.gate.Leave()
+	read, write, err = d.probe(large)
+	return read, write, errs.Wrap(errs.Unavailable, "drive.probe", d.dir, err)
+}
+
+// probe does the work of Probe. The caller has entered the drive, and has set probes.busy.
+func (d *Drive) probe(large bool) (read, write time.Duration, err error) {
 	defer d.acquireHead()() // otherwise, it would measure a hard disk's queue
 	if err = d.probes.open(d.fs, d.fs.PathJoin(d.dir, probeName)); err == nil {
 		if large {
@@ -63,7 +69,7 @@ func (d *Drive) Probe(_ context.Context, large bool) (read, write time.Duration,
 			read, err = d.probeRead()
 		}
 	}
-	return read, write, errs.Wrap(errs.Unavailable, "drive.probe", d.dir, err)
+	return read, write, err
 }
 
 // Try checks whether a drive that is not open can be used again. It writes a file, syncs it, reads it from the medium

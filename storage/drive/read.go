@@ -37,6 +37,9 @@ var errMoved = errors.New("drive: the shard was moved")
 // ReadAt implements storage.ShardStore. It does one lookup, one pread of all whole blocks directly into p, and one
 // pread for each partial block at the ends.
 func (d *Drive) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	if err := d.awaitWake(ctx); err != nil {
+		return err
+	}
 	d.counters.calls.Add(1)
 	d.readAhead(ctx, id, 2)
 	return d.read(&id, off, p, verified)
@@ -45,7 +48,10 @@ func (d *Drive) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 var _ storage.MediumReader = (*Drive)(nil)
 
 // ReadMedium implements storage.MediumReader.
-func (d *Drive) ReadMedium(_ context.Context, id storage.ShardID, off int, p []byte) error {
+func (d *Drive) ReadMedium(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	if err := d.awaitWake(ctx); err != nil {
+		return err
+	}
 	return d.read(&id, off, p, fromMedium)
 }
 
@@ -53,6 +59,9 @@ var _ storage.UnverifiedReader = (*Drive)(nil)
 
 // ReadUnverified implements storage.UnverifiedReader.
 func (d *Drive) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	if err := d.awaitWake(ctx); err != nil {
+		return err
+	}
 	d.counters.calls.Add(1)
 	d.readAhead(ctx, id, 2)
 	return d.read(&id, off, p, unverified)
@@ -232,6 +241,9 @@ const listPage = 512
 
 // List implements storage.ShardStore.
 func (d *Drive) List(ctx context.Context, pg storage.PGID, from storage.ChunkID, fn func(storage.ShardInfo) bool) error {
+	if err := d.awaitWake(ctx); err != nil {
+		return err
+	}
 	lower := appendChunkKey(nil, rowShard, pg, &from)
 	upper := rowEnd(rowShard)
 	if pg+1 != 0 {

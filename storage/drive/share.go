@@ -28,8 +28,8 @@ type share struct {
 	open  *cohort   // the cohort that appends may join, or nil
 }
 
-// clients reports whether clients are using the drive.
-func (d *Drive) clients() bool {
+// HasClients reports whether clients are using the drive.
+func (d *Drive) HasClients() bool {
 	n, now := d.counters.calls.Load(), time.Now()
 	s := &d.share
 	s.mu.Lock()
@@ -42,7 +42,7 @@ func (d *Drive) clients() bool {
 
 // enter waits until background work may make a call. The caller must call leave after it.
 func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
-	if !d.clients() {
+	if !d.HasClients() {
 		return func() {}, nil
 	}
 	select {
@@ -52,7 +52,7 @@ func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 	case <-d.failed:
 		return nil, d.Failed()
 	}
-	if left := time.Until(s.rest); left > 0 && d.clients() && !retry.Sleep(ctx, left) {
+	if left := time.Until(s.rest); left > 0 && d.HasClients() && !retry.Sleep(ctx, left) {
 		<-s.turn
 		return nil, d.ctxError(ctx)
 	}
@@ -74,6 +74,9 @@ func (d *Drive) Behind() storage.ShardStore { return behind{d} }
 
 // ReadAt is Drive.ReadAt with a lower priority than clients.
 func (b behind) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	if err := b.awaitWake(ctx); err != nil {
+		return err
+	}
 	leave, err := b.share.enter(ctx, b.Drive)
 	if err != nil {
 		return err

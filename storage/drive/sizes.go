@@ -108,6 +108,9 @@ func (d *Drive) Sizes(ctx context.Context) (map[storage.PGID]int64, error) {
 }
 
 func (d *Drive) awaitSizes(ctx context.Context) error {
+	if d.Resting() {
+		d.BeginWake(storage.WakeBackground)
+	}
 	d.keeper.pokeCount()
 	late := time.NewTimer(sizesWait)
 	defer late.Stop()

@@ -180,7 +180,7 @@ func (s *frameScan) rest(ctx context.Context) {
 	if s.chasing || time.Since(s.rested) < scanTurn {
 		return
 	}
-	if s.d.clients() {
+	if s.d.HasClients() {
 		retry.Sleep(ctx, scanRest)
 	}
 	s.rested = time.Now()

@@ -2,6 +2,7 @@ package garbage
 
 import (
 	"context"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
@@ -37,6 +38,9 @@ func (c *Collector) collect(ctx context.Context, g cluster.GroupID, rs *rangeSta
 			c.cfg.Logger.Error("garbage row invalid, not dropping it", "group", g, "seq", r.ID.Seq, "n", r.ID.N)
 			continue
 		}
+		if c.awaitsWake(rs, r) {
+			continue
+		}
 		b.rows, b.chunks = append(b.rows, r), b.chunks+len(r.Row.Chunks)
 		if b.chunks >= c.cfg.RemoveChunks {
 			if err := flush(); err != nil {
@@ -66,6 +70,19 @@ func (c *Collector) collect(ctx context.Context, g cluster.GroupID, rs *rangeSta
 	c.mu.stats.ChunksRemoved += chunks
 	c.mu.Unlock()
 	return int64(len(gone)), nil
+}
+
+// awaitsWake reports whether a row has a chunk on resting drives. A new round begins when these wake.
+func (c *Collector) awaitsWake(rs *rangeState, r Row) bool {
+	for _, ref := range r.Row.Chunks {
+		if pg := storage.PGID(ref.Pg); c.cfg.Resting(pg) {
+			if !slices.Contains(rs.resting, pg) {
+				rs.resting = append(rs.resting, pg)
+			}
+			return true
+		}
+	}
+	return false
 }
 
 // batch contains the rows of one removal.

@@ -116,6 +116,11 @@ type Config struct {
 	Pins   Pins
 	Logger *slog.Logger // nil disables logging
 
+	// Resting reports whether the rows of a placement group wait until its drives wake. nil: none do.
+	Resting func(storage.PGID) bool
+	// MetadataRests reports whether a command would wake drives. Sweeps then wait. nil: never.
+	MetadataRests func() bool
+
 	PageRows       int           // garbage rows read at a time; default and maximum 1000
 	RemoveChunks   int           // approximate number of chunks in one removal; default 4096
 	ExpandRows     int           // part rows expanded in one command; default 1000
@@ -149,6 +154,12 @@ func (c *Config) setDefaults() {
 		if *d.v <= 0 {
 			*d.v = d.d
 		}
+	}
+	if c.Resting == nil {
+		c.Resting = func(storage.PGID) bool { return false }
+	}
+	if c.MetadataRests == nil {
+		c.MetadataRests = func() bool { return false }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -188,6 +199,7 @@ type rangeState struct {
 	spent     time.Duration // time spent on this round
 	unblocked uint64        // blocks.generation at the start of this round
 	sweepAt   time.Time
+	resting   []storage.PGID // groups whose rows this round has skipped because of Config.Resting
 }
 
 // kept counts the rows that a round did not drop.
@@ -271,8 +283,10 @@ func (c *Collector) publish() {
 
 func (c *Collector) stepRange(ctx context.Context, g cluster.GroupID, rs *rangeState) (done int64, more bool, err error) {
 	now := time.Now()
-	if gen := c.blocks.generation(); !rs.revisit.IsZero() && (!now.Before(rs.revisit) || gen != rs.unblocked) {
+	woke := slices.ContainsFunc(rs.resting, func(pg storage.PGID) bool { return !c.cfg.Resting(pg) })
+	if gen := c.blocks.generation(); woke || !rs.revisit.IsZero() && (!now.Before(rs.revisit) || gen != rs.unblocked) {
 		rs.cursor, rs.revisit, rs.kept, rs.spent, rs.unblocked = ID{}, time.Time{}, kept{}, 0, gen
+		rs.resting = nil
 	}
 	defer func() { rs.spent += time.Since(now) }()
 	doomed, err := c.cfg.Meta.Doomed(ctx, g, dropRowsMax)
@@ -306,7 +320,7 @@ func (c *Collector) stepRange(ctx context.Context, g cluster.GroupID, rs *rangeS
 	if len(rows) < c.cfg.PageRows {
 		c.endRound(rs)
 	}
-	if !now.Before(rs.sweepAt) {
+	if !now.Before(rs.sweepAt) && !c.cfg.MetadataRests() {
 		m, err := c.cfg.Meta.Sweep(ctx, g, c.cfg.SweepRows)
 		if err != nil {
 			return done, false, err

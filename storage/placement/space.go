@@ -14,6 +14,8 @@ type Space struct {
 
 	Disk string // equal for the drives of a node that share a disk; "" if unknown
 
+	Resting bool // its disk may have stopped
+
 	Speed // speed of the drive
 }
 
@@ -57,7 +59,7 @@ func (s Space) Used() float64 {
 // Like reports whether the difference between s and o does not matter. A difference of up to a hundredth of the drive
 // does not, unless there is little space left.
 func (s Space) Like(o Space) bool {
-	if !s.Speed.like(o.Speed) || s.Disk != o.Disk || s.Total != o.Total || s.Full() != o.Full() || s.Out() != o.Out() || s.NearlyFull() != o.NearlyFull() {
+	if !s.Speed.like(o.Speed) || s.Disk != o.Disk || s.Resting != o.Resting || s.Total != o.Total || s.Full() != o.Full() || s.Out() != o.Out() || s.NearlyFull() != o.NearlyFull() {
 		return false
 	}
 	near := func(now, before int64) bool { return max(now-before, before-now) <= min(s.Total/100, before/8) }

@@ -54,6 +54,7 @@ type CensusConfig struct {
 	Progress Progress                       // nil: a restart begins a new pass
 	Now      func() time.Time               // wall clock; default time.Now
 	Every    time.Duration                  // period of the passes; default ScrubPassEvery
+	Resting  func() bool                    // whether any drive rests; may be nil
 }
 
 // Census is the worker that checks for every object whether the shards from which it is read exist. Scrub and Resync
@@ -70,6 +71,7 @@ type Census struct {
 	turns  syncx.KeyedMutex[storage.DriveID]
 	here   bool      // in the latest step
 	copied time.Time // when Peers was last called
+	due    time.Time // since when a pass waits for resting drives; zero: none does
 }
 
 // censusPosition is the position of a pass in one interval of keys.
@@ -184,11 +186,26 @@ func (c *Census) Step(ctx context.Context) (int64, bool, error) {
 		c.copied = time.Now()
 	}
 	if c.here = here; here && c.needsPass() {
-		c.walker.Begin()
+		if !c.awaitsWindow() {
+			c.walker.Begin()
+		}
 	} else if here {
+		c.due = time.Time{}
 		c.walker.Abandon()
 	}
 	return 0, false, c.walker.Run(ctx)
+}
+
+// awaitsWindow reports whether a regular pass should not begin yet, because drives rest. It waits for two days at most,
+// in case they are never awake together.
+func (c *Census) awaitsWindow() bool {
+	if c.cfg.Resting == nil || !c.cfg.Resting() || c.cfg.Damage.looked().Drives != DrivesOf(c.cfg.Topology()) {
+		return false
+	}
+	if c.due.IsZero() {
+		c.due = time.Now()
+	}
+	return time.Since(c.due) < 2*c.cfg.Every/ScrubPassDays
 }
 
 // needsPass reports whether neither a pass nor a verification has checked the present drives within the period.

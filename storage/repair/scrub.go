@@ -37,6 +37,7 @@ type ScrubConfig struct {
 	StartDelay time.Duration
 	// Held returns the contents of a local drive, which set the pace. nil: only the share of the time limits it.
 	Held func(storage.DriveID) (bytes, shards int64)
+	Rest RestSchedule // nil: no drive rests
 }
 
 // Scrub is the worker that slowly reads every shard on this node's drives, so that corruption is found while there is
@@ -103,7 +104,7 @@ type scrubPosition struct {
 }
 
 // ScrubPassEvery is the time from the start of a pass to the next one.
-const ScrubPassEvery = 14 * 24 * time.Hour
+const ScrubPassEvery = ScrubPassDays * 24 * time.Hour
 
 // scrubRateMin makes a pass over a small amount of data take much less time than that.
 const scrubRateMin = 2 << 20
@@ -239,6 +240,9 @@ type driveScrub struct {
 	drive  storage.DriveID
 	store  storage.ShardStore
 	buf    []byte
+
+	day     int64         // on which portion began
+	portion time.Duration // see addToPortion
 }
 
 func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) error {
@@ -248,6 +252,9 @@ func (s *Scrub) walk(ctx context.Context, cursor *walker.Cursor[scrubPosition]) 
 	}
 	if d.store == nil {
 		return errs.New(errs.Unavailable, "scrub", d.drive.Short(), "the drive does not respond")
+	}
+	if err := d.awaitWindow(ctx); err != nil {
+		return err
 	}
 	if err := d.readShards(ctx); err != nil {
 		return err
@@ -283,7 +290,7 @@ func (d *driveScrub) skipNew(id storage.ChunkID) storage.ChunkID {
 
 // rest keeps the share of the drive's time, and spreads the pass over its period. Error: ctx's.
 func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) error {
-	if err := d.cursor.Rest(ctx, began); err != nil || d.cfg.Held == nil {
+	if err := d.yield(ctx, began); err != nil || d.cfg.Held == nil {
 		return err
 	}
 	bytes, shards := d.cfg.Held(d.drive)
@@ -291,7 +298,11 @@ func (d *driveScrub) rest(ctx context.Context, began time.Time, units int64) err
 	if d.cursor.Behind() {
 		rate *= 2
 	}
-	retry.Sleep(ctx, time.Duration(float64(units)/rate*float64(time.Second))-time.Since(began))
+	usual := time.Duration(float64(units) / rate * float64(time.Second))
+	if d.mayRest() {
+		return d.addToPortion(ctx, usual)
+	}
+	retry.Sleep(ctx, usual-time.Since(began))
 	return ctx.Err()
 }
 

@@ -30,7 +30,7 @@ func (d *driveScrub) readShards(ctx context.Context) error {
 		if v, ok := d.store.(storage.RunVerifier); ok {
 			v.SortByLocation(batch)
 		}
-		if err := d.cursor.Rest(ctx, began); err != nil {
+		if err := d.yield(ctx, began); err != nil {
 			return err
 		}
 		size, err := d.readBatch(ctx, batch)

@@ -33,6 +33,7 @@ type SweepConfig struct {
 	Retry    time.Duration              // time before remaining shards are checked again; default 1 h
 	PageMax  int                        // shards checked at a time; default 1024
 	StepTime time.Duration              // duration after which a step ends; default 500 ms
+	Rest     RestSchedule               // a resting drive keeps its shards until it wakes, unless it is scarce; may be nil
 }
 
 // These values replace SweepConfig.After and Retry on a drive with scarce space, and for a group whose data is
@@ -187,6 +188,7 @@ func (s *Sweep) look(ctx context.Context, t *cluster.Topology) (due []held) {
 			continue
 		}
 		scarce := s.cfg.Scarce(id)
+		waits := !scarce && s.cfg.Rest != nil && s.cfg.Rest.Resting(id)
 		for pg, bytes := range sizes {
 			h := held{id, pg}
 			if takesPart(t, h) {
@@ -201,7 +203,7 @@ func (s *Sweep) look(ctx context.Context, t *cluster.Topology) (due []held) {
 			if !ok || x.epoch != epoch {
 				x = sighting{epoch: epoch, since: now}
 			}
-			if seen[h] = x; s.isDue(&x, now, t.Gone(pg) || (scarce || t.PGs[pg].Closed) && t.PGs[pg].Scheme.M > 0) {
+			if seen[h] = x; !waits && s.isDue(&x, now, t.Gone(pg) || (scarce || t.PGs[pg].Closed) && t.PGs[pg].Scheme.M > 0) {
 				due = append(due, h)
 			}
 		}

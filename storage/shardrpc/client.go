@@ -30,6 +30,8 @@ type Config struct {
 	Lane func(ctx context.Context, node cluster.NodeID, service string, owes func() bool) (*rpc.Lane, error)
 	// RoundTrip returns the round-trip time to a node without waiting. It may be nil. The result is cached.
 	RoundTrip func(cluster.NodeID) (time.Duration, bool)
+	// Resting reports whether a drive is known to rest. It must be fast, and may be nil.
+	Resting func(storage.DriveID) bool
 
 	AppendTimeout time.Duration // for one append, without the time in which its stream carries it or earlier ones; 0 means 5 s
 	AppendGrace   time.Duration // after this additional time without a response, the node counts as failed; 0 means 1 s
@@ -247,6 +249,7 @@ func (s *store) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byt
 	if off < 0 {
 		return errs.Newf(errs.InvalidArgument, "shardrpc.read", id.String(), "offset %d", off)
 	}
+	s.wakeIfResting(ctx)
 	began, timeout := time.Now(), s.peer.client.cfg.ReadTimeout
 	ctx, cancel := retry.WithProgress(ctx, timeout, func() time.Duration { return s.reads.flow.timeLeft(began, timeout) })
 	defer cancel()
@@ -298,6 +301,7 @@ func callError(err error) error {
 
 // Remove implements storage.ShardStore.
 func (s *store) Remove(ctx context.Context, chunks []storage.ChunkRemoval) error {
+	s.wakeIfResting(ctx)
 	for first := true; first || len(chunks) > 0; first = false {
 		n := min(len(chunks), removalsMax)
 		req := &nodepb.ShardRemoveRequest{Drive: s.drive[:], Chunks: make([]*nodepb.ShardRemoval, n)}
@@ -318,6 +322,7 @@ func (s *store) Remove(ctx context.Context, chunks []storage.ChunkRemoval) error
 
 // SetEpochs implements storage.ShardStore. With very many groups, a failure may leave some raised and others not.
 func (s *store) SetEpochs(ctx context.Context, epochs map[storage.PGID]storage.Epoch) error {
+	s.wakeIfResting(ctx)
 	req := &nodepb.ShardEpochsRequest{Drive: s.drive[:]}
 	send := func() error {
 		return s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
@@ -338,6 +343,7 @@ func (s *store) SetEpochs(ctx context.Context, epochs map[storage.PGID]storage.E
 
 // Header implements storage.HeaderReader.
 func (s *store) Header(ctx context.Context, id storage.ShardID) (h storage.ShardHeader, err error) {
+	s.wakeIfResting(ctx)
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
 		m, err := c.Header(ctx, &nodepb.ShardHeaderRequest{Drive: s.drive[:], Id: toID(id), Behind: s.behind})
 		if err == nil {
@@ -384,6 +390,7 @@ func (s *store) call(ctx context.Context, f func(context.Context, nodepb.ShardsC
 
 // List implements storage.ShardStore. While fn runs, the node waits, but not longer than its own deadlines.
 func (s *store) List(ctx context.Context, pg storage.PGID, from storage.ChunkID, fn func(storage.ShardInfo) bool) error {
+	s.wakeIfResting(ctx)
 	c, err := s.control()
 	if err != nil {
 		return err

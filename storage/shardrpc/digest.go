@@ -12,6 +12,7 @@ import (
 
 // Digest implements storage.Remote.
 func (s *store) Digest(ctx context.Context, id storage.ShardID, n int) (sum [sha256.Size]byte, err error) {
+	s.wakeIfResting(ctx)
 	if n > readBytesMax {
 		return sum, errs.New(errs.NotImplemented, "shardrpc.digest", id.String(), "the shard is too long")
 	}

@@ -10,6 +10,7 @@ import (
 
 // ListSums implements storage.ListSummer. It fails for a node of 0.4.0.
 func (s *store) ListSums(ctx context.Context, pg storage.PGID, index uint8) (sums storage.ListSums, err error) {
+	s.wakeIfResting(ctx)
 	err = s.call(ctx, func(ctx context.Context, c nodepb.ShardsClient) error {
 		m, err := c.ListSums(ctx, &nodepb.ShardListSumsRequest{Drive: s.drive[:], Pg: uint32(pg), Index: uint32(index)})
 		if err != nil {

@@ -25,9 +25,14 @@ const (
 // them while they are being read. Logs and similar files are soon replaced anyway. When all tables are converted,
 // Rewrite removes keys that are no longer used by any file. It skips a drive that hangs until the drive responds.
 func (e *Encrypted) Rewrite() (done int, err error) {
+	return e.RewriteExcept(func(string) bool { return false })
+}
+
+// RewriteExcept is Rewrite without any access to the directories that skip selects.
+func (e *Encrypted) RewriteExcept(skip func(dir string) bool) (done int, err error) {
 	var all atomic.Int64
 	_, err = e.onEach(func(k *fileKeys) error {
-		if !k.rewriting.CompareAndSwap(false, true) {
+		if skip(k.dir.Path) || !k.rewriting.CompareAndSwap(false, true) {
 			return nil
 		}
 		defer k.rewriting.Store(false)

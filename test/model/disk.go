@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/standby"
 )
 
 // disk is a device with a file system. Its files have the paths that they have on the machine.
@@ -29,6 +31,8 @@ type disk struct {
 	retiring   bool
 	label      string // in the configuration
 	zone       string // see followZones; empty: that of the machine
+
+	motor atomic.Pointer[standby.Disk] // nil: it never stops
 }
 
 func (w *world) newDisk(m *machine, mountPoint string) *disk {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/controller"
 	"cairn/cluster/netsim"
 	"cairn/cmd/cairn/cli"
 	"cairn/server"
@@ -147,7 +148,10 @@ func (p *process) watch(d *disk) {
 	defer p.mu.Unlock()
 	p.disks[d] = d.mem
 	s, device := d.machine.site, d.device
-	d.mem.SetHook(func(op vfsx.Op, _ string) error {
+	d.mem.SetHook(func(op vfsx.Op, name string) error {
+		if motor := d.motor.Load(); motor != nil {
+			motor.Access(op, name)
+		}
 		if op&(vfsx.OpSync|vfsx.OpSyncDir) != 0 {
 			s.delaySync(device)
 		}
@@ -300,6 +304,9 @@ func (m *machine) tune(t *core.Tuning) {
 	}
 	t.Controller.Format = cluster.Format(m.site.format)
 	t.Controller.PGsMax = placementGroupsMax
+	if m.site.rests {
+		t.Controller.Rest, t.Controller.Day = controller.RestOn, restDay
+	}
 	t.Load.MergeAfter, t.Load.HoldFor = mergeAfter, mergeAfter
 	t.OpenTarget, t.OpenKeyService = m.site.openEventTarget, openKeyService
 	for name, n := range m.site.world.limits {

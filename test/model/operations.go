@@ -169,6 +169,7 @@ func operatorOperations() []operation {
 		{name: "await-moves", feature: growth, weight: 3, run: awaitMoves},
 		{name: "protect", feature: growth, weight: 3, commands: "protect", run: protect},
 		{name: "label-drives", feature: growth, weight: 2, run: labelDrives},
+		{name: "stop-disks", feature: growth, weight: 1, run: stopDisks},
 		{name: "media", feature: growth, weight: 3, commands: "media", run: assignMedia},
 		{name: "set-quota", feature: quotas, weight: 1, commands: "limits set", run: setQuota, toPrimary: true},
 		{name: "fill-quota", feature: quotas, weight: 3, commands: "limits set,limits delete", run: fillQuota},

@@ -84,6 +84,8 @@ type site struct {
 	primariesGivenUp int
 
 	succeeded map[string]time.Time // by operation: when its latest successful step began
+
+	rests bool // see stopDisks
 }
 
 func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {

@@ -9,6 +9,7 @@ import (
 	iofs "io/fs"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -256,9 +257,14 @@ type writeResult struct {
 // write updates the drives to the plan. have: see nextFile.
 func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult, err error) {
 	var dirs []string
+	var wakes sync.WaitGroup
 	for _, d := range drives {
 		dirs = append(dirs, d.Dir())
+		if w, ok := d.(storage.Waker); ok { // or readShares would give up, and miss older keys
+			wakes.Go(func() { _ = w.Wake(context.Background(), storage.WakeKeys) }) // the write reports a failure
+		}
 	}
+	wakes.Wait()
 	files := readShares(fs, dirs)
 	files = slices.DeleteFunc(files, func(f *shareFile) bool { return f.Store != p.store })
 	found := openCopies(files, nil, p.secrets, p.operatorKeys)

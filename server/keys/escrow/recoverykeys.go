@@ -6,11 +6,13 @@ import (
 	"errors"
 	iofs "io/fs"
 	"path/filepath"
+	"reflect"
 	"sync/atomic"
 
 	"cairn/cluster/pki"
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
 	"cairn/storage/worker"
@@ -59,7 +61,11 @@ func (k *recoveryKeyWorker) Step(ctx context.Context) (done int64, more bool, er
 		if d.Failed() != nil {
 			continue
 		}
-		if k.kept[d] != k.keys {
+		// Most changes of the configuration leave the keys as they are.
+		if k.kept[d] != k.keys && !(d.Resting() && reflect.DeepEqual(k.kept[d], k.keys)) {
+			if d.Resting() {
+				k.cfg.Controller.WakeDrives(ctx, storage.WakeKeys)
+			}
 			if werr := UpdateDriveFile(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.keys.File); werr != nil {
 				err = errors.Join(err, werr)
 				continue
@@ -102,6 +108,7 @@ func UpdateDriveFile(d Drive, name string, bytesMax int64, next func(old []byte)
 
 // RecoveryKeyFiles returns the key files of this node's drives.
 func (k *Keeper) RecoveryKeyFiles() (files [][]byte) {
+	k.cfg.Controller.WakeDrives(context.Background(), storage.WakeKeys)
 	for _, d := range k.cfg.Controller.Drives() {
 		if file, err := readLimited(k.cfg.FS, filepath.Join(d.Dir(), kms.RecoveryFileName), kms.RecoveryFileBytesMax); err == nil {
 			files = append(files, file)

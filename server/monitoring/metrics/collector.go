@@ -20,6 +20,7 @@ type statusCollector struct {
 	buckets, objects, objectBytes           *prometheus.Desc
 	driveUp, driveBytes, driveShards, full  *prometheus.Desc
 	driveSlow, driveTakes                   *prometheus.Desc
+	driveResting, driveWakes                *prometheus.Desc
 	zoneUp                                  *prometheus.Desc
 	leader, term, voters, applied           *prometheus.Desc
 	pgs                                     *prometheus.Desc
@@ -57,6 +58,8 @@ func newStatusCollector(look func(context.Context) (status.Status, error)) *stat
 		driveShards:     d("drive_shards", "Shards on the drive.", "drive", "node", "zone", "path"),
 		full:            d("drive_below_reserve", "1 if the drive is so full that it takes only removals.", "drive", "node", "zone", "path"),
 		driveSlow:       d("drive_slow", "1 if the drive is much slower than its peers, and is therefore used last.", "drive", "node", "zone", "path"),
+		driveResting:    d("drive_resting", "1 if cairn leaves the hard disk alone, so that it can stop.", "drive", "node", "zone", "path"),
+		driveWakes:      d("drive_wakes_total", "Ends of a rest. The disk had to spin up only if the rest was longer than its standby timer.", "drive", "node", "zone", "path", "cause"),
 		driveTakes:      d("drive_probe_seconds", "Time that a small read or write takes now on a drive that is used.", "drive", "node", "zone", "path", "kind"),
 		zoneUp:          d("zone_drives", "Drives of the zone by state.", "zone", "state"),
 		leader:          d("raft_has_leader", "1 if the group has a leader.", "group", "role"),
@@ -127,6 +130,7 @@ func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 		gauge(c.full, yes(d.BelowReserve), d.ID, node, d.Zone, d.Path)
 		gauge(c.driveSlow, yes(d.Slow), d.ID, node, d.Zone, d.Path)
+		c.collectRest(ch, &d)
 		if d.WriteSeconds > 0 {
 			gauge(c.driveTakes, d.ReadSeconds, d.ID, node, d.Zone, d.Path, "read")
 			gauge(c.driveTakes, d.WriteSeconds, d.ID, node, d.Zone, d.Path, "write")
@@ -204,5 +208,15 @@ func (c *statusCollector) conditions(ch chan<- prometheus.Metric, all []status.C
 		if !there[r.Name] && r.Seen() {
 			ch <- prometheus.MustNewConstMetric(c.condition, prometheus.GaugeValue, 0, r.Name, "")
 		}
+	}
+}
+
+func (c *statusCollector) collectRest(ch chan<- prometheus.Metric, d *status.Drive) {
+	if d.Rest == nil {
+		return
+	}
+	ch <- prometheus.MustNewConstMetric(c.driveResting, prometheus.GaugeValue, yes(d.Rest.Resting), d.ID, nodeLabel(d), d.Zone, d.Path)
+	for cause, n := range d.Rest.Wakes {
+		ch <- prometheus.MustNewConstMetric(c.driveWakes, prometheus.CounterValue, float64(n), d.ID, nodeLabel(d), d.Zone, d.Path, cause)
 	}
 }

@@ -24,6 +24,10 @@ const diskRefreshInterval = 10 * time.Minute
 type DiskHealth struct {
 	// Read returns the disks below the file system of a device number; nil: those of this machine.
 	Read func(ctx context.Context, dev uint64) []status.Disk
+	// Resting reports whether a drive on a file system rests. A query would restart its standby timer. It may be nil.
+	Resting func(fileSystem string) bool
+
+	skipped []string // file systems that are queried when they wake
 
 	queriedAt time.Time                                // when all disks were queried
 	known     atomic.Pointer[map[string][]status.Disk] // by the file systems of drives that status has shown; nil: not queried yet
@@ -43,12 +47,15 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 	}
 	all, asked := time.Since(h.queriedAt) > diskRefreshInterval, int64(0)
 	next := map[string][]status.Disk{}
+	var skipped []string
 	for on, disks := range *known {
 		dev, err := strconv.ParseUint(on, 16, 64)
 		if err != nil {
 			continue
 		}
-		if all || disks == nil {
+		if h.Resting != nil && h.Resting(on) {
+			skipped = append(skipped, on)
+		} else if all || disks == nil || slices.Contains(h.skipped, on) {
 			disks = keepFailing(disks, h.Read(ctx, dev))
 			asked++
 		}
@@ -57,6 +64,7 @@ func (h *DiskHealth) Step(ctx context.Context) (int64, bool, error) {
 	if all {
 		h.queriedAt = time.Now()
 	}
+	h.skipped = skipped
 	h.known.Store(&next)
 	return asked, false, nil
 }

@@ -45,6 +45,8 @@ const (
 	checkInterval   = 24 * time.Hour
 	recheckInterval = time.Hour
 	confirmDelay    = 2 * time.Minute
+	// windowInterval replaces checkInterval in the window of resting drives, so that the daily passes move there.
+	windowInterval = time.Hour
 )
 
 // NewMetadataCheck returns a MetadataCheck.
@@ -76,6 +78,9 @@ func (w *MetadataCheck) Step(ctx context.Context) (int64, bool, error) {
 // needsPass follows the latest check of any node, which may be a verification.
 func (w *MetadataCheck) needsPass(last overview.FindingsReport) bool {
 	every, now := checkInterval, w.Checker.Now()
+	if w.Checker.Controller.InWindow() {
+		every = windowInterval
+	}
 	if len(last.Problems) > 0 {
 		every = recheckInterval
 	}

@@ -46,7 +46,8 @@ func NewMetadataScrub(n *Node, file walker.File, delay time.Duration) *MetadataS
 // Step implements worker.Worker.
 func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	n, now := w.node, time.Now()
-	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due())
+	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
+	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early)
 	// The scrubs of IntactReplicas find damage, too.
 	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
 		w.first = time.Time{}
@@ -59,6 +60,9 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 
 func (w *MetadataScrub) parts(context.Context) (parts []walker.Part[storage.DriveID], _ error) {
 	for id := range w.node.Groups.Scrubbed() {
+		if n := w.node; n.Controller.Resting(id) && !n.Groups.HasReplicas(id) && !slices.Contains(n.unconfirmedDamage(), id) {
+			continue
+		}
 		parts = append(parts, walker.Part[storage.DriveID]{Name: id.String(), Start: id})
 	}
 	return parts, nil

@@ -34,6 +34,9 @@ type mixedStore struct {
 	letters string
 	labels  map[rune]string // in the configuration
 	extra   []config.DriveSpec
+
+	rest string // --drive-rest; empty: the default
+	tune func(*core.Tuning)
 }
 
 const ssdLetters, ssdBytes = "xyz", 48 << 20
@@ -72,6 +75,7 @@ func (s *mixedStore) start() {
 		FS: mixedDisks{ownDisks{s.fs}}, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) {
 			c.LifecycleDay, c.Reserve = cmp.Or(s.day, aDay), 1<<20
+			c.DriveRest, c.RestoreTimeMax = cmp.Or(s.rest, c.DriveRest), time.Second
 			for _, letter := range s.letters {
 				c.Drives = append(c.Drives, config.DriveSpec{Path: letterDir(letter), Label: s.labels[letter]})
 			}
@@ -79,6 +83,9 @@ func (s *mixedStore) start() {
 		},
 		Tune: func(t *core.Tuning) {
 			t.Controller.PGsMax = 8
+			if s.tune != nil {
+				s.tune(t)
+			}
 			t.Controller.Medium = func(dev uint64) cluster.Label {
 				if strings.ContainsRune(ssdLetters, rune(dev-100)) { // see ownDisks
 					return cluster.SSDLabel

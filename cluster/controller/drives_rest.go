@@ -1,0 +1,231 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/placement"
+	"cairn/storage/retry"
+)
+
+// This file decides which hard disks may rest, and when they wake. The drive itself knows whether it is in use.
+
+const (
+	// windowShare is the part of a day for which the window keeps drives awake at least: ten minutes, in which every
+	// worker has a turn. Their work then keeps the drives awake for as long as it takes.
+	windowShare = 144
+	// firstWindowShare is the part of a day after which a drive has its first window: 15 minutes. It replaces a window
+	// that a restart has interrupted, and serves machines that are off every midnight.
+	firstWindowShare = 96
+	// witnessTicks is for how long after a wake an archive drive stores the checkpoints of others.
+	witnessTicks = 3
+)
+
+// driveDuties is what a topology demands of a drive.
+type driveDuties struct {
+	replicas bool // of metadata
+	warm     bool // it has a position in a placement group that is not for archives
+	degraded bool // one of its groups lacks a drive or shards
+}
+
+func (d driveDuties) onlyArchives() bool { return !d.replicas && !d.warm }
+
+func dutiesOf(t *cluster.Topology) map[storage.DriveID]driveDuties {
+	all := map[storage.DriveID]driveDuties{}
+	down := func(id storage.DriveID) bool { return !plan.IsUp(t, id) }
+	for _, pg := range t.PGs {
+		degraded := slices.ContainsFunc(pg.Drives, down) || slices.ContainsFunc(pg.DirtySince, func(e storage.Epoch) bool { return e != 0 })
+		warm := placement.SameTarget(pg.Class) != storage.Glacier
+		for _, id := range slices.Concat(pg.Drives, pg.Previous) {
+			all[id] = driveDuties{warm: all[id].warm || warm, degraded: all[id].degraded || degraded}
+		}
+	}
+	for _, g := range t.Groups {
+		degraded := slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool { return r.Lost || down(r.Drive) })
+		for _, r := range g.Replicas {
+			all[r.Drive] = driveDuties{replicas: true, warm: all[r.Drive].warm, degraded: all[r.Drive].degraded || degraded}
+		}
+	}
+	return all
+}
+
+func (ld *localDrives) duties(id storage.DriveID) driveDuties {
+	return ld.localPartOf(ld.view.Topology()).duties()[id]
+}
+
+// restObstacle returns why a hard disk cannot rest, for operators, or "".
+func (ld *localDrives) restObstacle(id storage.DriveID) string {
+	t := ld.view.Topology()
+	switch d := t.Drives[id]; {
+	case ld.cfg.Rest == RestOff || ld.cfg.Rest != RestOn && !t.RestByDefault:
+		return "Resting is off. To allow it, start the node with --drive-rest on."
+	case t.Format < cluster.Format5:
+		return "The upgrade is not finalized."
+	case d.State != cluster.DriveActive || d.Leaving:
+		return "It is joining or leaving."
+	case d.Hardware.Disks.Overlaps(d.Hardware.DataDir):
+		return "The data directory is on its disk. Move that to an SSD."
+	}
+	switch duties := ld.duties(id); {
+	case ld.cfg.Cluster != nil && duties.replicas:
+		return "It holds metadata of a cluster. Add an SSD to its node."
+	case ld.cfg.Cluster != nil && duties.warm:
+		return "In a cluster, it must hold only archives. Give it the label cold, and the other classes enough other drives."
+	case duties.degraded:
+		return "Its data lacks a drive, or is being repaired or moved."
+	}
+	return ""
+}
+
+// restWindow is the latest daily window of a slot.
+type restWindow struct {
+	day   int64     // see Day
+	began time.Time // zero: there was none since the start
+}
+
+// Day returns the number of the present day. It follows the same time as lifecycle rules, so their round begins in the
+// window, and the windows of all nodes coincide.
+func (ld *localDrives) Day() int64 {
+	return ld.cfg.Groups.Time().UnixMilli() / ld.cfg.Day.Milliseconds()
+}
+
+// manageRest lets a hard disk rest, or wakes it. Only the slot's loop calls it.
+func (ld *localDrives) manageRest(s *slot, d *drive.Drive) {
+	allowed := d.Rotating() && ld.restObstacle(d.ID()) == ""
+	if s.mayRest.Store(allowed); !allowed {
+		if s.window.day = 0; d.Resting() {
+			d.BeginWake(storage.WakeTopology)
+		}
+		return
+	}
+	w, today, length := &s.window, ld.Day(), ld.cfg.Day/windowShare
+	overdue := time.Since(w.began) > ld.cfg.Day+length // the store's time can go back
+	if overdue && time.Since(ld.startedAt) >= ld.cfg.Day/firstWindowShare || w.day != 0 && w.day != today {
+		w.began = time.Now()
+		ld.windowEnd.Store(new(w.began.Add(length)))
+		d.BeginWake(storage.WakeWindow)
+	}
+	if w.day = today; time.Since(w.began) >= length {
+		d.TryRest()
+	}
+}
+
+// InWindow reports whether a drive of this node is awake for its daily window.
+func (ld *localDrives) InWindow() bool {
+	end := ld.windowEnd.Load()
+	return end != nil && time.Now().Before(*end)
+}
+
+// MayRest reports whether a drive of this node rests when it is unused.
+func (ld *localDrives) MayRest(id storage.DriveID) bool {
+	s, open := ld.slotOf(id)
+	return open && s.mayRest.Load()
+}
+
+// Resting reports whether an active drive of any node rests. News of other nodes takes some seconds.
+func (ld *localDrives) Resting(id storage.DriveID) bool {
+	if d := (*ld.stores.Load())[id]; d != nil {
+		return d.Resting()
+	}
+	spaces := ld.view.Spaces()
+	return spaces != nil && (*spaces)[id].Resting && plan.IsUp(ld.view.Topology(), id)
+}
+
+// MetadataRests reports whether a change of metadata would wake a drive of this node.
+func (ld *localDrives) MetadataRests() bool {
+	if !ld.hasHardDisks.Load() {
+		return false
+	}
+	for id, d := range *ld.stores.Load() {
+		if d.Resting() && ld.duties(id).replicas {
+			return true
+		}
+	}
+	return false
+}
+
+// wakePartners wakes the drives that the user of a waking drive probably needs next, so that a request waits for one
+// spin-up instead of several. Only clients are sure to name all archive drives that they need.
+func (ld *localDrives) wakePartners(of storage.DriveID, cause storage.WakeCause) {
+	archive := ld.duties(of).onlyArchives()
+	for id, d := range *ld.stores.Load() {
+		duties := ld.duties(id)
+		if d.Resting() && (duties.replicas || duties.onlyArchives() == archive && (!archive || cause != storage.WakeClient)) {
+			d.BeginWake(cause)
+		}
+	}
+}
+
+// WakeMetadata returns when no group needs a resting drive to commit a command, or when ctx ends.
+func (ld *localDrives) WakeMetadata(ctx context.Context) {
+	for ld.MetadataRests() {
+		ready := true
+		for _, g := range ld.view.Topology().Groups {
+			leader, _ := ld.cfg.Groups.LeaderOf(g.ID)
+			lead := 0 // of the voters that are awake over the others
+			for _, r := range g.Replicas {
+				d := (*ld.stores.Load())[r.Drive]
+				if d != nil && d.Resting() {
+					d.BeginWake(storage.WakeMetadata)
+					ready = ready && r.ID != leader
+				}
+				if r.Voter && (d == nil || d.Resting()) {
+					lead--
+				} else if r.Voter {
+					lead++
+				}
+			}
+			ready = ready && lead > 0
+		}
+		if ready || !retry.Sleep(ctx, 10*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// WakeDrives wakes the resting drives of this node together, and waits for them. The slot's loop reports one that
+// fails.
+func (ld *localDrives) WakeDrives(ctx context.Context, cause storage.WakeCause) {
+	resting := slices.DeleteFunc(ld.Drives(), func(d *drive.Drive) bool { return !d.Resting() })
+	for _, d := range resting {
+		d.BeginWake(cause)
+	}
+	for _, d := range resting {
+		_ = d.Wake(ctx, cause)
+	}
+}
+
+// defersWrites implements multiraft.Drive.DefersWrites. The checkpoints of a busy store would keep an archive drive
+// awake forever.
+func (ld *localDrives) defersWrites(s *slot, d *drive.Drive) bool {
+	return d.Resting() || s.mayRest.Load() && ld.duties(d.ID()).onlyArchives() && !d.WokeWithin(witnessTicks*ld.cfg.Tick)
+}
+
+// RestStatus describes the rest of a hard disk.
+type RestStatus struct {
+	drive.RestStats
+	Obstacle string // why it cannot rest, or only while the whole store is idle
+}
+
+func (ld *localDrives) restStatus(d *drive.Drive) *RestStatus {
+	if !d.Rotating() {
+		return nil
+	}
+	st := &RestStatus{d.RestStats(), ld.restObstacle(d.ID())}
+	if !st.Resting {
+		st.Checked = ld.cfg.Now() // in every tick
+	}
+	switch {
+	case st.Obstacle != "":
+	case ld.duties(d.ID()).replicas:
+		st.Obstacle = "It holds metadata, so every change wakes it. Add SSDs for the metadata."
+	case ld.duties(d.ID()).warm:
+		st.Obstacle = "It holds other classes than archives, whose requests wake it."
+	}
+	return st
+}
