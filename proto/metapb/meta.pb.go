@@ -14985,13 +14985,14 @@ type SysStore struct {
 	NextBucket    uint64                 `protobuf:"varint,5,opt,name=next_bucket,json=nextBucket,proto3" json:"next_bucket,omitempty"`
 	NextGroup     uint64                 `protobuf:"varint,6,opt,name=next_group,json=nextGroup,proto3" json:"next_group,omitempty"`
 	NextPg        uint32                 `protobuf:"varint,7,opt,name=next_pg,json=nextPg,proto3" json:"next_pg,omitempty"`
-	Config        uint64                 `protobuf:"varint,20,opt,name=config,proto3" json:"config,omitempty"`                                   // counts the changes of what gateways hold under a lease (design rule 9): buckets
-	StoreFormat   uint32                 `protobuf:"varint,21,opt,name=store_format,json=storeFormat,proto3" json:"store_format,omitempty"`      // cluster.Format: what the store's nodes may write; absent: the first
-	MovesPaused   bool                   `protobuf:"varint,40,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`      // see PauseMovesOp
-	Merged        []uint64               `protobuf:"varint,80,rep,packed,name=merged,proto3" json:"merged,omitempty"`                            // cluster.GroupSet: the ranges that were merged into others; from format 3 on
-	Protection    []*SysLevel            `protobuf:"bytes,100,rep,name=protection,proto3" json:"protection,omitempty"`                           // from format 4 on: cluster.Protection; the level of the store first, then classes by name
-	RelinkMs      int64                  `protobuf:"varint,60,opt,name=relink_ms,json=relinkMs,proto3" json:"relink_ms,omitempty"`               // the metadata was restored from a backup, or recovered: chunks born since this time (unix ms) may have what its rows lack, and are being looked for; 0: no longer
-	KeepBeforeMs  int64                  `protobuf:"varint,22,opt,name=keep_before_ms,json=keepBeforeMs,proto3" json:"keep_before_ms,omitempty"` // the metadata was restored from a backup, or recovered: chunks born before this time that no row names are kept; 0: it was not, or they may go
+	Config        uint64                 `protobuf:"varint,20,opt,name=config,proto3" json:"config,omitempty"`                                       // counts the changes of what gateways hold under a lease (design rule 9): buckets
+	StoreFormat   uint32                 `protobuf:"varint,21,opt,name=store_format,json=storeFormat,proto3" json:"store_format,omitempty"`          // cluster.Format: what the store's nodes may write; absent: the first
+	MovesPaused   bool                   `protobuf:"varint,40,opt,name=moves_paused,json=movesPaused,proto3" json:"moves_paused,omitempty"`          // see PauseMovesOp
+	RestByDefault bool                   `protobuf:"varint,120,opt,name=rest_by_default,json=restByDefault,proto3" json:"rest_by_default,omitempty"` // from format 5 on: the store was created with it, so its hard disks rest unless a node says otherwise
+	Merged        []uint64               `protobuf:"varint,80,rep,packed,name=merged,proto3" json:"merged,omitempty"`                                // cluster.GroupSet: the ranges that were merged into others; from format 3 on
+	Protection    []*SysLevel            `protobuf:"bytes,100,rep,name=protection,proto3" json:"protection,omitempty"`                               // from format 4 on: cluster.Protection; the level of the store first, then classes by name
+	RelinkMs      int64                  `protobuf:"varint,60,opt,name=relink_ms,json=relinkMs,proto3" json:"relink_ms,omitempty"`                   // the metadata was restored from a backup, or recovered: chunks born since this time (unix ms) may have what its rows lack, and are being looked for; 0: no longer
+	KeepBeforeMs  int64                  `protobuf:"varint,22,opt,name=keep_before_ms,json=keepBeforeMs,proto3" json:"keep_before_ms,omitempty"`     // the metadata was restored from a backup, or recovered: chunks born before this time that no row names are kept; 0: it was not, or they may go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15092,6 +15093,13 @@ func (x *SysStore) GetStoreFormat() uint32 {
 func (x *SysStore) GetMovesPaused() bool {
 	if x != nil {
 		return x.MovesPaused
+	}
+	return false
+}
+
+func (x *SysStore) GetRestByDefault() bool {
+	if x != nil {
+		return x.RestByDefault
 	}
 	return false
 }
@@ -21125,7 +21133,7 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"BucketLock\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
 	"\x04days\x18\x02 \x01(\rR\x04days\x12\x14\n" +
-	"\x05years\x18\x03 \x01(\rR\x05years\"\xb6\x03\n" +
+	"\x05years\x18\x03 \x01(\rR\x05years\"\xde\x03\n" +
 	"\bSysStore\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1d\n" +
@@ -21139,7 +21147,8 @@ const file_proto_metapb_meta_proto_rawDesc = "" +
 	"\anext_pg\x18\a \x01(\rR\x06nextPg\x12\x16\n" +
 	"\x06config\x18\x14 \x01(\x04R\x06config\x12!\n" +
 	"\fstore_format\x18\x15 \x01(\rR\vstoreFormat\x12!\n" +
-	"\fmoves_paused\x18( \x01(\bR\vmovesPaused\x12\x16\n" +
+	"\fmoves_paused\x18( \x01(\bR\vmovesPaused\x12&\n" +
+	"\x0frest_by_default\x18x \x01(\bR\rrestByDefault\x12\x16\n" +
 	"\x06merged\x18P \x03(\x04R\x06merged\x127\n" +
 	"\n" +
 	"protection\x18d \x03(\v2\x17.cairn.meta.v1.SysLevelR\n" +

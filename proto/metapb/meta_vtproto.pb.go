@@ -4764,6 +4764,7 @@ func (m *SysStore) CloneVT() *SysStore {
 	r.Config = m.Config
 	r.StoreFormat = m.StoreFormat
 	r.MovesPaused = m.MovesPaused
+	r.RestByDefault = m.RestByDefault
 	r.RelinkMs = m.RelinkMs
 	r.KeepBeforeMs = m.KeepBeforeMs
 	if rhs := m.Merged; rhs != nil {
@@ -14359,6 +14360,9 @@ func (this *SysStore) EqualVT(that *SysStore) bool {
 				return false
 			}
 		}
+	}
+	if this.RestByDefault != that.RestByDefault {
+		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
@@ -30915,6 +30919,18 @@ func (m *SysStore) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RestByDefault {
+		i--
+		if m.RestByDefault {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x7
+		i--
+		dAtA[i] = 0xc0
+	}
 	if len(m.Protection) > 0 {
 		for iNdEx := len(m.Protection) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Protection[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -41601,6 +41617,9 @@ func (m *SysStore) SizeVT() (n int) {
 			l = e.SizeVT()
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.RestByDefault {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -77173,6 +77192,26 @@ func (m *SysStore) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 120:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RestByDefault", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.RestByDefault = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
