@@ -173,9 +173,7 @@ func (q *request) identify(c claim, prove func(secret string) *sigv4.Error) erro
 	if holder.Used != nil {
 		holder.Used(c.service)
 	}
-	if q.op == q.h.routes.minio {
-		q.secret = holder.Secret
-	}
+	q.secret = holder.Secret
 	q.known(holder.Account)
 	return nil
 }

@@ -14,8 +14,9 @@ import (
 
 // Failover handles what other sites send about homes and whole stores: *failover.Service.
 type Failover interface {
-	// Serve handles a call without a bucket, and authorizes it. It returns the encoded response.
-	Serve(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error)
+	// Serve handles a call without a bucket, and authorizes it. It returns the encoded response. secret is the secret
+	// key with which the call was signed.
+	Serve(ctx context.Context, acct objects.Account, secret, call string, message []byte) ([]byte, error)
 	// Admit checks the fence of a call on a bucket, and returns the account with which the call acts on it.
 	Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error)
 	// Acknowledge returns the fence of the response to such a call. It may change the mark in state, which may be nil.
@@ -85,7 +86,7 @@ func callStore(q *request) (*response, error) {
 	if call.stream != nil || len(call.data) > 0 {
 		return nil, malformedCall()
 	}
-	encoded, err := q.h.cfg.Failover.Serve(q.r.Context(), q.acct, name, call.message)
+	encoded, err := q.h.cfg.Failover.Serve(q.r.Context(), q.acct, q.secret, name, call.message)
 	if err != nil {
 		return nil, err
 	}

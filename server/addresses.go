@@ -21,6 +21,7 @@ func directoryID(dir string) string {
 // the same directory by mistake must not replace the addresses of the first.
 func (s *Server) saveAddresses(id string, s3, admin net.Addr) {
 	a := config.Addresses{ID: id, DataDir: s.cfg.DataDir, Admin: admin.String(), S3: s3.String(), Region: s.cfg.Region, TLSCert: s.cfg.TLSCert}
+	a.AdminTLS, a.Signatures = s.cfg.AdminTLS, true
 	if err := a.Save(); err != nil {
 		s.env.Logger.Warn("cannot save addresses in data directory; commands may need --admin", "err", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"cairn/s3api"
 	"cairn/s3api/objects"
+	"cairn/server/admin"
 )
 
 // audited records calls of the admin API. It never prevents a call, because some calls fix the problems that prevent
@@ -28,7 +29,7 @@ func (s *Server) audited(next http.Handler) http.Handler {
 			ReadOnly: r.Method == http.MethodGet || r.URL.Path == "/v1/audit/records", UserAgent: r.UserAgent(), Method: r.Method, Host: r.Host, TLS: r.TLS, Auth: s3api.ByHeader, Params: queryOf(r),
 		}
 		c.SourceIP, _, _ = net.SplitHostPort(r.RemoteAddr)
-		c.AccessKey, _, _ = r.BasicAuth()
+		c.AccessKey = admin.ClaimedAccessKey(r)
 		t := &tally{ResponseWriter: w, status: http.StatusOK}
 		began := time.Now()
 		defer func() { // even if the handler aborted its connection

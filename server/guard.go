@@ -3,8 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
-	"errors"
 	"net"
 	"strings"
 	"time"
@@ -17,7 +15,6 @@ import (
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
 	"cairn/s3api/routing"
-	"cairn/s3api/s3err"
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/core"
@@ -89,44 +86,6 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 func (g guard) conditionKeys(remote, userAgent string, secure bool) policy.Keys {
 	host, _, _ := net.SplitHostPort(remote)
 	return &query.Call{SourceIP: cmp.Or(host, remote), Secure: secure, UserAgent: userAgent, Region: g.region, Time: g.now()}
-}
-
-// Root implements admin.Guard.
-func (g guard) Root(ctx context.Context) {
-	setAdminCaller(ctx, objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName})
-}
-
-// Delay implements admin.Guard.
-func (g guard) Delay(ctx context.Context, accessKey, remote string) error {
-	return g.finder.Delay(ctx, accessKey, remote)
-}
-
-// known returns the owner of the credentials after it has verified the secret.
-func (g guard) known(ctx context.Context, c *admin.Caller) (*policy.Identity, error) {
-	if c.Token == "" {
-		who, err := g.finder.SignIn(ctx, c.AccessKey, c.SecretKey, c.Remote)
-		if errs.Is(err, errs.AccessDenied) {
-			return nil, &admin.KeysError{}
-		}
-		return who, err
-	}
-	h, err := g.finder.Find(ctx, c.AccessKey, c.Token, g.now())
-	if refused := (*s3err.Error)(nil); errors.As(err, &refused) {
-		return nil, &admin.KeysError{}
-	}
-	if err != nil {
-		return nil, err
-	}
-	if subtle.ConstantTimeCompare([]byte(h.Secret), []byte(c.SecretKey)) != 1 {
-		return nil, &admin.KeysError{}
-	}
-	// This ends the streams of a session. people.Find has checked new requests, so there is no need to wait in an outage.
-	if g.core.Identities.Leased() {
-		if signedOut, _ := g.core.Identities.HasSignedOut(ctx, c.AccessKey); signedOut {
-			return nil, &admin.KeysError{}
-		}
-	}
-	return h.Account.Identity, nil
 }
 
 // ownerOf returns the account of a bucket. It returns "" if the bucket does not exist. The handler reports this, but

@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/storage/retry"
 )
 
@@ -35,25 +38,19 @@ func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler)
 	startup.SetNewNode(&self)
 	defer startup.SetNewNode(nil) // before the node joins or creates anything
 	defer startup.SetWaitReason("")
-	// The root credentials go to no proxy and no other address. New connections follow changes in DNS.
-	client := &http.Client{
-		Timeout: peerTimeout, Transport: &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: headerBytesMax},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 	for round := 0; ; round++ {
 		responses := make([]error, len(peers))
 		var asking sync.WaitGroup
 		for i, addr := range peers {
-			asking.Go(func() { responses[i] = (&admin.Client{Base: "http://" + addr, HTTP: client}).Ready(ctx) })
+			asking.Go(func() { responses[i] = s.peerClient(addr).Ready(ctx) })
 		}
 		asking.Wait()
 		for i, addr := range peers {
 			if responses[i] != nil {
 				continue
 			}
-			member := &admin.Client{Base: "http://" + addr, HTTP: client, AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey}
-			out, err := admin.CreateJoinToken.Call(ctx, member, admin.TokenValidDefault)
+			out, err := admin.CreateJoinToken.Call(ctx, s.peerClient(addr), admin.TokenValidDefault)
 			if err == nil {
 				return out.Token, false, nil
 			}
@@ -74,6 +71,18 @@ func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler)
 		if !backoff.Wait(ctx) {
 			return "", false, stoppedWaiting{}
 		}
+	}
+}
+
+// peerClient returns a client with the root credentials. Its signature proves to the peer that this node knows them,
+// and the sealed response proves the same of the peer. It uses no proxy, and new connections follow changes in DNS.
+func (s *Server) peerClient(addr string) *admin.Client {
+	host, _, _ := net.SplitHostPort(addr) // the configuration is valid
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: headerBytesMax, TLSClientConfig: admin.ClientTLS(cmp.Or(host, "localhost"), s.cfg.AdminCA, s.cfg.TLSCert)}
+	return &admin.Client{
+		Base: config.AdminURL(addr, s.cfg.AdminTLS), MaySendSecret: s.cfg.LegacyAuth == config.LegacySend,
+		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
+		HTTP: &http.Client{Timeout: peerTimeout, Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }},
 	}
 }
 

@@ -5,6 +5,7 @@ package server
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,6 +39,7 @@ type Server struct {
 	root config.Credentials
 	tls  *tlsreload.Pair // nil: plain HTTP
 
+	adminTLS *tls.Config // nil: plain HTTP
 	started  time.Time
 	core     *core.Core
 	metrics  *metrics.Metrics
@@ -84,6 +86,9 @@ func New(cfg config.Config, env core.Env) (*Server, error) {
 			return nil, err
 		}
 		s.env.S3Until = func() time.Time { return s.tls.Leaf().NotAfter }
+	}
+	if s.adminTLS, err = loadAdminTLS(&cfg); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -138,13 +143,14 @@ func (s *Server) Run(ctx context.Context) (err error) {
 		ErrorLog: slog.NewLogLogger(s.env.Logger.Handler(), slog.LevelDebug)}
 	defer adminServer.Close()
 	failed := make(chan error, 4) // one for each server
-	go func() { failed <- adminServer.Serve(adminConns) }()
+	go func() { failed <- adminServer.Serve(s.withAdminTLS(adminConns)) }()
 	if s.core, err = core.Open(ctx, s.cfg, s.env); errors.Is(err, stoppedWaiting{}) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	s.root = s.core.Root()
+	s.endFounding()
 	if s.env.SaveAddresses {
 		s.saveAddresses(identity.Directory, s3Listener.Addr(), adminListener.Addr())
 	}
@@ -246,6 +252,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
 		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
+		AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
@@ -277,7 +284,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	s.setState(s3Listener.Addr(), adminAddr, serving)
 	config.ReportListening(ctx, config.Listening{S3: s3Listener.Addr(), Admin: adminAddr, SetApplyProblem: s.core.SetApplyProblem, OwnToken: s.ownToken})
-	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", "http://" + adminAddr.String(), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
+	s.env.Logger.Info("serving", append([]any{"s3", s.url(), "admin", config.AdminURL(adminAddr.String(), s.cfg.AdminTLS), "store", s.core.Controller.StoreID()}, append(websites.logged(), s.consoleLogged(at.console)...)...)...)
 
 	select {
 	case <-ctx.Done():

@@ -134,6 +134,13 @@ groups:
         annotations:
           summary: "Node {{ $labels.subject }} does not have the same root credentials as most nodes"
           action: "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node"
+      - alert: CairnSettings
+        expr: max by (job, subject) (cairn_condition{condition="settings"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The setting {{ $labels.subject }} differs between nodes"
+          action: "Configure the same value on all nodes, and restart those that change, one at a time"
       - alert: CairnCertificateEnds
         expr: min by (job, of, node) (cairn_certificate_days_left{of!="authority"}) < 30 or min by (job, of, node) (cairn_certificate_days_left{of="authority"}) < 365
         labels: {severity: warning}

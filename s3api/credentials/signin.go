@@ -24,6 +24,11 @@ const (
 // use iam.Service. AccessDenied: there is no such key, or the secret is wrong. Busy: there were too many wrong keys
 // from this address. remote is the RemoteAddr of an http.Request.
 func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (*policy.Identity, error) {
+	return f.SignInWithProof(ctx, accessKey, remote, func(right string) bool { return subtle.ConstantTimeCompare([]byte(secret), []byte(right)) == 1 })
+}
+
+// SignInWithProof is SignIn for a client that need not send its secret. proves reports whether it knows that one.
+func (f *Finder) SignInWithProof(ctx context.Context, accessKey, remote string, proves func(secret string) bool) (*policy.Identity, error) {
 	if f.wrong.Refuses(remote, accessKey) {
 		return nil, tooManyWrongKeys()
 	}
@@ -37,7 +42,7 @@ func (f *Finder) SignIn(ctx context.Context, accessKey, secret, remote string) (
 	if err != nil && !isUnknown(err) {
 		return nil, err
 	}
-	if err != nil || subtle.ConstantTimeCompare([]byte(secret), []byte(h.Secret)) != 1 {
+	if err != nil || !proves(h.Secret) {
 		f.wrong.Count(remote, accessKey)
 		return nil, errs.New(errs.AccessDenied, "sign in", "", "The access key or its secret is wrong")
 	}

@@ -66,11 +66,12 @@ func IsCredentialRow(key string) bool {
 	return strings.HasPrefix(key, "k/") || strings.HasPrefix(key, "w/") || key == ldapKey
 }
 
-func isSealedRow(key string) bool {
+// IsSealedRow reports whether a row has a secret, which Export returns in plain text.
+func IsSealedRow(key string) bool {
 	return IsCredentialRow(key) || strings.HasPrefix(key, revocationsPrefix)
 }
 
-// secretOf returns the sealed field of a row that isSealedRow reports, and its purpose.
+// secretOf returns the sealed field of a row that IsSealedRow reports, and its purpose.
 func secretOf(key string, row any) (secret *[]byte, purpose string) {
 	if k, is := row.(*keyRow); is {
 		return &k.Secret, secretPurpose(key[2:])
@@ -97,7 +98,7 @@ func (s *Service) Export(r sysstate.Reader) (map[string][]byte, error) {
 			}
 			for _, id := range page {
 				value := id.Row.Value
-				if after = id.Key; isSealedRow(id.Key) {
+				if after = id.Key; IsSealedRow(id.Key) {
 					key, err := s.identityKey(rows.New(r, operation))
 					if err != nil {
 						return nil, err
@@ -149,7 +150,7 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	if decode(key, value, row) != nil {
 		return errs.New(errs.InvalidArgument, operation, key, "the secondary cannot read this row: run 'cairn verify' on the primary, or upgrade the secondary")
 	}
-	if !isSealedRow(key) {
+	if !IsSealedRow(key) {
 		return t.PutEncoded(key, value)
 	}
 	secret, purpose := secretOf(key, row)

@@ -21,7 +21,7 @@ const MuxBytesMax = 64 << 20
 // Requests returns the pool of routes that need no smaller one.
 func Requests() Pool { return Pool{Of: "requests", Max: 1024} }
 
-// MuxConfig contains the parts of a Mux. All except Recheck are required.
+// MuxConfig contains the parts of a Mux. All except Recheck and Open are required.
 type MuxConfig struct {
 	Routes []Route
 	// Authorize checks the caller against the route's row, without reading the body. It returns the request for the
@@ -29,6 +29,9 @@ type MuxConfig struct {
 	Authorize func(http.ResponseWriter, *http.Request, *Route) (*http.Request, Caller)
 	// Recheck is called every second while a GET runs. An error cancels the request's context, with that as its cause.
 	Recheck func(*http.Request, *Route) error
+	// Open authenticates the complete body of an authorized request, and returns the document in it, which is no longer.
+	// With it, no route can have a Stream.
+	Open func(r *http.Request, body []byte) ([]byte, error)
 	// Refuse sends an error in the API's form.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, message string)
 }
@@ -57,6 +60,9 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 		panic(fmt.Sprintf("the route %q has no row that says who may use it: add one to Routes of its package", pattern))
 	}
 	route := &m.cfg.Routes[i]
+	if route.Body.Format == Stream && m.cfg.Open != nil {
+		panic(fmt.Sprintf("the body of the route %q would not be authenticated: give it a format with a limit", pattern))
+	}
 	if m.pools[route.Pool] == nil {
 		m.pools[route.Pool] = NewSlotBudget(route.Pool.Max)
 	}
@@ -75,7 +81,7 @@ func (m *Mux) HandleFunc(pattern string, next http.HandlerFunc) {
 			return
 		}
 		if route.Body.Format != Stream && r.ContentLength != 0 {
-			doc, status, err := read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, caller, min(n, MuxBytesMax/2-memory.n)) })
+			doc, status, err := m.read(w, r, &route.Body, func(n int64) bool { return memory.Take(m.memory, caller, min(n, MuxBytesMax/2-memory.n)) })
 			if err != nil {
 				m.refuse(w, r, status, err)
 				return
@@ -120,7 +126,7 @@ func (m *Mux) refuse(w http.ResponseWriter, r *http.Request, status int, err err
 
 // read returns a document for which hold has reserved the memory, or an error with its status. Memory grows with the
 // received bytes, not with the announced length.
-func read(w http.ResponseWriter, r *http.Request, limits *Body, hold func(int64) bool) (doc []byte, status int, err error) {
+func (m *Mux) read(w http.ResponseWriter, r *http.Request, limits *Body, hold func(int64) bool) (doc []byte, status int, err error) {
 	if r.ContentLength > limits.BytesMax {
 		return nil, http.StatusBadRequest, limits.TooLarge()
 	}
@@ -142,14 +148,19 @@ func read(w http.ResponseWriter, r *http.Request, limits *Body, hold func(int64)
 		return nil, http.StatusBadRequest, fmt.Errorf("the request's body is incomplete: %w", err)
 	}
 	_ = control.SetReadDeadline(time.Time{}) // it would cancel a handler that takes long
-	size, err := limits.Measure(in.Bytes())
+	if doc = in.Bytes(); m.cfg.Open != nil {
+		if doc, err = m.cfg.Open(r, doc); err != nil {
+			return nil, http.StatusBadRequest, err
+		}
+	}
+	size, err := limits.Measure(doc)
 	if err != nil {
 		return nil, http.StatusBadRequest, err
 	}
 	if !hold(size) {
 		return nil, http.StatusTooManyRequests, NoMemory(MuxBytesMax)
 	}
-	return in.Bytes(), 0, nil
+	return doc, 0, nil
 }
 
 // NoMemory returns the error for a request that gets no memory from a budget of this size.

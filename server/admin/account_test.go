@@ -137,7 +137,7 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 	if a.inventory.All || a.inventory.Fields != nil {
 		t.Errorf("%+v", a.inventory)
 	}
-	resp, err := c.send(t.Context(), http.MethodGet, "/v1/inventory?bucket=b&versions=some", nil)
+	resp, err := c.send(t.Context(), request{http.MethodGet, "/v1/inventory?bucket=b&versions=some", nil})
 	if err == nil {
 		resp.Body.Close()
 	}

@@ -44,7 +44,7 @@ func describeOtherService(base string, resp *http.Response, text []byte) string 
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "application/xml"):
 		return fmt.Sprintf("%s is the S3 address. %s", base, adminAddressAdvice)
 	case strings.Contains(string(text), "HTTP request to an HTTPS server"):
-		return fmt.Sprintf("%s expects TLS, so it may be the S3 address. %s. For a proxy with TLS, use https://", base, adminAddressAdvice)
+		return fmt.Sprintf("%s expects TLS, so use https://. It may also be the S3 address. %s", base, adminAddressAdvice)
 	case strings.TrimSpace(string(text)) == unknownRoute:
 		return fmt.Sprintf("%s does not know this request. It is not the admin API, or it runs an earlier version of cairn", base)
 	case strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html"):
@@ -77,7 +77,7 @@ func explainTransportError(base string, err error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "malformed HTTP"), strings.Contains(text, "connection reset"):
 		return &AddressError{fmt.Sprintf("the service at %s is not the admin API. %s", base, adminAddressAdvice)}
 	case strings.Contains(text, "x509:"), strings.Contains(text, "tls: "):
-		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v), so it may be the cluster address. %s, with http://", base, err, adminAddressAdvice)}
+		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v). Name its authority with --admin-ca, or with --ca in a context. It may also be the cluster address. %s", base, err, adminAddressAdvice)}
 	}
 	return err
 }

@@ -4,8 +4,9 @@
 // implementation to the declaration's Handle, and a client uses its Call. The table of entry points, the actions that
 // policies know and docs/admin-api.md follow from the handlers.
 //
-// Health and metrics need no credentials. Everything else needs HTTP Basic authentication with an access key and its
-// secret key: those of root, or of a user whose policies allow the operation's action.
+// Health and metrics need no credentials. Everything else needs the keys of root, or of a user whose policies allow the
+// operation's action. Client signs its requests, and encrypts their bodies (signature.go). Earlier releases and scripts
+// send the secret key, with HTTP Basic authentication.
 package admin
 
 import (
@@ -18,8 +19,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"cairn/s3api/routing"
+	"cairn/s3api/sigv4"
 )
 
 // Config is everything that the API needs in addition to its handlers.
@@ -33,6 +36,9 @@ type Config struct {
 	// Admit is called before each operation that needs the cluster, and may wait briefly. An error rejects the request
 	// with 503. It may be nil.
 	Admit func(context.Context) error
+	// AcceptsBasic reports whether a request may use HTTP Basic authentication. With nil, all may.
+	AcceptsBasic func(context.Context) bool
+	Now          func() time.Time // nil is time.Now
 }
 
 // Handler is an operation with its implementation, which may be called concurrently.
@@ -48,9 +54,12 @@ type Handler struct {
 
 // New returns the API's handler.
 func New(handlers []Handler, cfg Config) http.Handler {
-	auth := &authorizer{cfg}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	auth := &authorizer{cfg, sigv4.NewVerifier()}
 	mux := routing.NewMux(routing.MuxConfig{
-		Routes: Routes(handlers), Authorize: auth.authorize, Recheck: auth.recheck,
+		Routes: Routes(handlers), Authorize: auth.authorize, Recheck: auth.recheck, Open: openBody,
 		Refuse: func(w http.ResponseWriter, _ *http.Request, status int, message string) {
 			http.Error(w, message, status)
 		},
@@ -72,7 +81,7 @@ func New(handlers []Handler, cfg Config) http.Handler {
 		}
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if isS3Request(r) {
+		if isS3Request(r) && !isSigned(r) {
 			rejectS3Request(w)
 			return
 		}

@@ -3,12 +3,11 @@ package admin
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"crypto/subtle"
 	"errors"
 	"net/http"
 
 	"cairn/s3api/routing"
+	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
 )
 
@@ -25,38 +24,61 @@ type Guard interface {
 
 // Caller contains the credentials of a request and the action that it needs.
 type Caller struct {
-	AccessKey, SecretKey string
-	Token                string // of a session; from the header X-Amz-Security-Token
-	Remote               string // address and port
-	UserAgent            string
-	Secure               bool   // the request used TLS
-	Action               string // "cairn:GetStatus"
-	Bucket               string // that the request concerns; "": the whole store
-	Reveals              Disclosure
+	AccessKey string
+	SecretKey string // only of a Caller that this process makes; see Proves
+	Token     string // of a session; from the header X-Amz-Security-Token
+	Remote    string // address and port
+	UserAgent string
+	Secure    bool   // the request used TLS
+	Action    string // "cairn:GetStatus"
+	Bucket    string // that the request concerns; "": the whole store
+	Reveals   Disclosure
+
+	presented *credentials // of a request
 }
 
-// KeysError reports credentials that belong to no user or account.
-type KeysError struct{}
+// Proves reports whether the caller knows a secret key.
+func (c *Caller) Proves(secret string) bool {
+	if c.presented == nil {
+		return equalSecrets(c.SecretKey, secret)
+	}
+	return c.presented.proves(secret)
+}
 
-func (*KeysError) Error() string {
-	return "the root access key and secret key are needed, or those of a user whose policies allow it (HTTP Basic)"
+// KeysError reports credentials that are not accepted.
+type KeysError struct {
+	Reason string // "": they belong to no user or account
+}
+
+func (e *KeysError) Error() string {
+	return cmp.Or(e.Reason, "the root access key and secret key are needed, or those of a user whose policies allow it")
 }
 
 // authorizer checks the credentials and permissions of requests.
-type authorizer struct{ cfg Config }
+type authorizer struct {
+	cfg      Config
+	verifier *sigv4.Verifier
+}
 
 // authorize admits root, and callers that are allowed to do the route's action.
 func (a *authorizer) authorize(w http.ResponseWriter, r *http.Request, route *routing.Route) (*http.Request, routing.Caller) {
 	if route.Access == routing.Public {
 		return r, routing.Caller{}
 	}
-	who, err := a.allow(r, route)
+	who, presented, err := a.authenticate(r, route)
+	if err == nil { // not in recheck, because a stream outlasts its signature
+		err = presented.checkSignatureTime(w.Header(), a.cfg.Now())
+	}
 	var keys *KeysError
 	switch {
 	case err == nil:
-		return r.WithContext(context.WithValue(r.Context(), nameKey{}, who.User)), who
+		ctx := context.WithValue(r.Context(), credentialsKey{}, presented)
+		return r.WithContext(context.WithValue(ctx, nameKey{}, who.User)), who
 	case errors.As(err, &keys):
-		w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
+		if a.acceptsBasic(r) {
+			w.Header().Set("WWW-Authenticate", `Basic realm="cairn"`)
+		}
+		w.Header().Add("WWW-Authenticate", sigv4.Algorithm)
 		http.Error(w, errs.Message(err), http.StatusUnauthorized)
 	default:
 		statuses{errs.AccessDenied: http.StatusForbidden, errs.Busy: http.StatusTooManyRequests}.refuse(w, err)
@@ -69,35 +91,52 @@ func (a *authorizer) recheck(r *http.Request, route *routing.Route) error {
 	ctx, cancel := context.WithCancel(context.Background()) // without the request's values, in which the guard notes the caller
 	defer cancel()
 	defer context.AfterFunc(r.Context(), cancel)()
-	_, err := a.allow(r.WithContext(ctx), route)
+	presented, err := readCredentials(r, a.verifier)
+	if err == nil {
+		_, err = a.allow(r.WithContext(ctx), route, presented)
+	}
 	if keys := (*KeysError)(nil); errors.As(err, &keys) || errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.Busy) { // Busy hides whether the key is valid
 		return errs.New(errs.AccessDenied, "", "", "the credentials are no longer accepted for this request")
 	}
 	return nil
 }
 
-// allow returns the caller, with the errors of Guard.Allow. It compares digests, so the response time reveals neither
-// the length nor the content of a secret.
-func (a *authorizer) allow(r *http.Request, route *routing.Route) (routing.Caller, error) {
-	user, password, ok := r.BasicAuth()
-	token := r.Header.Get("X-Amz-Security-Token")
+func (a *authorizer) acceptsBasic(r *http.Request) bool {
+	return a.cfg.AcceptsBasic == nil || a.cfg.AcceptsBasic(r.Context())
+}
+
+// authenticate is allow for a new request, and also returns its credentials.
+func (a *authorizer) authenticate(r *http.Request, route *routing.Route) (who routing.Caller, presented *credentials, err error) {
+	if presented, err = readCredentials(r, a.verifier); err != nil {
+		return who, nil, err
+	}
+	if presented.signed == nil && !a.acceptsBasic(r) {
+		return who, nil, &KeysError{Reason: "this server accepts only signed requests (--legacy-auth=off): use cairn 0.5.0 or later, or see docs/admin-api.md"}
+	}
+	who, err = a.allow(r, route, presented)
+	return who, presented, err
+}
+
+// allow returns the caller, with the errors of Guard.Allow.
+func (a *authorizer) allow(r *http.Request, route *routing.Route, presented *credentials) (routing.Caller, error) {
+	user, token := presented.accessKey, r.Header.Get("X-Amz-Security-Token")
+	isRoot := token == "" && user == a.cfg.AccessKey
 	var throttled error
-	if ok && token == "" && user == a.cfg.AccessKey && a.cfg.Guard != nil {
+	if isRoot && a.cfg.Guard != nil {
 		if throttled = a.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
 			return routing.Caller{}, throttled
 		}
 	}
-	got, want := digest(user, password), digest(a.cfg.AccessKey, a.cfg.SecretKey)
-	if ok && token == "" && a.cfg.SecretKey != "" && subtle.ConstantTimeCompare(got[:], want[:]) == 1 {
+	if isRoot && presented.proves(a.cfg.SecretKey) {
 		if a.cfg.Guard != nil {
 			a.cfg.Guard.Root(r.Context())
 		}
 		return routing.Caller{Account: "root", User: "root"}, nil // not the account's ID, so that its users cannot use up root's share
 	}
-	if !ok || user == "" || a.cfg.Guard == nil {
+	if a.cfg.Guard == nil {
 		return routing.Caller{}, &KeysError{}
 	}
-	c := Caller{AccessKey: user, SecretKey: password, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
+	c := Caller{AccessKey: user, presented: presented, Token: token, Remote: r.RemoteAddr, UserAgent: r.UserAgent(), Secure: r.TLS != nil, Action: route.Action}
 	c.Reveals, _ = Revealed(route.Pattern, route.Action, r.URL.Query())
 	if route.Resource == routing.Bucket {
 		c.Bucket = r.URL.Query().Get("bucket")
@@ -113,9 +152,4 @@ type nameKey struct{}
 func CallerName(ctx context.Context) string {
 	name, _ := ctx.Value(nameKey{}).(string)
 	return name
-}
-
-func digest(user, password string) [sha256.Size]byte {
-	u, p := sha256.Sum256([]byte(user)), sha256.Sum256([]byte(password))
-	return sha256.Sum256(append(u[:], p[:]...))
 }

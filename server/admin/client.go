@@ -1,12 +1,21 @@
 package admin
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"strings"
+	"time"
+
+	"cairn/cluster/rpc"
+	"cairn/cluster/seal"
+	"cairn/s3api/sigv4"
 )
 
 // Client calls the admin API of a process.
@@ -16,6 +25,9 @@ type Client struct {
 	SecretKey string
 	KeysFrom  string       // where the keys are configured, for messages
 	HTTP      *http.Client // nil is http.DefaultClient
+	// MaySendSecret allows HTTP Basic authentication to a server that knows no signatures. Any server can claim that, so
+	// only the operator may decide it.
+	MaySendSecret bool
 }
 
 // responseBytesMax limits a response, or one line of a stream, such as a report with its list of problems.
@@ -24,23 +36,86 @@ const responseBytesMax = 64 << 20
 // Ready returns nil if the process serves reads and writes, and otherwise the reason why it does not. It needs no
 // credentials.
 func (c *Client) Ready(ctx context.Context) error {
-	return Command[None]{pattern: "GET /health/ready"}.Call(ctx, c, None{})
+	return Command[None]{pattern: "GET /health/ready"}.Call(ctx, &Client{Base: c.Base, HTTP: c.HTTP}, None{})
 }
 
-// send returns an error unless the status is 200.
-func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
-	req, err := http.NewRequestWithContext(ctx, method, c.Base+path, body)
-	if err != nil {
-		return nil, err
+// request is a call before its authentication.
+type request struct {
+	method string
+	target string // path and query, without the path of Client.Base, which a proxy removes
+	body   []byte
+}
+
+// response has the status 200.
+type response struct {
+	*http.Response
+	key *seal.Key // of the request; nil if it was not signed
+}
+
+// send returns an error unless the status is 200. It repeats only requests that were rejected before they had an
+// effect.
+func (c *Client) send(ctx context.Context, r request) (response, error) {
+	if c.AccessKey == "" {
+		return c.do(ctx, r, http.Header{})
 	}
-	req.SetBasicAuth(c.AccessKey, c.SecretKey)
-	client := c.HTTP
-	if client == nil {
-		client = http.DefaultClient
+	resp, err := c.sendSigned(ctx, r, time.Now())
+	refused, ok := errors.AsType[*RefusedError](err)
+	if !ok {
+		return resp, err
 	}
-	resp, err := client.Do(req)
+	if now, ok := serverTime(refused.header, resp.key); ok {
+		return c.sendSigned(ctx, r, now)
+	}
+	switch {
+	case !knowsNoSignatures(refused):
+		return resp, err
+	case c.MaySendSecret:
+		basic := http.Request{Header: http.Header{}}
+		basic.SetBasicAuth(c.AccessKey, c.SecretKey)
+		return c.do(ctx, r, basic.Header)
+	}
+	// With this status, callers that wait for a server also wait for its upgrade.
+	return resp, &RefusedError{Status: http.StatusNotImplemented, Text: fmt.Sprintf(
+		"%s accepts no signed requests, like releases before 0.5.0. Upgrade it, or add --legacy-auth=send to send it the secret key", c.Base)}
+}
+
+// sendSigned returns the key of the request even with an error.
+func (c *Client) sendSigned(ctx context.Context, r request, at time.Time) (response, error) {
+	nonce := rand.Text()
+	key := bodyKey(c.SecretKey, nonce)
+	if len(r.body) > 0 {
+		r.body = key.Seal(r.body, sealedRequest)
+	}
+	signed := &sigv4.Request{Method: r.method, Host: anyHost, Header: http.Header{nonceHeader: {nonce}}, BodySHA256: hashOf(r.body)}
+	signed.Path, signed.Query, _ = strings.Cut(r.target, "?")
+	sigv4.NewVerifier().Sign(signed, sigv4.Keys{AccessKey: c.AccessKey, SecretKey: c.SecretKey}, signingRegion, signingService, at)
+	resp, err := c.do(ctx, r, signed.Header)
+	resp.key = key
+	return resp, err
+}
+
+// serverTime returns the content of an authentic clockHeader.
+func serverTime(h http.Header, key *seal.Key) (time.Time, bool) {
+	sealed, _ := base64.StdEncoding.DecodeString(h.Get(clockHeader)) // each error leads to the next one
+	text, _ := key.Open(sealed, sealedClock)
+	now, err := time.Parse(time.RFC3339, string(text))
+	return now, err == nil
+}
+
+// knowsNoSignatures recognizes the releases before 0.5.0. Except for the first, they take a signed request for S3's.
+func knowsNoSignatures(e *RefusedError) bool {
+	return e.header.Get(rpc.AddressHeader) == "admin" || e.Status == http.StatusUnauthorized && strings.HasSuffix(e.Text, "(HTTP Basic)")
+}
+
+func (c *Client) do(ctx context.Context, r request, header http.Header) (response, error) {
+	req, err := http.NewRequestWithContext(ctx, r.method, c.Base+r.target, bytes.NewReader(r.body))
 	if err != nil {
-		return nil, explainTransportError(c.Base, err)
+		return response{}, err
+	}
+	req.Header = header
+	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
+	if err != nil {
+		return response{}, explainTransportError(c.Base, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()
@@ -49,9 +124,9 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 		if other := describeOtherService(c.Base, resp, text); other != "" {
 			text = []byte(other)
 		}
-		return nil, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), unknown: unknown}
+		return response{}, &RefusedError{Status: resp.StatusCode, Text: strings.TrimSpace(string(text)), NewNode: parseNewNode(resp.Header), unknown: unknown, header: resp.Header}
 	}
-	return resp, nil
+	return response{Response: resp}, nil
 }
 
 // RefusedError is a response of the admin API with a status other than 200, so the server is reachable.
@@ -61,6 +136,7 @@ type RefusedError struct {
 	NewNode *NewNode // nil unless the server says that it belongs to no cluster
 
 	unknown bool // the server does not have the route
+	header  http.Header
 }
 
 func (e *RefusedError) Error() string {

@@ -22,7 +22,7 @@ func TestRootSecretIsComparedOnlyAfterTheDelay(t *testing.T) {
 		h := &authorizer{cfg: Config{AccessKey: "root", SecretKey: "secret", Guard: delayingGuard{result: result}}}
 		r := httptest.NewRequest("GET", "/", nil)
 		r.SetBasicAuth("root", "secret")
-		if _, err := h.allow(r, &routing.Route{}); (err == nil) != admitted {
+		if _, _, err := h.authenticate(r, &routing.Route{}); (err == nil) != admitted {
 			t.Errorf("after %v: got %v", result, err)
 		}
 	}

@@ -73,15 +73,18 @@ func (e Endpoint[Req, Resp]) Handle(fn func(context.Context, Req) (Resp, error))
 		if err != nil || o.has(emptyResponse) {
 			return nil
 		}
-		w.Header().Set("Content-Type", "application/json")
 		if o.has(noStore) {
 			w.Header().Set("Cache-Control", "no-store")
 		}
-		enc := json.NewEncoder(w)
+		var text bytes.Buffer
+		enc := json.NewEncoder(&text)
 		if !o.has(compactJSON) {
 			enc.SetIndent("", "  ")
 		}
-		return enc.Encode(out)
+		if err := enc.Encode(out); err != nil {
+			return err
+		}
+		return writeDocument(ctx, w, text.Bytes())
 	})
 }
 
@@ -97,7 +100,13 @@ func (e Endpoint[Req, Resp]) Call(ctx context.Context, c *Client, in Req) (out R
 	if reflect.TypeFor[Resp]().Kind() == reflect.Pointer { // null must not reset it
 		into = out
 	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, responseBytesMax)).Decode(into)
+	body := io.LimitReader(resp.Body, responseBytesMax)
+	if resp.key != nil {
+		body, err = readSealed(body, resp.key)
+	}
+	if err == nil {
+		err = json.NewDecoder(body).Decode(into)
+	}
 	if v, ok := into.(interface{ validate() error }); ok && err == nil {
 		err = v.validate()
 	}
@@ -144,12 +153,12 @@ func (o operation[Req]) handler(response string, serve func(context.Context, htt
 	return h
 }
 
-func (o operation[Req]) send(ctx context.Context, c *Client, in Req) (*http.Response, error) {
+func (o operation[Req]) send(ctx context.Context, c *Client, in Req) (response, error) {
 	r := o.encode(in)
 	if r.err != nil {
-		return nil, r.err
+		return response{}, r.err
 	}
-	return c.send(ctx, r.method, strings.TrimSuffix(r.path+"?"+r.query.Encode(), "?"), bytes.NewReader(r.body))
+	return c.send(ctx, request{r.method, strings.TrimSuffix(r.path+"?"+r.query.Encode(), "?"), r.body})
 }
 
 // refuse responds with an error that occurred before the first byte of the response.

@@ -141,7 +141,7 @@ func TestEventsNeedRoot(t *testing.T) {
 		"GET /v1/events/stream", "GET /v1/events/dead", "POST /v1/events/replay",
 	} {
 		method, path, _ := strings.Cut(way, " ")
-		_, err := (&Client{Base: c.Base, AccessKey: "AK", SecretKey: "no"}).send(t.Context(), method, path, nil)
+		_, err := (&Client{Base: c.Base, AccessKey: "AK", SecretKey: "no"}).send(t.Context(), request{method, path, nil})
 		var refused *RefusedError
 		if !errors.As(err, &refused) || refused.Status != http.StatusUnauthorized {
 			t.Errorf("%s: %v, want 401", way, err)
@@ -149,13 +149,13 @@ func TestEventsNeedRoot(t *testing.T) {
 	}
 	for _, way := range []string{"GET /v1/events/stream?follow=perhaps", "POST /v1/events/replay?dead=x", "POST /v1/events/replay?dead=true&from=begin", "GET /v1/events/dead?limit=0", "DELETE /v1/events/targets/t?force=2"} {
 		method, path, _ := strings.Cut(way, " ")
-		_, err := c.send(t.Context(), method, path, nil)
+		_, err := c.send(t.Context(), request{method, path, nil})
 		var refused *RefusedError
 		if !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
 			t.Errorf("%s: %v", way, err)
 		}
 	}
-	_, err := c.send(t.Context(), http.MethodPut, "/v1/events/targets", strings.NewReader(`{"name":"t","colour":"red"}`))
+	_, err := c.send(t.Context(), request{http.MethodPut, "/v1/events/targets", []byte(`{"name":"t","colour":"red"}`)})
 	var refused *RefusedError
 	if !errors.As(err, &refused) || refused.Status != http.StatusBadRequest {
 		t.Errorf("a setting that there is not: %v", err)

@@ -21,6 +21,9 @@ type Addresses struct {
 	S3      string `json:"s3"`       // HOST:PORT
 	Region  string `json:"region"`
 	TLSCert string `json:"tls_cert,omitempty"` // absolute
+
+	AdminTLS   bool `json:"admin_tls,omitempty"`
+	Signatures bool `json:"signatures,omitempty"` // the admin API accepts signed requests; false before 0.5.0
 }
 
 // ReadAddresses returns the addresses of the server that last ran in dir, or nil if they are unknown. They are unknown

@@ -47,7 +47,11 @@ type Config struct {
 	DataDir string `name:"data-dir" short:"d" env:"CAIRN_DATA_DIR" default:"${data_dir}" placeholder:"DIR" group:"start" help:"Directory for credentials.json and, without --drive, for the drives (default ${data_dir}). Created if missing."`
 	Listen  string `name:"listen" short:"l" env:"CAIRN_LISTEN" default:"${listen}" placeholder:"HOST:PORT" group:"start" help:"Address of the S3 API (default ${listen}). Use :9000 to listen on all interfaces."`
 
-	AdminListen string `name:"admin-listen" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT" group:"start" help:"Address of the metrics, health checks and admin API, used by 'cairn status' (default ${admin_listen}). It speaks plain HTTP: keep it on a private network."`
+	AdminListen string `name:"admin-listen" env:"CAIRN_ADMIN_LISTEN" default:"${admin_listen}" placeholder:"HOST:PORT" group:"start" help:"Address of the metrics, health checks and admin API, used by 'cairn status' (default ${admin_listen}). Without --admin-tls, keep it on a private network."`
+
+	AdminTLS   bool       `name:"admin-tls" env:"CAIRN_ADMIN_TLS" group:"start" help:"Use TLS at the admin address, with the certificate of --tls-cert. Health checks and metrics then need https:// too."`
+	AdminCA    string     `name:"admin-ca" env:"CAIRN_ADMIN_CA" placeholder:"FILE" group:"start" help:"The authority (PEM) that signed the certificates of --peers, unless they have this node's certificate. By default, the system's authorities."`
+	LegacyAuth LegacyAuth `name:"legacy-auth" env:"CAIRN_LEGACY_AUTH" default:"accept" placeholder:"accept|off|send" group:"start" help:"Releases before 0.5.0 send secret keys in clear text. accept, the default, lets their commands and your scripts use HTTP Basic authentication at the admin address; off rejects it. send also sends secrets to peers and sites of those releases. Use the same value on every node."`
 
 	ConsoleListen string      `name:"console-listen" env:"CAIRN_CONSOLE_LISTEN" default:"${console_listen}" placeholder:"HOST:PORT|off" group:"start" help:"Address of the web console (default ${console_listen}); off disables it. If another process uses the default address, the server starts without a console. It uses TLS if S3 does."`
 	ConsoleLogins []LoginSpec `name:"console-login" env:"CAIRN_CONSOLE_LOGIN" sep:";" placeholder:"issuer=URL,role=ARN" group:"start" help:"Allow users to sign in to the console through an identity provider (OpenID Connect), with the permissions of a role. First register the provider with 'aws iam create-open-id-connect-provider'. Optional: name=TEXT for the button, client=ID, scopes=profile+email+groups, and secret-file=FILE for the provider's client secret. Repeat it for more (in the variable, separate them with ';'). Use the same value on every node."`
@@ -60,7 +64,7 @@ type Config struct {
 	Node             string   `name:"node" env:"CAIRN_NODE" placeholder:"NAME" group:"cluster" help:"This node's name, unique in the cluster and permanent. Without any flag of this section, cairn runs a single-node store."`
 	Zone             string   `name:"zone" env:"CAIRN_ZONE" placeholder:"NAME" group:"cluster" help:"The zone of a new node and its drives. Not needed if all nodes are in one place. To change it later, use 'cairn cluster set-zone'."`
 	Machine          string   `name:"machine" env:"CAIRN_MACHINE" placeholder:"NAME" group:"cluster" help:"The physical machine of this node. Nodes with the same name fail together. Without it, cairn recognizes containers of one host, but not virtual machines."`
-	ClusterInit      bool     `name:"cluster-init" env:"CAIRN_CLUSTER_INIT" group:"cluster" help:"Create a new cluster with this as its first node. Has no effect after the node belongs to that cluster. Rejected if the node has other data, or if a node of a cluster calls it or responds at an address of --join."`
+	ClusterInit      bool     `name:"cluster-init" env:"CAIRN_CLUSTER_INIT" group:"cluster" help:"Create a new cluster with this as its first node. Prefer 'cairn cluster init', which cannot be left in the configuration. Has no effect after the node belongs to that cluster. Rejected if the node has other data, or if a node of a cluster calls it or responds at an address of --join."`
 	Join             []string `name:"join" env:"CAIRN_JOIN" placeholder:"HOST:PORT,..." group:"cluster" help:"Cluster addresses of existing nodes, as many as you know. Required for the first start, useful afterwards."`
 	JoinToken        string   `name:"join-token" env:"CAIRN_JOIN_TOKEN" placeholder:"TOKEN|@FILE" group:"cluster" help:"Join token from 'cairn cluster token' on an existing node, or @ and a file that contains it. Required only for the first start."`
 	Peers            []string `name:"peers" env:"CAIRN_PEERS" placeholder:"HOST:PORT,..." group:"cluster" help:"Admin addresses of all nodes, including this one. A new node joins their cluster with the root credentials. A cluster is created only if all of them respond that they have none. Replaces --cluster-init and --join-token."`
@@ -197,7 +201,7 @@ const ConsoleOff = "off"
 func Default() Config {
 	return Config{
 		DataDir: "./data", Listen: "127.0.0.1:9000", AdminListen: "127.0.0.1:9001", ConsoleListen: ConsoleDefault,
-		Zones: 1, DrivesPerZone: 1, DriveRest: "auto", Region: "us-east-1",
+		Zones: 1, DrivesPerZone: 1, DriveRest: "auto", Region: "us-east-1", LegacyAuth: LegacyAccept,
 		MaxRequests: 512, SplitLoad: 2500, BucketGauges: 1000, BufferBytes: 96 << 20,
 		ShutdownBound: 15 * time.Second, ObjectOwnership: "BucketOwnerEnforced", DefaultEncryption: EncryptAES256, LifecycleDay: 24 * time.Hour, RestoreTimeMax: RestoreTimeMax, FinalizeAfter: 24 * time.Hour,
 		AccessLogEvery:  5 * time.Minute,
@@ -248,6 +252,7 @@ func (c *Config) Complete() error {
 	c.trim()
 	c.File.fill(c)
 	c.rootFromEnv()
+	c.ClusterInit = c.ClusterInit || c.FoundingPermitted()
 	if c.InCluster() && c.ClusterListen == "" {
 		c.ClusterListen = ClusterListenDefault
 	}
@@ -282,7 +287,7 @@ func (c *Config) trim() {
 	c.trimCompat()
 	c.Drives = slices.DeleteFunc(c.Drives, func(d DriveSpec) bool { return d == DriveSpec{} })
 	c.ConsoleLogins = slices.DeleteFunc(c.ConsoleLogins, func(l LoginSpec) bool { return l == LoginSpec{} })
-	paths := []*string{&c.DataDir, &c.Apply, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.SealKeyFile}
+	paths := []*string{&c.DataDir, &c.Apply, &c.SimulateNetwork, &c.TLSCert, &c.TLSKey, &c.AdminCA, &c.SealKeyFile}
 	for i := range c.Drives {
 		paths = append(paths, &c.Drives[i].Path)
 	}
@@ -482,6 +487,9 @@ func (c *Config) checkS3(bad func(string, ...any)) {
 	}
 	if (c.TLSCert == "") != (c.TLSKey == "") {
 		bad("tls-cert and tls-key go together: one of them is not set")
+	}
+	if c.AdminTLS && c.TLSCert == "" {
+		bad("admin-tls needs a certificate: set tls-cert and tls-key")
 	}
 }
 

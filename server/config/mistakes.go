@@ -18,7 +18,9 @@ import (
 func (c *Config) checkFirst() error {
 	entries, err := os.ReadDir(c.DataDir)
 	missing := errors.Is(err, fs.ErrNotExist)
-	store := func(e fs.DirEntry) bool { return e.Name() != "lost+found" && e.Name() != CredentialsFile } // credentials are generated before a store is created
+	store := func(e fs.DirEntry) bool { // these exist before a store is created
+		return !slices.Contains([]string{"lost+found", CredentialsFile, FoundingFile}, e.Name())
+	}
 	if err != nil && !missing || slices.ContainsFunc(entries, store) {
 		return nil
 	}

@@ -126,6 +126,7 @@ func (c *Core) addConditions(looks map[cluster.NodeID]*overview.NodeReport, s *s
 		s.Troubles = append(s.Troubles, looks[id].Problems...)
 	}
 	s.Troubles = append(s.Troubles, overview.NodesWithOtherRoot(looks)...)
+	s.Troubles = append(s.Troubles, overview.DifferingSettings(looks)...)
 	s.Troubles = append(s.Troubles, overview.LinkTroubles(c.Controller.Topology(), looks)...)
 	s.Conditions = conditions.Of(conditions.View{Status: s, Now: c.env.Now()})
 	s.Warnings = append(conditions.Warnings(s.Conditions), s.Warnings...)

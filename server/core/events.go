@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 
+	"cairn/cluster"
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/server/events"
@@ -20,7 +21,7 @@ func (c *Core) makeEvents(open func(*metapb.SysTarget) (target.Target, error)) *
 	}
 	return events.New(events.Config{
 		Runner: c.Runner,
-		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey,
+		Meta:   c.Meta, Led: ranges{c.Meta, c.Groups}.Ranges, System: lifecycleMeta{c: c}.system, Bucket: c.Meta.BucketNamed, Workers: c.eventWorkers, Open: open, Kinds: c.env.Kinds, Key: c.eventKey, Unseal: c.unsealTarget,
 		Node: string(c.nodeID()), Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Retention: c.cfg.EventsRetention, RetainBytes: int64(c.cfg.EventsRetainBytes),
 	})
 }
@@ -39,10 +40,8 @@ func (c *Core) eventWorkers(ctx context.Context) (out []status.EventWorker) {
 // eventKeyLabel distinguishes the key from others that are derived from the same secret.
 const eventKeyLabel = "cairn: secrets of event targets, 1"
 
-// eventKey returns the key that seals the targets' secrets. All nodes of a cluster derive it from the key that seals
-// the CA (eventKeys). A cluster without TLS has no secret that all nodes share, because its operator chose so. There,
-// the key only prevents secrets from being read in passing. A single-node store generates a key, if make is set, and
-// stores it in its data directory. NotFound: there is none yet.
+// eventKey returns the key that seals the targets' secrets. For a cluster, see eventKeys. A single-node store generates
+// a key, if make is set, and stores it in its data directory. NotFound: there is none yet.
 func (c *Core) eventKey(make bool) (seal.Key, error) {
 	if c.node != nil {
 		return c.node.eventKeys()[0], nil
@@ -50,8 +49,19 @@ func (c *Core) eventKey(make bool) (seal.Key, error) {
 	return c.localSealKey(escrow.EventsKey(), make)
 }
 
-// eventKeys returns keysOf for the targets' secrets.
-func (n *node) eventKeys() []seal.Key { return n.keysOf(eventKeyLabel) }
+// eventKeys returns keysOf for the targets' secrets. A cluster without TLS has no secret of its own, so that key only
+// prevents them from being read in passing. There, keys from the operator's seal keys come first, once all nodes know
+// of them.
+func (n *node) eventKeys() []seal.Key {
+	var own []seal.Key
+	for i := range n.operatorKeys {
+		own = append(own, escrow.DeriveKey(n.operatorKeys[i][:], eventKeyLabel))
+	}
+	if len(own) == 0 || n.c.Controller == nil || n.c.Controller.Topology().Format < cluster.Format5 {
+		return append(n.keysOf(eventKeyLabel), own...)
+	}
+	return append(own, n.keysOf(eventKeyLabel)...)
+}
 
 // keysOf returns the key that currently seals what the label names and, while the cluster CA is being replaced, the
 // previous one, too.
@@ -85,20 +95,26 @@ func (c *Core) unsealFormer(t *metapb.SysTarget) (secrets map[string]string, err
 	return nil, err
 }
 
+// unsealTarget returns the secrets of a target, whichever key of this store has sealed them.
+func (c *Core) unsealTarget(t *metapb.SysTarget) (map[string]string, error) {
+	if len(t.Secrets) == 0 {
+		return nil, nil
+	}
+	key, err := c.eventKey(false)
+	if err != nil {
+		return nil, err
+	}
+	if secrets, err := catalog.Unseal(key, t); err == nil {
+		return secrets, nil
+	}
+	return c.unsealFormer(t)
+}
+
 // openTarget opens a target as it is configured. It returns nil for the kind log.
 func (c *Core) openTarget(t *metapb.SysTarget) (target.Target, error) {
-	var secrets map[string]string
-	if len(t.Secrets) > 0 {
-		key, err := c.eventKey(false)
-		if err != nil {
-			return nil, err
-		}
-		if secrets, err = catalog.Unseal(key, t); err != nil {
-			secrets, err = c.unsealFormer(t)
-		}
-		if err != nil {
-			return nil, err
-		}
+	secrets, err := c.unsealTarget(t)
+	if err != nil {
+		return nil, err
 	}
 	return c.env.Kinds.Open(t, secrets)
 }

@@ -25,6 +25,7 @@ import (
 	"cairn/cluster/pki"
 	"cairn/cluster/raftrpc"
 	"cairn/cluster/rpc"
+	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/server/events/target/catalog"
@@ -62,6 +63,8 @@ type node struct {
 	replaced chan struct{}                // poked when the node needs a certificate of another authority
 	sealed   []byte                       // the sealed CA, if this start creates the store
 
+	operatorKeys []seal.Key // the configured seal keys; only in plaintext
+
 	sim    *netsim.Sim // nil unless configured
 	dial   Dial
 	client *rpc.Client
@@ -85,6 +88,11 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	advertise, err := c.cfg.Advertise()
 	if err != nil {
 		return nil, err
+	}
+	if c.cfg.ClusterPlaintext {
+		if n.operatorKeys, err = c.cfg.SealKeys(); err != nil {
+			return nil, err
+		}
 	}
 	cfg.Node = n.self
 	cfg.Cluster = &controller.Cluster{
@@ -476,7 +484,7 @@ func (n *node) rejoinAdvice() string {
 func (n *node) join(ctx context.Context, cfg *controller.Config, advertise, text string) error {
 	if text == "" {
 		return errs.Newf(errs.InvalidArgument, "start", cfg.DataDir,
-			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (--cluster-init). %s", n.self, n.rejoinAdvice())
+			"node %s belongs to no cluster yet: let it join one with the token that 'cairn cluster token' prints on a member (--join-token), or create a new one (docs/cluster.md). %s", n.self, n.rejoinAdvice())
 	}
 	token, err := pki.ParseToken(text)
 	if err != nil {

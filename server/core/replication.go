@@ -7,6 +7,7 @@ import (
 	"cairn/proto/sitepb"
 	"cairn/s3api/credentials"
 	"cairn/s3api/ruleauth"
+	"cairn/server/config"
 	"cairn/server/migration/importer"
 	"cairn/server/replication/failover"
 	"cairn/server/replication/replicate"
@@ -21,7 +22,7 @@ func (c *Core) makeReplication(pageRows int) {
 	c.Failover = failover.New(failover.Config{
 		Runner: c.Runner,
 		Meta:   c.Meta, Objects: c.Objects, Identities: c.Identities, Sites: c.Sites, Region: c.cfg.Region, Accounts: Accounts(&c.cfg), Leads: c.leadsSystem, Now: c.env.Now, Logger: c.env.Logger,
-		Keys: c.Keys,
+		Keys: c.Keys, MaySendSecrets: c.cfg.LegacyAuth == config.LegacySend,
 		Queues: func(ctx context.Context, bucket string) ([]status.Replication, error) {
 			return c.Replication.Status(ctx, bucket)
 		},

@@ -52,6 +52,8 @@ type Config struct {
 	Kinds catalog.Catalog
 	// Key returns the key that seals the secrets of targets. NotFound: it does not exist yet, and make is not set.
 	Key func(make bool) (seal.Key, error)
+	// Unseal returns the secrets of a target, which a former key may have sealed.
+	Unseal func(*metapb.SysTarget) (map[string]string, error)
 
 	Node        string // name of this process in the status of its work; may be ""
 	Now         func() time.Time
@@ -174,11 +176,7 @@ func (e *Events) HasSecrets(ctx context.Context, name string, secrets map[string
 	if err != nil || len(t.Secrets) == 0 {
 		return len(secrets) == 0, err
 	}
-	key, err := e.cfg.Key(false)
-	if err != nil {
-		return false, err
-	}
-	stored, err := catalog.Unseal(key, t)
+	stored, err := e.cfg.Unseal(t)
 	same := 1
 	for name, secret := range secrets {
 		same &= subtle.ConstantTimeCompare([]byte(secret), []byte(stored[name]))

@@ -196,6 +196,10 @@ func TestUpgradeSwitchesToPeers(t *testing.T) {
 	old.runs(release{commit: releasedThird}.binary).launch()
 	store := wantOneCluster(t, old)
 	pods[1].launch()
+	waitReason(t, pods[1], "--legacy-auth=send")
+	pods[1].stop(startTimeout)
+	pods[1].args = append(pods[1].args, "--legacy-auth=send")
+	pods[1].launch()
 	wantOneCluster(t, pods...)
 	old.stop(startTimeout)
 	old.args = withPeers

@@ -20,6 +20,8 @@ func clockDecisions() map[string]string {
 		"cmd/cairn/cli.readTime":  shown,
 		"cmd/cairn/cli.wallClock": "today and yesterday mean the days of the operator's own clock",
 
+		"server/admin.checkSignatureTime": received,
+
 		// What the clocks themselves are judged by.
 		"cluster.Ago":                      "it finds times that were stored while a clock was ahead",
 		"cluster.Reached":                  "it is the store's proven time",

@@ -66,6 +66,8 @@ func destroyers() map[string]proof {
 		"cmd/cairn-minio/mc.removeExtra":     {"a file in the target of a mirror", "the user asked for it, and the whole source was read without it", "cmd/cairn-minio TestImageCommandsWorkAsProcesses"},
 		"cmd/cairn/cli.save":                 {"a context", "the user asked for it with --replace, and the new one works", "cmd/cairn/cli TestContextsNeverMixStores"},
 		"cmd/cairn/cli.removeContext":        {"a context", "the user named it, and a name cannot be a path", "cmd/cairn/cli TestContextsNeverMixStores"},
+		"server/config.PermitFounding":       {"the permission to create a cluster", "it is empty", ""},
+		"server/config.EndFounding":          {"the permission to create a cluster", "it is empty", ""},
 		"server/config.Save":                 {"the addresses of an earlier start", derived, ""},
 		"cmd/cairn/cli.checkWritable":        {"the file by which a path is tried", scratch, ""},
 		"cmd/cairn/cli.writeNew":             {"a file that could not be written", scratch, ""},

@@ -44,7 +44,7 @@ type machine struct {
 	drives    []*disk
 	witness   bool // its drives have the label meta
 	clock     bubble.Clock
-	bootstrap string   // the setting with which it creates or joins its cluster, until it has done so
+	bootstrap string   // the setting with which it joins its cluster, until it has done so
 	process   *process // nil: the machine is off
 	lost      bool     // permanently
 	leaving   bool

@@ -125,7 +125,7 @@ func operatorOperations() []operation {
 		{name: "status", weight: 2, run: checkStatus},
 		{name: "verify", weight: 1, commands: "verify", run: verify},
 		{name: "settle", weight: 1, commands: "drive replace", run: settle},
-		{name: "start", weight: 8, commands: "server", run: startMachines},
+		{name: "start", weight: 8, commands: "server,cluster init", run: startMachines},
 		{name: "finalize", weight: 8, commands: "cluster finalize", run: finalize},
 		{name: "upload-across-restarts", feature: clusterFaults, weight: 1, run: uploadAcrossRestarts, disruptive: true},
 		{name: "upload-across-reset", feature: clusterFaults, weight: 1, run: uploadAcrossReset, disruptive: true},

@@ -139,12 +139,15 @@ func (s *site) installMachine(m *machine) error {
 	if m != s.machines[0] {
 		return s.join(m)
 	}
-	m.bootstrap = "cluster-init: true"
+	if s.layout.cluster {
+		if _, err := m.run("cluster init", "--config", m.configFile()); err != nil {
+			return err
+		}
+	}
 	m.start()
 	if !eventually(startTimeout, m.ready) {
 		return fmt.Errorf("%s does not start: %s", m.name, s.lastExit)
 	}
-	m.bootstrap = ""
 	return nil
 }
 

@@ -75,7 +75,8 @@ func (s *ownSettings) Validate() error {
 
 // client asks there, without keys.
 func (a adminAddress) client(d Deps) *admin.Client {
-	return &admin.Client{Base: string(a), HTTP: &http.Client{Transport: newTransport(d)}}
+	client, _ := d.selected.connection.client(d, string(a))
+	return client
 }
 
 // idleConnsMax is enough for the commands that send requests in parallel.

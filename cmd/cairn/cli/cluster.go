@@ -17,6 +17,8 @@ import (
 )
 
 type clusterCmd struct {
+	Init clusterInitCmd `cmd:"" effect:"changes" help:"Let the next start of this node create a cluster."`
+
 	Token tokenCmd `cmd:"" effect:"changes" help:"Create join tokens for new nodes."`
 	Split splitCmd `cmd:"" effect:"changes" help:"Split a metadata range now."`
 	Leave leaveCmd `cmd:"" also:"remove" effect:"removes" help:"Remove a node from the cluster after moving its data to other nodes."`

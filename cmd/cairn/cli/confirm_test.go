@@ -64,7 +64,12 @@ func TestConfirm(t *testing.T) {
 			t.Errorf("%q is not tried", name)
 		}
 	}
+	t.Setenv("CAIRN_LEGACY_AUTH", "send") // like an older release, this server cannot seal its responses
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.Header.Get("Authorization"), "/cairn/admin/") {
+			http.Error(w, "keys are needed (HTTP Basic)", http.StatusUnauthorized)
+			return
+		}
 		if r.Method != http.MethodGet {
 			changed++
 		}

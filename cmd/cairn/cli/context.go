@@ -41,8 +41,9 @@ type contextAddCmd struct {
 	AccessKey   string       `name:"access-key" required:"" placeholder:"KEY" help:"The access key of root or of a user."`
 	SecretFile  string       `name:"secret-key-file" required:"" placeholder:"FILE" help:"A text file with the secret key, or - for the standard input. The context stores a copy."`
 	CA          string       `name:"ca" placeholder:"FILE" help:"The certificate (PEM) of the authority that signed the store's certificates. By default, the system's authorities."`
-	NoTLS       bool         `name:"no-tls" help:"Allow http:// to another machine. Anyone on the network can then read the secret key."`
+	NoTLS       bool         `name:"no-tls" help:"Allow http:// to another machine. Anyone on the network can then read objects and names."`
 	Replace     bool         `name:"replace" help:"Replace a context with the same name."`
+	legacyFlag  `embed:""`
 	messageFlag `embed:""`
 }
 
@@ -83,7 +84,7 @@ func (a *contextAddCmd) read() (c *storeContext, err error) {
 	}
 	for _, address := range []string{string(c.Admin), c.Endpoint} {
 		if strings.HasPrefix(address, "http:") && !isLoopback(address) && !a.NoTLS {
-			return nil, fmt.Errorf("%s does not use TLS: use a proxy with https:// or an SSH tunnel, or add --no-tls in a network that you trust", address)
+			return nil, fmt.Errorf("%s does not use TLS: use https:// or an SSH tunnel, or add --no-tls in a network that you trust", address)
 		}
 	}
 	if c.CA, err = readCA(a.CA); err != nil {

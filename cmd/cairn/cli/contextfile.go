@@ -15,6 +15,7 @@ import (
 	"cairn/s3api/client"
 	"cairn/s3api/sigv4"
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/storage/textfile"
 	"cairn/storage/vfsx"
 )
@@ -104,7 +105,10 @@ func (c *storeContext) client(d Deps) (*admin.Client, error) {
 	}
 	// Go would repeat the credentials after a redirect to another port of the same host.
 	direct := &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	return &admin.Client{Base: string(c.Admin), AccessKey: c.AccessKey, SecretKey: c.SecretKey, KeysFrom: contextSource + c.Name, HTTP: direct}, nil
+	return &admin.Client{
+		Base: string(c.Admin), AccessKey: c.AccessKey, SecretKey: c.SecretKey, KeysFrom: contextSource + c.Name, HTTP: direct,
+		MaySendSecret: d.selected.connection.legacy == config.LegacySend,
+	}, nil
 }
 
 func (c *storeContext) s3(ctx context.Context, d Deps) (*client.Client, error) {

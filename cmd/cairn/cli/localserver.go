@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"syscall"
 
 	"cairn/server/admin"
@@ -30,10 +29,16 @@ func (s selection) adminDefaulted() bool {
 // directory.
 func localClient(d Deps, cfg *config.Config, at adminAddress) *admin.Client {
 	local := localServer(d, cfg)
-	if local == nil || !d.selected.adminDefaulted() {
+	if local == nil {
 		return at.client(d)
 	}
-	transport := newTransport(d)
+	client, transport := d.selected.connection.toLocal(local).client(d, localAdminURL(local))
+	if !d.selected.adminDefaulted() {
+		if named := at.client(d); named.Base != client.Base && named.Base != config.AdminURL(here(local.Admin), false) {
+			return named
+		}
+		return client
+	}
 	dial := transport.DialContext
 	transport.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 		if err := checkLocal(ctx, d, local); err != nil { // for each connection: commands that wait outlive servers
@@ -41,16 +46,19 @@ func localClient(d Deps, cfg *config.Config, at adminAddress) *admin.Client {
 		}
 		return dial(ctx, network, address)
 	}
-	return &admin.Client{Base: localAdminURL(local), HTTP: &http.Client{Transport: transport}}
+	return client
 }
 
-func localAdminURL(local *config.Addresses) string { return "http://" + here(local.Admin) }
+func localAdminURL(local *config.Addresses) string {
+	return config.AdminURL(here(local.Admin), local.AdminTLS)
+}
 
 // checkLocal returns nil if the server of a data directory still listens at the addresses that it has saved there.
 func checkLocal(ctx context.Context, d Deps, local *config.Addresses) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	id, err := admin.Identify(ctx, newTransport(d), localAdminURL(local))
+	_, transport := d.selected.connection.toLocal(local).client(d, localAdminURL(local))
+	id, err := admin.Identify(ctx, transport, localAdminURL(local))
 	rolledBack := id.Directory == "" && here(local.Admin) == config.Default().AdminListen // earlier releases have no identity
 	if err != nil || id.Directory == local.ID || rolledBack {
 		return err

@@ -118,23 +118,15 @@ func savedIn(t *testing.T) string {
 	return path
 }
 
-// TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if
-// a verification found problems.
-func TestFullDisk(t *testing.T) {
-	t.Setenv("CAIRN_YES", "true")
-	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})
-	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer full.Close()
+// commandArguments returns valid arguments for every command.
+func commandArguments(t *testing.T) map[string][]string {
 	old := []string{"--endpoint", "https://x.example.com", "--access-key", "KEY", "--secret-key-file", secretFile(t, "secret")}
 	bucket := []string{"b", "--endpoint", publicBuckets(t, func() {})}
 	empty := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<Empty/>") }))
-	defer empty.Close()
+	t.Cleanup(empty.Close)
 	arguments := map[string][]string{ // by command; those without need none
 		"import plan": old, "import start": old, "import status": {}, "import switched": {}, "import compare": {}, "import finish": {}, "import report": {}, "import cancel": {},
-		"cluster check-scale": {"cairn", "6"},
+		"cluster check-scale": {"cairn", "6"}, "cluster init": {},
 
 		"server": nil, "status": {}, "verify": {}, "cluster token": {}, "cluster split": {"2"}, "cluster leave": {"n2"}, "cluster finalize": {}, "cluster rotate-ca": {}, "recover": {}, "cluster pause": {}, "cluster resume": {}, "drive replace": {"n1:/mnt"}, "drive retire": {"n1:/mnt"},
 		"cluster set-zone": {"n2", "b"}, "drive set-zone": {"/mnt", "b"}, "aside delete": {"n1:/mnt/state.corrupt"},
@@ -160,6 +152,20 @@ func TestFullDisk(t *testing.T) {
 		"keys list": {}, "keys show": {"x"}, "keys create": {}, "keys rotate": {"x"}, "keys disable": {"x"}, "keys enable": {"x"}, "keys delete": {"x"}, "keys cancel-deletion": {"x"},
 		"keys export": {filepath.Join(t.TempDir(), "new")}, "keys import": {savedIn(t), "--passphrase", "env:PASSPHRASE"}, "keys service add": {"x", "vault", "http://127.0.0.1:1"}, "keys service remove": {"x"},
 	}
+	return arguments
+}
+
+// TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if
+// a verification found problems.
+func TestFullDisk(t *testing.T) {
+	t.Setenv("CAIRN_YES", "true")
+	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	arguments := commandArguments(t)
 	keys, err := config.ReadCredentials(dir)
 	if err != nil {
 		t.Fatal(err)

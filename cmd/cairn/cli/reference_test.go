@@ -119,7 +119,7 @@ func commandReference(parser *kong.Kong) (page string) {
 			rows += tableRow(codeList(p.Summary()), escapeMarkdown(p.Help))
 		}
 		for _, f := range n.Flags {
-			if !f.Hidden && f.Group == nil && f.Help != "Print JSON, for programs." && !slices.Contains([]string{"config", "data-dir", "admin-listen", "context"}, f.Name) {
+			if !f.Hidden && f.Group == nil && f.Help != "Print JSON, for programs." && !slices.Contains([]string{"config", "data-dir", "admin-listen", "admin-ca", "context"}, f.Name) {
 				rows += tableRow(codeList(f.String()), escapeMarkdown(f.Help))
 			}
 		}

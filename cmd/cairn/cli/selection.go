@@ -28,6 +28,8 @@ type selection struct {
 	context   *storeContext   // if set, the only source of addresses and credentials
 	defaulted map[string]bool // the flags that neither the command line nor a variable or the configuration file sets
 	flags     string          // select the same store in another command; quoted for a shell, each after a space
+
+	connection connection
 }
 
 // remote reports whether the command works on the store of a context.
@@ -38,7 +40,7 @@ func selectStore(parsed *kong.Context, d Deps) (s selection, err error) {
 	if parsed.Selected() == nil {
 		return s, nil
 	}
-	s.defaulted = map[string]bool{}
+	s.defaulted, s.connection = map[string]bool{}, readConnection(parsed.Selected().Flags)
 	for _, f := range parsed.Selected().Flags {
 		s.defaulted[f.Name] = !given(parsed, f)
 		if locatesStore(f) && (isTyped(parsed, f) || len(f.Envs) > 0 && os.Getenv(f.Envs[0]) != "") {

@@ -27,7 +27,8 @@ type tryCmd struct {
 	Endpoint    string        `name:"endpoint" locates:"" allowempty:"" placeholder:"URL" help:"The URL that clients use, such as that of a proxy or load balancer, instead of the server's own address."`
 	Wait        time.Duration `name:"timeout" aliases:"wait" placeholder:"DURATION" help:"How long to retry until the test succeeds. Also: --wait."`
 
-	messageFlag `embed:""`
+	connectionFlags `embed:""`
+	messageFlag     `embed:""`
 }
 
 // tryTimeout is how long one round may take.

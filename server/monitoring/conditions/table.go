@@ -146,6 +146,12 @@ func ofKeys() []Row {
 		Do:    "Clients that use the root credentials get InvalidAccessKeyId there. Copy credentials.json from another node's data directory, or configure the same root credentials. Then restart the node",
 		find:  reported("credentials"),
 	}, {
+		Name: "settings", Severity: status.Warning, After: 15 * time.Minute,
+		When:  "a setting that must be equal on all nodes differs",
+		Title: "The setting %s differs between nodes",
+		Do:    "Configure the same value on all nodes, and restart those that change, one at a time",
+		find:  reported("settings"),
+	}, {
 		Name: "certificate", Severity: status.Warning,
 		When:  "a certificate expires soon and was not renewed",
 		Title: "A certificate expires soon",

@@ -47,6 +47,8 @@ type NodeReport struct {
 
 	DamagedMetadata []status.Problem `json:"damaged_metadata,omitempty"` // found by the latest scrub of its drives
 
+	Settings map[string]string `json:"settings,omitempty"` // see config.Config.Shared
+
 	UploadRepairs int64 `json:"upload_repairs,omitempty"` // chunks of its open uploads that wait for shards
 
 	Interrupted map[storage.PGID]int64 `json:"interrupted,omitempty"` // see repair.Interrupted.Bytes

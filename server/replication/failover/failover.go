@@ -78,6 +78,8 @@ type Config struct {
 	Now         func() time.Time
 	Logger      *slog.Logger
 	Runner      *worker.Runner // lists the loops; may be nil
+
+	MaySendSecrets bool // in clear text, to a release before 0.5.0
 }
 
 const (
@@ -197,7 +199,7 @@ func needsRootError() error {
 }
 
 // dispatch authorizes and handles a call of failover.proto.
-func (s *Service) dispatch(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error) {
+func (s *Service) dispatch(ctx context.Context, acct objects.Account, secret, call string, message []byte) ([]byte, error) {
 	if call == sitepb.CallHomes {
 		return serve(ctx, message, func(ctx context.Context, in *sitepb.HomesRequest) (*sitepb.HomesResponse, error) {
 			return s.serveHomes(ctx, acct, in)
@@ -216,7 +218,12 @@ func (s *Service) dispatch(ctx context.Context, acct objects.Account, call strin
 	case sitepb.CallItems:
 		return serve(ctx, message, s.serveItems)
 	case sitepb.CallApply:
-		return serve(ctx, message, s.serveApply)
+		return serve(ctx, message, func(ctx context.Context, in *sitepb.ApplyRequest) (*sitepb.ApplyResponse, error) {
+			if err := openItems(in.Items, secret); err != nil {
+				return nil, err
+			}
+			return s.serveApply(ctx, in)
+		})
 	case sitepb.CallUsage:
 		return serve(ctx, message, s.serveUsage)
 	case sitepb.CallVersions:
@@ -250,11 +257,17 @@ func (s *Service) call(ctx context.Context, at, name string, in, out site.Messag
 // one.
 func (s *Service) callWithFence(ctx context.Context, at, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
 	link, err := s.cfg.Sites.Link(ctx, at)
-	if err == nil {
-		err = link.Fenced(outgoingFencer{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }}).Call(ctx, &site.Call{Name: name, In: in, Out: out})
-	}
 	if err != nil {
 		return nil, fmt.Errorf("site %s: %s", at, printable(err.Error()))
+	}
+	return s.callLink(ctx, link, name, in, out)
+}
+
+// callLink is callWithFence for a call that depends on the site's settings, which may change at any time.
+func (s *Service) callLink(ctx context.Context, link *site.Link, name string, in, out site.Message) (reply *sitepb.Fence, err error) {
+	fenced := link.Fenced(outgoingFencer{Service: s, to: link.Site.Store, reply: func(f *sitepb.Fence) { reply = f }})
+	if err := fenced.Call(ctx, &site.Call{Name: name, In: in, Out: out}); err != nil {
+		return nil, fmt.Errorf("site %s: %s", link.Site.Name, printable(err.Error()))
 	}
 	return reply, nil
 }

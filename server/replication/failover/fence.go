@@ -276,8 +276,8 @@ func (s *Service) trustedStore(ctx context.Context, acct objects.Account, bucket
 	return f.Store, nil
 }
 
-// Serve handles a call of failover.proto from another site.
-func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, message []byte) ([]byte, error) {
+// Serve handles a call of failover.proto from another site, which has signed it with secret.
+func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call string, message []byte) ([]byte, error) {
 	if err := s.ready(); err != nil {
 		return nil, err
 	}
@@ -286,7 +286,7 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, 
 		return nil, malformedError()
 	}
 	if f == nil {
-		return s.dispatch(ctx, acct, call, message)
+		return s.dispatch(ctx, acct, secret, call, message)
 	}
 	// This comes first, so that a store knows that it is behind before the call gives it a role or a home.
 	c := fenceExchange{store: f.Store}
@@ -306,7 +306,7 @@ func (s *Service) Serve(ctx context.Context, acct objects.Account, call string, 
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.dispatch(ctx, acct, call, message)
+	out, err := s.dispatch(ctx, acct, secret, call, message)
 	if err != nil {
 		return nil, err
 	}

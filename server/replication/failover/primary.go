@@ -194,19 +194,16 @@ func (s *Service) push(ctx context.Context, role *roleRow) (sent push, problems 
 	}
 	rejected := map[string]bool{}
 	for items := differences(snap, theirs); len(items) > 0; {
-		in, out := &sitepb.ApplyRequest{Store: s.self(), Ticket: ticket, Items: items[:batchSize(items)]}, &sitepb.ApplyResponse{}
-		if err := s.call(ctx, role.Site, sitepb.CallApply, in, out); err != nil {
+		results, err := s.sendItems(ctx, role.Site, ticket, items[:batchSize(items)])
+		if err != nil {
 			return sent, nil, err
 		}
-		if len(out.Problems) != len(in.Items) {
-			return sent, nil, fmt.Errorf("site %s returned %d results for %d changes", role.Site, len(out.Problems), len(in.Items))
-		}
-		for i, p := range out.Problems {
+		for i, p := range results {
 			if p != "" {
 				rejected[items[i].Key], problems = true, append(problems, printable(p))
 			}
 		}
-		items = items[len(in.Items):]
+		items = items[len(results):]
 	}
 	if err := s.recordShared(ctx, snap.slots()); err != nil {
 		return sent, nil, err

@@ -535,6 +535,17 @@ func advisedStates() []advised {
 			c1.must(config.PutCredentials(c1.dir, right))
 			c1.start()
 		}},
+		{name: "other setting", nodes: []string{"a1", "b1", "c1"}, id: "settings:split-load", words: true, cause: func(s *advisedStore) {
+			c1 := s.nodes["c1"]
+			c1.halt()
+			c1.setting("split-load", "7000")
+			c1.start()
+		}, last: func(s *advisedStore) {
+			c1 := s.nodes["c1"]
+			c1.halt()
+			c1.setting("split-load", "")
+			c1.start()
+		}},
 		{name: "node lost", nodes: []string{"a1", "b1", "c1", "c2"}, id: "node-away:c2", cause: func(s *advisedStore) { s.nodes["c2"].halt() }},
 		{name: "node reinstalled", from: "exists and is down. If this is the same machine", nodes: []string{"a1", "b1", "c1", "c2"}, cause: func(s *advisedStore) {
 			s.nodes["c2"].halt()

@@ -56,7 +56,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 		t.Run("cluster", func(t *testing.T) { twoNodes(t, unpacked(t, "first"), unpacked(t, "second"), joining[i:i+3]) })
 	}
 	t.Run("grow", func(t *testing.T) {
-		first := "cairn server --cluster-init --node a1 --zone a --drive path=/mnt/disk1"
+		first := "cairn server --node a1 --zone a --drive path=/mnt/disk1"
 		c := unpacked(t, "c1")
 		twoNodes(t, unpacked(t, "a1"), c, []string{first, documented(t, "cluster.md", "grow"), inline(t, "cluster.md", "cairn server --node")})
 	})
@@ -160,7 +160,7 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 	if dir != "" { // the page begins with a single-node store there
 		a.sh("cd /srv\n" + untilReady("cairn", "cairn server "+dir) + stopServer)
 	}
-	a.sh("cd /srv\n" + untilReady("cairn", here(lines[0])) + lines[1])
+	a.sh("cd /srv\ncairn cluster init " + dir + "\n" + untilReady("cairn", here(lines[0])) + lines[1])
 	name := regexp.MustCompile(`\w+\.token`).FindString(lines[1])
 	token := filepath.Join(t.TempDir(), name)
 	run(t, "docker", "cp", a.id+":/srv/"+name, token)
