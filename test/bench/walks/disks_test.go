@@ -20,6 +20,11 @@ type disks struct {
 	mu    sync.Mutex
 	byDir map[string]*disk
 	busy  time.Duration // of all disks
+
+	// pageCache contains all prefetched spans, with the time at which they are loaded. If it is nil, each disk keeps only
+	// its last one, which is enough for a walk.
+	pageCache map[span]time.Time
+	instant   string // the name of a drive whose reads take no time
 }
 
 // disk serves requests in their order.
@@ -64,6 +69,22 @@ func (d *disks) busyTime() time.Duration {
 	return d.busy
 }
 
+// useEmptyPageCache forgets all that was prefetched.
+func (d *disks) useEmptyPageCache() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.pageCache = map[span]time.Time{}
+	for _, k := range d.byDir {
+		k.cached = span{}
+	}
+}
+
+func (d *disks) setInstant(drive string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.instant = drive
+}
+
 // enqueue returns the time until a read is done.
 func (f file) enqueue(off, n int64) time.Duration {
 	f.all.mu.Lock()
@@ -71,6 +92,14 @@ func (f file) enqueue(off, n int64) time.Duration {
 	k := f.disk
 	if k.cached.file == f.name && k.cached.from <= off && off+n <= k.cached.to {
 		return 0
+	}
+	if strings.Contains(f.name, "/"+f.all.instant+"/extents/") {
+		return 0
+	}
+	for s, loaded := range f.all.pageCache {
+		if s.file == f.name && s.from <= off && off+n <= s.to {
+			return time.Until(loaded)
+		}
 	}
 	queued, took := time.Until(k.free), time.Duration(float64(n)/diskRate*float64(time.Second))
 	if queued < 0 || k.last.file != f.name || k.last.to != off { // after a pause, the platter has turned
@@ -87,7 +116,13 @@ func (f file) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f file) Prefetch(off, n int64) error {
-	time.Sleep(f.enqueue(off, n))
+	took := f.enqueue(off, n)
+	f.all.mu.Lock()
+	if f.all.pageCache != nil {
+		f.all.pageCache[span{f.name, off, off + n}] = time.Now().Add(took)
+	}
+	f.all.mu.Unlock()
+	time.Sleep(took)
 	f.setCached(span{f.name, off, off + n})
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"path"
 	"testing"
 	"time"
 
@@ -38,6 +39,7 @@ func TestWideSchemesSaveSpaceAndCostDiskTime(t *testing.T) {
 			}
 			speed := func(bytes float64, p pass) string {
 				time.Sleep(time.Second)
+				s.disks.useEmptyPageCache()
 				seconds, share := s.measure(p)
 				return fmt.Sprintf("%.0f MB/s and %.1f disk seconds per GB", bytes/seconds/1e6, 24*share*seconds/bytes*1e9)
 			}
@@ -46,6 +48,9 @@ func TestWideSchemesSaveSpaceAndCostDiskTime(t *testing.T) {
 			})
 			rebuild := speed(size/float64(refs[0].K), func(ctx context.Context) error {
 				for _, ref := range refs {
+					// The target still has the shard and compares it, which a new drive would not do.
+					top := s.Controller.Topology()
+					s.disks.setInstant(path.Base(top.Drives[top.PGs[storage.PGID(ref.Pg)].Drives[0]].Path))
 					if err := s.Chunks.Rebuild(ctx, owner, ref, []int{0}); err != nil {
 						return err
 					}
