@@ -21,12 +21,8 @@ func (s *Server) minio(console net.Listener) *s3api.MinIO {
 	}
 	m := &s3api.MinIO{Origins: s.cfg.DefaultOrigins(), Ready: s.probeReady, MayStop: s.maintenanceCheck()}
 	owner := config.AccountID(config.RootName)
-	keys := map[string]string{owner: s.root.AccessKey}
-	for _, a := range s.cfg.Accounts {
-		keys[a.ID] = a.AccessKey
-	}
 	m.Admin = minioapi.New(minioapi.Config{
-		Identities: s.core.Identities, AccessKey: func(account string) string { return keys[account] }, Owner: owner, Status: s.Status, Logger: s.env.Logger,
+		Identities: s.core.Identities, AccessKey: s.finder.AccessKeyOf, Owner: owner, Status: s.Status, Logger: s.env.Logger,
 		Quotas: s.core.Limits(),
 	})
 	switch {

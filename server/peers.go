@@ -40,6 +40,7 @@ func (s *Server) findCluster(ctx context.Context, startup *admin.StartupHandler)
 	defer startup.SetWaitReason("")
 	backoff := retry.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}
 	for round := 0; ; round++ {
+		s.root = s.rootForPeers()
 		responses := make([]error, len(peers))
 		var asking sync.WaitGroup
 		for i, addr := range peers {

@@ -36,8 +36,8 @@ import (
 type Server struct {
 	cfg  config.Config
 	env  core.Env
-	root config.Credentials
-	tls  *tlsreload.Pair // nil: plain HTTP
+	root config.Credentials // at the start; see rootKeys
+	tls  *tlsreload.Pair    // nil: plain HTTP
 
 	adminTLS *tls.Config // nil: plain HTTP
 	started  time.Time
@@ -250,7 +250,7 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		s.busy = b.Busy
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
-		AccessKey: s.root.AccessKey, SecretKey: s.root.SecretKey,
+		Root:  s.rootKeys,
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
 		AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
@@ -279,6 +279,9 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 	}
 	watchers.Go(func() { s.alarms.Run(s.core.Runner.Service(watching, "alarms")) })
 	watchers.Go(func() { history.Run(s.core.Runner.Service(watching, "traffic history")) })
+	if s.cfg.RootDir != "" {
+		watchers.Go(func() { s.watchRoot(s.core.Runner.Service(watching, "root credentials")) })
+	}
 	if s.tls != nil {
 		go s.tls.Watch(s.core.Runner.Service(watching, "TLS certificate"), 10*time.Second)
 	}

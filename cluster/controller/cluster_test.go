@@ -1180,7 +1180,7 @@ func TestJoinService(t *testing.T) {
 		if err := through.ctl.NewToken(t.Context(), []byte(token.ID()), time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		s := joinServer{membership: through.ctl.membership, identity: func() *pki.Identity { return self }}
+		s := joinServer{membership: through.ctl.membership, identity: func() *pki.Identity { return self }, root: func() *nodepb.RootKeys { return nil }}
 		key, csr, err := pki.NewRequest("c1")
 		if err != nil {
 			t.Fatal(err)

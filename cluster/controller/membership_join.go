@@ -24,13 +24,13 @@ type joinServer struct {
 	nodepb.UnimplementedJoinServer
 	*membership
 	identity func() *pki.Identity
-	root     *nodepb.RootKeys
+	root     func() *nodepb.RootKeys
 }
 
 // RegisterJoin offers to let nodes join and to renew their certificates. identity is
-// this node's own; nil means a cluster without TLS. root are the credentials that a new node gets, unless there is no
+// this node's own; nil means a cluster without TLS. root has the credentials that a new node gets, unless there is no
 // TLS.
-func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root *nodepb.RootKeys) {
+func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root func() *nodepb.RootKeys) {
 	nodepb.RegisterJoinServer(s, joinServer{membership: c.membership, identity: identity, root: root})
 }
 
@@ -77,7 +77,7 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 			return nil, err
 		}
 		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
-		resp.Root = s.root
+		resp.Root = s.root()
 	}
 	nodes, err := s.Admit(ctx, JoinRequest{
 		Token: []byte(pki.TokenID(req.Secret)), Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),

@@ -194,6 +194,8 @@ func TestMistakesInValuesAreRejected(t *testing.T) {
 		{"cairn", "apply: {file: {buckets: {}}}", "want string"},
 		{"cairn", "ingress: {consoleHost: a}", "console.enabled"},
 		{"cairn", "console: {enabled: true}\ningress: {hosts: [a], consoleHost: a}", "its own host"},
+		{"cairn", "adminTLS: true", "set tlsSecret"},
+		{"cairn", "fullnameOverride: my.store", "host name"},
 		{"my.store", "", "host name"},
 	} {
 		if _, err := (release{name: c.name, values: c.values}).documents(t); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -10,6 +10,7 @@ import (
 
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/common/util"
+	chartv2 "helm.sh/helm/v4/pkg/chart/v2"
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/engine"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -24,6 +25,9 @@ type release struct {
 	name    string
 	values  string // YAML
 	running int64  // the replicas that lookup finds; 0: there is no Kubernetes to ask
+
+	parent    string // the chart that has this one as a subchart; "": none
+	openShift bool
 }
 
 // documents returns what Helm would send to Kubernetes, including hooks.
@@ -31,7 +35,16 @@ func (r release) documents(t *testing.T) (documents []string, err error) {
 	t.Helper()
 	chart, err := loader.Load("cairn")
 	must(t, err)
-	values, err := util.ToRenderValues(chart, parseValues(t, r.values), common.ReleaseOptions{Name: r.name, Namespace: "storage"}, nil)
+	if r.parent != "" {
+		parent := &chartv2.Chart{Metadata: &chartv2.Metadata{APIVersion: "v2", Name: r.parent, Version: "1.0.0"}}
+		parent.AddDependency(chart)
+		chart = parent
+	}
+	capabilities := common.DefaultCapabilities.Copy()
+	if r.openShift {
+		capabilities.APIVersions = append(slices.Clone(capabilities.APIVersions), "security.openshift.io/v1")
+	}
+	values, err := util.ToRenderValues(chart, parseValues(t, r.values), common.ReleaseOptions{Name: r.name, Namespace: "storage"}, capabilities)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +90,10 @@ type serviceMonitor struct {
 	Spec struct {
 		JobLabel  string
 		Selector  metav1.LabelSelector
-		Endpoints []struct{ Port, Path, Interval string }
+		Endpoints []struct {
+			Port, Path, Interval, Scheme string
+			TLSConfig                    struct{ InsecureSkipVerify bool }
+		}
 	}
 }
 

@@ -108,6 +108,8 @@ spec:
               valueFrom: {secretKeyRef: {name: "cairn-root", key: access-key}}
             - name: CAIRN_ROOT_SECRET_KEY
               valueFrom: {secretKeyRef: {name: "cairn-root", key: secret-key}}
+            - name: CAIRN_ROOT_CREDENTIALS_DIR # overrides the variables, which never change in a running pod
+              value: /etc/cairn/root
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: CAIRN_NODE
@@ -150,9 +152,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
+            - {name: root-credentials, mountPath: /etc/cairn/root, readOnly: true}
       volumes:
         - name: tmp
           emptyDir: {}
+        - name: root-credentials
+          secret: {secretName: "cairn-root"}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -69,7 +69,7 @@ type Config struct {
 // Finder finds the owners of access keys. It is safe for concurrent use.
 type Finder struct {
 	cfg      Config
-	keys     map[string]*Account
+	keys     atomic.Pointer[map[string]*Account]
 	names    map[string]string // of accounts, by ID
 	sessions sessions
 	wrong    iam.Failures  // wrong keys at SignIn
@@ -88,12 +88,37 @@ func New(cfg Config) *Finder {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	f := &Finder{cfg: cfg, turn: make(chan struct{}, 1), keys: make(map[string]*Account, len(cfg.Accounts)), names: make(map[string]string, len(cfg.Accounts))}
+	f := &Finder{cfg: cfg, turn: make(chan struct{}, 1), names: make(map[string]string, len(cfg.Accounts))}
+	keys := make(map[string]*Account, len(cfg.Accounts))
 	for i := range cfg.Accounts {
 		a := &cfg.Accounts[i]
-		f.keys[a.AccessKey], f.names[a.ID] = a, a.DisplayName
+		keys[a.AccessKey], f.names[a.ID] = a, a.DisplayName
 	}
+	f.keys.Store(&keys)
 	return f
+}
+
+func (f *Finder) configured(accessKey string) *Account { return (*f.keys.Load())[accessKey] }
+
+// SetKeys replaces the keys of an account of the configuration. Only one goroutine may call it.
+func (f *Finder) SetKeys(account, accessKey, secretKey string) {
+	keys := map[string]*Account{accessKey: {account, f.names[account], accessKey, secretKey}}
+	for key, a := range *f.keys.Load() {
+		if a.ID != account {
+			keys[key] = a
+		}
+	}
+	f.keys.Store(&keys)
+}
+
+// AccessKeyOf returns the access key of an account of the configuration, or "".
+func (f *Finder) AccessKeyOf(account string) string {
+	for key, a := range *f.keys.Load() {
+		if a.ID == account {
+			return key
+		}
+	}
+	return ""
 }
 
 // Latest returns the later of now and the store's time. If the store's time is later, the clock of this node is behind,
@@ -107,7 +132,7 @@ func (f *Finder) Latest(now time.Time) time.Time {
 
 // Account returns the account of the configuration that has an access key.
 func (f *Finder) Account(accessKey string) (secret string, acct objects.Account, ok bool) {
-	a := f.keys[accessKey]
+	a := f.configured(accessKey)
 	if a == nil {
 		return "", acct, false
 	}
@@ -172,7 +197,7 @@ func (f *Finder) Itself(account string) *policy.Identity {
 // Number returns the number of the account that owns an access key. NotFound: there is no such key, or it belongs to a
 // session, of which only the token contains the account.
 func (f *Finder) Number(ctx context.Context, accessKey string) (string, error) {
-	if a := f.keys[accessKey]; a != nil {
+	if a := f.configured(accessKey); a != nil {
 		return policy.AccountNumber(a.ID), nil
 	}
 	if f.cfg.Identities == nil {

@@ -222,7 +222,7 @@ func (f *Finder) current(ctx context.Context, o *opened) (*policy.Identity, erro
 // open decrypts a token. InvalidArgument: the store has not created it for this access key.
 func (f *Finder) open(ctx context.Context, accessKey, token string) (*opened, error) {
 	bad := func(why string) error { return errs.New(errs.InvalidArgument, "session token", accessKey, why) }
-	if f.cfg.Identities == nil || f.keys[accessKey] != nil || !strings.HasPrefix(accessKey, "ASIA") {
+	if f.cfg.Identities == nil || f.configured(accessKey) != nil || !strings.HasPrefix(accessKey, "ASIA") {
 		return nil, bad("the access key is none of a session, and has no token")
 	}
 	id := accessKey + "\x00" + token

@@ -33,6 +33,8 @@ type Config struct {
 	Metrics   http.Handler // serves /metrics; nil serves none
 	Guard     Guard        // authorizes callers other than root; nil rejects them all
 	Logger    *slog.Logger // nil logs nothing
+	// Root replaces AccessKey and SecretKey if they can change. It may be nil.
+	Root func() (accessKey, secretKey string)
 	// Admit is called before each operation that needs the cluster, and may wait briefly. An error rejects the request
 	// with 503. It may be nil.
 	Admit func(context.Context) error

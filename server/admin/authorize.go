@@ -119,15 +119,19 @@ func (a *authorizer) authenticate(r *http.Request, route *routing.Route) (who ro
 
 // allow returns the caller, with the errors of Guard.Allow.
 func (a *authorizer) allow(r *http.Request, route *routing.Route, presented *credentials) (routing.Caller, error) {
+	rootKey, rootSecret := a.cfg.AccessKey, a.cfg.SecretKey
+	if a.cfg.Root != nil {
+		rootKey, rootSecret = a.cfg.Root()
+	}
 	user, token := presented.accessKey, r.Header.Get("X-Amz-Security-Token")
-	isRoot := token == "" && user == a.cfg.AccessKey
+	isRoot := token == "" && user == rootKey
 	var throttled error
 	if isRoot && a.cfg.Guard != nil {
 		if throttled = a.cfg.Guard.Delay(r.Context(), user, r.RemoteAddr); throttled != nil && !errs.Is(throttled, errs.Busy) {
 			return routing.Caller{}, throttled
 		}
 	}
-	if isRoot && presented.proves(a.cfg.SecretKey) {
+	if isRoot && presented.proves(rootSecret) {
 		if a.cfg.Guard != nil {
 			a.cfg.Guard.Root(r.Context())
 		}

@@ -124,6 +124,8 @@ type Config struct {
 	// CAIRN_ROOT_SECRET_KEY or the file. Both empty: see Root.
 	RootAccessKey string `kong:"-" key:"root-access-key"`
 	RootSecretKey string `kong:"-" key:"root-secret-key"`
+	// RootDir comes from RootDirVariable. Its files override the two keys; "": none.
+	RootDir string `kong:"-"`
 	// Accounts in addition to root, from the file only.
 	Accounts []Account `kong:"-" key:"accounts"`
 
@@ -260,6 +262,13 @@ func (c *Config) Complete() error {
 		if a := &c.Accounts[i]; a.ID == "" && a.Name != "" {
 			a.ID = AccountID(a.Name)
 		}
+	}
+	if c.RootDir = os.Getenv(RootDirVariable); c.RootDir != "" {
+		keys, err := c.ReadRootDir()
+		if err != nil {
+			return err
+		}
+		c.RootAccessKey, c.RootSecretKey = keys.AccessKey, keys.SecretKey
 	}
 	return errors.Join(c.checkFirst(), c.Validate(), c.checkPeerCredentials())
 }

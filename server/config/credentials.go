@@ -57,6 +57,9 @@ func (c *Config) Root() (keys Credentials, created bool, err error) {
 
 // RootFrom says where the keys of Root are from: the names of the variables, or the path of a file.
 func (c *Config) RootFrom() string {
+	if c.RootDir != "" {
+		return c.RootDir
+	}
 	if _, ok := os.LookupEnv("CAIRN_ROOT_ACCESS_KEY"); c.RootAccessKey != "" && ok {
 		return "CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY"
 	}

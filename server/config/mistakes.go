@@ -84,7 +84,7 @@ func mistyped(a, b string) bool {
 // checkVariables finds variables that are no setting but nearly one. Others with the prefix are left alone: Kubernetes
 // makes some for each service, named after it.
 func checkVariables(environ []string) error {
-	known := []string{"CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY"}
+	known := []string{"CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY", RootDirVariable}
 	for field := range reflect.TypeFor[Config]().Fields() {
 		if env := field.Tag.Get("env"); env != "" {
 			known = append(known, env)

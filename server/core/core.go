@@ -222,6 +222,7 @@ type Core struct {
 	figures        overview.Figures
 	proofs         overview.ZoneRuleTracker
 	readiness      atomic.Pointer[readiness]
+	reloadedRoot   atomic.Pointer[config.Credentials]
 	applyProblem   atomic.Pointer[string]
 	cfg            config.Config
 	env            Env

@@ -629,7 +629,7 @@ func (n *node) serve() {
 	if !c.cfg.ClusterPlaintext {
 		identity = n.identity.Load
 	}
-	controller.RegisterJoin(n.server, c.Controller, identity, rootKeys(&c.cfg))
+	controller.RegisterJoin(n.server, c.Controller, identity, c.rootKeys)
 	n.running.Go(func() {
 		if err := n.server.Serve(n.listener); err != nil {
 			c.env.Logger.Error("no longer serving the cluster address", "err", err)

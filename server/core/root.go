@@ -10,14 +10,29 @@ import (
 
 // Root returns the root credentials that are in use. Those of a node that joined in this start are the cluster's.
 func (c *Core) Root() config.Credentials {
+	if keys := c.reloadedRoot.Load(); keys != nil {
+		return *keys
+	}
 	return config.Credentials{AccessKey: c.cfg.RootAccessKey, SecretKey: c.cfg.RootSecretKey}
 }
 
-func rootKeys(cfg *config.Config) *nodepb.RootKeys {
-	if cfg.RootAccessKey == "" {
+// SetRoot replaces the root credentials of the configuration.
+func (c *Core) SetRoot(keys config.Credentials) { c.reloadedRoot.Store(&keys) }
+
+// rootMark returns the present value of Env.Root.
+func (c *Core) rootMark() string {
+	if keys := c.reloadedRoot.Load(); keys != nil {
+		return keys.Mark()
+	}
+	return c.env.Root
+}
+
+func (c *Core) rootKeys() *nodepb.RootKeys {
+	keys := c.Root()
+	if keys.AccessKey == "" {
 		return nil
 	}
-	return &nodepb.RootKeys{AccessKey: cfg.RootAccessKey, SecretKey: cfg.RootSecretKey}
+	return &nodepb.RootKeys{AccessKey: keys.AccessKey, SecretKey: keys.SecretKey}
 }
 
 // takeRoot makes this node, which has just joined the cluster, use the cluster's root credentials, unless the operator

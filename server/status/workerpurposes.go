@@ -41,6 +41,7 @@ func WorkerPurposes() map[string]string {
 		"format":                "raises the data format after an upgrade",
 		"node certificate":      "renews the node's certificate",
 		"certificate authority": "replaces the certificate authority",
+		"root credentials":      "reloads the root credentials",
 		"TLS certificate":       "reloads the S3 certificate",
 		"keys":                  "rotates and deletes encryption keys",
 		"key services":          "checks external key services",

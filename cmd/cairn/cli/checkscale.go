@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"strconv"
 	"strings"
@@ -22,17 +23,19 @@ type checkScaleCmd struct {
 
 // Help is shown under the usage line.
 func (checkScaleCmd) Help() string {
-	return `The Helm chart runs this before each upgrade. The exit code is 1 if a pod that would be stopped is still a node of the cluster.`
+	return `The Helm chart runs this before upgrades and rollbacks. The exit code is 1 if a pod that would be stopped is still a node of the cluster.`
 }
 
 // Run is called by kong.
 func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
 	var stopped []string
-	down := false
+	asked, down := false, false
 	err := c.Flags.withClient(ctx, d, func(ctx context.Context, client *admin.Client) error {
+		asked = true
 		// A node that is not ready may have an incomplete list.
 		if err := client.Ready(ctx); err != nil {
-			down = isOutage(err)
+			refused, _ := errors.AsType[*admin.RefusedError](err)
+			down = isOutage(err) || refused != nil && refused.Status == http.StatusBadRequest // this change turns its TLS off
 			return err
 		}
 		s, err := admin.GetStatus.Call(ctx, client, 0)
@@ -45,6 +48,11 @@ func (c *checkScaleCmd) Run(ctx context.Context, d Deps) error {
 		}
 		return err
 	})
+	if !asked && c.IfReachable && errors.Is(err, fs.ErrNotExist) { // before an installation, the credentials may not exist yet
+		short, cancel := context.WithTimeout(ctx, statusTimeout)
+		defer cancel()
+		down = isOutage(c.Flags.AdminListen.client(d).Ready(short))
+	}
 	switch {
 	case down && c.IfReachable:
 		_, err = terminal.Fprintf(d.Stdout, "warning: the number of pods was not checked: %v\n", err)

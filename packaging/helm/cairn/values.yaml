@@ -1,4 +1,7 @@
-# See docs/kubernetes.md. All objects are named after the release.
+# See docs/kubernetes.md.
+
+# The name of all objects; empty: that of the release. Set it in a subchart. Another name means another, empty store.
+fullnameOverride: ""
 
 image:
   repository: cairn # for example registry.example.com/cairn
@@ -6,7 +9,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# An existing Secret with the keys access-key and secret-key.
+# An existing Secret with the keys access-key and secret-key. The pods follow its changes without a restart.
 rootSecret: cairn-root
 
 # The number of pods. Each one is a node.
@@ -29,6 +32,8 @@ drives: []
 
 # An existing Secret of the type kubernetes.io/tls. With it, the pods serve S3 and the console with TLS.
 tlsSecret: ""
+# Use that certificate for the admin port too.
+adminTLS: false
 
 console:
   enabled: false
@@ -73,6 +78,7 @@ priorityClassName: ""
 # These also apply to the Jobs.
 nodeSelector: {}
 tolerations: []
+openShift: auto # true omits the IDs 65532 below, because OpenShift assigns its own; auto asks the cluster
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

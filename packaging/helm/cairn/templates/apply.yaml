@@ -1,8 +1,9 @@
+{{- $name := include "cairn.name" . -}}
 {{- if .Values.apply.file }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-apply
+  name: {{ $name }}-apply
   labels: { {{- include "cairn.label" . -}} }
 data:
   {{- /* The file stays text: as values, Helm would turn names like no and 0123 into false and 83. */}}
@@ -11,7 +12,7 @@ data:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: {{ .Release.Name }}-apply
+  name: {{ $name }}-apply
   labels: { {{- include "cairn.label" . -}} }
   annotations:
     helm.sh/hook: post-install,post-upgrade,post-rollback
@@ -33,7 +34,7 @@ spec:
           args:
             - apply
             - /etc/cairn/apply/store.yaml
-            - --admin-listen={{ .Release.Name }}-admin:9001
+            - --admin-listen={{ $name }}-admin:9001
             - --timeout=10m
             {{- if .Values.tlsSecret }}
             - --ca=/etc/cairn/tls/tls.crt
@@ -58,5 +59,5 @@ spec:
           secret: {secretName: {{ quote . }}, items: [{key: tls.crt, path: tls.crt}]}
         {{- end }}
         - name: file
-          configMap: {name: {{ .Release.Name }}-apply}
+          configMap: {name: {{ $name }}-apply}
 {{- end }}

@@ -1,7 +1,8 @@
+{{- $name := include "cairn.name" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ quote $name }}
   labels: { {{- include "cairn.label" . -}} }
 spec:
   maxUnavailable: {{ .Values.maxUnavailable | default 1 }}

@@ -1,3 +1,4 @@
+{{- $name := include "cairn.name" . -}}
 {{- $ingress := .Values.ingress }}
 {{- $ports := dict }}
 {{- range $ingress.hosts }}{{ $_ := set $ports . "s3" }}{{ end }}
@@ -10,7 +11,7 @@
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ quote $name }}
   labels: { {{- include "cairn.label" . -}} }
   {{- with $ingress.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -32,6 +33,6 @@ spec:
           - path: /
             pathType: Prefix
             backend:
-              service: {name: {{ quote $.Release.Name }}, port: {name: {{ $port }}}}
+              service: {name: {{ quote $name }}, port: {name: {{ $port }}}}
     {{- end }}
 {{- end }}

@@ -1,8 +1,9 @@
+{{- $name := include "cairn.name" . -}}
 # For clients. It includes only nodes that serve reads and writes.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ quote $name }}
   labels: { {{- include "cairn.label" . -}} }
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
@@ -20,7 +21,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-admin
+  name: {{ $name }}-admin
   labels: { {{- include "cairn.label" . -}} }
 spec:
   selector: { {{- include "cairn.label" . }}, app.kubernetes.io/component: node}
@@ -33,7 +34,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
   labels: { {{- include "cairn.label" . }}, app.kubernetes.io/component: node}
 spec:
   clusterIP: None

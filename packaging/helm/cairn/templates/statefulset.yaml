@@ -1,6 +1,9 @@
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,50}$" .Release.Name) }}
-{{- fail "the release's name becomes a host name: begin with a letter, and use at most 51 letters, digits and dashes" }}
+{{- $name := include "cairn.name" . -}}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,50}$" $name) }}
+{{- fail "fullnameOverride, or else the release's name, becomes a host name: begin with a letter, and use at most 51 letters, digits and dashes" }}
 {{- end }}
+{{- if and .Values.adminTLS (not .Values.tlsSecret) }}{{ fail "adminTLS needs a certificate: set tlsSecret" }}{{ end }}
+{{- $adminPort := empty .Values.adminTLS | ternary "port: admin" "port: admin, scheme: HTTPS" }}
 {{- $drives := list }}
 {{- $names := list }}
 {{- range .Values.drives }}
@@ -12,10 +15,10 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ quote $name }}
   labels: { {{- include "cairn.label" . -}} }
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
   # Start all pods together: a new cluster needs all of them, and after a power cut, no node is ready until most run.
   podManagementPolicy: Parallel
@@ -52,6 +55,8 @@ spec:
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
+            - name: CAIRN_ROOT_CREDENTIALS_DIR # overrides the variables, which never change in a running pod
+              value: /etc/cairn/root
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: CAIRN_NODE
@@ -63,9 +68,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             {{- end }}
             - name: CAIRN_CLUSTER_ADVERTISE
-              value: $(POD_NAME).{{ .Release.Name }}-nodes:9002
+              value: $(POD_NAME).{{ $name }}-nodes:9002
             - name: CAIRN_PEERS
-              valueFrom: {configMapKeyRef: {name: {{ .Release.Name }}-peers, key: peers}}
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-peers, key: peers}}
             {{- with $drives }}
             - {name: CAIRN_DRIVES, value: {{ join ";" . | quote }}}
             {{- end }}
@@ -73,7 +78,6 @@ spec:
             - {name: CAIRN_CONSOLE_LISTEN, value: ":9003"}
             {{- end }}
             {{- if .Values.tlsSecret }}
-            - {name: CAIRN_TLS_CERT, value: /etc/cairn/tls/tls.crt}
             - {name: CAIRN_TLS_KEY, value: /etc/cairn/tls/tls.key}
             {{- end }}
             {{- with .Values.env }}
@@ -91,16 +95,16 @@ spec:
             {{- end }}
           # A large store takes a while to open, and after a power cut a node waits for the others.
           startupProbe:
-            httpGet: {path: /health/live, port: admin}
+            httpGet: {path: /health/live, {{ $adminPort }}}
             periodSeconds: 5
             failureThreshold: 720
           livenessProbe:
-            httpGet: {path: /health/live, port: admin}
+            httpGet: {path: /health/live, {{ $adminPort }}}
             periodSeconds: 20
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /health/ready, port: admin}
+            httpGet: {path: /health/ready, {{ $adminPort }}}
             initialDelaySeconds: 35 # DNS may return the old address of a replaced pod for 30 seconds, and the other nodes cannot reach it meanwhile
             periodSeconds: 5
             timeoutSeconds: 6
@@ -112,6 +116,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
+            - {name: root-credentials, mountPath: /etc/cairn/root, readOnly: true}
             {{- range $names }}
             - {name: drive-{{ . }}, mountPath: /drives/{{ . }}}
             {{- end }}
@@ -124,6 +129,8 @@ spec:
       volumes:
         - name: tmp
           emptyDir: {}
+        - name: root-credentials
+          secret: {secretName: {{ quote .Values.rootSecret }}}
         {{- with .Values.tlsSecret }}
         - name: tls
           secret: {secretName: {{ quote . }}}
