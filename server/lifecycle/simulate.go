@@ -31,6 +31,7 @@ type Simulation struct {
 	Progress func(rows int64)
 
 	Rows    int64           // scanned by Run
+	Locked  int64           // versions that a rule would remove if they had no retention or legal hold
 	actions map[simKey]*Sim // by Run
 	order   map[string]int  // of the rules
 	kept    int             // examples
@@ -125,6 +126,11 @@ func (s *Simulation) page(b *bucket, rows []rangestate.LifecycleRow, next *range
 		p.facts(row)
 		if a := s.decide(p, row); a.What != rules.Nothing && (a.What != rules.Transition || movable(a.Class)) {
 			s.add(p, row, a)
+		} else if p.object.Locked {
+			p.object.Locked = false
+			if what := b.rules.Decide(&p.object, s.AtMS).What; what != rules.Nothing && what != rules.Transition {
+				s.Locked++
+			}
 		}
 	}
 	if next != nil {

@@ -18,6 +18,8 @@ type Simulation struct {
 	Seconds float64           `json:"seconds"` // duration of the simulation
 	Rules   []SimulatedRule   `json:"rules"`   // in their order
 	Total   []SimulatedAction `json:"total"`   // by action, for all rules
+	// Locked counts the versions without an action that a rule removes when their retention or legal hold ends.
+	Locked int64 `json:"locked,omitempty"`
 }
 
 // SimulatedRule is a rule and what it would do. An object counts only for the rule that would act on it.

@@ -135,7 +135,7 @@ func (p *planner) checkExpiration(ctx context.Context, b resource) error {
 			versions, size = versions+a.Count, size+a.Bytes
 		}
 	}
-	if err != nil || versions == 0 {
+	if err != nil || versions+result.Locked == 0 {
 		return err
 	}
 	field := "lifecycle"
@@ -143,6 +143,9 @@ func (p *planner) checkExpiration(ctx context.Context, b resource) error {
 		field = "versioning"
 	}
 	note := fmt.Sprintf("after this change, lifecycle rules can delete existing versions (the simulation expires %d, with %s)", versions, status.Bytes(size))
+	if result.Locked > 0 {
+		note = fmt.Sprintf("%s, and %d more when their locks end", note, result.Locked)
+	}
 	p.annotate(b.at.in(field), note)
 	p.confirmSetting(b, field, "expiration", note)
 	return nil

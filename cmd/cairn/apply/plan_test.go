@@ -167,6 +167,15 @@ func TestTransitionDoesNotHideAnExpiration(t *testing.T) {
 	s.wantRejected(fmt.Sprintf(file, ", Expiration: {Days: 400}, NoncurrentVersionExpiration: {NoncurrentDays: 400}"), "confirm: [expiration-")
 }
 
+func TestLegalHoldDoesNotHideAnExpiration(t *testing.T) {
+	s := startStore(t)
+	s.apply("buckets: {data: {versioning: Enabled, objectLock: {ObjectLockEnabled: Enabled}}}")
+	_, _, err := s.send(t.Context(), &client.Request{Method: "PUT", Bucket: "data", Key: "abc", Body: []byte("a"), Header: header{"X-Amz-Object-Lock-Legal-Hold": {"ON"}}})
+	testkit.Must(t, err)
+	s.allowed("PUT", "data", "abc")
+	s.wantRejected("buckets: {data: {lifecycle: {Rules: [{Status: Enabled, Filter: {}, NoncurrentVersionExpiration: {NoncurrentDays: 1}}]}}}", "1 more when")
+}
+
 func TestOmittedOptionsReturnToTheirDefaults(t *testing.T) {
 	s := startStore(t)
 	const file = `buckets: {data: {versioning: Enabled, objectLock: {ObjectLockEnabled: Enabled%s},

@@ -47,7 +47,7 @@ func (rep *Reporter) Simulate(ctx context.Context, name string, override *metapb
 	if err != nil {
 		return out, err
 	}
-	out = status.Simulation{Bucket: name, At: at, Day: rep.Day.String(), Applied: override == nil, Rows: sim.Rows, Seconds: time.Since(began).Seconds()}
+	out = status.Simulation{Bucket: name, At: at, Day: rep.Day.String(), Applied: override == nil, Rows: sim.Rows, Locked: sim.Locked, Seconds: time.Since(began).Seconds()}
 	for _, r := range cfg.Rules {
 		out.Rules = append(out.Rules, status.SimulatedRule{Rule: r.Id, Disabled: r.Disabled, Actions: []status.SimulatedAction{}})
 	}
