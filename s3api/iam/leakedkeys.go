@@ -42,7 +42,8 @@ const (
 func (s *Service) RevokeKey(ctx context.Context, accessKey string, allow func(*Leak) error) (leak *Leak, err error) {
 	// A key can create others until it is marked, so search until nothing is new. Marking again what an earlier call has
 	// marked makes this one, too, wait for all nodes.
-	for marked, more := map[string]bool{}, true; more; {
+	marked := map[string]bool{}
+	for more := true; more; {
 		if leak, err = s.FindLeak(ctx, accessKey); err == nil {
 			err = allow(leak)
 		}
@@ -59,6 +60,9 @@ func (s *Service) RevokeKey(ctx context.Context, accessKey string, allow func(*L
 			marked[origin] = true
 		}
 		more = len(fresh) > 0
+	}
+	if err := s.takeOverRevocations(ctx, marked); err != nil {
+		return nil, err
 	}
 	for _, c := range leak.Credentials {
 		if err := s.endCredential(ctx, c); err != nil && !errs.Is(err, errs.NotFound) {

@@ -17,6 +17,7 @@ import (
 
 const (
 	revocationsPrefix = "revocations/"
+	revocationIDBytes = 8
 	revocationsPerRow = 400 // about 100,000 in an account, with 200 bytes each
 )
 

@@ -84,6 +84,45 @@ func findRevocation(list []revocationEntry, own revocationEntry, what Revocable,
 	return &Revocation{fmt.Sprintf("%x", id[:5]), found.Source, found.Pruned, text}
 }
 
+// takeOverRevocations makes the revocations of leaked keys the operator's. Otherwise, the rollback of a file that has
+// already removed such a key would bring it back.
+func (s *Service) takeOverRevocations(ctx context.Context, origins map[string]bool) error {
+	leaked := map[string]bool{}
+	for origin := range origins {
+		if _, accessKey, _ := splitOrigin(origin); accessKey != "" {
+			_, e := locateRevocation("", Revocable{accessKey: accessKey})
+			leaked[e.Key] = true
+		}
+	}
+	var keys []string
+	err := s.view(ctx, func(t *rows.Tx) error {
+		keys = nil
+		return eachOfAll(t, revocationsPrefix, func(name string, _ []byte) error {
+			list, err := (&revocationRows{s: s, t: t}).read(revocationsPrefix + name)
+			if slices.ContainsFunc(list, func(e revocationEntry) bool { return leaked[e.Key] }) {
+				keys = append(keys, revocationsPrefix+name)
+			}
+			return err
+		})
+	})
+	for ; err == nil && len(keys) > 0; keys = keys[1:] {
+		err = s.change(ctx, func(t *rows.Tx) error {
+			records := &revocationRows{s: s, t: t}
+			list, err := records.read(keys[0])
+			if err != nil {
+				return err
+			}
+			for i := range list {
+				if leaked[list[i].Key] {
+					list[i].ID, list[i].Source = draw("", revocationIDBytes), ""
+				}
+			}
+			return records.write(keys[0], list)
+		})
+	}
+	return err
+}
+
 // RecordsRevocations reports whether the store's format has records of revocations.
 func RecordsRevocations(r sysstate.Reader) (bool, error) {
 	store, err := r.Store()
@@ -216,7 +255,7 @@ func (r *revocationTracker) revoke(account, user string, what Revocable) error {
 	if u, err := rows.Get[Entity](r.before, entityKey(user)); err == nil && u != nil && u.Service != nil {
 		user = u.Service.Parent
 	}
-	e.ID, e.At, e.Owner, e.Source, e.Pruned = draw("", 8), r.s.Now().Unix(), user, r.replay.Source, r.replay.Prune
+	e.ID, e.At, e.Owner, e.Source, e.Pruned = draw("", revocationIDBytes), r.s.Now().Unix(), user, r.replay.Source, r.replay.Prune
 	if i := slices.IndexFunc(list, e.isSame); i >= 0 && list[i].Source != e.Source {
 		e.Source, e.Pruned = "", false // two have revoked it, so neither may undo that alone
 	}

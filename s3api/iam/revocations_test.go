@@ -70,3 +70,11 @@ func TestRevocationsHaveNoRowsBeforeFormat5(t *testing.T) {
 		t.Errorf("want no records, got %v", records)
 	}
 }
+
+func TestRollbackCannotBringBackAKeyThatWasRevokedAfterItsRemoval(t *testing.T) {
+	b, ctx := newBench(t), t.Context()
+	b.revokeLeakedKey(iam.WithReplay(ctx, iam.Replay{Source: iam.FileSource("a")}))
+	_, err := b.s.RevokeKey(ctx, "leaked", func(*iam.Leak) error { return nil })
+	b.want("revoke", err, "")
+	b.want("rollback", b.replayLeakedKey(ctx, ""), iam.InvalidInput)
+}
