@@ -250,9 +250,8 @@ func (s *Server) serve(ctx context.Context, at listeners, adminAddr net.Addr, st
 		s.busy = b.Busy
 	}
 	adminAPI := s.audited(admin.New(s.adminHandlers(), admin.Config{
-		Root:  s.rootKeys,
 		Ready: s.probeReady, Admit: s.core.AwaitTopology, Metrics: s.metrics.Handler(), Guard: s.guard(), Logger: s.env.Logger,
-		AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
+		Root: s.rootKeys, AcceptsBasic: s.acceptsBasic, Now: s.env.Now,
 	}))
 	startup.Open(adminAPI)
 	go func() { failed <- s.serveClients(s3Server, s3Conns) }()
