@@ -92,6 +92,7 @@ type Node struct {
 
 	Incarnation string     // identifies the process that last had a session; empty if there was none
 	Exclusion   *Exclusion // nil unless the node is kept down
+	JoinedMS    int64      // group time of the system group, unix ms
 }
 
 // Drive is one directory on one file system, the unit that fails.

@@ -42,7 +42,7 @@ func (s *Server) purgeHistory(ctx context.Context, r status.PurgeRequest, progre
 // admitEarlyEnd checks the token of a call that ends history early. It records the call before its effect, even if the
 // audit trail is off, and rejects a call that it cannot record.
 func (s *Server) admitEarlyEnd(ctx context.Context, operation, bucket, key, token string) error {
-	if err := s.core.History.CheckToken(token); err != nil {
+	if err := s.core.History.CheckToken(ctx, bucket, token); err != nil {
 		return err
 	}
 	if call, ok := ctx.Value(adminCallKey{}).(*s3api.Call); ok {

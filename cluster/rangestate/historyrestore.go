@@ -390,11 +390,21 @@ func (k *keyRestore) makePrivate(row *metapb.ObjectRow) bool {
 	if k.keepPublic || !slices.ContainsFunc(acl.GetGrants(), PublicGrant) {
 		return false
 	}
+	if syncOf(row).AclAt = k.m.nextVersion(); k.m.format >= cluster.Format5 {
+		historyOf(row).Withheld = &metapb.WithheldACL{Acl: acl.CloneVT(), SinceMs: k.m.now(), AclAt: row.Sync.AclAt}
+	}
 	if acl.Grants = slices.DeleteFunc(acl.Grants, PublicGrant); len(acl.Grants) == 0 {
 		row.Attributes.Acl = nil
 	}
-	syncOf(row).AclAt = k.m.nextVersion()
 	return true
+}
+
+// WithheldACL returns the public ACL that a version had at ms, if only a restore has changed it since, or nil.
+func WithheldACL(row *metapb.ObjectRow, ms int64) *metapb.ACL {
+	if w := row.GetHistory().GetWithheld(); ms < w.GetSinceMs() && w.GetAclAt() == row.GetSync().GetAclAt() {
+		return w.GetAcl()
+	}
+	return nil
 }
 
 // PublicGrant reports whether a grant is for all users, or for all authenticated users.

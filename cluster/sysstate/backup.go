@@ -216,6 +216,9 @@ func (t *tx) releaseUnnamed() error {
 		return refuse(errs.Conflict, "cairn is still looking on the drives for what restored objects lack: see 'cairn status'")
 	}
 	if t.store.KeepBeforeMs != 0 {
+		if t.cmd.Version >= uint32(cluster.Format5) {
+			t.store.RecoveredMs = RecoveredMS(t.store)
+		}
 		t.store.KeepBeforeMs, t.moved = 0, true
 	}
 	return nil

@@ -462,7 +462,7 @@ func NodeFromRow(n *metapb.SysNode) cluster.Node {
 	return cluster.Node{
 		ID: cluster.NodeID(n.Id), Zone: cluster.Zone(n.Zone), Addresses: n.Addresses,
 		State: cluster.NodeState(n.State), DownSinceMS: n.DownSinceMs, Version: n.Version, Leaving: n.Leaving,
-		Incarnation: string(n.Incarnation), Exclusion: exclusionFromRow(n),
+		Incarnation: string(n.Incarnation), Exclusion: exclusionFromRow(n), JoinedMS: n.JoinedMs,
 	}
 }
 

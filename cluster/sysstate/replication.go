@@ -40,7 +40,7 @@ func (t *tx) setReplication(bk *metapb.SysBucket, op *metapb.SetBucketConfigOp) 
 		}
 	}
 	if op.Home != nil {
-		bk.Home = op.Home
+		t.setHome(bk, op.Home)
 	}
 	if len(op.Replication.GetRules()) > 0 {
 		bk.Replication = op.Replication

@@ -262,6 +262,12 @@ groups:
         annotations:
           summary: "The history of bucket {{ $labels.subject }} will become shorter"
           action: "'cairn bucket history {{ $labels.subject }}' shows when the period changes. If that is not intended, set the previous period again with --days before then"
+      - alert: CairnHistoryKey
+        expr: max by (job, subject) (cairn_condition{condition="history-key"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The history of bucket {{ $labels.subject }} needs a KMS key whose deletion is scheduled"
+          action: "cairn keeps the key until that history has ended. 'cairn status' names the key, and the command that cancels its deletion"
       - alert: CairnBucketRestore
         expr: max by (job, subject) (cairn_condition{condition="bucket-restore"}) > 0
         for: 2m

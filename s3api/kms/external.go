@@ -221,6 +221,23 @@ func (s *Service) ask(ctx context.Context, m *master, w what, fn func(context.Co
 	}
 }
 
+// CheckService asks the external service of a key whether it still accepts the key, which remembered results would
+// hide for minutes. It returns nil for the store's own keys.
+func (s *Service) CheckService(ctx context.Context, arn string) error {
+	m, err := s.master(ctx, "", arn)
+	if err != nil || m.row.Service == "" {
+		return err
+	}
+	c, err := s.client(ctx, m.row.Service)
+	if err != nil {
+		return err
+	}
+	if err := try(ctx, c, m.row.Remote); err != nil {
+		return unanswered(m, err)
+	}
+	return nil
+}
+
 // isRefusal reports whether the service responded and rejected the request.
 func isRefusal(err error) bool {
 	switch errs.KindOf(err) {

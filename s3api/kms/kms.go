@@ -82,6 +82,8 @@ type Config struct {
 	Kept func() [][]byte
 	// Copied reports whether these files contain a version of a master key, and has them written if not. It may be nil.
 	Copied func(id string, version uint32) bool
+	// Needed reports whether a key must stay although its deletion is due. It may take long, and may be nil.
+	Needed func(context.Context, PendingKey) (bool, error)
 }
 
 // Service manages the keys of a store. It is safe for concurrent use.

@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -44,6 +45,7 @@ func (s *Service) Tend(ctx context.Context) (done int64, err error) {
 		switch err := s.tend(ctx, d, now); {
 		case ctx.Err() != nil:
 			return done, ctx.Err()
+		case errors.Is(err, errNeeded):
 		case err != nil:
 			s.report("key "+d.id, err)
 		default:
@@ -72,6 +74,25 @@ func (s *Service) tend(ctx context.Context, d due, now cluster.Time) error {
 	return err
 }
 
+var errNeeded = errors.New("the key is still needed")
+
+// PendingKey is a key whose deletion is scheduled.
+type PendingKey struct {
+	ID       string
+	DeleteAt time.Time
+}
+
+// PendingKeys returns the keys of all accounts whose deletion is scheduled.
+func (s *Service) PendingKeys(ctx context.Context) (all []PendingKey, err error) {
+	err = s.eachMaster(ctx, func(id string, row *masterRow) error {
+		if !row.DeleteAt.IsZero() {
+			all = append(all, PendingKey{id, row.DeleteAt})
+		}
+		return nil
+	})
+	return all, err
+}
+
 func deletionDue(row *masterRow, now cluster.Time) bool {
 	return !row.DeleteAt.IsZero() && now.Reached(row.DeleteAt)
 }
@@ -92,6 +113,11 @@ func (s *Service) remove(ctx context.Context, id string) error {
 	k, err := s.Key(ctx, "", id)
 	if err != nil {
 		return err
+	}
+	if s.cfg.Needed != nil {
+		if needed, err := s.cfg.Needed(ctx, PendingKey{id, k.DeleteAt}); needed || err != nil {
+			return cmp.Or(err, errNeeded)
+		}
 	}
 	for more := true; more; {
 		var aliases []Alias

@@ -289,9 +289,14 @@ type download struct {
 // send writes the object's bytes to w, in order. It starts with those of segs and then reads the following segments as
 // needed. The object's write must be held by a pin.
 func (d *download) send(ctx context.Context, w io.Writer, segs []rangestate.Segment) error {
+	return d.eachSegment(ctx, segs, func(seg *rangestate.Segment) error { return d.sendSegment(ctx, w, seg) })
+}
+
+// eachSegment calls fn with segs, and then with the remaining segments of the download.
+func (d *download) eachSegment(ctx context.Context, segs []rangestate.Segment, fn func(*rangestate.Segment) error) error {
 	for {
 		for i := range segs {
-			if err := d.sendSegment(ctx, w, &segs[i]); err != nil {
+			if err := fn(&segs[i]); err != nil {
 				return err
 			}
 			d.off, d.left = d.off+segs[i].Length, d.left-segs[i].Length

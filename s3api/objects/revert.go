@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"cairn/s3api/notification"
 	"cairn/storage"
 	"cairn/storage/chunkio"
+	"cairn/storage/crypt"
 	"cairn/storage/errs"
 )
 
@@ -55,10 +57,44 @@ func (r *Reverter) Writable(ctx context.Context) error {
 	return r.s.mayWrite(ctx, &r.Bucket)
 }
 
-// CheckKey returns an error if a KMS key is disabled or deleted.
-func (r *Reverter) CheckKey(ctx context.Context, arn string) error {
-	_, err := r.s.cfg.Keys.Find(ctx, Internal(r.Bucket.Owner), "kms:Decrypt", arn)
-	return err
+// ChunkCheck returns an error if a chunk cannot be read.
+type ChunkCheck func(context.Context, storage.Owner, *metapb.ChunkRef) error
+
+// CheckReadable opens the data keys of a visible or hidden version as a read does, unless only the client can, and
+// checks each of its chunks.
+func (r *Reverter) CheckReadable(ctx context.Context, key storage.Key, seq storage.Seq, check ChunkCheck) error {
+	o, err := r.openStored(ctx, key, seq)
+	if err != nil {
+		return err
+	}
+	defer o.Close()
+	enc := o.Row.GetAttributes().GetEncryption()
+	open, err := r.s.mayOpen(ctx, Internal(r.Bucket.Owner), &r.Bucket, key, enc, nil)
+	if err != nil {
+		return err
+	}
+	size := int64(o.Row.Size)
+	segs, _, err := rangestate.InRow(o.Row, 0, size)
+	if err != nil {
+		return err
+	}
+	d := download{s: r.s, bucket: r.Bucket, key: key, row: o.Row, left: size}
+	return d.eachSegment(ctx, segs, func(seg *rangestate.Segment) (err error) {
+		owner := storage.Owner{Bucket: r.Bucket.ID, Key: key, Write: seg.Write}
+		if seg.Seal != nil && enc.GetMode() != metapb.Encryption_SSE_C {
+			_, err = open.key(ctx, seg.Seal, crypt.KeyBinding{Owner: owner, Part: seg.Part, Size: seg.Size})
+		}
+		for i := 0; i < len(seg.Chunks) && err == nil; i++ {
+			err = check(ctx, owner, seg.Chunks[i])
+		}
+		return err
+	})
+}
+
+func (r *Reverter) openStored(ctx context.Context, key storage.Key, seq storage.Seq) (*Outgoing, error) {
+	return r.s.openVersion(ctx, r.Bucket, key, func(v rangestate.Reader) (*metapb.ObjectRow, error) {
+		return v.StoredVersion(r.Bucket.ID, key, seq)
+	})
 }
 
 // PrivateACL returns an ACL without its public grants: acl itself if it has none.
@@ -79,7 +115,8 @@ type RevertInput struct {
 	Seq        storage.Seq
 	Conditions *metapb.Conditions
 	KeepPublic bool
-	RestoreID  uint64 // marks the uploads for AbortUploads
+	ACL        *metapb.ACL // replaces that of the version; may be nil
+	RestoreID  uint64      // marks the uploads for AbortUploads
 	By         *metapb.Requester
 }
 
@@ -87,9 +124,7 @@ type RevertInput struct {
 // attributes, except for its lock. NotFound: the version is gone.
 func (r *Reverter) Copy(ctx context.Context, in *RevertInput) error {
 	s, b := r.s, &r.Bucket
-	src, err := s.openVersion(ctx, *b, in.Key, func(v rangestate.Reader) (*metapb.ObjectRow, error) {
-		return v.StoredVersion(b.ID, in.Key, in.Seq)
-	})
+	src, err := r.openStored(ctx, in.Key, in.Seq)
 	if err != nil {
 		return err
 	}
@@ -138,7 +173,7 @@ func (c *reversion) setAttributes(ctx context.Context) (err error) {
 		a = &metapb.Attributes{}
 	}
 	a.LockMode, a.LockUntilMs, a.LegalHold, a.LegalHoldOff = "", 0, false, false
-	if !c.in.KeepPublic {
+	if a.Acl = cmp.Or(c.in.ACL, a.Acl); !c.in.KeepPublic {
 		a.Acl = PrivateACL(a.Acl)
 	}
 	var enc *EncryptionInput

@@ -54,6 +54,8 @@ func restoreParams(c *codec, r *status.RestoreRequest) {
 	c.text("key", &r.Key)
 	c.instant("at", &r.At)
 	c.flag("keep-public", &r.KeepPublic)
+	c.flag("new-dates", &r.NewDates)
+	c.flag("local-view", &r.LocalView)
 	c.byDefault("bucket-id", 0)
 	c.require(c.unsigned("bucket-id", &r.BucketID), "bucket-id must be a number")
 	// A misspelled prefix or an empty key would restore the whole bucket.

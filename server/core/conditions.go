@@ -41,7 +41,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	if text := c.applyProblem.Load(); text != nil {
 		add("file-not-applied", "", *text)
 	}
-	for _, t := range slices.Concat(c.quotas.Troubles(), c.History.Troubles()) {
+	for _, t := range slices.Concat(c.quotas.Troubles(), c.History.Troubles(), c.KeyGuard.Troubles()) {
 		add(t.Name, t.Subject, t.Text)
 	}
 	for node, addresses := range c.Controller.Clones() {

@@ -187,6 +187,7 @@ type Core struct {
 	Encrypt     *encrypt.Worker
 	History     *history.Keeper
 	Restores    *history.Restorer
+	KeyGuard    *history.KeyGuard
 	Splits      *splitter.Splitter
 	Events      *events.Events
 	Identities  *iam.Service
@@ -325,10 +326,7 @@ func Open(ctx context.Context, cfg config.Config, env Env) (*Core, error) {
 	c.quotas.Service, c.quotas.LeadsSystem = c.Limits(), c.leadsSystem
 	c.makeReplication(tune.PageRows)
 	c.makeUsage()
-	c.Restores = history.NewRestorer(history.RestorerConfig{
-		Meta: c.Meta, Objects: c.Objects, Leads: c.leadsSystem, Day: tune.HistoryDay, LifecycleDay: c.LifecycleDay(), Logger: c.env.Logger,
-		LostWrites: c.lostWrites, VersionOf: c.versionOf, PageRows: uint32(tune.PageRows),
-	})
+	c.makeRestorer(&tune)
 	if err := c.makeWorkers(&tune); err != nil {
 		c.Close()
 		return nil, err
@@ -628,6 +626,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Retriever, retrieverOptions()},
 		{c.Encrypt, encOptions},
 		{whileMetadataAwake{expirer, c.Controller}, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
+		{whileMetadataAwake{c.KeyGuard, c.Controller}, worker.Options{Interval: time.Minute, BackoffMax: 10 * time.Minute}},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
 		{&metadataEncrypter{c: c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},

@@ -36,8 +36,9 @@ func (c *Core) makeReports() {
 func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 	c.History = &history.Keeper{
 		Meta: c.Meta, Objects: c.Objects, Sums: quota.Counters{Client: c.Meta}.Sums, Day: day,
-		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger,
+		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger, Self: c.nodeID(), Topology: c.Controller.Topology,
 	}
+	c.KeyGuard = &history.KeyGuard{Keeper: c.History, Keys: c.Keys, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
 	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
 }
 

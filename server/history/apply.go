@@ -32,8 +32,8 @@ type batch struct {
 	next string // "": this is the last batch
 }
 
-// readBatch returns the next keys of a job, with their methods.
-func (r *Restorer) readBatch(ctx context.Context, j *job) (*batch, error) {
+// resume returns the selection of a job. InvalidState: it cannot continue.
+func (r *Restorer) resume(ctx context.Context, j *job) (*selection, error) {
 	if j.Era != r.cfg.Meta.Era() {
 		return nil, errs.New(errs.InvalidState, restoreOp, "", "the store's metadata was restored or recovered since the restore began")
 	}
@@ -42,9 +42,16 @@ func (r *Restorer) readBatch(ctx context.Context, j *job) (*batch, error) {
 		return nil, err
 	}
 	s.startedMS, s.losses = j.StartedMS, j.losses
-	if err := s.prepare(ctx); err != nil {
+	return s, s.prepare(ctx)
+}
+
+// readBatch returns the next keys of a job, with their methods. lastTry is as in apply.
+func (r *Restorer) readBatch(ctx context.Context, j *job, lastTry bool) (*batch, error) {
+	s, err := r.resume(ctx, j)
+	if err != nil {
 		return nil, err
 	}
+	s.patient = !lastTry
 	b := &batch{selection: s, by: &metapb.Requester{Principal: j.Principal}}
 	if b.keys, b.next, err = s.readKeys(ctx, string(j.Next), scanRows); err != nil {
 		return nil, err
@@ -55,20 +62,30 @@ func (r *Restorer) readBatch(ctx context.Context, j *job) (*batch, error) {
 		return nil, err
 	}
 	s.bucket = after.bucket
+	b.limitCopies()
 	if err := s.decideAll(ctx, b.keys); err != nil {
 		return nil, err
 	}
+	copies := copyBytes{}
+	copies.add(b.keys)
+	if err := s.checkSpace(ctx, copies); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// limitCopies ends the batch early. It comes before the checks of shards, which the next batch would repeat.
+func (b *batch) limitCopies() {
 	var copies, size uint64
 	for i, k := range b.keys {
 		if copies >= batchCopies || size >= batchBytes {
 			b.keys, b.next = b.keys[:i], k.key
 			break
 		}
-		if k.needsCopy() {
+		if b.chooseMethod(k) == copyVersion {
 			copies, size = copies+1, size+k.then.Size
 		}
 	}
-	return b, nil
 }
 
 // apply changes the keys. copying is ctx, but also ends when the restore is canceled. With lastTry, a copy that fails
@@ -117,7 +134,7 @@ func (b *batch) copyToTop(ctx context.Context, k *keyState) error {
 	}
 	return b.reverter.Copy(ctx, &objects.RevertInput{
 		Key: storage.Key(k.key), Seq: storage.Seq(row.Seq), Conditions: conditions, KeepPublic: b.KeepPublic, By: b.by,
-		RestoreID: uint64(b.startedMS),
+		RestoreID: uint64(b.startedMS), ACL: k.withheld,
 	})
 }
 

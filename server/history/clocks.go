@@ -10,9 +10,9 @@ import (
 	"cairn/storage/errs"
 )
 
-// markStart returns a time that separates all earlier changes of the selected keys from all later ones. Each range has
+// markNow returns a time that separates all earlier changes of the selected keys from all later ones. Each range has
 // its own clock, so it takes the latest of their times, and waits until all have passed it.
-func (s *selection) markStart(ctx context.Context) (ms int64, err error) {
+func (s *selection) markNow(ctx context.Context) (ms int64, err error) {
 	op := &metapb.RestoreKeysOp{Bucket: s.BucketID, AfterMs: s.atMS}
 	for key, more := cmp.Or(s.Key, s.Prefix, "\x00"), true; more; {
 		probe := rangestate.ClockProbe(key)

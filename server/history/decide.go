@@ -27,23 +27,14 @@ const (
 const soonDays = 7
 
 // decideAll sets the method and the notes of each key.
-func (s *selection) decideAll(ctx context.Context, keys []*keyState) (err error) {
-	s.refreshLosses(ctx)
+func (s *selection) decideAll(ctx context.Context, keys []*keyState) error {
+	if err := s.findLateDeletes(ctx, keys); err != nil {
+		return err
+	}
+	if err := s.checkReadable(ctx, keys); err != nil {
+		return err
+	}
 	for _, k := range keys {
-		if k.lost, err = s.isLost(ctx, k.key, k.then); err != nil {
-			return err
-		}
-		if k.nowLost, err = s.isLost(ctx, k.key, k.now); err != nil {
-			return err
-		}
-		arn := k.then.GetAttributes().GetEncryption().GetMaster()
-		if _, known := s.kmsKeys[arn]; arn != "" && !known {
-			err := s.reverter.CheckKey(ctx, arn)
-			if transient(err) || ctx.Err() != nil {
-				return cmp.Or(err, ctx.Err())
-			}
-			s.kmsKeys[arn] = err == nil
-		}
 		s.decide(k)
 	}
 	return nil
@@ -57,30 +48,32 @@ func (s *selection) decide(k *keyState) {
 		k.method, customerKey = noChange, !s.looksRestored(k)
 		k.notes.addIf(k.differsAtPeer(), noteOtherSite)
 	}
-	if s.showFirst(k); k.method == showRows && k.returnsOnTop() && (customerKey || !k.laterAtPeer) {
+	if s.showFirst(k); k.method == showRows && k.returnsOnTop() && (customerKey || !k.laterAtPeer && !s.wantsCopy(k)) {
 		k.afterShow, customerKey = noChange, false
 	}
 	switch {
+	case k.late:
+		k.leave(noteLate)
 	case k.forgotten:
 		k.leave(noteUnknown)
 	case k.method == noChange && !customerKey:
 		s.describe(k)
 	case k.changed:
 		k.leave(noteSkipped)
-	case k.then == nil && k.oldest.NullVersion && s.atMS < s.completeSinceMS() && rangestate.CreatedMS(k.oldest) <= s.completeSinceMS():
+	case len(s.unseen) > 0 && !isObject(k.then) && (isObject(k.now) || k.objectOnTopAtPeer):
+		k.leave(noteUnseen)
+	case k.then == nil && k.oldest.NullVersion && s.atMS < s.keyCompleteSinceMS(k) && rangestate.CreatedMS(k.oldest) <= s.keyCompleteSinceMS(k):
 		k.leave(noteUnknown) // it may have replaced an object, and then it is all that remains of the key
-	case s.suspended() && k.laterNull != nil && !k.then.GetNullVersion() && s.atMS < s.completeSinceMS():
+	case s.suspended() && k.laterNull != nil && !k.then.GetNullVersion() && s.atMS < s.keyCompleteSinceMS(k):
 		// It may have replaced the null version of that time, and a restore would replace it in turn.
 		k.leave(noteUnknown | noteSuspended)
-	case k.lost && k.needsData():
-		k.leave(noteLost)
+	case k.unreadable != 0 && k.needsData():
+		k.leave(k.unreadable)
 	case customerKey:
 		k.notes = noteCustomerKey
 		k.notes.addIf(k.reissues && k.method == showRows, noteNewIDs)
 		s.describeACL(k, k.method == showRows && k.showsPublic)
-		k.notes.addIf(k.method == showRows && k.showsOlder && s.hasPublicPolicy(), notePublicPolicy)
-	case k.needsData() && enc.GetMaster() != "" && !s.kmsKeys[enc.Master]:
-		k.leave(noteKMSKey)
+		s.describeReaders(k, k.method == showRows && k.showsOlder)
 	default:
 		s.describe(k)
 	}
@@ -95,8 +88,8 @@ func (s *selection) suspended() bool {
 
 // mayHide reports whether later versions may move into the history, where they are freed in the end. If they can stay
 // as noncurrent versions instead, it must be certain what their key contained.
-func (s *selection) mayHide() bool {
-	return s.atMS >= s.completeSinceMS() || s.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER
+func (s *selection) mayHide(k *keyState) bool {
+	return s.atMS >= s.keyCompleteSinceMS(k) || s.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER
 }
 
 // returnsOnTop reports whether the version of the selected time becomes the newest one just by being shown.
@@ -117,14 +110,14 @@ func (k *keyState) needsData() bool { return k.then != k.now || k.needsCopy() }
 // showFirst puts showRows before the method of a key whose later versions stay. A copy alone would let deleted
 // noncurrent and SSE-C versions expire in the history.
 func (s *selection) showFirst(k *keyState) {
-	if k.afterShow = noChange; k.method == moveRows || k.immovable {
+	if k.afterShow = noChange; k.method == moveRows || k.immovable || s.wantsCopy(k) && s.bucket.Versioning == metapb.Versioning_VERSIONING_NEVER {
 		return
 	}
 	k.hide = nil
 	writesNull := s.suspended() && k.method != noChange && !k.returnsOnTop()
 	switch { // a key has room for one null version
 	case k.hiddenNull == nil || k.laterNull == nil && !writesNull:
-	case !writesNull && s.mayHide() && k.laterNull != k.now && !k.laterStay && !s.isLocked(k.laterNull):
+	case !writesNull && s.mayHide(k) && k.laterNull != k.now && !k.laterStay && !s.isLocked(k.laterNull):
 		k.hide = []uint64{k.laterNull.Seq}
 	case k.laterNull != nil:
 		k.reissues = true
@@ -137,9 +130,17 @@ func (s *selection) showFirst(k *keyState) {
 	}
 }
 
+// wantsCopy reports whether the request asks for something that the old row cannot give: a new date, or its old grants.
+func (s *selection) wantsCopy(k *keyState) bool {
+	return (s.NewDates && k.displaced || k.withheld != nil) && isObject(k.then) &&
+		k.then.GetAttributes().GetEncryption().GetMode() != metapb.Encryption_SSE_C
+}
+
 func (s *selection) chooseMethod(k *keyState) method {
 	switch {
-	case s.mayHide() && !k.immovable && !k.locked && !k.laterStay && !k.laterAtPeer && len(k.hide)+len(k.show) > 0:
+	case s.wantsCopy(k) && k.then == k.now:
+		return copyVersion
+	case s.mayHide(k) && !s.wantsCopy(k) && !k.immovable && !k.locked && !k.laterStay && !k.laterAtPeer && len(k.hide)+len(k.show) > 0:
 		return moveRows
 	case s.looksRestored(k) && !k.differsAtPeer():
 		return noChange
@@ -178,7 +179,7 @@ func (s *selection) describe(k *keyState) {
 	k.notes.addIf(k.showsOlder && !shows, noteOlderVersions)
 	k.notes.addIf(k.reissues && shows, noteNewIDs)
 	s.describeACL(k, shows && k.showsPublic)
-	k.notes.addIf(shows && k.showsOlder && s.hasPublicPolicy(), notePublicPolicy)
+	s.describeReaders(k, shows && k.showsOlder)
 	if k.method == noChange && (k.before == k.now || !isObject(k.before) && !isObject(k.now)) {
 		return
 	}
@@ -201,15 +202,20 @@ func (s *selection) describe(k *keyState) {
 		k.notes, modifiedMS = k.notes|noteCopied, s.nowMS
 	}
 	s.describeACL(k, isPublic(k.then))
-	k.notes.addIf(s.hasPublicPolicy(), notePublicPolicy)
+	s.describeReaders(k, true)
+	k.notes.addIf(k.notes&noteCopied == 0, noteOldDate)
 	k.notes.addIf(k.notes&noteCopied != 0 && s.reverter.Bucket.Lock.Mode != "", noteRetained)
 	k.notes.addIf(rangestate.Archived(k.then), noteArchived)
 	k.notes.addIf(s.expiresSoon(k, k.then, modifiedMS), noteExpiring)
 }
 
-func (s *selection) hasPublicPolicy() bool {
-	b := &s.reverter.Bucket
-	return b.Policy != nil && b.Policy.Public() && !b.Forbids().RestrictPublicBuckets
+// describeReaders notes who can read a key without signing in, whatever its ACL, if a version of it returns.
+func (s *selection) describeReaders(k *keyState, returns bool) {
+	if returns {
+		b := &s.reverter.Bucket
+		k.notes.addIf(b.Policy != nil && b.Policy.Public() && !b.Forbids().RestrictPublicBuckets, notePublicPolicy)
+		k.notes.addIf(s.shared(k.key), noteShared)
+	}
 }
 
 // describeACL notes what happens to the grants if a public version returns.

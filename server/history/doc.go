@@ -6,6 +6,9 @@
 // a delete marker. Each change is conditional on the newest version that was read, and a restored key needs no further
 // change. So a batch can be repeated after a crash, and two nodes that both run a restore do no harm.
 //
+// A site does not guess about times whose writes it may have missed (coverage.go), and a restore ends with a
+// comparison at the other sites (sites.go). A KeyGuard keeps the KMS keys that history needs.
+//
 // The leader of the system group runs the restores. They are rows of this group (see package rows):
 //
 //	restore/running/BUCKET   job

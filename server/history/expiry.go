@@ -57,9 +57,9 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 	}
 	counted := failed == nil
 	var shortened []*metapb.SysBucket
-	exists := map[uint64]bool{}
+	replicates := map[uint64]bool{}
 	err = e.EachBucket(ctx, func(b *metapb.SysBucket) error {
-		used, exists[b.Id] = used || b.History != nil, true
+		used, replicates[b.Id] = used || b.History != nil, b.Replication != nil
 		if b.History.GetNextMs() != 0 {
 			shortened = append(shortened, b)
 		}
@@ -78,7 +78,7 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 		return ctx.Err()
 	})
 	if err == nil {
-		failed = errors.Join(failed, e.Keeper.updateTroubles(ctx, exists, shortened))
+		failed = errors.Join(failed, e.Keeper.updateTroubles(ctx, replicates, shortened))
 	}
 	if e.passes = passes; err == nil && used {
 		_, err = e.Keeper.Token()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cairn/s3api/rows"
+	"cairn/storage"
 )
 
 // ScanRows is the size of a page.
@@ -22,7 +23,7 @@ func (r *Restorer) applyUnsaved(ctx, copying context.Context, meanwhile func()) 
 	if err := eachJob(ctx, r.cfg.Meta, runningPrefix, func(_ string, j *job, _ error) { running = j }); err != nil {
 		return err
 	}
-	b, err := r.readBatch(ctx, running)
+	b, err := r.readBatch(ctx, running, false)
 	if err != nil {
 		return err
 	}
@@ -53,4 +54,9 @@ func (r *Restorer) ChangeEra(ctx context.Context, bucket string, started time.Ti
 func (r *Restorer) ApplyWithoutCopies(ctx context.Context) error {
 	copying, stop := context.WithCancel(ctx)
 	return r.applyUnsaved(ctx, copying, stop)
+}
+
+// SetFreeBytes replaces the space of the drives.
+func (r *Restorer) SetFreeBytes(free map[storage.StorageClass]int64) {
+	r.cfg.FreeBytes = func(context.Context) map[storage.StorageClass]int64 { return free }
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"cairn/s3api/objects"
+	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/vfsx"
@@ -29,10 +30,11 @@ type bucketKind struct{ history, versioning, suspended, lock bool }
 type restoreFixture struct {
 	harness.Bucket
 	bucketKind
-	t     testing.TB
-	ctx   context.Context
-	fs    vfsx.FS
-	store *objects.Store
+	t       testing.TB
+	ctx     context.Context
+	fs      *vfsx.Mem
+	service keyService
+	store   *objects.Store
 }
 
 func withBucket(t *testing.T, kind bucketKind, test func(*testing.T, *restoreFixture)) {
@@ -60,7 +62,9 @@ func newRestoreFixture(t testing.TB, kind bucketKind) *restoreFixture {
 }
 
 func (f *restoreFixture) open() {
-	c, err := harness.Open(context.Background(), harness.Options{FS: f.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1})
+	c, err := harness.Open(context.Background(), harness.Options{
+		FS: f.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: func(t *core.Tuning) { t.OpenKeyService = f.service.open },
+	})
 	f.must(err)
 	f.Core, f.store = c, c.Objects
 }

@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"cairn/cluster"
@@ -35,6 +36,15 @@ type job struct {
 	Warnings   []string              `json:"warnings"`
 	Error      string                `json:"error"`
 
+	// Gaps is as in status.RestoreJob. Unsent and Differs say whether it has those of unsentWrites and compareSites.
+	Gaps    []string `json:"gaps,omitempty" since:"5"`
+	Unsent  bool     `json:"unsent,omitempty" since:"5"`
+	Differs bool     `json:"differs,omitempty" since:"5"`
+	// AppliedMS is a range time after the last change. It is set when only the comparison with other sites remains.
+	AppliedMS int64                   `json:"applied,omitempty" since:"5"`
+	Checking  time.Duration           `json:"checking,omitempty" since:"5"`
+	Earlier   []status.EarlierRestore `json:"earlier,omitempty" since:"5"`
+
 	losses *losses // of the previous batch at this node
 }
 
@@ -42,6 +52,7 @@ func (j *job) status() *status.RestoreJob {
 	out := &status.RestoreJob{
 		RestoreRequest: j.Request, RestoreCounts: j.Tally.Counts, State: status.RestoreRunning, User: j.User,
 		Started: timeOfMS(j.StartedMS), Warnings: j.Warnings, Notes: j.Tally.notes(^changeNotes), Error: j.Error,
+		Gaps: j.Gaps, Comparing: j.AppliedMS != 0 && j.FinishedMS == 0, CheckSeconds: j.Checking.Seconds(), Earlier: j.Earlier,
 	}
 	if j.FinishedMS != 0 {
 		out.State, out.Finished = status.RestoreDone, timeOfMS(j.FinishedMS)
@@ -49,7 +60,20 @@ func (j *job) status() *status.RestoreJob {
 			out.State = status.RestoreCanceled
 		}
 	}
+	out.Exact = out.State == status.RestoreDone && !out.Incomplete() && len(out.Warnings) == 0
 	return out
+}
+
+// earlierMax limits the earlier restores that a job names.
+const earlierMax = 10
+
+// follow takes over from the bucket's previous restore what an undo needs.
+func (j *job) follow(previous *job, now cluster.Time) {
+	all, q := previous.Earlier, previous.Request
+	if previous.Canceled || previous.Tally.Counts.Changed() > 0 {
+		all = slices.Insert(all, 0, status.EarlierRestore{Prefix: q.Prefix, Key: q.Key, Started: timeOfMS(previous.StartedMS)})
+	}
+	j.Earlier = slices.DeleteFunc(all[:min(len(all), earlierMax)], func(e status.EarlierRestore) bool { return now.Reached(e.Started.Add(resultKept)) })
 }
 
 // Start begins a restore, or returns the same one if it is running. InvalidState: another one is.
@@ -66,7 +90,12 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 		return nil, err
 	}
 	j := &job{Request: s.RestoreRequest, User: who.DisplayName, Principal: by.Principal, Era: r.cfg.Meta.Era(), Warnings: s.warnings()}
-	if j.StartedMS, err = s.markStart(ctx); err != nil {
+	unsent, err := s.unsentWrites(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j.Gaps, j.Unsent = append(s.unseen, unsent...), len(unsent) > 0
+	if j.StartedMS, err = s.markNow(ctx); err != nil {
 		return nil, err
 	}
 	var out *status.RestoreJob
@@ -76,6 +105,9 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 		case err != nil && !errs.Is(err, errs.Corrupt):
 			return err
 		case err != nil || running == nil || running.Request.BucketID != s.BucketID:
+			if last, err := rows.Get[job](t, endedPrefix+q.Bucket); err == nil && last != nil && last.Request.BucketID == s.BucketID {
+				j.follow(last, r.cfg.Meta.Time())
+			}
 			out = j.status()
 			return t.Put(runningPrefix+q.Bucket, j)
 		case running.Request == j.Request && !running.Canceled:

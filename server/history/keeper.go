@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cairn/cluster"
 	"cairn/cluster/metaclient"
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
@@ -32,6 +33,9 @@ type Keeper struct {
 	Rand    io.Reader
 	Logger  *slog.Logger
 
+	Self     cluster.NodeID
+	Topology func() *cluster.Topology
+
 	tokenMu  sync.Mutex // held while the token is created
 	troubles atomic.Pointer[[]status.Trouble]
 }
@@ -45,7 +49,7 @@ func (k *Keeper) Get(ctx context.Context, bucket string) (*status.History, error
 	h, id := row.History, storage.BucketID(row.Id)
 	out := &status.History{
 		Bucket: bucket, Days: int(h.GetDays()), NextDays: int(h.GetNextDays()),
-		NextAt: optionalTime(h.GetNextMs()), PurgedThrough: optionalTime(h.GetPurgedMs()),
+		NextAt: optionalTime(h.GetNextMs()), PurgedThrough: optionalTime(purgedMS(h, "", false)),
 	}
 	if h.GetSinceMs() != 0 {
 		out.Since = optionalTime(max(h.SinceMs, k.Meta.NowMS()-int64(h.Days)*k.Day.Milliseconds()))
@@ -64,7 +68,7 @@ func (k *Keeper) Get(ctx context.Context, bucket string) (*status.History, error
 func (k *Keeper) Set(ctx context.Context, to status.HistoryChange) (*status.History, error) {
 	row, err := k.Meta.BucketNamed(ctx, to.Bucket)
 	if err == nil && to.Now {
-		err = k.CheckToken(to.Token)
+		err = k.CheckToken(ctx, to.Bucket, to.Token)
 	}
 	if err == nil {
 		err = k.Objects.SetHistory(ctx, to.Bucket, to.Days)

@@ -39,8 +39,6 @@ func TestLostVersionDoesNotReplaceAReadableOne(t *testing.T) {
 		want := f.contents()
 		want["lost later"] = old["lost later"]
 		f.loseData("lost later")
-		_, err := f.Core.Checker.Verify(f.ctx, false, nil)
-		f.must(err)
 		job := f.restore(q)
 		f.wantNotes(job.Notes, "lost[parts plain]")
 		f.wantContents(want)

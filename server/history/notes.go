@@ -9,15 +9,18 @@ import (
 )
 
 // noteSet is what a plan or a result says about a key.
-type noteSet uint32
+type noteSet uint64
 
 const (
 	noteReverted noteSet = 1 << iota
 	noteRecreated
 	noteRemoved
 	noteCopied
+	noteOldDate
 	noteSkipped
 	noteUnknown
+	noteLate
+	noteUnseen
 	noteSuspended
 	noteCustomerKey
 	noteKMSKey
@@ -27,11 +30,13 @@ const (
 	noteExpiring
 	notePublic
 	notePublicPolicy
+	noteShared
 	notePrivate
 	noteArchived
 	noteLocked
 	noteRetained
 	noteOtherSite
+	noteDiffers
 	noteNewIDs
 	noteOlderVersions
 	noteUndoImpossible
@@ -40,7 +45,7 @@ const (
 	noteUndoCustomerKey
 
 	changeNotes  = noteReverted | noteRecreated | noteRemoved
-	failureNotes = noteUnknown | noteCustomerKey | noteKMSKey | noteLost | noteGone | noteError
+	failureNotes = noteUnknown | noteLate | noteUnseen | noteCustomerKey | noteKMSKey | noteLost | noteGone | noteError
 )
 
 func (s *noteSet) addIf(condition bool, note noteSet) {
@@ -48,6 +53,9 @@ func (s *noteSet) addIf(condition bool, note noteSet) {
 		*s |= note
 	}
 }
+
+// differsName is the name of noteDiffers, which the final comparison adds.
+const differsName = "differs"
 
 type noteKind struct {
 	note       noteSet
@@ -60,21 +68,25 @@ func noteKinds() []noteKind {
 		{noteRecreated, "recreated", "Deleted objects return."},
 		{noteRemoved, "removed", "Objects that were created later are removed."},
 		{noteUnknown, "unknown", "Cannot be restored: the history does not show what these keys contained at that time. They stay as they are."},
+		{noteLate, "late", "Not restored: these keys have changes from before that time that reached this site only later, so they stay as they are. Restore them at the site that made the changes. To revert those too, add --local-view."},
+		{noteUnseen, "unseen", "Not removed: these objects seem to have been created later, but this site may have missed their earlier versions. To remove them, add --local-view."},
 		{noteSuspended, "suspended", "Versioning is suspended. To get the last known versions of these keys, enable it and restore again."},
 		{noteCustomerKey, "customer-key", "Cannot become current: these versions need a copy, and only the client has their encryption key (SSE-C). After the restore, find them with ListObjectVersions, and copy them with that key."},
-		{noteKMSKey, "kms-key", "Cannot be restored: the KMS key of these versions is disabled or deleted. Check 'cairn keys list'."},
-		{noteLost, "lost", "Cannot be restored: these versions have lost data, so their keys stay as they are. Bring back the missing drives, or choose another time for these keys."},
+		{noteKMSKey, "kms-key", "Cannot be restored: the KMS key of these versions is disabled or deleted, or its key service does not open it. Check 'cairn keys list'."},
+		{noteLost, "lost", "Cannot be restored: the data of these versions cannot be read, so their keys stay as they are. Bring back the missing drives, or choose another time for these keys."},
 		{noteGone, "gone", "Not restored: a version was permanently deleted or left the history during the restore."},
 		{noteError, "error", "Not restored because of an error. Fix its cause, and run the restore again."},
 		{noteSkipped, "skipped", "Left alone: a client or a lifecycle rule changed these keys during the restore. To restore them too, run it again."},
 		{noteExpiring, "expiring", fmt.Sprintf("Lifecycle rules expire these restored versions immediately or within %d days. Change the rules to keep them.", soonDays)},
 		{notePublic, "public", "These objects or their noncurrent versions become public again, because of their ACLs."},
 		{notePublicPolicy, "public-policy", "The bucket's policy is public, so these objects may become public again."},
-		{notePrivate, "private", "These objects or their noncurrent versions had public ACLs. They return private, and another restore may not bring the grants back."},
+		{noteShared, "share-link", "A share link covers these objects, so anyone who has the link can read them after the restore. To prevent that, revoke the link in the console."},
+		{notePrivate, "private", "These objects or their noncurrent versions had public ACLs. They return private. Another restore with --keep-public makes the current objects public again."},
 		{noteArchived, "archived", "These objects return in their archive class. Clients must request them with RestoreObject before reading."},
 		{noteRetained, "retained", "The bucket's default retention locks the copies of these objects. In COMPLIANCE mode, that cannot be undone. Check the bucket's object lock configuration."},
 		{noteLocked, "locked", "These keys have newer versions under object lock, which stay as noncurrent versions."},
 		{noteOtherSite, "other-site", "Another site may still show later versions of these keys that were deleted here. Only the client has their encryption key (SSE-C): if that site differs after the restore, copy them here with that key."},
+		{noteDiffers, differsName, "Another site still shows something else for these keys."},
 		{noteNewIDs, "new-ids", "Deleted versions of these keys return with new version IDs, because of replication or because another null version stays."},
 		{noteOlderVersions, status.NoteOlderVersions, "Some deleted noncurrent versions of these keys cannot return. They stay in the history until they expire."},
 		{noteUndoImpossible, status.NoteUndoImpossible, "Cannot be undone: history is off, so another restore does not remove these objects again. An undo needs history to be on before the restore begins."},
@@ -102,9 +114,6 @@ type tally struct {
 }
 
 func (t *tally) add(keys []*keyState) {
-	if t.Keys == nil || t.Examples == nil {
-		t.Keys, t.Examples = map[string]int64{}, map[string][]string{}
-	}
 	kinds := noteKinds()
 	for _, k := range keys {
 		t.count(k)
@@ -112,13 +121,19 @@ func (t *tally) add(keys []*keyState) {
 			t.Cause = errs.Message(k.cause)
 		}
 		for _, kind := range kinds {
-			if k.notes&kind.note == 0 {
-				continue
-			}
-			if t.Keys[kind.name]++; t.admitExample(t.Keys[kind.name], k.key) {
-				t.Examples[kind.name] = append(t.Examples[kind.name], k.key)
+			if k.notes&kind.note != 0 {
+				t.addNote(kind.name, k.key)
 			}
 		}
+	}
+}
+
+func (t *tally) addNote(name, key string) {
+	if t.Keys == nil || t.Examples == nil {
+		t.Keys, t.Examples = map[string]int64{}, map[string][]string{}
+	}
+	if t.Keys[name]++; t.admitExample(t.Keys[name], key) {
+		t.Examples[name] = append(t.Examples[name], key)
 	}
 }
 

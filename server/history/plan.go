@@ -21,8 +21,12 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}
-	sum := tally{examples: q.Examples}
-	expiresMS := int64(never)
+	unsent, err := s.unsentWrites(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sum, copies := tally{examples: q.Examples}, copyBytes{}
+	expiresMS, oldDates := int64(never), int64(0)
 	for from, more := "", true; more; more = from != "" {
 		var keys []*keyState
 		if keys, from, err = s.readKeys(ctx, from, scanRows); err != nil {
@@ -35,7 +39,11 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 			if k.method != noChange {
 				expiresMS = min(expiresMS, k.expiresMS)
 			}
+			if k.notes&noteOldDate != 0 {
+				oldDates++
+			}
 		}
+		copies.add(keys)
 		if sum.add(keys); progress != nil {
 			progress(status.ScanProgress{Keys: sum.Counts.Examined})
 		}
@@ -43,6 +51,10 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 	plan := &status.RestorePlan{
 		RestoreRequest: s.RestoreRequest, RestoreCounts: sum.Counts, Warnings: s.warnings(),
 		Changes: sum.notes(changeNotes), Notes: sum.notes(^changeNotes),
+		Gaps: append(s.unseen, unsent...), OldDates: oldDates, CheckSeconds: s.checking.Seconds(),
+	}
+	if err := s.checkSpace(ctx, copies); err != nil {
+		plan.Refusal = errs.Message(err)
 	}
 	if expiresMS != never {
 		plan.Expires = timeOfMS(expiresMS)

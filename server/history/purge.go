@@ -76,7 +76,7 @@ func countKey(plan *status.Purge, key string) {
 func (k *Keeper) Purge(ctx context.Context, r status.PurgeRequest, progress func(status.Purge)) (status.Purge, error) {
 	row, err := k.Meta.BucketNamed(ctx, r.Bucket)
 	if err == nil {
-		err = k.CheckToken(r.Token)
+		err = k.CheckToken(ctx, r.Bucket, r.Token)
 	}
 	if err != nil {
 		return status.Purge{}, err
@@ -91,8 +91,11 @@ func (k *Keeper) Purge(ctx context.Context, r status.PurgeRequest, progress func
 		return status.Purge{Visible: done.Visible}, err
 	}
 	// The mark comes first, so that no restore takes the history for complete after a crash.
-	throughMS := done.Through.UnixMilli()
-	if err := k.Objects.ChangeHistory(ctx, row, func(h *metapb.BucketHistory) { h.PurgedMs = max(h.PurgedMs, throughMS) }); err != nil {
+	name, throughMS := cmp.Or(r.Key, r.Prefix), done.Through.UnixMilli()
+	if !hasFormat5(k.Meta) {
+		name = ""
+	}
+	if err := k.Objects.ChangeHistory(ctx, row, func(h *metapb.BucketHistory) { markPurged(h, name, r.Key != "", throughMS) }); err != nil {
 		return status.Purge{}, err
 	}
 	freed, err := k.Meta.FreeHistory(ctx, metaclient.FreeRequest{

@@ -280,7 +280,7 @@ func TestUnreadableVersionDoesNotStopTheRestore(t *testing.T) {
 		f.put("bad", "lost", "safe")
 		want["lost"] = f.contents()["lost"]
 		f.start(q)
-		f.wantNotes(f.finish().Notes, "error[lost]")
+		f.wantNotes(f.finish().Notes, "lost[lost]")
 		f.wantContents(want)
 		uploads, err := f.store.ListUploads(f.ctx, harness.Account, &objects.ListUploadsInput{Bucket: f.Name, Max: 10})
 		if err != nil || len(uploads.Uploads) > 0 {

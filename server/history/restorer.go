@@ -31,6 +31,17 @@ type RestorerConfig struct {
 
 	LostWrites func(context.Context) []storage.Owner                           // asks all nodes
 	VersionOf  func(context.Context, storage.Owner) (*metapb.ObjectRow, error) // nil: no version has the write
+
+	CheckChunk      objects.ChunkCheck
+	CheckKeyService func(ctx context.Context, arn string) error
+	// FreeBytes returns the room for further objects of each class for which it is known.
+	FreeBytes func(context.Context) map[storage.StorageClass]int64
+	// SharedKeys returns a function that reports whether a share link may open a key of the bucket.
+	SharedKeys func(ctx context.Context, bucket string) (func(key string) bool, error)
+
+	SitesWithUnsentWrites func(context.Context, *metapb.SysBucket) ([]string, error)
+	// CompareRestored waits for a destination, and reports the keys that differ there.
+	CompareRestored func(ctx context.Context, q status.RestoreRequest, endedMS int64, destination string, differs func(key string)) error
 }
 
 // Restorer shows buckets as they were, and restores them. It is safe for concurrent use.
@@ -53,8 +64,12 @@ type selection struct {
 	startedMS int64 // later changes are left alone
 
 	reverter *objects.Reverter // set by prepare
-	kmsKeys  map[string]bool   // whether they are usable
+	kmsKeys  map[string]error  // why they cannot be used
+	shared   func(key string) bool
+	checking time.Duration // spent on checking shards and keys
+	patient  bool          // a version that may soon be readable again is an error, so that the caller tries again
 	losses   *losses
+	unseen   []string // see unseenWrites
 }
 
 // selectKeys checks what all requests have in common.
@@ -66,7 +81,7 @@ func (r *Restorer) selectKeys(ctx context.Context, q status.RestoreRequest) (*se
 		return nil, errs.New(errs.InvalidArgument, restoreOp, "", "specify either a key or a prefix")
 	case len(name) > storage.KeyBytesMax || !utf8.ValidString(name):
 		return nil, errs.Newf(errs.InvalidArgument, restoreOp, "", "a key or prefix must be UTF-8 of at most %d bytes", storage.KeyBytesMax)
-	case r.cfg.Meta.CommandVersion() < uint32(cluster.Format4):
+	case r.cfg.Meta.CommandVersion() < uint32(cluster.Format4), (q.NewDates || q.LocalView) && !hasFormat5(r.cfg.Meta):
 		return nil, errs.New(errs.NotImplemented, restoreOp, "", "the store is not ready for this: finish its upgrade with 'cairn cluster finalize'")
 	}
 	b, err := r.cfg.Meta.BucketNamed(ctx, q.Bucket)
@@ -126,7 +141,13 @@ func (s *selection) prepare(ctx context.Context) (err error) {
 	if s.reverter, err = s.cfg.Objects.Reverter(ctx, s.Bucket); err != nil {
 		return err
 	}
-	s.kmsKeys = map[string]bool{}
+	if s.shared, err = s.cfg.SharedKeys(ctx, s.Bucket); err != nil {
+		return err
+	}
+	if s.unseen, err = s.unseenWrites(ctx); err != nil {
+		return err
+	}
+	s.kmsKeys = map[string]error{}
 	b := &s.reverter.Bucket
 	if b.Forbids().BlockPublicAcls || b.Ownership == "" { // BucketOwnerEnforced disables ACLs
 		s.KeepPublic = false
@@ -139,6 +160,8 @@ func (s *selection) prepare(ctx context.Context) (err error) {
 	}
 	return s.reverter.Writable(ctx)
 }
+
+func hasFormat5(m *metaclient.Client) bool { return m.CommandVersion() >= uint32(cluster.Format5) }
 
 func timeOfMS(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 func textOfMS(ms int64) string    { return status.ExactTime(timeOfMS(ms)) }

@@ -19,6 +19,7 @@ import (
 const (
 	pollInterval = 2 * time.Second // for jobs that other nodes have started or canceled
 	parallelJobs = 4
+	waitingJobs  = 64 // in addition, so that a slow link does not delay the restores of other buckets
 	copyTries    = 6
 	resultKept   = 90 * 24 * time.Hour
 )
@@ -41,6 +42,7 @@ func (r *Restorer) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	active := map[string]activeJob{}
+	waiting := 0 // those of them that waited for other sites in the last round
 	for pruned := time.Now(); ctx.Err() == nil; retry.SleepOrWake(ctx, pulse.After(pollInterval), r.wake) {
 		maps.DeleteFunc(active, func(_ string, a activeJob) bool { return a.ended.Err() != nil })
 		if !r.cfg.Leads() {
@@ -54,13 +56,19 @@ func (r *Restorer) Run(ctx context.Context) {
 			pruned = time.Now()
 			worker.Fail(ctx, r.pruneResults(ctx))
 		}
+		waited := waiting
+		waiting = 0
 		worker.Report(ctx, eachJob(ctx, r.cfg.Meta, runningPrefix, func(key string, j *job, damage error) {
-			switch a, runs := active[key]; {
+			a, runs := active[key]
+			if runs && damage == nil && j.AppliedMS != 0 {
+				waiting++
+			}
+			switch {
 			case damage != nil:
 				worker.Fail(ctx, damage)
 			case runs && j.Canceled:
 				a.stopCopying()
-			case !runs && (len(active) < parallelJobs || j.Canceled):
+			case !runs && (len(active)-min(waited, waitingJobs) < parallelJobs || j.Canceled):
 				running, end := context.WithCancel(ctx)
 				copying, stop := context.WithCancel(running)
 				active[key] = activeJob{stop, running}
@@ -99,10 +107,14 @@ func (r *Restorer) runJob(ctx, copying context.Context, j *job) {
 // step restores one batch and saves the progress. Even with an error, it returns the job's latest known state, or nil
 // if another node has ended it.
 func (r *Restorer) step(ctx, copying context.Context, from *job, lastTry bool) (*job, error) {
+	if from.AppliedMS != 0 {
+		return r.compareSites(ctx, copying, from)
+	}
 	var b *batch
+	var appliedMS int64
 	var failure error
 	if !from.Canceled {
-		b, failure = r.readBatch(ctx, from)
+		b, failure = r.readBatch(copying, from, lastTry)
 	}
 	final := errs.Is(failure, errs.InvalidState) || errs.Is(failure, errs.NoSuchBucket)
 	if b != nil {
@@ -111,10 +123,12 @@ func (r *Restorer) step(ctx, copying context.Context, from *job, lastTry bool) (
 	if b == nil && (final || from.Canceled) { // an outage must not prevent this end
 		worker.Fail(ctx, r.abortUploads(ctx, from))
 	} else if b != nil && failure == nil && b.next == "" {
-		failure = r.abortUploads(ctx, from)
+		if failure = r.abortUploads(ctx, from); failure == nil && b.bucket.Replication != nil && hasFormat5(r.cfg.Meta) {
+			appliedMS, failure = b.markNow(ctx)
+		}
 	}
 	saved, err := r.update(ctx, from.Request.Bucket, from.StartedMS, func(j *job) {
-		if !bytes.Equal(j.Next, from.Next) { // another node has counted this batch
+		if !bytes.Equal(j.Next, from.Next) || j.AppliedMS != 0 { // another node has counted this batch
 			return
 		}
 		if j.Error = ""; failure != nil && copying.Err() == nil {
@@ -123,9 +137,12 @@ func (r *Restorer) step(ctx, copying context.Context, from *job, lastTry bool) (
 		if b != nil && (failure == nil || j.Canceled) {
 			j.Tally.add(b.keysWith(noChange))
 			j.Next, j.Warnings, j.losses = []byte(b.next), b.warnings(), b.losses
+			j.Checking += b.checking
 		}
 		complete := b != nil && failure == nil && b.next == ""
-		if complete || final || from.Canceled {
+		if complete && appliedMS != 0 {
+			j.AppliedMS = appliedMS
+		} else if complete || final || from.Canceled {
 			j.FinishedMS, j.Canceled = r.cfg.Meta.NowMS(), !complete
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/cluster/metaclient"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage"
@@ -32,11 +33,16 @@ func transient(err error) bool {
 func (s *selection) readPage(ctx context.Context, after *metapb.VersionPos, limit uint32) (page *metapb.HistoryPage, err error) {
 	limit = min(limit, cmp.Or(s.cfg.PageRows, scanRows))
 	q := &metapb.HistoryQuery{Bucket: s.BucketID, Prefix: []byte(cmp.Or(s.Key, s.Prefix)), Exact: s.Key != "", After: after, Limit: limit}
+	page, err = readHistory(ctx, s.cfg.Meta, q)
+	s.nowMS = s.cfg.Meta.NowMS() // after the read, because versions leave the history all the time
+	return page, err
+}
+
+func readHistory(ctx context.Context, m *metaclient.Client, q *metapb.HistoryQuery) (page *metapb.HistoryPage, err error) {
 	err = retry.Do(ctx, retry.Backoff{Min: 250 * time.Millisecond, Max: 4 * time.Second}, func(attempt int) (again bool, err error) {
-		page, err = s.cfg.Meta.History(ctx, q)
+		page, err = m.History(ctx, q)
 		return transient(err) && attempt < scanTries, err
 	})
-	s.nowMS = s.cfg.Meta.NowMS() // after the read, because versions leave the history all the time
 	return page, err
 }
 
@@ -92,9 +98,13 @@ type keyState struct {
 	olderDue    bool // which a lifecycle rule will soon remove again
 	showsPublic bool // show has a version with a public ACL
 	changed     bool // since the start of the restore
-	lost        bool // then cannot be read completely
-	nowLost     bool // now cannot
+	nowLost     bool // now cannot be read
+	late        bool // then was replaced or deleted before the selected time, and this site learned that after it
+	displaced   bool // then has not been the newest version all the time since
 	forgotten   bool // it is not known which versions were visible
+
+	unreadable noteSet     // why then cannot be read
+	withheld   *metapb.ACL // the public ACL that then is to get back
 
 	newest    uint64 // the number of now or, after showRows, of the version that is the newest then
 	method    method
@@ -111,6 +121,11 @@ func (k *keyState) add(s *selection, b *metapb.BucketRow, row *metapb.ObjectRow)
 		k.olderDue = k.olderDue || !is && s.expiresSoon(k, row, row.ModifiedMs)
 		k.noncurrent++
 	}
+	late := !s.LocalView && row.ModifiedMs <= s.atMS && s.atMS < rangestate.CreatedMS(row)
+	if k.laterStay = k.laterStay || late && is; k.then == nil {
+		k.late = k.late || late
+		k.displaced = k.displaced || is != was || removedSince(row, s.atMS)
+	}
 	if was && k.then == nil {
 		k.then = row
 		k.returnsBelowAtPeer = k.laterAtPeer && k.now == nil && removedSince(row, s.atMS)
@@ -126,6 +141,10 @@ func (k *keyState) add(s *selection, b *metapb.BucketRow, row *metapb.ObjectRow)
 	// An earlier attempt may have made a version of the selected time private. If a client has, its ACL is kept.
 	if !was || isPublic(row) {
 		updated = max(updated, storage.Seq(row.GetSync().GetAclAt()))
+	}
+	if acl := rangestate.WithheldACL(row, s.atMS); acl != nil && s.KeepPublic && row == k.then {
+		row.Attributes = cmp.Or(row.Attributes, &metapb.Attributes{})
+		k.withheld, row.Attributes.Acl = acl, acl
 	}
 	k.changed = k.changed || rangestate.ChangedSince(row, s.startedMS) || updated != 0 && storage.NumberMS(updated) > s.startedMS
 	k.forgotten = k.forgotten || s.atMS < row.GetHistory().GetForgottenMs() && s.atMS >= rangestate.CreatedMS(row)

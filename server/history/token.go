@@ -1,6 +1,8 @@
 package history
 
 import (
+	"cmp"
+	"context"
 	"crypto/subtle"
 	"encoding/hex"
 	"errors"
@@ -9,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"cairn/cluster"
+	"cairn/proto/metapb"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
@@ -46,11 +50,35 @@ func (k *Keeper) Token() (string, error) {
 	return token, vfsx.ReplacePrivateFile(k.FS, filepath.Join(k.DataDir, TokenFile), []byte(token+"\n"))
 }
 
-// CheckToken returns AccessDenied unless token is this node's.
-func (k *Keeper) CheckToken(token string) error {
+// CheckToken returns AccessDenied unless token is this node's, and the node may end the bucket's history early.
+func (k *Keeper) CheckToken(ctx context.Context, bucket, token string) error {
 	want, err := k.Token()
 	if err == nil && subtle.ConstantTimeCompare([]byte(token), []byte(want)) != 1 {
 		return errs.Newf(errs.AccessDenied, "", "", "ending history early needs the file %s of the node that gets the request: run the command on that node, with its --data-dir", TokenFile)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	b, err := k.Meta.BucketNamed(ctx, bucket)
+	if err != nil {
+		return err
+	}
+	return k.checkNodeAge(b, k.Meta.Time().ReachedMS)
+}
+
+// checkNodeAge rejects a node that has joined during a bucket's history, because credentials are enough to add one. The
+// oldest node always passes, so that a store with all new machines can still purge.
+func (k *Keeper) checkNodeAge(b *metapb.SysBucket, reached func(ms int64) bool) error {
+	nodes := k.Topology().Nodes
+	self, period := nodes[k.Self], int64(cmp.Or(b.History.GetDays(), undoDays))*k.Day.Milliseconds()
+	oldest := self
+	for _, n := range nodes {
+		if n.State != cluster.NodeRemoved && n.JoinedMS < oldest.JoinedMS {
+			oldest = n
+		}
+	}
+	if oldest.ID == self.ID || self.JoinedMS <= max(b.CreatedMs, b.History.GetSinceMs()) || reached(self.JoinedMS+period) {
+		return nil
+	}
+	return errs.Newf(errs.AccessDenied, "", "", "node %s is newer than the history of bucket %s, so it cannot end it early: run the command on node %s", self.ID, b.Name, oldest.ID)
 }

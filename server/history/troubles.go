@@ -24,8 +24,8 @@ func (k *Keeper) Troubles() []status.Trouble {
 	return nil
 }
 
-// updateTroubles takes the IDs of all buckets, and those buckets whose period is about to become shorter.
-func (k *Keeper) updateTroubles(ctx context.Context, exists map[uint64]bool, shortened []*metapb.SysBucket) error {
+// updateTroubles takes for each bucket whether it replicates, and the buckets whose period is about to become shorter.
+func (k *Keeper) updateTroubles(ctx context.Context, replicates map[uint64]bool, shortened []*metapb.SysBucket) error {
 	var found []status.Trouble
 	for _, b := range shortened[:min(len(shortened), troublesMax)] {
 		found = append(found, status.Trouble{Name: "history-shortened", Subject: b.Name, Text: fmt.Sprintf(
@@ -34,7 +34,11 @@ func (k *Keeper) updateTroubles(ctx context.Context, exists map[uint64]bool, sho
 	}
 	failures := map[string]string{} // by bucket. Running jobs sort last, and so replace ended ones
 	err := eachJob(ctx, k.Meta, jobPrefix, func(_ string, j *job, damage error) {
-		if damage == nil && exists[j.Request.BucketID] && (j.FinishedMS == 0 || !k.Meta.Time().ReachedMS(j.FinishedMS+failureShown.Milliseconds())) {
+		switch replicated, exists := replicates[j.Request.BucketID]; {
+		case damage != nil || !exists:
+		case j.Unsent && replicated && j.FinishedMS != 0: // the other site may return after weeks
+			failures[j.Request.Bucket] = "Late writes of another site can bring the damage back, so repeat it when that site has caught up"
+		case j.FinishedMS == 0 || !k.Meta.Time().ReachedMS(j.FinishedMS+failureShown.Milliseconds()):
 			failures[j.Request.Bucket] = j.failure()
 		}
 	})
@@ -59,6 +63,8 @@ func (j *job) failure() string {
 		return "It has stopped before its end"
 	case c.Failed > 0:
 		return fmt.Sprintf("It could not restore %d of %d keys", c.Failed, c.Examined)
+	case j.Differs:
+		return "Another site may not show its result"
 	}
 	return ""
 }

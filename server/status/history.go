@@ -61,7 +61,7 @@ func (p Purge) PrintPlan(w io.Writer, r PurgeRequest, now time.Time) {
 		terminal.Fprintf(w, "Before:  %s\n", describeTime(r.Through.Add(time.Millisecond), now))
 	}
 	printRestoreNotes(w, []RestoreNote{{Text: "These keys lose versions.", Keys: p.Keys, Examples: p.Examples}})
-	terminal.Fprintf(w, "\nWarning: After this purge, a restore to a time before %s is uncertain for every key of the bucket. "+
+	terminal.Fprintf(w, "\nWarning: After this purge, a restore to a time before %s is uncertain for the selected keys. "+
 		"It may keep objects that were created later. If you need such a restore, run it first.\n\n", ExactTime(p.Through.In(now.Location())))
 }
 

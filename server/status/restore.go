@@ -13,6 +13,10 @@ type RestoreRequest struct {
 	At     time.Time `json:"at"`            // changes in this millisecond count as done
 	// KeepPublic lets objects return with an ACL that grants access to everybody. Otherwise, they return private.
 	KeepPublic bool `json:"keep_public,omitempty"`
+	// NewDates copies the objects that would return with their old dates.
+	NewDates bool `json:"new_dates,omitempty" since:"5"`
+	// LocalView asks for what this site knows of that time, even if it has not seen all writes.
+	LocalView bool `json:"local_view,omitempty" since:"5"`
 	// BucketID is that of the plan, or 0. A bucket that was deleted and created again since the plan is not restored.
 	BucketID uint64 `json:"bucket_id,omitempty"`
 	// Examples is how many keys a plan names in each note, or 0 for a few. A restore ignores it.
@@ -62,6 +66,11 @@ type RestorePlan struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Retention is the default retention that locks the copies, like "COMPLIANCE for 30 days".
 	Retention string `json:"retention,omitempty"`
+
+	Gaps         []string `json:"gaps,omitempty"`          // as in RestoreJob
+	Refusal      string   `json:"refusal,omitempty"`       // why the restore must not begin
+	OldDates     int64    `json:"old_dates,omitempty"`     // objects that become current with their old dates
+	CheckSeconds float64  `json:"check_seconds,omitempty"` // spent on checking shards and keys
 }
 
 // States of a RestoreJob.
@@ -82,11 +91,25 @@ type RestoreJob struct {
 	Warnings []string      `json:"warnings"`
 	Notes    []RestoreNote `json:"notes"`
 	Error    string        `json:"error,omitempty"` // why a running restore is waiting
+
+	// Gaps says why the bucket may not be as it was, here or at another site, even if all keys were restored.
+	Gaps         []string         `json:"gaps,omitempty"`
+	Comparing    bool             `json:"comparing,omitempty"`     // all keys were examined, and are compared with other sites
+	Exact        bool             `json:"exact"`                   // it is done and complete, and has no warnings
+	CheckSeconds float64          `json:"check_seconds,omitempty"` // spent on checking shards and keys
+	Earlier      []EarlierRestore `json:"earlier,omitempty"`       // the latest first
 }
 
-// Incomplete reports whether the restore has left out keys or noncurrent versions.
+// EarlierRestore is what the undo of a restore needs. It is part of a row: see package rows before you add a field.
+type EarlierRestore struct {
+	Prefix  string    `json:"prefix,omitempty"`
+	Key     string    `json:"key,omitempty"`
+	Started time.Time `json:"started"`
+}
+
+// Incomplete reports whether the restore has left out keys or noncurrent versions, or has gaps.
 func (j *RestoreJob) Incomplete() bool {
-	return j.Failed+j.Skipped > 0 || slices.ContainsFunc(j.Notes, func(n RestoreNote) bool { return n.Kind == NoteOlderVersions })
+	return j.Failed+j.Skipped > 0 || len(j.Gaps) > 0 || slices.ContainsFunc(j.Notes, func(n RestoreNote) bool { return n.Kind == NoteOlderVersions })
 }
 
 // ChangesQuery selects the objects and the period whose changes are counted.

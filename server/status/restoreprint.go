@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -44,6 +45,9 @@ func (p *RestorePlan) Print(w io.Writer, now time.Time) {
 	if p.Copied > 0 {
 		terminal.Fprintf(w, "Copies:  %s with %s, which need free space and quota\n", count(int(p.Copied), "object"), Bytes(p.CopiedBytes))
 	}
+	if p.OldDates > 0 {
+		terminal.Fprintf(w, "Dates:   caches and 'aws s3 sync' may overlook %s with an old date. --new-dates copies them, except with SSE-C\n", count(int(p.OldDates), "object"))
+	}
 	if p.Retention != "" {
 		terminal.Fprintf(w, "Lock:    the copies get the default retention, %s\n", p.Retention)
 	}
@@ -52,7 +56,7 @@ func (p *RestorePlan) Print(w io.Writer, now time.Time) {
 	}
 	printRestoreNotes(w, p.Changes)
 	printRestoreNotes(w, p.Notes)
-	printHistoryWarnings(w, p.Warnings)
+	printHistoryWarnings(w, slices.Concat(p.Gaps, p.Warnings))
 }
 
 // PrintResult shows what the restore has done so far.
@@ -65,12 +69,14 @@ func (j *RestoreJob) PrintResult(w io.Writer) {
 		terminal.Fprintf(w, "Error:   %s\n", j.Error)
 	}
 	printRestoreNotes(w, j.Notes)
-	printHistoryWarnings(w, j.Warnings)
+	printHistoryWarnings(w, slices.Concat(j.Gaps, j.Warnings))
 }
 
 // outcome is the state, with the reason why a finished restore may not be exact.
 func (j *RestoreJob) outcome() string {
 	switch {
+	case j.Comparing:
+		return "running: done at this site, and waiting for the other sites"
 	case j.State != RestoreDone:
 		return j.State
 	case j.Incomplete():

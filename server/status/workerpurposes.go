@@ -55,6 +55,7 @@ func WorkerPurposes() map[string]string {
 		"accesses":              "records reads for INTELLIGENT_TIERING",
 		"buckets":               "finishes creating and deleting buckets",
 		"history":               "expires history, begins shorter periods",
+		"history keys":          "finds KMS keys that history still needs",
 		"bucket restore":        "restores buckets to an earlier time",
 		"quotas":                "compares the usage with quotas",
 		"room":                  "forecasts when the store is full",

@@ -54,6 +54,11 @@ func clockDecisions() map[string]string {
 		// Usage reports.
 		"server/limits/usage.measure": "it dates sizes, only on a day that cluster.Time has reached, and never before the last one",
 
+		// Restores of buckets with other sites.
+		"cluster/sysstate.setHome":                          "it dates a period by the same clocks as the versions that a restore selects",
+		"server/replication/failover.SitesWithUnsentWrites": "only for a bucket without a home, whose other sites may write at any time anyway",
+		"server/replication/replicate.awaitArrival":         "both times are from this node's clock, and a comparison of the keys follows",
+
 		// Periods of history.
 		"s3api/objects.requestPeriod": "it only dates the period; a shorter one begins by cluster.Time",
 		"server/history.Get":          shown,

@@ -59,6 +59,9 @@ func (b *bucketRestore) args(more ...string) []string {
 	if b.prefix != "" {
 		more = append(more, "--prefix", b.prefix)
 	}
+	if b.target.secondary && b.site.format > format4 { // the moment is what this site showed
+		more = append(more, "--local-view")
+	}
 	return append([]string{b.Bucket, "--at", status.ExactTime(b.at)}, more...)
 }
 
@@ -88,6 +91,8 @@ func (b *bucketRestore) prepare() (err error) {
 	switch {
 	case err != nil:
 		return err
+	case b.plan.Refusal != "":
+		return errors.New(b.plan.Refusal)
 	case b.plan.Failed > 0:
 		return fmt.Errorf("the plan is not exact: %v", b.plan.Notes)
 	case b.complete():
@@ -126,7 +131,7 @@ func (b *bucketRestore) run() (err error) {
 	if err != nil || ended && asPlanned && job.Failed == 0 && (job.Skipped == 0 || job.Skipped == 1 && b.written != nil) {
 		return err
 	}
-	if len(job.Warnings) == 0 && s.faultless() && !s.mayStayDegraded() {
+	if len(job.Warnings)+len(b.plan.Gaps) == 0 && s.faultless() && !s.mayStayDegraded() {
 		b.refute(FalseRestore, "the plan was exact, but the restore is %+v", job)
 	}
 	return fmt.Errorf("the restore is not exact: %+v", job)
@@ -184,7 +189,7 @@ func (b *bucketRestore) unmetExpectation(key string) string {
 	invented := func(e entry) bool {
 		return !e.IsLatest && !e.in(then) && !e.in(before) && !slices.ContainsFunc(deleted, e.sameWrite)
 	}
-	mayMove := b.complete() || !b.ref.rolledBackAt[b.site.name].IsZero()
+	mayMove := b.complete() || strings.Contains(b.plan.Warnings[0], "Other keys are not affected") || !b.ref.rolledBackAt[b.site.name].IsZero()
 	canceled := b.job.State == status.RestoreCanceled
 	switch {
 	case b.written != nil && key == b.Key:

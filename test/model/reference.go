@@ -12,23 +12,24 @@ import (
 // state of a site. It records facts with their times, and derives what a site must have and what it must not have.
 // Everything else, such as a write without a response, may be there or not. This file imports nothing of cairn.
 type reference struct {
-	versions     []*version // in the order of their requests
-	uploads      []*upload
-	rules        []*lifecycleRule
-	flows        []*flow
-	grants       []*grant
-	moments      []*moment
-	writes       int
-	clocksWrong  bool            // at some time, so the order of changes at different sites is open
-	unanswered   map[string]bool // by bucket: a write has had no response since everything last settled
-	primary      string
-	secondary    string
-	rolesSince   time.Time
-	rolledBackAt map[string]time.Time // by site: when it last went back in time
-	everMirrored bool
-	roleUnknown  bool               // a change of the roles has had no clear result
-	abandoned    map[[2]string]bool // by site and bucket: the manual says not to use it any more, or a restore has no clear result
-	bucketsEnded map[[2]string]bool // by site and bucket: it was deleted with all that other sites had of it
+	versions       []*version // in the order of their requests
+	uploads        []*upload
+	rules          []*lifecycleRule
+	flows          []*flow
+	grants         []*grant
+	moments        []*moment
+	primaryMoments []*moment // what the clients of a pair of stores saw. They stay true when a site goes back in time
+	writes         int
+	clocksWrong    bool            // at some time, so the order of changes at different sites is open
+	unanswered     map[string]bool // by bucket: a write has had no response since everything last settled
+	primary        string
+	secondary      string
+	rolesSince     time.Time
+	rolledBackAt   map[string]time.Time // by site: when it last went back in time
+	everMirrored   bool
+	roleUnknown    bool               // a change of the roles has had no clear result
+	abandoned      map[[2]string]bool // by site and bucket: the manual says not to use it any more, or a restore has no clear result
+	bucketsEnded   map[[2]string]bool // by site and bucket: it was deleted with all that other sites had of it
 }
 
 func newReference() *reference {

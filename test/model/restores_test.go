@@ -17,7 +17,7 @@ var showSteps = flag.Bool("model.steps", false, "the tests of restores and setup
 func TestThousandRestoresGiveTheStateOfTheirTimes(t *testing.T) {
 	tier.Release(t)
 	const histories, rounds = 18, 14
-	checkRestores(t, cmp.Or(*firstSeed, 1), histories, rounds, map[string]int{
+	checkRestores(t, GenerateRestores, cmp.Or(*firstSeed, 1), histories, rounds, map[string]int{
 		exactRestore: 1000,
 		afterSplit:   100, afterMerge: 100, afterTransition: 100, afterLostDrive: 100, afterReplication: 100, afterRestart: 100,
 		afterExpiration: 50, afterScrub: 10, afterFailover: 20, withoutHistory: 20, duringPowerCut: 20, duringWrite: 20, freedHistory: 15,
@@ -28,18 +28,33 @@ func TestThousandRestoresGiveTheStateOfTheirTimes(t *testing.T) {
 // without history.
 func TestRestoresGiveTheStateOfTheirTimes(t *testing.T) {
 	tier.Integration(t)
-	checkRestores(t, 1, 3, 2, map[string]int{exactRestore: 10, afterScrub: 1, freedHistory: 1})
+	checkRestores(t, GenerateRestores, 1, 3, 2, map[string]int{exactRestore: 10, afterScrub: 1, freedHistory: 1})
+}
+
+func TestThousandRestoresAfterDisastersTellTheTruth(t *testing.T) {
+	tier.Release(t)
+	const histories, rounds = 32, 4
+	checkRestores(t, GenerateDisasters, cmp.Or(*firstSeed, 1), histories, rounds, map[string]int{
+		disasterRestore: 1000, equalEverywhere: 400, admittedGap: 100,
+		afterForcedFailover: 100, afterReturn: 100, afterBackup: 30, afterKeyDeletion: 30,
+	})
+}
+
+// TestRestoresAfterDisastersTellTheTruth is the short form: a failback and a restored backup.
+func TestRestoresAfterDisastersTellTheTruth(t *testing.T) {
+	tier.Integration(t)
+	checkRestores(t, GenerateDisasters, 1, 1, 2, map[string]int{equalEverywhere: 3, admittedGap: 2})
 }
 
 // checkRestores runs the histories of consecutive seeds, and requires a minimum of each kind of check.
-func checkRestores(t *testing.T, first, histories uint64, rounds int, minimum map[string]int) {
+func checkRestores(t *testing.T, generate func(seed uint64, rounds int) Script, first, histories uint64, rounds int, minimum map[string]int) {
 	var mu sync.Mutex
 	counts := map[string]int{}
 	t.Run("seed", func(t *testing.T) {
 		for seed := first; seed < first+histories; seed++ {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				t.Parallel()
-				r := runScript(GenerateRestores(seed, rounds))
+				r := runScript(generate(seed, rounds))
 				if *showSteps {
 					t.Log("\n" + strings.Join(r.trace, "\n"))
 				}

@@ -25,7 +25,7 @@ type bucketHistoryCmd struct {
 
 // Help is shown under the usage line.
 func (bucketHistoryCmd) Help() string {
-	return `History keeps deleted, overwritten and expired versions, even without versioning. No S3 request can read or delete them, but deleting their KMS key makes them unreadable. A shorter period begins only after the present one has passed.
+	return `History keeps deleted, overwritten and expired versions, even without versioning. No S3 request can read or delete them, and the deletion of their KMS key waits for them. A shorter period begins only after the present one has passed.
 
   cairn bucket history photos --days 30`
 }

@@ -22,6 +22,9 @@ type bucketRestoreCmd struct {
 	Prefix     string     `name:"prefix" xor:"keys" placeholder:"PREFIX" help:"Restore only the keys that begin with this, such as reports/."`
 	Key        string     `name:"key" xor:"keys" placeholder:"KEY" help:"Restore only this key."`
 	KeepPublic bool       `name:"keep-public" help:"Let objects return with their public ACLs (default: they return private)."`
+	NewDates   bool       `name:"new-dates" help:"Copy the objects that would return with their old dates, so that caches and 'aws s3 sync' notice them."`
+	LocalView  bool       `name:"local-view" help:"Restore what this site knows of that time, even if it has not seen all writes."`
+	Strict     bool       `name:"strict" help:"Also exit with 3 if versions may be missing, as in a bucket without history."`
 	Examples   int        `name:"examples" placeholder:"N" help:"Name up to N keys for each case in the plan (default: 5)."`
 	Plan       bool       `name:"plan" xor:"mode" help:"Only show what would change."`
 	NoWait     bool       `name:"no-wait" xor:"mode" help:"Return as soon as the restore has started."`
@@ -36,13 +39,13 @@ type bucketRestoreCmd struct {
 func (bucketRestoreCmd) Help() string {
 	return `Makes a bucket, a folder or one key look as it did at an earlier time. The bucket needs versioning or history. The command shows its plan and asks first. A time without a zone is in this machine's zone.
 
-The restore runs in the store, and continues if this command or a server stops. It leaves keys alone that clients change meanwhile. At the end, it prints the command that undoes it, if there is one. The exit code is 1 if a key could not be restored. It is 3 if keys were only left alone, or noncurrent versions could not return.`
+The restore runs in the store, and continues if this command or a server stops. It leaves keys alone that clients change meanwhile. At the end, it prints the command that undoes it, if there is one. The exit code is 1 if a key could not be restored. It is 3 if keys were only left alone, noncurrent versions could not return, this site may have missed writes, or another site is not known to be equal.`
 }
 
 func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 	c.Bucket = trimBucketURL(c.Bucket)
 	switch managing := c.Status || c.Cancel; {
-	case managing && (c.At+c.Prefix+c.Key != "" || c.KeepPublic || c.Examples != 0):
+	case managing && (c.At+c.Prefix+c.Key != "" || c.KeepPublic || c.NewDates || c.LocalView || c.Examples != 0):
 		return usage(errors.New("--status and --cancel take only the bucket, which has one restore at a time"))
 	case managing:
 		return nil
@@ -57,7 +60,9 @@ func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	q := status.RestoreRequest{Bucket: c.Bucket, Prefix: c.Prefix, Key: c.Key, At: at, KeepPublic: c.KeepPublic, Examples: c.Examples}
+	q := status.RestoreRequest{
+		Bucket: c.Bucket, Prefix: c.Prefix, Key: c.Key, At: at, KeepPublic: c.KeepPublic, NewDates: c.NewDates, LocalView: c.LocalView, Examples: c.Examples,
+	}
 	if c.plan, err = admin.PlanRestore.Call(ctx, client, q, scanProgress(d)); err != nil {
 		return explain(client, err)
 	}
@@ -77,8 +82,17 @@ func (c *bucketRestoreCmd) showPlan(ctx context.Context, d Deps) error {
 			fmt.Fprintln(out, "\nTo restore public ACLs too, add --keep-public.")
 		}
 	}
-	_, err = fmt.Fprintln(out)
+	if _, err = fmt.Fprintln(out); err == nil && !c.Plan {
+		err = c.refusal()
+	}
 	return err
+}
+
+func (c *bucketRestoreCmd) refusal() error {
+	if c.plan.Refusal == "" {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed, because %s", c.plan.Refusal)
 }
 
 func noSuchKeysError(bucket, name string) error {
@@ -98,7 +112,7 @@ func (c *bucketRestoreCmd) removal() string {
 // Run is called by kong.
 func (c *bucketRestoreCmd) Run(ctx context.Context, d Deps) error {
 	if c.Plan {
-		return nil
+		return c.refusal()
 	}
 	var job *status.RestoreJob
 	err := c.Flags.withClient(ctx, d, func(ctx context.Context, client *admin.Client) (err error) {
@@ -134,7 +148,7 @@ func (c *bucketRestoreCmd) Run(ctx context.Context, d Deps) error {
 	case job.Failed > 0:
 		return fmt.Errorf("%d of %d keys could not be restored. To list the keys that remain, run: %s --plan --examples %d",
 			job.Failed, job.Examined, d.selected.restoreCommand(job.RestoreRequest), job.Failed+job.Skipped)
-	case job.Incomplete():
+	case job.Incomplete(), c.Strict && len(job.Warnings) > 0:
 		return &codedError{code: ExitProblems}
 	}
 	return nil
@@ -173,6 +187,9 @@ func (c *bucketRestoreCmd) follow(ctx context.Context, d Deps, job *status.Resto
 			printed = d.Now()
 			terminal.Fprintf(d.Stderr, "restore: %d of %d keys examined, %d changed, %s copied\n",
 				job.Examined, max(job.Examined, c.plan.Examined), job.Changed(), status.Bytes(job.CopiedBytes))
+			if job.Comparing {
+				terminal.Fprintf(d.Stderr, "restore: done at this site, and waiting for the other sites\n")
+			}
 			if job.Error != "" {
 				terminal.Fprintf(d.Stderr, "restore: waiting: %s\n", job.Error)
 			}
@@ -190,6 +207,12 @@ func (c *bucketRestoreCmd) print(d Deps, job *status.RestoreJob) error {
 	}
 	d.selected.inNotes(job.Notes)
 	job.PrintResult(d.Stdout)
+	if c.Status && len(job.Earlier) > 0 {
+		terminal.Fprintf(d.Stdout, "\nTo return to the time before an earlier restore:\n")
+		for _, e := range job.Earlier {
+			printUndoCommand(d, job.Bucket, e)
+		}
+	}
 	if job.State == status.RestoreRunning && !c.Status {
 		terminal.Fprintf(d.Stdout, "\n%s\n", d.selected.inAdvice(fmt.Sprintf("To see the progress, run 'cairn bucket restore %s --status'.", job.Bucket)))
 	}
@@ -211,9 +234,13 @@ func printUndo(d Deps, job *status.RestoreJob) {
 			heading = "To undo this restore, as far as the notes above allow:"
 		}
 	}
-	undo := job.RestoreRequest
-	undo.At = job.Started.In(d.Now().Location())
-	terminal.Fprintf(d.Stdout, "\n%s\n  %s --keep-public\n", heading, d.selected.restoreCommand(undo))
+	terminal.Fprintf(d.Stdout, "\n%s\n", heading)
+	printUndoCommand(d, job.Bucket, status.EarlierRestore{Prefix: job.Prefix, Key: job.Key, Started: job.Started})
+}
+
+func printUndoCommand(d Deps, bucket string, e status.EarlierRestore) {
+	undo := status.RestoreRequest{Bucket: bucket, Prefix: e.Prefix, Key: e.Key, At: e.Started.In(d.Now().Location())}
+	terminal.Fprintf(d.Stdout, "  %s --keep-public\n", d.selected.restoreCommand(undo))
 }
 
 // restoreCommand returns the command line for the keys and the time of a request.
@@ -224,6 +251,9 @@ func (s selection) restoreCommand(q status.RestoreRequest) string {
 	}
 	if q.Key != "" {
 		line += " --key=" + shellQuote(q.Key)
+	}
+	if q.LocalView {
+		line += " --local-view"
 	}
 	return line + s.flags
 }

@@ -274,7 +274,7 @@ type keysDeleteCmd struct {
 
 // Help is shown under the usage line.
 func (keysDeleteCmd) Help() string {
-	return `The key is disabled immediately, so that you notice what depends on it. After the deletion, everything that it encrypts is permanently unreadable. 'cairn keys show' lists the buckets that use it.`
+	return `The key is disabled immediately, so that you notice what depends on it. After the deletion, everything that it encrypts is permanently unreadable. The deletion waits while the history of a bucket needs the key. 'cairn keys show' lists the buckets that use it.`
 }
 
 // Run is called by kong.
@@ -283,7 +283,7 @@ func (c *keysDeleteCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	_, err = terminal.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s. To cancel until then, run 'cairn keys cancel-deletion %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
+	_, err = terminal.Fprintf(d.Stdout, "%s is disabled now and will be deleted at %s, or later if history needs it. To cancel until then, run 'cairn keys cancel-deletion %s'\n", c.Which.Key, done.DeleteAt.Format(time.RFC3339), c.Which.Key)
 	return err
 }
 

@@ -13,7 +13,7 @@ const periods = [600, 3600, 86400, 7 * 86400, 30 * 86400, 365 * 86400];
 
 const iso = (t) => new Date(t).toISOString();
 const changed = (counts) => counts.reverted + counts.recreated + counts.removed;
-const warnings = (result) => result.warnings?.map((text) => h('p', { class: 'state warn' }, text));
+const warnings = (result) => [...result.gaps ?? [], ...result.warnings ?? []].map((text) => h('p', { class: 'state warn' }, text));
 const notes = (list, kind) => list?.map((n) => h('div', { class: kind }, h('p', null, h('strong', null, plural(n.keys, 'file')), ': ', n.text,
   n.examples?.map((key) => h('small', { class: 'remark' }, shown(key))), n.keys > n.examples?.length && '…')));
 const target = (r) => h('p', null, h('strong', null, shown(r.bucket + '/' + (r.key || r.prefix || ''))), ' as of ', exactTime(r.at), h('small', { class: 'remark' }, iso(r.at), ' · ', ago(r.at)));
@@ -37,7 +37,8 @@ function confirmRestore({ bucket, prefix, key, at }, onStarted, keepPublic = fal
     const plan = await scan('bucket/restore/plan?' + request, 'plan', options);
     return [warnings(plan), notes(plan.notes, 'state warn'), notes(plan.changes),
       h('p', { role: 'status' }, `This changes ${count(changed(plan))} of ${plural(plan.examined, 'file')}, and copies ${bytes(plan.copied_bytes)}.`, plan.expires && ` The first version that it needs leaves the history ${ago(plan.expires)}.`),
-      offer(form(h('p', null, 'Good changes after that time are reverted too. Another restore can undo this one, unless noted above.'), 'Restore',
+      plan.old_dates && h('p', { class: 'quiet' }, 'Files return with their old dates, so caches and sync tools may overlook them.'),
+      plan.refusal ? h('p', { class: 'problem', role: 'alert' }, `The restore cannot begin, because ${plan.refusal}.`) : offer(form(h('p', null, 'Good changes after that time are reverted too. Another restore can undo this one, unless noted above.'), 'Restore',
         async () => onStarted(await admin('POST', `bucket/restore?${request}&bucket-id=${plan.bucket_id}`)), { dialog: d, kind: 'danger' }), 'cairn:RestoreBucket', { bucket })];
   });
   showPlan(keepPublic);
@@ -55,7 +56,7 @@ async function restoreStatus(box, bucket, onEnded) {
     if (job.state === before?.state && job.started === before.started) return; // the button keeps the focus
     const noted = (kind) => job.notes?.find((n) => n.kind === kind)?.keys;
     const final = noted('undo-impossible') === changed(job);
-    fill(box, card(running ? 'Restoring…' : job.state === 'canceled' ? 'Restore canceled' : job.failed + job.skipped || noted('older-versions') ? 'Restore incomplete' : 'Restore finished', target(job), progress,
+    fill(box, card(running ? 'Restoring…' : job.state === 'canceled' ? 'Restore canceled' : job.failed + job.skipped || job.gaps || noted('older-versions') ? 'Restore incomplete' : 'Restore finished', target(job), progress,
       h('p', { class: 'quiet' }, running ? 'The restore continues without this page. If you cancel it, restored files stay restored.' : final ? 'It cannot be undone.' : `To undo it, restore to ${exactTime(job.started)} (${iso(job.started)}).`),
       (running || !final) && offer(running ? button('Cancel restore', () => admin('POST', 'bucket/restore/cancel?' + query({ bucket })).then(show, oops))
         : button('Undo…', () => confirmRestore({ ...job, at: job.started }, onStarted, true)), 'cairn:RestoreBucket', { bucket })));

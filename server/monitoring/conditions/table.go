@@ -281,8 +281,14 @@ func ofBuckets() []Row {
 		Do:    "'cairn bucket history %s' shows when the period changes. If that is not intended, set the previous period again with --days before then",
 		find:  reported("history-shortened"),
 	}, {
+		Name: "history-key", Severity: status.Warning,
+		When:  "the deletion of a KMS key is scheduled, and a bucket's history needs the key",
+		Title: "The history of bucket %s needs a KMS key whose deletion is scheduled",
+		Do:    "cairn keeps the key until that history has ended. 'cairn status' names the key, and the command that cancels its deletion",
+		find:  reported("history-key"),
+	}, {
 		Name: "bucket-restore", Severity: status.Warning, After: 2 * time.Minute,
-		When:  "a bucket's latest restore is stuck, or has failed in the last 24 hours",
+		When:  "a bucket's latest restore is stuck, has failed in the last 24 hours, or may be undone by unsent writes of another site",
 		Title: "The restore of bucket %s is incomplete",
 		Do:    "'cairn bucket restore %s --status' shows the cause. Remove it, and repeat the restore if it has failed",
 		find:  reported("bucket-restore"),

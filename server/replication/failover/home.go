@@ -96,7 +96,10 @@ func (s *Service) homeAt(d siteDirectory, number uint64, store string) *metapb.B
 // raiseHome replaces the home in b with a higher one, and returns the bucket as it is then. If a move has begun, its
 // first successor is stored before. So a move cannot complete after it was cancelled, or the other way around.
 func (s *Service) raiseHome(ctx context.Context, d siteDirectory, b *metapb.SysBucket, number uint64, store string, forced bool) (*metapb.SysBucket, error) {
-	home := s.homeAt(d, number, store)
+	return s.raiseHomeTo(ctx, d, b, s.homeAt(d, number, store), forced)
+}
+
+func (s *Service) raiseHomeTo(ctx context.Context, d siteDirectory, b *metapb.SysBucket, home *metapb.BucketHome, forced bool) (*metapb.SysBucket, error) {
 	if s.isMoving(b) {
 		first, err := s.recordSuccessor(ctx, d, b, home)
 		if err != nil {
@@ -180,7 +183,11 @@ func (s *Service) adoptHome(ctx context.Context, d siteDirectory, name string, t
 			return nil, err
 		}
 	}
-	return s.raiseHome(ctx, d, b, theirs.Number, theirs.Store, true)
+	home := s.homeAt(d, theirs.Number, theirs.Store)
+	if home.SinceMs, err = s.takenOverMS(ctx, b, theirs); err != nil {
+		return nil, err
+	}
+	return s.raiseHomeTo(ctx, d, b, home, true)
 }
 
 // replicatedUntil returns the time before which all writes of a bucket's home have arrived here, or the zero time.

@@ -146,6 +146,15 @@ func spaceStates() []advised {
 			s.do("cairn bucket history photos --days 30")
 			s.do("cairn bucket history photos --days 1")
 		}},
+		{name: "key of history", id: "history-key:photos", from: "If the deletion is not intended", cause: func(s *advisedStore) {
+			s.do("cairn bucket history photos --days 30")
+			s.do("cairn keys create --alias photos")
+			s.send("PUT", "/photos?encryption", "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault><SSEAlgorithm>aws:kms</SSEAlgorithm>"+
+				"<KMSMasterKeyID>alias/photos</KMSMasterKeyID></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>")
+			s.send("PUT", "/photos/secret", "text")
+			s.send("DELETE", "/photos?encryption", "")
+			s.do("cairn keys delete alias/photos --yes")
+		}},
 		{name: "store full soon", nodes: []string{"a1"}, id: "room", says: "zone a: add drives there", words: true, cause: func(s *advisedStore) {
 			s.fs.SetCapacity(disk)
 			for i := range 16 {

@@ -99,7 +99,7 @@ func TestHistoryTakesSpaceUntilAnAuditedPurge(t *testing.T) {
 		s.fails("bucket purge team --all", "--yes", "2 versions (10 B)")
 		s.fails("bucket purge team --prefix b --yes", "no versions or history")
 		s.fails("bucket purge team --key b --key a --yes", "only one value")
-		s.do("bucket purge s3://team --prefix a --plan", "not only the folder a/", "(1 key)", "uncertain for every key")
+		s.do("bucket purge s3://team --prefix a --plan", "not only the folder a/", "(1 key)", "uncertain for the selected keys")
 		s.do("bucket purge team --before yesterday --yes", "Nothing was changed")
 		s.do("bucket purge team --all --yes", "Purged 2 versions (10 B)")
 		s.shows("audit find --json", "PurgeHistory", "team")
