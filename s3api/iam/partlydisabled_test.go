@@ -3,17 +3,17 @@ package iam_test
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"cairn/cluster"
 	"cairn/s3api/iam"
 	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/iamtest"
 )
 
 func TestPartlyDisabledUsersAreReportedUntilADecision(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		meta, ctx := &iamtest.Meta{Format: cluster.Format3}, t.Context()
 		s, err := iam.New(iamtest.Config(meta))
 		testkit.Must(t, err)

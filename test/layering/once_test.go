@@ -45,6 +45,8 @@ func once() map[string]map[string]string {
 		"cfg.Accounts":     {"s3api/authenticate.go": "identify, for every kind of signature"},
 		"policy.Decide": {
 			"cmd/cairn/apply/caller.go":       "only predicts whether a new policy would stop the run",
+			"s3api/objects/deniedby.go":       "only finds a Deny for an admin route, and grants nothing",
+			"server/disclosure.go":            "only finds a Deny for an admin route, and grants nothing",
 			"s3api/objects/authorize.go":      "all that is asked of buckets and objects",
 			"s3api/iamapi/iamapi.go":          "all that is asked of IAM",
 			"s3api/kmsapi/kmsapi.go":          "all that is asked of KMS",
