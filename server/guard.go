@@ -78,7 +78,23 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 	if !v.Allowed {
 		return routing.Caller{}, errs.Newf(errs.AccessDenied, "admin", c.Action, "%s may not do this: %s", who.ARN, v.By)
 	}
+	if err := g.checkHold(ctx, caller, c.Action); err != nil {
+		return routing.Caller{}, err
+	}
 	return routing.Caller{Account: who.Account, User: cmp.Or(who.FairShareUser(), name)}, g.checkDisclosure(ctx, caller, c.Reveals)
+}
+
+// checkHold returns AccessDenied while the caller's permissions may have been revoked at another site. Monitoring must
+// still see the hold.
+func (g guard) checkHold(ctx context.Context, caller objects.Account, action string) error {
+	if caller.Is(caller.ID) || action == "cairn:GetStatus" || action == "cairn:GetAlarms" || action == "cairn:GetReplication" {
+		return nil
+	}
+	err := g.core.Failover.MayServe(ctx)
+	if errs.Is(err, errs.InvalidState) {
+		return errs.New(errs.AccessDenied, "admin", action, "this store may have outdated users and permissions: use the root credentials, and see 'cairn replication confirm'")
+	}
+	return err
 }
 
 // conditionKeys returns the global condition keys of a request. IAM, STS and KMS have the same source, so that a Deny

@@ -44,9 +44,10 @@ func (s *Store) mayWrite(ctx context.Context, b *Bucket) error {
 	return s.cfg.MayWrite(ctx)
 }
 
-// mayServe returns an error if the permissions that allow a request may have been revoked at another site.
+// mayServe returns an error if the permissions that allow a request may have been revoked at another site. That
+// includes buckets that do not replicate, because they have the same users.
 func (s *Store) mayServe(ctx context.Context, acct *Account, b *Bucket) error {
-	if b.Home.GetStore() == "" || s.cfg.MayServe == nil || acct.internal || acct.itself(b.Owner) {
+	if s.cfg.MayServe == nil || acct.internal || acct.itself(b.Owner) {
 		return nil
 	}
 	return s.cfg.MayServe(ctx)

@@ -53,7 +53,7 @@ type Config struct {
 	ReadOnly func(context.Context) (string, error)
 	// MayWrite returns why clients cannot write to the buckets whose home is this store; nil: they can.
 	MayWrite func(context.Context) error
-	// MayServe returns why only their owners can use the buckets that have a home; nil: permissions decide.
+	// MayServe returns why only their owners can use buckets; nil: permissions decide.
 	MayServe func(context.Context) error
 	// OldStore returns the store from which buckets are imported; nil: none is.
 	OldStore func() OldStore

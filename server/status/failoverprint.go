@@ -76,7 +76,7 @@ func (p *HoldPlan) Print(w io.Writer) {
 	if more := int(p.Queued) - len(p.Changes); more > 0 {
 		terminal.Fprintf(w, "  and up to %d more\n", more)
 	}
-	fmt.Fprintln(w, "To reject deletes, first run 'cairn replication deletes BUCKET off' here or, in a whole store, 'cairn replication resync BUCKET --undelete' at the other site. To keep a lock or ACL, set it again there.")
+	fmt.Fprintln(w, "To reject deletes, first run 'cairn replication deletes BUCKET off' here or, in a whole store, 'cairn replication resync BUCKET --undelete' at the other site. For a site of kind s3, remove the rule. To keep a lock or ACL, set it again there.")
 }
 
 func (m *Mirror) print(w io.Writer) {

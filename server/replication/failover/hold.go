@@ -20,7 +20,7 @@ import (
 // layout of data, a restore begins a hold by itself: the store is then in another era than the row.
 //
 //	After                        This waits                              And ends by itself
-//	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete anything
+//	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
 //	                             in a pair, all requests but the owner's when the primary's settings have arrived
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
@@ -137,7 +137,7 @@ func (st *authority) whyUnsent() string {
 	return ""
 }
 
-// MayServe returns InvalidState if this store must not act on its permissions for the buckets that have a home.
+// MayServe returns InvalidState if this store must not act on its permissions.
 func (s *Service) MayServe(ctx context.Context) error {
 	switch st, err := s.authority(ctx); {
 	case err != nil:
@@ -183,7 +183,7 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 		}
 	}
 	if st.hasOldPermissions() {
-		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the owners of replicated buckets can use them until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
+		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the owners of buckets can use them until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
 	}
 	if len(st.hold.Dropped) > 0 {
 		reasons = append(reasons, fmt.Sprintf("Site %s took over without the last changes of this store, which may have revoked access. Repeat them at the primary: %s.", st.role.Site, join(st.hold.Dropped)))
@@ -203,14 +203,33 @@ func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error
 		err = s.cfg.Replication().ListHeld(ctx, &plan)
 	}
 	if len(plan.Reasons)+len(plan.Changes) > 0 {
-		sites := map[string]bool{} // a confirmation releases only those that its plan has shown
+		listed := map[string]bool{}
 		for _, c := range plan.Changes {
-			at, _ := replication.Split(c.Destination)
-			sites[at] = true
+			listed[c.Bucket+" to "+c.Destination] = true
 		}
-		plan.Token = fmt.Sprintf("%s-%d", h.token(), len(sites))
+		plan.Token = fmt.Sprintf("%s-%d", h.token(), len(listed))
+		if err == nil && (h.Restored || len(listed) > 0) {
+			err = s.warnUnlisted(ctx, &plan, listed)
+		}
 	}
 	return plan, err
+}
+
+// warnUnlisted names the queues with changes of which a plan lists none. Only a sender finds out that a change is held,
+// and it cannot while its destination is down.
+func (s *Service) warnUnlisted(ctx context.Context, plan *status.HoldPlan, listed map[string]bool) error {
+	queues, err := s.cfg.Queues(ctx, "")
+	var unlisted []string
+	for _, q := range queues {
+		if name := q.Bucket + " to " + q.Destination(); !q.Drained() && !listed[name] {
+			unlisted = append(unlisted, name)
+		}
+	}
+	if len(unlisted) > 0 {
+		plan.Reasons = append(plan.Reasons, fmt.Sprintf("The list may be incomplete. A confirmation also releases any deletes among the unsent changes of: %s. "+
+			"If such a site is down, start it first.", strings.Join(unlisted, ", ")))
+	}
+	return err
 }
 
 // ConfirmHold releases what the plan with a token has listed. InvalidState: more is held now.
@@ -267,6 +286,7 @@ func (t *holdTask) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	needed := len(rules) > 0 || slices.ContainsFunc(queues, func(q status.Replication) bool { return q.Held })
 	queues = slices.DeleteFunc(queues, func(q status.Replication) bool { return q.Drained() || q.CompleteUntil.After(t.since) })
 	return rows.Change(ctx, t.cfg.Meta, operation, func(tx *rows.Tx) error {
 		// The ranges of a pending bucket may still act on its former rules.
@@ -275,7 +295,7 @@ func (t *holdTask) step(ctx context.Context) error {
 		}
 		return editHold(tx, func(st *authority) error {
 			if h := st.hold; h.token() == t.token {
-				h.Restored, h.Outdated = h.Restored && len(rules) > 0, st.hasOldPermissions()
+				h.Restored, h.Outdated = h.Restored && needed, st.hasOldPermissions()
 				h.endDrained(queues)
 			}
 			return nil

@@ -61,6 +61,8 @@ func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (
 		return true, nil
 	case h.ReturnedMS != 0 && s.Home != nil && changedMS <= h.ReturnedMS+rangestate.AheadMaxMS:
 		return true, nil
+	case row.RemovedMs == 0 && row.DeleteMarker: // it names no store, and deletes the object at a site of kind s3
+		return row.ModifiedMs <= h.ReplacedMS, nil
 	case row.RemovedMs == 0 || row.RemovedMs > h.ReplacedMS:
 		return false, nil
 	}

@@ -1,0 +1,137 @@
+package failover
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"cairn/server/admin"
+	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
+)
+
+const holdOff = "<LegalHold><Status>OFF</Status></LegalHold>"
+
+func TestReturningPrimaryOpensNoLocalBucketToARevokedUser(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		ann := w.west.addAdministrator("ann")
+		w.west.drain()
+		w.cut()
+		w.west.do("user remove ann --yes")
+		w.west.root.makeBucket("later")
+		w.west.root.do("PUT later/private", "secret")
+		w.east.do("replication failover --force --yes")
+		w.heal()
+		time.Sleep(time.Minute)
+		w.west.do("replication confirm --plan", "user ann")
+		w.west.as(ann.AccessKey, ann.SecretKey).rejects("GET later/private", "", "cairn replication confirm")
+		w.west.wantsCurrent("later/private", "secret")
+	})
+}
+
+func TestHoldPlanNamesTheQueuesThatItCannotList(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.root.makeBucket("books")
+		vault := w.third("vault")
+		vault.root.do("PUT books", "")
+		w.west.register(vault, vault.root, "--kind s3 --bucket books")
+		w.west.do("replication add books vault")
+		w.west.root.do("PUT docs/k", "x")
+		w.west.root.do("PUT books/k", "copy")
+		w.west.drain()
+		vault.halt()
+		w.cut()
+		w.west.root.erase("docs", "k")
+		w.west.root.do("DELETE books/k", "")
+		w.east.do("replication failover --force --yes")
+		w.heal()
+		time.Sleep(time.Minute)
+		w.west.do("replication confirm --plan", `"docs/k"`, "books to vault/books")
+	})
+}
+
+func TestRejectingDeletesReleasesNoWeakerLock(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.backedUp("--deletes")
+		w.east.root.do("PUT docs?object-lock", lockable)
+		w.west.root.do("PUT docs?object-lock", lockable)
+		w.west.root.do("PUT docs/held", "", "x-amz-object-lock-legal-hold", "ON")
+		w.west.drain()
+		w.west.restore(w.west.backUp())
+		w.west.root.do("PUT docs/held?legal-hold", holdOff)
+		w.west.shows("replication confirm --plan", `"docs/held"`)
+		w.west.do("replication deletes docs off")
+		time.Sleep(time.Minute)
+		w.east.root.gets("GET docs/held?legal-hold", ">ON<")
+		w.west.do("replication confirm --yes", `"docs/held"`)
+		w.east.root.gets("GET docs/held?legal-hold", ">OFF<")
+	})
+}
+
+func TestQueuedDeleteMarkerWaitsWhenAnS3SiteGetsAnotherEndpoint(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.plainEast()
+		north := w.third("north")
+		north.root.do("PUT docs", "")
+		w.west.register(north, north.root, "--kind s3 --bucket docs")
+		w.west.do("replication add docs north")
+		w.west.root.do("PUT docs/k", "copy")
+		w.west.drain()
+		w.west.root.do("DELETE docs?replication", "")
+		w.west.do("replication add docs east")
+		w.west.drain()
+		w.east.halt()
+		w.west.root.do("DELETE docs/k", "")
+		w.west.do("site add east --kind s3 --replace --yes " + north.keyFlags())
+		time.Sleep(time.Minute)
+		north.wantsCurrent("docs/k", "copy")
+		w.west.do("replication confirm --yes", `"docs/k"`)
+		north.root.gets("GET docs/k", "NoSuchKey")
+	})
+}
+
+func TestRemovedAdministratorCannotEndTheHold(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		ann := w.west.addAdministrator("ann")
+		w.west.drain()
+		saved := w.east.backUp()
+		w.west.do("user remove ann --yes")
+		w.west.drain()
+		w.cut()
+		w.east.restore(saved)
+		c := &admin.Client{Base: "http://" + w.east.node + ":9001", AccessKey: ann.AccessKey, SecretKey: ann.SecretKey, HTTP: w.east.httpClient()}
+		plan, err := admin.GetReplicationHold.Call(w.Context(), c, admin.None{})
+		if err == nil {
+			err = admin.ConfirmReplicationHold.Call(w.Context(), c, plan.Token)
+		}
+		testkit.Must(w.T, says(err, "root credentials"))
+		_, err = admin.GetHomes.Call(w.Context(), c, "")
+		testkit.Must(w.T, err)
+		w.east.do("replication confirm --yes", "works again")
+	})
+}
+
+func (s *store) httpClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return s.host.Dial(ctx, addr) },
+	}}
+}
+
+func (s *store) addAdministrator(name string) admin.UserKey {
+	key, root := s.addUser(name, "docs"), s.root.link.Site
+	sdktest.Signer{Key: root.AccessKey, Secret: root.SecretKey, Service: "iam"}.PostForm(s.T, s.httpClient(), root.Endpoint+"/",
+		"Version", "2010-05-08", "Action", "AttachUserPolicy", "UserName", name, "PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess")
+	return key
+}
