@@ -145,7 +145,6 @@ func (c *console) finishLogin(w http.ResponseWriter, r *http.Request) (aside boo
 	}
 	var t Ticket
 	if err == nil {
-		said.addNames(info)
 		t, err = c.assume(r.WithContext(credentials.WithUserInfo(r.Context(), info)), login.Role, said.session(), token)
 	}
 	if err == nil && len(t.Token) > ticketMax {
@@ -193,15 +192,8 @@ func readClaims(token string) (c tokenClaims, err error) {
 	return c, nil
 }
 
-// addNames takes the names from UserInfo if the token has none.
-func (t *tokenClaims) addNames(info credentials.UserInfo) {
-	var more tokenClaims
-	if t.User == "" && t.Email == "" && json.Unmarshal(info.Claims, &more) == nil && more.Subject == t.Subject {
-		t.User, t.Email, t.Verified = more.User, more.Email, more.Verified
-	}
-}
-
-// session returns the name of the role's session, which logs and the console show.
+// session returns the name of the role's session, which logs and the console show. It is part of aws:userid and of the
+// session's ARN, so it must stay the same in all releases, and must not depend on UserInfo, which can fail.
 func (t *tokenClaims) session() string {
 	name := t.User
 	if t.Email != "" && fmt.Sprint(t.Verified) == "true" {

@@ -39,7 +39,7 @@ func (p *provider) redeem(_ context.Context, params url.Values) (_ string, info 
 		nonce = p.asked.Get("nonce")
 	}
 	claims := fmt.Sprintf(`{"nonce":%q,"sub":"1"}`, nonce)
-	info.Claims = []byte(`{"sub":"1","email":"ann@example.com","email_verified":true}`)
+	info.Claims = []byte(`{"sub":"1","email":"ann@example.com","email_verified":true}`) // must not name the session
 	return "head." + base64.RawURLEncoding.EncodeToString([]byte(claims)) + ".signature", info, nil
 }
 
@@ -50,7 +50,7 @@ func TestLoginElsewhere(t *testing.T) {
 	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func() About { return About{} }, Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
 		Links: shared,
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "ann@example.com" || r.Header.Get("Authorization") != "" {
+			if err := r.ParseForm(); err != nil || r.Form.Get("Action") != "AssumeRoleWithWebIdentity" || r.Form.Get("RoleArn") != "arn:role" || r.Form.Get("RoleSessionName") != "user-1" || r.Header.Get("Authorization") != "" {
 				t.Errorf("STS is asked %v %v", r.Form, err)
 			}
 			if credentials.UserInfoOf(r.Context()).Claims == nil {
