@@ -46,7 +46,7 @@ func (q *request) serveQuery() (*response, error) {
 		return nil, err
 	}
 	call.Context, call.RequestID, call.SourceIP, call.Secure = q.r.Context(), q.id, q.acct.Request.SourceIP, q.r.TLS != nil
-	call.Here = IsSignedHere(q.r.Context())
+	call.Here, call.Secret = IsSignedHere(q.r.Context()), q.secret
 	call.UserAgent, call.Region, call.Time = strings.Clone(q.hdr("User-Agent")), q.h.cfg.Region, q.h.cfg.Now()
 	status, answer, refused := q.h.cfg.Query.Respond(call)
 	q.auditRefusal(query.CodeOf(refused), refused)

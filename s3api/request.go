@@ -50,7 +50,7 @@ type request struct {
 	wants   wants
 
 	signedHeaders string // of Signature Version 4: lower case, separated by ';'
-	secret        string // of the caller; MinIO's admin API and other sites encrypt with it
+	secret        string // of the caller; MinIO's admin API, apply and other sites encrypt with it
 	hoisted       bool   // the x-amz-* parameters have become headers, see hoist
 	aclDropped    bool   // the ACL in the headers is ignored, see dropACL
 	isSubrequest  bool   // it is part of another request, see runSubrequest

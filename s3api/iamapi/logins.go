@@ -22,12 +22,16 @@ func loginOf(l iam.LoginProfile) loginAnswer {
 // logins returns the actions for passwords.
 func logins() []action {
 	return []action{
-		{"CreateLoginProfile", "UserName* Password* PasswordResetRequired", of(iam.KindUser), func(r *request) (any, error) {
+		{"CreateLoginProfile", "UserName* Password* PasswordResetRequired " + SealedParameter, of(iam.KindUser), func(r *request) (any, error) {
 			renew, err := r.flag("PasswordResetRequired")
 			if err != nil {
 				return nil, err
 			}
-			l, err := r.dir.CreateLogin(r.ctx, r.text("UserName"), r.text("Password"), renew)
+			password, err := r.password()
+			if err != nil {
+				return nil, err
+			}
+			l, err := r.dir.CreateLogin(r.ctx, r.text("UserName"), password, renew)
 			return loginOf(l), err
 		}},
 		{"GetLoginProfile", "UserName", oneself, func(r *request) (any, error) {

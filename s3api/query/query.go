@@ -36,6 +36,7 @@ type Call struct {
 	Form      url.Values
 	Who       *policy.Identity // nil: the request has no signature
 	AccessKey string           // the access key that signed the request
+	Secret    string           // of that key
 	SourceIP  string
 	Secure    bool // the request used TLS
 	UserAgent string

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"cairn/s3api/iam"
+	"cairn/s3api/iamapi"
 	"cairn/server/admin"
 )
 
@@ -157,7 +158,16 @@ func (p *planner) planUserState(e entity) {
 		password, err := p.file.secret(e.want.child("initialPassword"), true)
 		if p.check(at, err) && p.check(at, iam.ValidatePassword(password)) {
 			p.report(Change{Action: "set", Path: at.String()})
-			p.callAdmitting(p.admit(e, at, admin.RevocationQuery{Password: true}, "remove this line"), "CreateLoginProfile", "Password", password)
+			p.callAdmitting(p.admit(e, at, admin.RevocationQuery{Password: true}, "remove this line"), "CreateLoginProfile", p.passwordParameters(password)...)
 		}
 	}
+}
+
+// passwordParameters encrypts a password, unless the store may still have nodes that cannot read that. The server's
+// statement about this is authenticated.
+func (p *planner) passwordParameters(password string) []string {
+	if p.caller.Apply == nil {
+		return []string{"Password", password}
+	}
+	return []string{"Password", iamapi.SealPassword(p.store.S3.Keys.SecretKey, password), iamapi.SealedParameter, "true"}
 }
