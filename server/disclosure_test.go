@@ -154,6 +154,15 @@ func TestDenyOnlyStopsTheAdminRequestsThatItConcerns(t *testing.T) {
 	}
 }
 
+func TestStatusAndAlarmsHideTheNameOfAnUnreadableArchive(t *testing.T) {
+	hides := status.NameFilter(func(string) bool { return true })
+	troubles := hides.Status(status.Status{Troubles: []status.Trouble{{Name: "archive-unreadable", Text: secretName}}}).Troubles
+	alarms := hides.Alarms([]status.Alarm{{ID: "archive-unreadable:a", Text: secretName}})
+	if troubles[0].Text != status.HiddenName || alarms[0].Text != status.HiddenName {
+		t.Errorf("got %+v and %+v, want no name", troubles, alarms)
+	}
+}
+
 func TestLinksNameOnlyWhatMayBeSeen(t *testing.T) {
 	l := newLab(t)
 	for _, key := range []string{"open", "opened/a", "secret-file", "secret-folder/a"} {

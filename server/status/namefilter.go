@@ -24,7 +24,7 @@ func (hides NameFilter) apply(bucket string, texts ...*string) {
 // applyToCondition filters the text of a condition or alarm, if its kind can quote an object.
 func (hides NameFilter) applyToCondition(id string, text *string) {
 	switch name, _, _ := strings.Cut(id, ":"); name {
-	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore":
+	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore", "archive-unreadable":
 		hides.apply("", text)
 	}
 }

@@ -81,6 +81,7 @@ func (p *planner) planCredentials(ctx context.Context) error {
 			secret, err := p.file.secret(keys.child(id).child("secret"), !e.have.child("keys").has(id))
 			if p.check(e.at.in("keys", id, "secret"), err) && secret != "" {
 				spec := admin.UserKeySpec{User: name, AccessKey: id, SecretKey: secret, Disabled: keys.child(id).isTrue("disabled"), Plan: true}
+				spec.Replay = p.replay().Encode()
 				checks = append(checks, &secretCheck{user: e, spec: spec})
 			}
 		}

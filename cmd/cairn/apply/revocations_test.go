@@ -64,9 +64,11 @@ func TestRevokedSecretReturnsUnderNoName(t *testing.T) {
 	for _, names := range [][2]string{{"ann", "first"}, {"ann", "second"}, {"bob", "first"}} {
 		s.wantRejected(fmt.Sprintf(file, names[0], names[1]), "was revoked")
 	}
-	_, err := admin.PutUserKey.Call(t.Context(), s.Admin, &admin.UserKeySpec{User: "ann", AccessKey: "first", SecretKey: testSecret})
-	if !isRefused(err, 400) {
-		t.Errorf("the request of an earlier release returns %v, want a refusal", err)
+	for _, plan := range []bool{true, false} {
+		_, err := admin.PutUserKey.Call(t.Context(), s.Admin, &admin.UserKeySpec{User: "ann", AccessKey: "first", SecretKey: testSecret, Plan: plan})
+		if !isRefused(err, 400) {
+			t.Errorf("the request of an earlier release (plan: %t) returns %v, want a refusal", plan, err)
+		}
 	}
 	t.Setenv("SECRET", "another-secret")
 	s.apply(fmt.Sprintf(file, "ann", "first"))
@@ -102,6 +104,20 @@ func TestRollbackUndoesOnlyWhatItsFileHasRevoked(t *testing.T) {
 	}
 	s.apply(file)
 	wantWorks(false, "an operator has disabled the pruned user")
+}
+
+func TestRollbackDoesNotRestoreAKeyThatWasRevokedAfterItsRotation(t *testing.T) {
+	s := startStore(t)
+	t.Setenv("NEXT", "another-secret")
+	const file = "name: a\nusers: {ann: {keys: {%s: {secret: {env: %s}}}, %s}}"
+	confirm := "confirm: []"
+	for _, next := range []string{"second", "leaked"} {
+		s.apply(fmt.Sprintf(file, "leaked", "SECRET", confirm))
+		s.apply(fmt.Sprintf(file, next, "NEXT", confirm))
+		_, err := admin.RevokeKey.Call(t.Context(), s.Admin, admin.RevokeRequest{AccessKey: "leaked"})
+		testkit.Must(t, err)
+		confirm = s.confirmation(fmt.Sprintf(file, "leaked", "SECRET", confirm))
+	}
 }
 
 func TestRunsNeverOverlap(t *testing.T) {
