@@ -102,6 +102,30 @@ func ShortfallOf(t *cluster.Topology, load placement.Load) (s Shortfall) {
 	return s
 }
 
+// uploadShare is the part of the drives that the rewrite for ClassDrives leaves to uploads: one part in this many. Each
+// change that cairn accepts leaves more in the end.
+const uploadShare = 25
+
+// RewriteAwaitsSpace reports whether a group that has less parity than ClassDrives must keep its data for now. The plan
+// assumed that originals are freed, but a download or a snapshot of the file system can retain them. Repairs never wait.
+func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG) bool {
+	needsRepair := func(id storage.DriveID) bool { return IsLeaving(t, id) || t.Drives[id].State == cluster.DriveRemoved }
+	if !placement.IsColder(pg.Class) || pg.Temporary || pg.Scheme.M == 0 || int(pg.Scheme.M) >= t.Protection.ClassDrives ||
+		slices.ContainsFunc(pg.Drives, needsRepair) {
+		return false
+	}
+	drives := ShardDrives(t)
+	p, err := placement.PlanFor(t.Protection, pg.Class, drives, pg.Scheme.K == 1)
+	if err != nil || p.Scheme.M <= pg.Scheme.M {
+		return false
+	}
+	var free, total int64
+	for _, d := range p.OnMedium(drives) {
+		free, total = free+spaces[d.ID].Free+spaces[d.ID].Headroom, total+spaces[d.ID].Total
+	}
+	return free < total/uploadShare
+}
+
 // fillPercentMax limits the search for RewriteSpace.FillPercent.
 const fillPercentMax = 1000
 

@@ -110,6 +110,26 @@ func TestColderClassesRiseOnlyWhereTheirDataFits(t *testing.T) {
 	}
 }
 
+func TestRewriteOfColderClassesLeavesSpaceForUploads(t *testing.T) {
+	for _, c := range []struct {
+		freeGB         int64 // of 1000 on each drive
+		leaving, waits bool
+	}{{freeGB: 47}, {freeGB: 39, waits: true}, {freeGB: 39, leaving: true}} {
+		top, spaces := newStoreOn(t, equalDrives(1, 8)...)
+		pg := addGroup(top, storage.StandardIA, false)
+		top.Protection.ClassDrives = 2
+		for id := range spaces {
+			spaces[id] = placement.Space{Total: 1000e9, Free: c.freeGB * 1e9}
+		}
+		d := top.Drives[pg.Drives[0]]
+		d.Leaving = c.leaving
+		top.Drives[d.ID] = d
+		if got := RewriteAwaitsSpace(top, spaces, &pg); got != c.waits {
+			t.Errorf("the rewrite of %s waits: %t, want %+v", pg.Scheme, got, c)
+		}
+	}
+}
+
 func TestChunksAreMisplacedIfTheirClassWantsMoreOrEncodesThem(t *testing.T) {
 	top, spaces := newStoreOn(t, equalDrives(1, 8)...)
 	weak, coded, copies := addGroup(top, storage.OnezoneIA, false).ID, addGroup(top, storage.Standard, false).ID, addGroup(top, storage.Standard, true).ID

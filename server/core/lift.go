@@ -20,6 +20,9 @@ import (
 func (c *Core) makeLift(m ranges, complete repair.Complete) *repair.Reencoder {
 	return repair.NewReencoder(repair.ReencoderConfig{
 		Meta: m, Plane: c.Chunks, Topology: c.Controller.Topology, NeedReencoding: plan.NeedReencoding, Stores: c.store, Complete: complete, Local: c.Controller.Local, Logger: c.env.Logger,
+		AwaitsSpace: func(pg *cluster.PG) bool {
+			return plan.RewriteAwaitsSpace(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}), pg)
+		},
 		Misplaced: func() plan.Misplaced {
 			return plan.MisplacedIn(c.Controller.Topology(), *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}))
 		},

@@ -42,6 +42,8 @@ type ReencoderConfig struct {
 	// NeedReencoding returns the placement groups whose data must be rewritten. Reencoder rewrites the data of those that
 	// are closed.
 	NeedReencoding func(*cluster.Topology) []storage.PGID
+	// AwaitsSpace is plan.RewriteAwaitsSpace for the present topology and space; nil: no group waits.
+	AwaitsSpace func(*cluster.PG) bool
 	// Misplaced returns plan.MisplacedIn for the present topology and space. Only Review needs it.
 	Misplaced func() plan.Misplaced
 	Stores    Stores
@@ -167,6 +169,9 @@ func (l *Reencoder) Step(ctx context.Context) (done int64, more bool, err error)
 			}
 			run.page = nil
 			continue
+		}
+		if l.cfg.AwaitsSpace != nil && l.cfg.AwaitsSpace(&run.pg) {
+			return done, false, l.giveUp(ctx, run, errs.New(errs.DriveFull, "", "", "the remaining space is for uploads: delete objects or snapshots of the file system, or add drives"))
 		}
 		batch := run.page[:l.together(run)]
 		run.page = run.page[len(batch):]
