@@ -8,6 +8,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/s3api/rows"
 	"cairn/server/console/links"
+	"cairn/server/history"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/testkit/harness"
@@ -67,6 +68,24 @@ func TestNewDatesAreLaterThanTheDamage(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestNewDatesAreRefusedWithSuspendedVersioning(t *testing.T) {
+	withBucket(t, bucketKind{history: true, versioning: true}, func(t *testing.T, f *restoreFixture) {
+		f.must(f.store.PutBucketVersioning(f.ctx, harness.Account, f.Name, false))
+		q := f.moment()
+		q.NewDates = true
+		if _, err := f.Core.Restores.Start(f.ctx, harness.Account, q); err == nil || !strings.Contains(err.Error(), "suspended") {
+			t.Errorf("want a refusal, because copies would replace null versions, got %v", err)
+		}
+	})
+}
+
+func TestGapsSurviveInTheRowsOfFormat4(t *testing.T) {
+	job, err := history.StatusInFormat4("a site has unsent writes")
+	if err != nil || job.Exact || !job.Incomplete() {
+		t.Errorf("want an incomplete restore, got %+v, %v", job, err)
 	}
 }
 

@@ -5,7 +5,9 @@ import (
 	"context"
 	"time"
 
+	"cairn/cluster"
 	"cairn/s3api/rows"
+	"cairn/server/status"
 	"cairn/storage"
 )
 
@@ -59,4 +61,13 @@ func (r *Restorer) ApplyWithoutCopies(ctx context.Context) error {
 // SetFreeBytes replaces the space of the drives.
 func (r *Restorer) SetFreeBytes(free map[storage.StorageClass]int64) {
 	r.cfg.FreeBytes = func(context.Context) map[storage.StorageClass]int64 { return free }
+}
+
+// StatusInFormat4 returns what a store of that format remembers of a finished restore with unsent writes.
+func StatusInFormat4(unsent ...string) (*status.RestoreJob, error) {
+	j, read := &job{FinishedMS: 1}, &job{}
+	j.setGaps(nil, unsent)
+	row, err := rows.Encode(j, cluster.Format4)
+	err = cmp.Or(err, rows.Decode(restoreOp, "", row, read))
+	return read.status(), err
 }

@@ -48,11 +48,29 @@ type job struct {
 	losses *losses // of the previous batch at this node
 }
 
+// gapNote is the entry of a tally that holds the first gaps, because rows before format 5 lack job.Gaps. Earlier
+// releases keep the entry, and do not show it.
+const gapNote = "gap"
+
+func (j *job) setGaps(unseen, unsent []string) {
+	j.Gaps, j.Unsent = slices.Concat(unseen, unsent), len(unsent) > 0
+	for _, gap := range j.Gaps {
+		j.Tally.addNote(gapNote, gap)
+	}
+}
+
+func (j *job) gaps() []string {
+	if len(j.Gaps) > 0 {
+		return j.Gaps
+	}
+	return j.Tally.Examples[gapNote]
+}
+
 func (j *job) status() *status.RestoreJob {
 	out := &status.RestoreJob{
 		RestoreRequest: j.Request, RestoreCounts: j.Tally.Counts, State: status.RestoreRunning, User: j.User,
 		Started: timeOfMS(j.StartedMS), Warnings: j.Warnings, Notes: j.Tally.notes(^changeNotes), Error: j.Error,
-		Gaps: j.Gaps, Comparing: j.AppliedMS != 0 && j.FinishedMS == 0, CheckSeconds: j.Checking.Seconds(), Earlier: j.Earlier,
+		Gaps: j.gaps(), Comparing: j.AppliedMS != 0 && j.FinishedMS == 0, CheckSeconds: j.Checking.Seconds(), Earlier: j.Earlier,
 	}
 	if j.FinishedMS != 0 {
 		out.State, out.Finished = status.RestoreDone, timeOfMS(j.FinishedMS)
@@ -94,7 +112,7 @@ func (r *Restorer) Start(ctx context.Context, who objects.Account, q status.Rest
 	if err != nil {
 		return nil, err
 	}
-	j.Gaps, j.Unsent = append(s.unseen, unsent...), len(unsent) > 0
+	j.setGaps(s.unseen, unsent)
 	if j.StartedMS, err = s.markNow(ctx); err != nil {
 		return nil, err
 	}

@@ -157,6 +157,8 @@ func (s *selection) prepare(ctx context.Context) (err error) {
 		return errs.New(errs.NoSuchBucket, restoreOp, s.Bucket, "")
 	case b.Import != nil:
 		return errs.Newf(errs.InvalidState, restoreOp, "", "bucket %s is being imported: restore it after 'cairn import finish'", s.Bucket)
+	case s.NewDates && s.suspended():
+		return errs.Newf(errs.InvalidState, restoreOp, "", "versioning of bucket %s is suspended, so copies would replace its null versions: enable it, or leave out --new-dates", s.Bucket)
 	}
 	return s.reverter.Writable(ctx)
 }

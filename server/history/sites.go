@@ -35,7 +35,7 @@ func (r *Restorer) compareSites(ctx, comparing context.Context, from *job) (*job
 		}
 	}
 	saved, err := r.update(ctx, from.Request.Bucket, from.StartedMS, func(j *job) {
-		j.Gaps, j.Differs = append(j.Gaps, gaps...), len(gaps) > 0
+		j.Gaps, j.Differs = append(j.gaps(), gaps...), len(gaps) > 0
 		j.FinishedMS, j.Canceled = r.cfg.Meta.NowMS(), false
 		for _, key := range found.Examples[differsName] {
 			j.Tally.addNote(differsName, key)

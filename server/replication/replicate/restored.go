@@ -192,8 +192,8 @@ func (c *currentComparison) looksEqual(k *currentKey) bool {
 	switch {
 	case k.mine.GetSeq() == k.theirs.GetSeq() && k.mine.GetNonce() == k.theirs.GetNonce():
 		return true
-	case here && there:
-		return k.mine.Etag == k.theirs.Etag
+	case here && there: // a version can return under another number. The hash has its date, so no other write matches
+		return bytes.Equal(replication.DigestOf(k.key, k.mine).Content, k.theirs.Content)
 	case here:
 		return !c.exact && replication.RuleFor(c.bucket.Replication, c.src.Destination, k.key, k.mine) == nil
 	}

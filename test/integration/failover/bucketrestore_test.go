@@ -87,6 +87,9 @@ func TestRestoreNamesKeysThatDifferAtAnotherSite(t *testing.T) {
 		s.do(restore+" --prefix o", "1 reverted")
 		s.fails(restore+" --key other --strict", "no history")
 		s.fails(restore, "Site east does not show the result", "(1 key)\n  erased")
+		time.Sleep(time.Second)
+		w.east.root.do("PUT docs/other", "good", "X-Amz-Storage-Class", "GLACIER") // with the same ETag
+		s.fails(restore+" --key other", "Site east does not show the result")
 	})
 }
 
