@@ -21,6 +21,16 @@ type Failover interface {
 	Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error)
 	// Acknowledge returns the fence of the response to such a call. It may change the mark in state, which may be nil.
 	Acknowledge(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence, state *sitepb.BucketState) (*sitepb.Fence, error)
+	// CheckCaller returns AccessDenied while the caller's access may have been revoked at another site.
+	CheckCaller(ctx context.Context, caller objects.Account) error
+}
+
+// checkHold is Failover.CheckCaller for the other APIs at the S3 address. Package objects checks requests to buckets.
+func (q *request) checkHold() error {
+	if q.h.cfg.Failover == nil {
+		return nil
+	}
+	return q.h.cfg.Failover.CheckCaller(q.r.Context(), q.acct)
 }
 
 // admitCall sets the account and the fence of a call on a bucket.

@@ -94,6 +94,9 @@ func (q *request) readCall(call *minioapi.Call) (err error) {
 	if err := q.joinAccount(); err != nil {
 		return err
 	}
+	if err := q.checkHold(); err != nil {
+		return err
+	}
 	if call.Query, err = url.ParseQuery(q.query); err != nil {
 		return s3err.New(s3err.InvalidURI, "")
 	}

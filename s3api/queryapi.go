@@ -109,6 +109,9 @@ func (q *request) authenticateService(service string, sent []byte, token string)
 		return "", nil, err
 	}
 	q.proven(&a)
+	if err := q.checkHold(); err != nil {
+		return "", nil, err
+	}
 	if who = q.acct.Identity; who == nil {
 		who = q.h.cfg.Credentials.Itself(q.acct.ID)
 	}

@@ -87,14 +87,10 @@ func (g guard) Allow(ctx context.Context, c admin.Caller) (routing.Caller, error
 // checkHold returns AccessDenied while the caller's permissions may have been revoked at another site. Monitoring must
 // still see the hold.
 func (g guard) checkHold(ctx context.Context, caller objects.Account, action string) error {
-	if caller.Is(caller.ID) || action == "cairn:GetStatus" || action == "cairn:GetAlarms" || action == "cairn:GetReplication" {
+	if action == "cairn:GetStatus" || action == "cairn:GetAlarms" || action == "cairn:GetReplication" {
 		return nil
 	}
-	err := g.core.Failover.MayServe(ctx)
-	if errs.Is(err, errs.InvalidState) {
-		return errs.New(errs.AccessDenied, "admin", action, "this store may have outdated users and permissions: use the root credentials, and see 'cairn replication confirm'")
-	}
-	return err
+	return g.core.Failover.CheckCaller(ctx, caller)
 }
 
 // conditionKeys returns the global condition keys of a request. IAM, STS and KMS have the same source, so that a Deny

@@ -47,7 +47,7 @@ func (s *Store) mayWrite(ctx context.Context, b *Bucket) error {
 // mayServe returns an error if the permissions that allow a request may have been revoked at another site. That
 // includes buckets that do not replicate, because they have the same users.
 func (s *Store) mayServe(ctx context.Context, acct *Account, b *Bucket) error {
-	if s.cfg.MayServe == nil || acct.internal || acct.itself(b.Owner) {
+	if s.cfg.MayServe == nil || acct.internal || acct.ID == b.Owner && acct.HasConfiguredKey() {
 		return nil
 	}
 	return s.cfg.MayServe(ctx)
@@ -55,6 +55,12 @@ func (s *Store) mayServe(ctx context.Context, acct *Account, b *Bucket) error {
 
 // Is reports whether the caller is the account with that ID, and not one of its users.
 func (a Account) Is(id string) bool { return a.itself(id) }
+
+// HasConfiguredKey reports whether the caller is an account itself, with credentials that come from the server's
+// configuration. Old metadata cannot bring these back, unlike the keys that an account has created.
+func (a Account) HasConfiguredKey() bool {
+	return a.itself(a.ID) && (a.Identity == nil || a.Identity.Origin == "")
+}
 
 // MirrorBucket changes the configuration of a bucket on behalf of the primary store.
 func (s *Store) MirrorBucket(ctx context.Context, b *metapb.SysBucket, op *metapb.SetBucketConfigOp) error {

@@ -27,8 +27,8 @@ func newRestoredLevels(p cluster.Protection) restoredLevels {
 	return l
 }
 
-// text warns that a restore undoes later changes of levels and zones. cairn cannot know those changes: they were in
-// the metadata that was lost.
+// text warns that a restore undoes later changes of levels, zones and permissions. cairn cannot know those changes:
+// they were in the metadata that was lost.
 func (l restoredLevels) text() string {
 	levels := []string{"not set"}
 	if l.Level != "" {
@@ -39,6 +39,7 @@ func (l restoredLevels) text() string {
 	}
 	return fmt.Sprintf(`Protection level in the backup: %s
 A restored store has the protection levels and zones of the backup, and new objects get them. Rewrites to less protection wait for your confirmation. If you have changed levels or zones since, change them again right after the start: 'cairn protect LEVEL', 'cairn drive set-zone DRIVE ZONE' or 'cairn cluster set-zone NODE ZONE'.
+Users, access keys and policies also return to the backup, so access that you have revoked since can work again. Keep clients away until you have revoked it again.
 `, strings.Join(levels, "; "))
 }
 

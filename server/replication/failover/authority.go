@@ -396,6 +396,9 @@ func (c *command) overrule(ctx context.Context) error {
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
 		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: see 'cairn replication confirm'.", st.role.Site)
 	}
+	if err == nil && st.hasOldPermissions() && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
+		c.warn("This store has old users and permissions, so access that was revoked since can work again. Keep clients away until you have revoked it again.")
+	}
 	if err != nil || c.Action != status.FailoverForce && (c.Action != status.FailoverMirror || st.role.active() && st.role.Peer == c.sites.store(c.Site)) {
 		return err
 	}

@@ -10,10 +10,12 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
+	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/s3api/rows"
 	"cairn/server/replication/replicate"
 	"cairn/server/status"
+	"cairn/storage/errs"
 )
 
 // What comes back from the past must not destroy or expose anything before an operator has confirmed it. As for the
@@ -150,6 +152,18 @@ func (s *Service) MayServe(ctx context.Context) error {
 	return nil
 }
 
+// CheckCaller is MayServe for other APIs than S3. AccessDenied: the caller's access may have been revoked.
+func (s *Service) CheckCaller(ctx context.Context, caller objects.Account) error {
+	if caller.HasConfiguredKey() {
+		return nil
+	}
+	err := s.MayServe(ctx)
+	if errs.Is(err, errs.InvalidState) {
+		return errs.New(errs.AccessDenied, operation, "", "this store may have outdated users and permissions: use the server's root credentials, and see 'cairn replication confirm'")
+	}
+	return err
+}
+
 // deletingRules returns the destinations whose restored rules can destroy something. At a site of kind s3, every rule
 // can, because the sender replaces its locks whatever their dates.
 func (s *Service) deletingRules(ctx context.Context) (all []string, err error) {
@@ -183,7 +197,7 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 		}
 	}
 	if st.hasOldPermissions() {
-		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the owners of buckets can use them until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
+		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
 	}
 	if len(st.hold.Dropped) > 0 {
 		reasons = append(reasons, fmt.Sprintf("Site %s took over without the last changes of this store, which may have revoked access. Repeat them at the primary: %s.", st.role.Site, join(st.hold.Dropped)))

@@ -1,0 +1,94 @@
+package failover
+
+import (
+	"encoding/xml"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"cairn/server/admin"
+	"cairn/test/testkit"
+	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
+)
+
+func TestRestoredStoreHoldsStoredKeysInEveryAPI(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.root.do("PUT docs/k", "secret")
+		ann := w.west.addAdministrator("ann")
+		callers := []client{w.west.addRootKey(), w.west.as(ann.AccessKey, ann.SecretKey)}
+		w.west.drain()
+		w.cut()
+		w.west.restore(w.west.backUp())
+		const advice = "cairn replication confirm"
+		for _, c := range callers {
+			c.rejects("GET docs/k", "", advice)
+			testkit.Must(w.T, says(w.west.callIAM(c, "ListUsers"), advice))
+			testkit.Must(w.T, says(w.west.listKMSKeys(c), advice))
+			api := &admin.Client{Base: "http://" + w.west.node + ":9001", AccessKey: c.link.Site.AccessKey, SecretKey: c.link.Site.SecretKey, HTTP: w.west.httpClient()}
+			testkit.Must(w.T, says(admin.ConfirmReplicationHold.Call(w.Context(), api, "token"), advice))
+		}
+		wantsAccess := func(c client) {
+			c.gets("GET docs/k", "secret")
+			testkit.Must(w.T, says(w.west.callIAM(c, "ListUsers"), ">ann<"))
+			testkit.Must(w.T, says(w.west.listKMSKeys(c), `"Keys"`))
+		}
+		wantsAccess(w.west.root)
+		w.west.do("replication failover --force --plan", "revoked since")
+		w.west.do("replication confirm --yes", "works again")
+		for _, c := range callers {
+			wantsAccess(c)
+		}
+	})
+}
+
+func TestPrimaryWithAStoredRootKeyEndsTheHoldOfItsSecondary(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		key := w.west.addRootKey().link.Site
+		w.west.drain()
+		stored := w.east.as(key.AccessKey, key.SecretKey)
+		w.west.register(w.east, stored)
+		w.cut()
+		w.east.restore(w.east.backUp())
+		w.west.root.do("PUT docs/k", "later")
+		w.heal()
+		stored.gets("GET docs/k", "later")
+	})
+}
+
+// addRootKey creates a further key of the root account, which is stored in the metadata.
+func (s *store) addRootKey() client {
+	var key struct {
+		ID     string `xml:"CreateAccessKeyResult>AccessKey>AccessKeyId"`
+		Secret string `xml:"CreateAccessKeyResult>AccessKey>SecretAccessKey"`
+	}
+	testkit.Must(s.T, xml.Unmarshal([]byte(s.callIAM(s.root, "CreateAccessKey")), &key))
+	return s.as(key.ID, key.Secret)
+}
+
+func (c client) signerFor(service string) sdktest.Signer {
+	return sdktest.Signer{Key: c.link.Site.AccessKey, Secret: c.link.Site.SecretKey, Service: service}
+}
+
+func (s *store) callIAM(c client, action string) string {
+	_, body := c.signerFor("iam").PostForm(s.T, s.httpClient(), c.link.Site.Endpoint+"/", "Version", "2010-05-08", "Action", action)
+	return body
+}
+
+func (s *store) listKMSKeys(c client) string {
+	r, err := http.NewRequestWithContext(s.Context(), http.MethodPost, c.link.Site.Endpoint+"/", strings.NewReader("{}"))
+	testkit.Must(s.T, err)
+	r.Header.Set("X-Amz-Target", "TrentService.ListKeys")
+	c.signerFor("kms").Sign(s.T, r, sdktest.Hash("{}"))
+	res, err := s.httpClient().Do(r)
+	testkit.Must(s.T, err)
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	testkit.Must(s.T, err)
+	return string(body)
+}
