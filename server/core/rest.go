@@ -63,7 +63,8 @@ func (c *Core) restsOn(fileSystem string) bool {
 	})
 }
 
-// whileMetadataAwake is a worker that skips its steps while drives with metadata rest.
+// whileMetadataAwake is a worker that skips its steps while drives with metadata rest. That can last for a day, so it
+// is not for workers that repair damage or report what a request has done.
 type whileMetadataAwake struct {
 	worker.Worker
 	controller *controller.Controller

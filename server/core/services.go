@@ -39,7 +39,7 @@ func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger, Self: c.nodeID(), Topology: c.Controller.Topology,
 	}
 	c.KeyGuard = &history.KeyGuard{Keeper: c.History, Keys: c.Keys, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
-	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}
+	return &history.Expirer{Keeper: c.History, Clock: c.Groups, LeadsSystem: c.leadsSystem, Resting: c.Controller.MetadataRests, EachBucket: lifecycleMeta{c: c}.eachBucket}
 }
 
 // Files in the data directory with the positions of interrupted walks. Each is used only with the same drives.

@@ -25,6 +25,7 @@ type Expirer struct {
 	Keeper      *Keeper
 	Clock       *multiraft.Host
 	LeadsSystem func() bool
+	Resting     func() bool // whether a command would wake drives. Freeing then waits, but alarms do not
 	EachBucket  func(context.Context, func(*metapb.SysBucket) error) error
 
 	passes map[uint64]expiryPass // by bucket
@@ -52,6 +53,9 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 	var sums map[storage.BucketID]*metapb.CounterRow
 	var failed error // the last one; it does not delay other buckets
 	leads, used, passes := e.LeadsSystem(), false, map[uint64]expiryPass{}
+	if e.Resting() {
+		leads, passes = false, e.passes
+	}
 	if leads { // a restore hides versions even in a bucket that has never had a period
 		sums, failed = e.Keeper.Sums(ctx, 1, math.MaxUint64)
 	}

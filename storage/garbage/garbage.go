@@ -177,6 +177,8 @@ type Collector struct {
 		sync.Mutex
 		stats Stats
 	}
+
+	sweepAt time.Time // see nextSweep
 }
 
 // Stats is shown by the status command. The counts begin at the start of the process unless noted otherwise.
@@ -326,11 +328,20 @@ func (c *Collector) stepRange(ctx context.Context, g cluster.GroupID, rs *rangeS
 			return done, false, err
 		}
 		if !m {
-			rs.sweepAt = now.Add(c.cfg.SweepEvery)
+			rs.sweepAt = c.nextSweep(now)
 		}
 		more = more || m
 	}
 	return done, more, nil
+}
+
+// nextSweep returns the same time for all ranges. Sweeps at different times would leave the drives no pause in which
+// they could begin to rest.
+func (c *Collector) nextSweep(now time.Time) time.Time {
+	if !now.Before(c.sweepAt) {
+		c.sweepAt = now.Add(c.cfg.SweepEvery)
+	}
+	return c.sweepAt
 }
 
 func (c *Collector) quiesce(ctx context.Context) (func(storage.WriteID) bool, error) {

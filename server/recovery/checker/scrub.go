@@ -47,9 +47,12 @@ func NewMetadataScrub(n *Node, file walker.File, delay time.Duration) *MetadataS
 func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	n, now := w.node, time.Now()
 	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
-	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early)
+	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early) && !n.Controller.MetadataRests()
 	// The scrubs of IntactReplicas find damage, too.
 	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
+		if n.Controller.MetadataRests() { // a spin-up would count as work, and the pause after it would stop the disks again
+			n.Controller.WakeDrives(ctx, storage.WakeBackground)
+		}
 		w.first = time.Time{}
 		w.Begin()
 	}

@@ -210,7 +210,11 @@ func TestTwoDrivesLeftByThePreviousReleaseSetOldReplicasAside(t *testing.T) {
 // damageTable changes one bit in the largest table of a store of a drive.
 func (s *few) damageTable(drive int, store string) {
 	s.Helper()
-	dir := driveDir(drive) + "/" + store + "/"
+	s.damageLargestTable(driveDir(drive) + "/" + store + "/")
+}
+
+func (s *store) damageLargestTable(dir string) {
+	s.Helper()
 	names, err := s.fs.List(dir)
 	table, size := "", int64(0)
 	for _, name := range names {

@@ -1,0 +1,65 @@
+package background
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/server/status"
+	"cairn/storage"
+	"cairn/test/testkit"
+	"cairn/test/testkit/wait"
+)
+
+func TestRestBeginsAfterSplitsAtDifferentTimes(t *testing.T) {
+	onSleepyStore(t, "ab", 6*restDay, 0, func(s *sleepyStore) {
+		for _, key := range []string{"e", "d", "c", "b"} {
+			s.put(key, 100)
+			_, err := s.Splits.Split(s.Context(), cluster.FirstRange, cluster.Pos{Bucket: s.bucketID(), Key: storage.Key(key)})
+			testkit.Must(s.T, err)
+			time.Sleep(15 * time.Second)
+		}
+		s.awaitStandby()
+	})
+}
+
+func TestRestDelaysNoAlarmOfHistory(t *testing.T) {
+	onSleepyStore(t, "ab", 6*restDay, 0, func(s *sleepyStore) {
+		s.keepHistory(30)
+		for i := range 6 { // at different points of the worker's interval
+			s.awaitStandby()
+			time.Sleep(time.Duration(i) * 10 * time.Second)
+			days, alarms := 1, 1
+			if i%2 == 1 {
+				days, alarms = 30, 0
+			}
+			_, err := s.History.Set(s.Context(), status.HistoryChange{Bucket: "bucket", Days: days})
+			testkit.Must(s.T, err)
+			if !wait.Poll(2*time.Minute, time.Second, func() bool { return len(s.History.Troubles()) == alarms }) {
+				s.Fatalf("want %d alarms after a change to %d days, got %+v", alarms, days, s.History.Troubles())
+			}
+		}
+	})
+}
+
+// The damage is undone before the scrub, because a replaced store leaves goroutines in the bubble.
+func TestRestDelaysNoScrubOfDamagedMetadata(t *testing.T) {
+	onSleepyStore(t, "abc", 6*restDay, 0, func(s *sleepyStore) {
+		for i := range 200 {
+			s.put(fmt.Sprint("key-", i), 1000)
+		}
+		s.close()
+		s.powerOn()
+		s.wantClean() // from now on, the cache has the blocks
+		time.Sleep(7 * time.Minute)
+		s.damageLargestTable(letterDir('a') + "/state/")
+		if _, err := s.Checker.IntactReplicas(s.Context()); err != nil || len(s.Checker.DamagedMetadata()) != 1 {
+			s.Fatalf("want one damaged store, got %+v and %v", s.Checker.DamagedMetadata(), err)
+		}
+		s.damageLargestTable(letterDir('a') + "/state/") // flips the bit back
+		if !wait.Poll(6*time.Minute, time.Second, func() bool { return len(s.Checker.DamagedMetadata()) == 0 }) {
+			s.Errorf("want the damaged store scrubbed again before the window:%s", s.describe())
+		}
+	})
+}
