@@ -36,7 +36,10 @@ func (s *Server) revokeKey(ctx context.Context, in admin.RevokeRequest) (out adm
 		arn, _ := ownerOfCredential(c)
 		out.Credentials = append(out.Credentials, admin.RevokedCredential{Owner: arn, AccessKey: c.AccessKey})
 	}
-	return out, nil
+	if !in.Plan {
+		out.Unsent, err = s.core.Failover.SendSettings(ctx)
+	}
+	return out, err
 }
 
 func ownerOfCredential(c iam.LeakedCredential) (arn string, user *iam.Entity) {

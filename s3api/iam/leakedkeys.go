@@ -103,7 +103,8 @@ func (s *Service) FindLeak(ctx context.Context, accessKey string) (leak *Leak, e
 	if s.cfg.Reserved != nil && s.cfg.Reserved(accessKey) {
 		return nil, errs.New(errs.InvalidArgument, "", accessKey, "this key is in the configuration of the servers: replace it there")
 	}
-	unknown := errs.New(errs.NotFound, "", errs.Clip(accessKey), "there is no record of this access key: 'cairn user list' shows the present ones")
+	unknown := errs.New(errs.NotFound, "", errs.Clip(accessKey), "there is no record of this access key: 'cairn user list' shows the present ones. "+
+		"If it is temporary, or was deleted before the upgrade to 0.5.0 was finalized, disable its user to end its sessions")
 	if !isAccessKey(accessKey) {
 		return nil, unknown
 	}

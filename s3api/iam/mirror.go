@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -128,7 +129,8 @@ func unsealRow(with *seal.Key, key string, value []byte) (_ []byte, err error) {
 }
 
 // Import writes a row from Export of another store, or removes it if value is empty. with is the result of IdentityKey.
-// It adds up to two rows to the transaction. InvalidArgument: this store cannot read the row, and nothing was changed.
+// It adds up to two rows to the transaction. InvalidArgument: this store cannot keep the row. Nothing was changed,
+// except that an outdated key or password may have been removed.
 func Import(t *rows.Tx, with seal.Key, key string, value []byte) error {
 	return importWith(t, &with, key, value)
 }
@@ -153,10 +155,29 @@ func importWith(t *rows.Tx, with *seal.Key, key string, value []byte) error {
 	if !IsSealedRow(key) {
 		return t.PutEncoded(key, value)
 	}
+	if traced, err := storeHasFormat(t, cluster.Format5); err != nil {
+		return err
+	} else if !traced && hasSerial(row) { // Put would drop it, and RevokeKey would miss the sessions of this store
+		return cmp.Or[error](t.Remove(key), errs.New(errs.InvalidArgument, operation, key,
+			"the secondary gets new keys and passwords only after its upgrade: run 'cairn cluster finalize' there"))
+	}
 	secret, purpose := secretOf(key, row)
 	*secret = with.Seal(*secret, purpose)
 	return t.Put(key, row)
 }
+
+func hasSerial(row any) bool {
+	switch row := row.(type) {
+	case *keyRow:
+		return row.Serial != ""
+	case *loginRow:
+		return row.Serial != ""
+	}
+	return false
+}
+
+// IsImportProblem reports whether a text is that of an InvalidArgument from Import, in any release.
+func IsImportProblem(text string) bool { return strings.HasPrefix(text, operation+": ") }
 
 // DescribeRow returns what an exported row is to an operator, such as "user ann", or "" if it is only a part of
 // something.

@@ -102,6 +102,7 @@ type RevokeRequest struct {
 type RevokedCredentials struct {
 	Credentials []RevokedCredential `json:"credentials"`
 	Incomplete  bool                `json:"incomplete,omitempty"` // the key may have created others, of which there is no record
+	Unsent      string              `json:"unsent,omitempty"`     // why the secondary may still accept them
 }
 
 // RevokedCredential is an access key or, without one, a password.

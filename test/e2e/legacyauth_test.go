@@ -92,6 +92,7 @@ func TestUpgradeOfOneSiteRevealsSecretsOnlyWithPermission(t *testing.T) {
 	if prints(east, "user list", "FIRSTKEY")() {
 		t.Error("the older site has the key, want it to stay at the primary")
 	}
+	west.wantCommand(build, "replication status --wait", 1, "has rejected changes of users")
 	restart(west, build, "--legacy-auth=send")
 	wait.Until(t, time.Minute, "the key at the older site", prints(east, "user list", "FIRSTKEY"))
 
@@ -100,4 +101,21 @@ func TestUpgradeOfOneSiteRevealsSecretsOnlyWithPermission(t *testing.T) {
 	restart(east, build)
 	createKey("SECONDKEY")
 	wait.Until(t, time.Minute, "the key at the newer site", prints(east, "user list", "SECONDKEY"))
+
+	// A secondary gets no key whose sessions it cannot trace, and a revocation is complete only when it has arrived.
+	restart(west, build)
+	west.wantCommand(build, "cluster finalize --yes", 0, "")
+	createKey("THIRDKEY")
+	west.wantCommand(build, "replication status --wait --timeout 30s", 1, "'cairn cluster finalize' there")
+	if out := east.wantCommand(build, "user list", 0, "SECONDKEY"); strings.Contains(out, "THIRDKEY") {
+		t.Error("the secondary has the key before format 5, want it to stay at the primary")
+	}
+	east.wantCommand(build, "cluster finalize --yes", 0, "")
+	wait.Until(t, time.Minute, "the key at the finalized site", prints(east, "user list", "THIRDKEY"))
+	west.wantCommand(build, "user revoke THIRDKEY --yes", 0, "have ended")
+	if prints(east, "user list", "THIRDKEY")() {
+		t.Error("the secondary has the key, want it deleted when the command returns")
+	}
+	east.stop(startTimeout)
+	west.wantCommand(build, "user revoke SECONDKEY --yes", 1, "may still work at the secondary")
 }

@@ -51,6 +51,11 @@ func (f *s3Flags) s3(ctx context.Context, d Deps) (*client.Client, error) {
 	}
 	local := config.ReadAddresses(f.DataDir)
 	if f.Endpoint != "" || local == nil || localAdminURL(local) != server.Base || checkLocal(ctx, d, local) != nil {
+		if ca == "" && f.Endpoint == "" { // both addresses of a server have the same certificate
+			if ca, err = readCA(d.selected.connection.caFile); err != nil {
+				return nil, usage(err)
+			}
+		}
 		return findS3(ctx, d, server, f.Endpoint, ca)
 	}
 	cfg := config.Config{Listen: local.S3, Region: local.Region, TLSCert: local.TLSCert}

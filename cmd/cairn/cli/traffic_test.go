@@ -238,3 +238,12 @@ func TestCommandsVerifyTheCertificateOfTheAdminAddress(t *testing.T) {
 	s.want(ExitFailed, remote, "unknown certificate")
 	s.want(ExitOK, remote+" --admin-ca "+cfg.TLSCert, "")
 }
+
+func TestAuthorityOfTheAdminAddressAlsoVerifiesS3(t *testing.T) {
+	n, s := &recordedNetwork{t: t}, newSession(t)
+	n.useTLS(nil, []net.IP{net.IPv4(127, 0, 0, 1)})
+	cfg := n.configure("", "root-secret")
+	n.start(cfg)
+	remote := " --data-dir " + n.configure("", "root-secret").DataDir + " --admin https://" + cfg.AdminListen
+	s.want(ExitOK, "bucket list"+remote+" --admin-ca "+cfg.TLSCert, "no buckets")
+}

@@ -61,13 +61,18 @@ func (c *userRevokeCmd) Run(ctx context.Context, d Deps) (err error) {
 	}
 	switch {
 	case c.JSON:
-		return printJSON(d.Stdout, result)
+		err = printJSON(d.Stdout, result)
+	case result.Unsent != "":
+		c.print(d.Stdout, result, "deleted", "disabled")
 	case c.Plan:
 		c.print(d.Stdout, result, "delete", "disable")
 		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s would end. Nothing was changed.\n", c.Key)
 	default:
 		c.print(d.Stdout, result, "deleted", "disabled")
 		_, err = terminal.Fprintf(d.Stdout, "All sessions, share links and replication rules from %s have ended.\n", c.Key)
+	}
+	if err == nil && result.Unsent != "" {
+		return fmt.Errorf("the key is revoked here, but may still work at the secondary, because %s. cairn keeps trying: repeat the command to check", result.Unsent)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/proto/sitepb"
+	"cairn/s3api/iam"
 	"cairn/s3api/objects"
 	"cairn/s3api/rows"
 	"cairn/server/status"
@@ -102,11 +103,31 @@ func (s *Service) Gaps(ctx context.Context, bucket string) (gaps []status.Replic
 // them instead of waiting for equal hashes, which never come if the secondary rejects a bucket.
 func (s *Service) unsentSettings(ctx context.Context, role *roleRow) []status.ReplicationGap {
 	for range 2 { // the round of another node may take the ticket
-		if equal, problems, err := s.syncRound(ctx); err == nil && (equal || len(problems) > 0) {
+		equal, problems, err := s.syncRound(ctx)
+		if slices.ContainsFunc(problems, iam.IsImportProblem) {
+			return []status.ReplicationGap{{Site: role.Site, Text: fmt.Sprintf(
+				"site %s has rejected changes of users or permissions: upgrade it, and run 'cairn cluster finalize' there", role.Site)}}
+		}
+		if err == nil && (equal || len(problems) > 0) {
 			return nil
 		}
 	}
 	return []status.ReplicationGap{{Site: role.Site, Pending: true, Text: fmt.Sprintf("site %s has not confirmed that it has the present users, permissions and bucket settings", role.Site)}}
+}
+
+// SendSettings sends the present users and settings to the secondary, if this store has one. It returns why they may
+// not have arrived, or "".
+func (s *Service) SendSettings(ctx context.Context) (why string, err error) {
+	role, _, err := s.role(ctx)
+	if err != nil || !role.active() || role.Primary != s.self() {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout+keyPropagationTime)
+	defer cancel()
+	if gaps := s.unsentSettings(ctx, role); len(gaps) > 0 {
+		return gaps[0].Text, nil
+	}
+	return "", nil
 }
 
 func mirrored(b *metapb.SysBucket) bool {
