@@ -626,7 +626,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{c.Retriever, retrieverOptions()},
 		{c.Encrypt, encOptions},
 		{expirer, worker.Options{Interval: expirer.Interval(), BackoffMax: time.Minute}},
-		{whileMetadataAwake{c.KeyGuard, c.Controller}, worker.Options{Interval: time.Minute, BackoffMax: 10 * time.Minute}},
+		{c.KeyGuard, worker.Options{Interval: time.Minute, BackoffMax: 10 * time.Minute}},
 		{accessFlusher{c}, worker.Options{Interval: c.accessEvery(), BackoffMax: time.Minute}},
 		{&metadataEncrypter{c: c}, worker.Options{Interval: time.Minute, BackoffMax: time.Hour, Rate: rewriteRate}},
 		{keyTender{c}, worker.Options{Interval: 10 * time.Minute, BackoffMax: time.Hour}},
