@@ -24,9 +24,9 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 // adminHandlers connects each operation of the admin API with the part that does its work.
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
-		replication.AdminHandlers(s.core, s.env, ruleChanger, s.nameFilter), admin.ImportHandlers(s.core.Imports), s.ldapHandlers(),
+		replication.AdminHandlers(s.core, s.env, ruleChanger, s.nameFilter), admin.ImportHandlers(callersImports{s.core.Imports}), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
-		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env))
+		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env, s.nameFilter))
 }
 
 func (s *Server) monitoringHandlers() []admin.Handler {
@@ -76,7 +76,7 @@ func (s *Server) limitHandlers() []admin.Handler {
 func (s *Server) clusterHandlers() []admin.Handler {
 	return []admin.Handler{
 		admin.CreateJoinToken.Handle(func(ctx context.Context, valid time.Duration) (admin.TokenResponse, error) {
-			token, err := s.core.NewToken(ctx, valid)
+			token, err := s.core.NewToken(ctx, valid, adminCaller(ctx).Identity)
 			return admin.TokenResponse{Token: token}, err
 		}),
 		admin.Finalize.Handle(func(ctx context.Context, _ admin.None) (admin.FinalizeResponse, error) {

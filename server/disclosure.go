@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"cairn/cluster/sysstate"
@@ -61,7 +62,14 @@ func (g guard) checkDisclosure(ctx context.Context, who objects.Account, d admin
 	if err := check("*"); err != nil {             // records also name the objects of deleted buckets
 		return err
 	}
-	return g.eachBucket(ctx, check)
+	return g.eachBucket(ctx, func(bucket string) error {
+		err := check(bucket)
+		denial, ok := errors.AsType[*errs.Error](err)
+		if ok && denial.Kind == errs.AccessDenied && checkNotDenied(who, "arn:aws:s3:::", who.Request.Keys, "s3:ListAllMyBuckets") == nil {
+			return errs.Newf(errs.AccessDenied, "admin", "", "%s for the bucket %s: exempt this user there, or use the root credentials", denial.Detail, bucket)
+		}
+		return err
+	})
 }
 
 // eachBucket calls fn with the names of the buckets of all accounts.
@@ -110,11 +118,20 @@ func (s *Server) maySeeNames(ctx context.Context, bucket string) error {
 	return s.guard().checkDisclosure(ctx, adminCaller(ctx), admin.Disclosure{Actions: admin.ListActions(), Bucket: bucket})
 }
 
+// mayReveal returns AccessDenied if the caller of the admin API is denied an action.
+func (s *Server) mayReveal(ctx context.Context, action string) error {
+	return s.guard().checkDisclosure(ctx, adminCaller(ctx), admin.Disclosure{Actions: []string{action}})
+}
+
 // nameFilter returns the filter for one response to the caller of the admin API. In doubt, it hides names.
 func (s *Server) nameFilter(ctx context.Context) status.NameFilter {
 	hidden := map[string]bool{}
 	return func(bucket string) bool {
-		if _, known := hidden[bucket]; !known {
+		switch _, known := hidden[bucket]; {
+		case known:
+		case bucket == status.UserNames:
+			hidden[bucket] = s.mayReveal(ctx, "iam:ListUsers") != nil
+		default:
 			hidden[bucket] = s.maySeeNames(ctx, bucket) != nil
 		}
 		return hidden[bucket]

@@ -20,6 +20,7 @@ import (
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/status"
+	"cairn/storage/errs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -160,6 +161,45 @@ func TestStatusAndAlarmsHideTheNameOfAnUnreadableArchive(t *testing.T) {
 	alarms := hides.Alarms([]status.Alarm{{ID: "archive-unreadable:a", Text: secretName}})
 	if troubles[0].Text != status.HiddenName || alarms[0].Text != status.HiddenName {
 		t.Errorf("got %+v and %+v, want no name", troubles, alarms)
+	}
+}
+
+func TestLimitsAndStatusHideUsersAfterADeny(t *testing.T) {
+	l := newLab(t)
+	l.user("boss", "")
+	for _, of := range []status.LimitSubject{{User: "boss"}, {Bucket: "team"}} {
+		l.setLimits(of, map[string]string{"read-requests": "7654321"})
+	}
+	for _, deny := range []string{"", `,{"Effect":"Deny","Action":"iam:*","Resource":"*"}`} {
+		l.user("zoe", everything+deny)
+		if text := l.adminText("zoe", "GET", "/v1/limits", ""); strings.Contains(text, "boss") != (deny == "") || !strings.Contains(text, "team") {
+			t.Errorf("with %q, got %s, want the bucket, and the user only without a Deny", deny, text)
+		}
+	}
+	hides := status.NameFilter(func(of string) bool { return of == status.UserNames })
+	if got := hides.Alarms([]status.Alarm{{ID: "users-partly-disabled:passwords", Text: "boss"}}); got[0].Text != status.HiddenName {
+		t.Errorf("got %+v, want no name", got)
+	}
+}
+
+func TestRefusalKeepsItsAdviceWithoutTheName(t *testing.T) {
+	refusal := errs.Newf(errs.InvalidState, "", "", "%q differs: verify it", `a"`+secretName)
+	for hidden, want := range map[bool]string{false: refusal.Error(), true: status.HiddenName + " differs: verify it"} {
+		if got := status.NameFilter(func(string) bool { return hidden }).Refusal(refusal); got.Error() != want || !errs.Is(got, errs.InvalidState) {
+			t.Errorf("got %v, want %s", got, want)
+		}
+	}
+}
+
+func TestRejectedBackupNamesTheBucketThatDeniesIt(t *testing.T) {
+	l := newLab(t)
+	l.policy(`{"Effect":"Deny","Principal":"*","Action":"s3:ListBucket",` + inTeam + `}`)
+	for _, deny := range []string{"", `,{"Effect":"Deny","Action":"s3:ListAllMyBuckets","Resource":"*"}`} {
+		l.user("zoe", everything+deny)
+		text := l.adminText("zoe", "GET", "/v1/backup/metadata?bucket=0", "")
+		if !strings.Contains(text, "denied") || strings.Contains(text, "team") != (deny == "") {
+			t.Errorf("with %q, got %s, want a denial that names the bucket only if it may be listed", deny, text)
+		}
 	}
 }
 

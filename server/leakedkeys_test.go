@@ -1,12 +1,18 @@
 package server_test
 
 import (
+	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/server/admin"
+	"cairn/server/migration/importer"
+	"cairn/server/replication/site"
 	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
 )
 
 const everything = `{"Effect":"Allow","Action":"*","Resource":"*"}`
@@ -84,6 +90,30 @@ func TestRevokingAKeyStopsItsReplicationRules(t *testing.T) {
 		if after := l.sends(author + "/after"); before != "COMPLETED" || after != "FAILED" {
 			t.Errorf("%s: got %s and %s, want COMPLETED and FAILED", author, before, after)
 		}
+	}
+}
+
+func TestRevokingAKeyEndsTheKeysOfItsImport(t *testing.T) {
+	tier.Integration(t)
+	l := newLab(t)
+	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if w.Header().Set("Server", "SeaweedFS 3.9"); r.URL.Path != "/" {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		fmt.Fprint(w, "<ListAllMyBucketsResult><Buckets></Buckets></ListAllMyBucketsResult>")
+	}))
+	defer old.Close()
+	l.user("zoe", everything)
+	l.must(nil, admin.StartImport.Call(t.Context(), l.adminOf("zoe"),
+		importer.Options{Site: site.Site{Endpoint: old.URL, Plaintext: true, AccessKey: "imported"}, SecretKey: "any-secret"}))
+	works := func() bool {
+		return strings.Contains(l.ask("sts", "imported", "any-secret", "", "Action", "GetCallerIdentity", "Version", "2011-06-15"), "<Arn>")
+	}
+	wait.Until(t, time.Minute, "the imported key to work", works)
+	l.must(admin.RevokeKey.Call(t.Context(), l.admin, admin.RevokeRequest{AccessKey: l.keys["zoe"][0]}))
+	if works() {
+		t.Error("the imported key works, want it to end with the key that started the import")
 	}
 }
 

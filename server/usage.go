@@ -39,5 +39,11 @@ func (s *Server) listLimits(ctx context.Context, of status.LimitSubject, send fu
 			return errs.New(errs.AccessDenied, "", "", "you can read only the limits of your own account")
 		}
 	}
-	return limits.List(ctx, of, send)
+	denied := map[string]error{"user": s.mayReveal(ctx, "iam:ListUsers"), "role": s.mayReveal(ctx, "iam:ListRoles")}
+	return limits.List(ctx, of, func(l *status.Limits) error {
+		if denied[l.Kind] != nil && of == (status.LimitSubject{}) { // otherwise, the caller knows the name
+			return nil
+		}
+		return send(l)
+	})
 }

@@ -1181,6 +1181,9 @@ func TestJoinService(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := joinServer{membership: through.ctl.membership, identity: func() *pki.Identity { return self }, root: func() *nodepb.RootKeys { return nil }}
+		s.tokenIDs = func(_ context.Context, secret []byte) ([][]byte, error) {
+			return [][]byte{[]byte("the ID of a later format"), []byte(pki.TokenID(secret))}, nil
+		}
 		key, csr, err := pki.NewRequest("c1")
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -25,13 +26,18 @@ type joinServer struct {
 	*membership
 	identity func() *pki.Identity
 	root     func() *nodepb.RootKeys
+	tokenIDs TokenIDs
 }
+
+// TokenIDs returns at least one ID under which the join token with a secret may be recorded, the likeliest first.
+// Errors are AccessDenied (the token has ended) and Unavailable.
+type TokenIDs func(ctx context.Context, secret []byte) ([][]byte, error)
 
 // RegisterJoin offers to let nodes join and to renew their certificates. identity is
 // this node's own; nil means a cluster without TLS. root has the credentials that a new node gets, unless there is no
 // TLS.
-func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root func() *nodepb.RootKeys) {
-	nodepb.RegisterJoinServer(s, joinServer{membership: c.membership, identity: identity, root: root})
+func RegisterJoin(s grpc.ServiceRegistrar, c *Controller, identity func() *pki.Identity, root func() *nodepb.RootKeys, ids TokenIDs) {
+	nodepb.RegisterJoinServer(s, joinServer{membership: c.membership, identity: identity, root: root, tokenIDs: ids})
 }
 
 // authority is the cluster's certificate authority, which every node with a copy of
@@ -79,8 +85,8 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		resp.Certificate, resp.Ca, resp.SealKey, resp.Authority = is.Certificate, is.CA, is.Seal[:], rpc.AuthorityRecord(is.Record)
 		resp.Root = s.root()
 	}
-	nodes, err := s.Admit(ctx, JoinRequest{
-		Token: []byte(pki.TokenID(req.Secret)), Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),
+	nodes, err := s.admitBySecret(ctx, req.Secret, JoinRequest{
+		Key: key[:], Node: node, Zone: cluster.Zone(n.GetZone()),
 		Addresses: n.GetAddresses(), Version: n.GetSoftware(),
 	})
 	if err != nil {
@@ -90,6 +96,19 @@ func (s joinServer) Join(ctx context.Context, req *nodepb.JoinRequest) (*nodepb.
 		resp.Nodes = append(resp.Nodes, &nodepb.NodeInfo{Node: string(o.ID), Zone: string(o.Zone), Addresses: o.Addresses, Software: o.Version})
 	}
 	return resp, nil
+}
+
+// admitBySecret is Admit for each ID that a token may have.
+func (s joinServer) admitBySecret(ctx context.Context, secret []byte, j JoinRequest) ([]cluster.Node, error) {
+	ids, refusal := s.tokenIDs(ctx, secret)
+	for _, j.Token = range ids {
+		nodes, err := s.Admit(ctx, j)
+		if !errs.Is(err, errs.AccessDenied) {
+			return nodes, err
+		}
+		refusal = cmp.Or(refusal, err)
+	}
+	return nil, refusal
 }
 
 // explainNameConflict returns the error for a node whose name belongs to another node that is not running. Usually that

@@ -119,10 +119,23 @@ func (f *Finder) Begin(ctx context.Context, who *policy.Identity, lasts time.Dur
 	return t, time.Unix(s.Until, 0).In(now.Location()), err
 }
 
+// BindToConfiguration makes a session that comes from the configured key of an account end when that key is replaced,
+// because no command can revoke it. It leaves other sessions unchanged. Call it after DeriveFrom.
+func (f *Finder) BindToConfiguration(s *Session) {
+	if s.From != "" || s.origin() != "" {
+		return
+	}
+	for _, a := range *f.keys.Load() {
+		if a.ID == s.Account {
+			s.setContextKey(signedInBy, ByKey(a.AccessKey, a.SecretKey))
+		}
+	}
+}
+
 // holdsStill returns NotFound if the access key or password of a session's sign-in has changed.
 func (f *Finder) holdsStill(ctx context.Context, s *Session) error {
 	by := s.Context[signedInBy]
-	if len(by) == 0 || by[0] == ByDirectory { // sessions of STS have no sign-in
+	if len(by) == 0 || by[0] == ByDirectory { // most sessions of STS have no sign-in
 		return nil
 	}
 	gone := errs.New(errs.NotFound, "session", s.From, "the access key or password of its sign-in was changed or removed")

@@ -4,8 +4,9 @@ import "context"
 
 // UserInfo is the response of an OpenID provider's UserInfo endpoint. It is empty if the provider has none.
 type UserInfo struct {
-	Claims []byte // a JSON object
-	Err    error  // why the claims could not be read
+	Claims  []byte // a JSON object
+	Err     error  // why the claims could not be read
+	Skipped bool   // the provider has the endpoint, but there was no access token with which to ask it
 }
 
 type userInfoKey struct{}

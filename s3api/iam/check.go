@@ -104,6 +104,8 @@ func rowOf(key string) any {
 		return &useRow{}
 	case "origins":
 		return &originRow{}
+	case "jointokens":
+		return &JoinToken{}
 	case "signins":
 		return &ProviderSignIn{}
 	case "w":

@@ -12,6 +12,7 @@
 //	t/ACCESSKEY                  the time of its last use; for a session that ended by signing out, its expiry
 //	w/USER                       a user's password: its digest, sealed with the identity key
 //	origins/ORIGIN               which key or password has created another one, and whether that is revoked
+//	jointokens/ID                the creator of a join token
 //	signins/ROLE/HASH            the latest groups of a person at an identity provider
 //	b/ACCOUNT                    the account's public access block
 //	g/GROUP/USER                 a member of a group, by their IDs

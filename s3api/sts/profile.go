@@ -2,6 +2,7 @@ package sts
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,6 +43,17 @@ func (s claimSet) omits(name string) bool {
 	return s.find("_claim_names."+name) != nil || name == "groups" && s.isTrue("hasgroups")
 }
 
+// readProfile collects the profile of a token. A program that presents the token itself brings no UserInfo, so claims
+// that the console would find there are unknown.
+func (s *service) readProfile(ctx context.Context, t *claims, provider *iam.Provider, role *iam.Role) error {
+	info := credentials.UserInfoOf(ctx)
+	if endpoint := s.providers.know(ctx, provider, "").about.UserInfo; info.Claims == nil && endpoint != "" {
+		_, err := s.providers.client(provider, endpoint) // the console does not ask other hosts either
+		info.Skipped = err == nil
+	}
+	return t.collectProfile(provider, role, info)
+}
+
 // collectProfile takes each claim of the profile from the token, or else from UserInfo. It returns an error if a claim
 // that matters for the role is unknown rather than absent, because the session could then escape a Deny.
 func (t *claims) collectProfile(provider *iam.Provider, role *iam.Role, info credentials.UserInfo) error {
@@ -51,6 +63,9 @@ func (t *claims) collectProfile(provider *iam.Provider, role *iam.Role, info cre
 	}
 	_, issuer, _ := strings.Cut(provider.URL, "://")
 	mapped := slices.ContainsFunc(role.Identity.RoleGroups, func(g policy.MappedGroup) bool { return g.Source == provider.URL || g.Source == "" })
+	groupDenies := slices.ContainsFunc(role.Identity.RoleGroups, func(g policy.MappedGroup) bool {
+		return g.Source == provider.URL && slices.ContainsFunc(g.Policies, (*policy.Policy).HasDeny)
+	})
 	t.profile = map[string][]string{}
 	for _, key := range []string{"groups", "roles", "hd", "email"} {
 		name, from := key, t.all
@@ -69,6 +84,8 @@ func (t *claims) collectProfile(provider *iam.Provider, role *iam.Role, info cre
 			return fmt.Errorf("the provider has left out the claim %s: let it send only the values that this application needs", name)
 		case from.find(name) == nil && info.Err != nil:
 			return fmt.Errorf("the ID token has no claim %s, and UserInfo has failed: %w", name, info.Err)
+		case from.find(name) == nil && info.Skipped && (key == "groups" && groupDenies || role.Trust.ExcludesByKey(issuer+":"+key)):
+			return fmt.Errorf("a Deny depends on the claim %s, which the ID token lacks: let the provider add it to its ID tokens", name)
 		}
 	}
 	return nil

@@ -34,6 +34,7 @@ type issued struct {
 // issue creates the credentials of a session and returns its identity.
 func (s *service) issue(c *query.Call, session *credentials.Session) (*issued, *policy.Identity, error) {
 	session.DeriveFrom(c.Who)
+	s.cfg.Credentials.BindToConfiguration(session)
 	who, err := s.cfg.Credentials.Identity(c.Context, session)
 	if errs.Is(err, errs.AccessDenied) || errs.Is(err, errs.NotFound) {
 		return nil, nil, refuse(http.StatusForbidden, "AccessDenied", "Cannot create a session: "+detail(err)+".")

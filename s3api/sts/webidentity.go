@@ -10,7 +10,6 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"cairn/s3api/credentials"
 	"cairn/s3api/iam"
 	"cairn/s3api/policy"
 	"cairn/s3api/query"
@@ -117,7 +116,7 @@ func (s *service) assumeRoleWithWebIdentity(c *query.Call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := token.collectProfile(provider, role, credentials.UserInfoOf(c.Context)); err != nil {
+	if err := s.readProfile(c.Context, token, provider, role); err != nil {
 		return nil, denied(s.logRefusal(token, role, err.Error()))
 	}
 	session, err := s.ofRole(c, role, false)

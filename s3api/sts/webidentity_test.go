@@ -360,3 +360,34 @@ func TestProxy(t *testing.T) {
 		t.Error(through.Load(), status, of(""))
 	}
 }
+
+func TestProgramEscapesNoDenyOnAClaimFromUserInfo(t *testing.T) {
+	for _, c := range []struct {
+		deny, userInfo string
+		want           int // for a token without groups
+	}{{"trust", "own", 403}, {"group", "own", 403}, {"", "own", 200}, {"trust", "", 200}, {"trust", "elsewhere", 200}} {
+		s, i := newFederated(t)
+		endpoint := map[string]string{"own": i.URL + "/userinfo", "elsewhere": newIssuer(t).URL}[c.userInfo]
+		i.wrong = func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != "/keys" {
+				fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q,"userinfo_endpoint":%q}`, i.URL+"/realm", i.URL+"/keys", endpoint)
+			}
+			return r.URL.Path != "/keys"
+		}
+		effect := "Allow"
+		switch c.deny {
+		case "trust":
+			to := `"Principal":{"Federated":"` + s.dir.provider.ARN + `"},"Action":"sts:AssumeRoleWithWebIdentity"`
+			s.dir.role.Trust = parse(t, policy.ParseTrust, fmt.Sprintf(`[{"Effect":"Allow",%s},{"Effect":"Deny",%[1]s,
+				"Condition":{"ForAnyValue:StringEquals":{"%s:groups":"guests"}}}]`, to, strings.TrimPrefix(s.dir.provider.URL, "https://")))
+		case "group":
+			effect = "Deny"
+		}
+		s.dir.role.Identity.RoleGroups = []policy.MappedGroup{{Source: s.dir.provider.URL, External: "guests",
+			Policies: []*policy.Policy{parse(t, policy.ParseIdentity, `{"Effect":"`+effect+`","Action":"*","Resource":"*"}`)}}}
+		without, _ := s.web(i.token(t, nil))
+		if with, _ := s.web(i.token(t, map[string]any{"groups": []string{}})); without != c.want || with != 200 {
+			t.Errorf("%+v: got %d without the claim and %d with it, want %d and 200", c, without, with, c.want)
+		}
+	}
+}

@@ -53,14 +53,20 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 		d.Actions = append(ListActions(), allKeys)
 	case "cairn:CreateJoinToken", "cairn:ExportKeys", "cairn:ChangeSites":
 		d.Actions = []string{allKeys}
-	case "GET /v1/status", "cairn:GetAlarms", "cairn:GetWorkers", "cairn:GetLifecycle", "cairn:Verify", "cairn:FindRecords":
+	case "PUT /v1/sites/{name}":
+		d = Disclosure{Actions: []string{allKeys}, InHandler: ListActions()}
+	case "GET /v1/status", "cairn:GetAlarms":
+		d.InHandler = append(ListActions(), "iam:ListUsers")
+	case "cairn:Failover", "cairn:GetWorkers", "cairn:GetLifecycle", "cairn:Verify", "cairn:FindRecords":
 		d.InHandler = ListActions()
 	case "cairn:GetReplication":
 		d = Disclosure{Actions: []string{"s3:GetReplicationConfiguration", "s3:ListAllMyBuckets"}, InHandler: ListActions(), Bucket: bucket}
-	case "cairn:GetUsage", UsageReportAction, LimitsAction:
+	case "cairn:GetUsage", UsageReportAction:
 		d = Disclosure{Actions: []string{"s3:ListAllMyBuckets"}, Bucket: bucket}
+	case LimitsAction:
+		d = Disclosure{Actions: []string{"s3:ListAllMyBuckets"}, InHandler: []string{"iam:ListUsers", "iam:ListRoles"}, Bucket: bucket}
 	case "cairn:GetEncryption":
-		d.Actions = []string{"s3:ListAllMyBuckets"}
+		d = Disclosure{Actions: []string{"s3:ListAllMyBuckets"}, InHandler: ListActions()}
 	case "GET /v1/users/{name}":
 		d.InHandler = UserActions()
 	case "cairn:GetUsers":
@@ -75,7 +81,7 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 	case "cairn:GetStatus", "cairn:RunDoctor", "cairn:Profile", "cairn:ChangeAlarms", "cairn:AcknowledgeAlarms", "cairn:Finalize",
 		"cairn:RotateAuthority", "cairn:PauseMoves", "cairn:SplitRange", "cairn:ChangeNodes", "cairn:ChangeDrives",
 		"cairn:ChangeProtection", "cairn:Recover", "cairn:FreeSetAside", "cairn:GetEvents", "cairn:ChangeEventTargets",
-		"cairn:TestEventTarget", "cairn:ReplayEvents", "cairn:GetSites", "cairn:TestSite", "cairn:ChangeReplication", "cairn:Failover",
+		"cairn:TestEventTarget", "cairn:ReplayEvents", "cairn:GetSites", "cairn:TestSite", "cairn:ChangeReplication",
 		"cairn:GetDirectory", "cairn:ChangeDirectory", "cairn:ChangeGroupMappings", "cairn:GetBucketHistory", "cairn:ChangeBucketHistory",
 		"cairn:ChangeUsers", "cairn:ChangeLimits", "cairn:GetAudit", "cairn:ChangeAudit", "cairn:ChangeKeys", "cairn:EncryptBucket":
 	default:

@@ -28,6 +28,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
+	"cairn/s3api/policy"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
 	"cairn/storage"
@@ -629,7 +630,7 @@ func (n *node) serve() {
 	if !c.cfg.ClusterPlaintext {
 		identity = n.identity.Load
 	}
-	controller.RegisterJoin(n.server, c.Controller, identity, c.rootKeys)
+	controller.RegisterJoin(n.server, c.Controller, identity, c.rootKeys, c.tokenIDs)
 	n.running.Go(func() {
 		if err := n.server.Serve(n.listener); err != nil {
 			c.env.Logger.Error("no longer serving the cluster address", "err", err)
@@ -718,20 +719,21 @@ func (n *node) distance(id storage.DriveID) int {
 
 // NewToken creates a token with which one node can join the cluster within valid. InvalidRequest: this process is not a
 // node of a cluster.
-func (c *Core) NewToken(ctx context.Context, valid time.Duration) (string, error) {
+// The token ends with the credentials of by, who creates it; nil is root.
+func (c *Core) NewToken(ctx context.Context, valid time.Duration, by *policy.Identity) (string, error) {
 	if c.node == nil {
 		return "", errs.New(errs.InvalidRequest, "token", "", "this server is not a node of a cluster: one begins with --node and --cluster-init")
 	}
-	return c.node.newToken(ctx, valid)
+	return c.node.newToken(ctx, valid, by)
 }
 
 // newToken creates a token with which one node can join.
-func (n *node) newToken(ctx context.Context, valid time.Duration) (string, error) {
+func (n *node) newToken(ctx context.Context, valid time.Duration, by *policy.Identity) (string, error) {
 	token, err := n.tokenOf(mergeAddresses(append([][]string{n.c.Controller.Addresses(n.self)}, n.addressesOf()...)...))
 	if err != nil {
 		return "", err
 	}
-	if err := n.c.Controller.NewToken(ctx, []byte(token.ID()), valid); err != nil {
+	if err := n.c.recordToken(ctx, token, valid, by); err != nil {
 		return "", err
 	}
 	return token.String(), nil

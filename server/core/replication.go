@@ -54,6 +54,11 @@ func (c *Core) openDestination(link *site.Link, bucket string) replicate.Destina
 // ruleAccess returns the check of replication rules against the permissions of their authors.
 func (c *Core) ruleAccess() ruleauth.Checker {
 	root := Accounts(&c.cfg)[0].ID // only its users and roles can use sites
-	authors := credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root}}, Identities: c.Identities, Now: c.env.Now, Time: c.Groups.Time})
-	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: authors, Now: c.env.Now}
+	return ruleauth.Checker{Objects: c.Objects, Owner: root, Authors: c.authors(), Now: c.env.Now}
+}
+
+// authors finds the users and roles of the root account that have created rules and join tokens.
+func (c *Core) authors() *credentials.Finder {
+	root := config.AccountID(config.RootName)
+	return credentials.New(credentials.Config{Accounts: []credentials.Account{{ID: root}}, Identities: c.Identities, Now: c.env.Now, Time: c.Groups.Time})
 }

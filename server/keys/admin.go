@@ -28,7 +28,7 @@ type service struct {
 }
 
 // AdminHandlers serves the operations of the admin API for keys and encryption.
-func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env) []admin.Handler {
+func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env, names func(context.Context) status.NameFilter) []admin.Handler {
 	s := &service{c, cfg, env}
 	return append([]admin.Handler{
 		admin.ListKeys.Handle(s.listKeys),
@@ -38,7 +38,7 @@ func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env) []admin.Handl
 		admin.PutKeyService.Handle(s.putKeyService),
 		admin.RemoveKeyService.Handle(c.Keys.RemoveService),
 		admin.GetEncryption.Handle(func(ctx context.Context, _ admin.None) ([]status.Encrypting, error) {
-			return append([]status.Encrypting{}, c.Encrypting(ctx)...), nil // never null
+			return append([]status.Encrypting{}, names(ctx).Encrypting(c.Encrypting(ctx))...), nil // never null
 		}),
 		admin.EncryptBuckets.Handle(func(ctx context.Context, in admin.EncryptRequest) (admin.EncryptResponse, error) {
 			n, err := c.EncryptAll(ctx, in.Bucket, in.Off)

@@ -31,7 +31,10 @@ func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context)
 	s := &service{c, env, ruleChanger}
 	return []admin.Handler{
 		admin.ListSites.Handle(s.listSites),
-		admin.PutSite.Handle(s.putSite),
+		admin.PutSite.Handle(func(ctx context.Context, in admin.PutSiteRequest) (status.SiteTest, error) {
+			test, err := s.putSite(ctx, in)
+			return test, names(ctx).Refusal(err)
+		}),
 		admin.TestSite.Handle(s.testSite),
 		admin.RemoveSite.Handle(s.removeSite),
 		admin.GetReplication.Handle(func(ctx context.Context, bucket string) ([]status.Replication, error) {
@@ -52,7 +55,10 @@ func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context)
 		admin.GetReplicationHold.Handle(func(ctx context.Context, _ admin.None) (status.HoldPlan, error) { return c.Failover.PlanHold(ctx) }),
 		admin.ConfirmReplicationHold.Handle(c.Failover.ConfirmHold),
 		admin.GetHomes.Handle(c.Failover.Status),
-		admin.Failover.Handle(s.failover),
+		admin.Failover.Handle(func(ctx context.Context, in status.Failover) (status.FailoverPlan, error) {
+			plan, err := s.failover(ctx, in)
+			return plan, names(ctx).Refusal(err)
+		}),
 		admin.Mirror.Handle(s.failover),
 	}
 }

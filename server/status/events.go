@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/url"
 	"slices"
 	"sort"
 	"strconv"
@@ -202,6 +203,15 @@ func oneLine(value string) string {
 	return line
 }
 
+// HideURL returns a URL without its user, path and query, each of which can be a token.
+func HideURL(text string) string {
+	u, err := url.Parse(strings.TrimSpace(text))
+	if err != nil || u.User == nil && strings.Trim(u.Path, "/")+u.RawQuery == "" {
+		return text
+	}
+	return u.Scheme + "://" + u.Host + "/..."
+}
+
 // PrintTargets writes the configuration of targets.
 func PrintTargets(w io.Writer, all []EventTarget) {
 	if len(all) == 0 {
@@ -213,6 +223,9 @@ func PrintTargets(w io.Writer, all []EventTarget) {
 		for _, t := range all {
 			var parts []string
 			for name, value := range t.Settings {
+				if name == "url" {
+					value = HideURL(value)
+				}
 				parts = append(parts, name+"="+oneLine(value))
 			}
 			for _, name := range t.Secrets {

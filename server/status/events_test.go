@@ -17,3 +17,13 @@ func TestPrintTargets(t *testing.T) {
 		t.Errorf("%q\n%s", last, out.String())
 	}
 }
+
+func TestListOfTargetsShowsNoTokenOfAURL(t *testing.T) {
+	for _, url := range []string{"https://h/token", "https://h?token", " https://token@h"} {
+		var out strings.Builder
+		PrintTargets(&out, []EventTarget{{Settings: map[string]string{"url": url}}})
+		if !strings.Contains(out.String(), "url=https://h/...\n") {
+			t.Errorf("got %s, want only the host of %s", &out, url)
+		}
+	}
+}

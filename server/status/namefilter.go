@@ -1,14 +1,21 @@
 package status
 
 import (
+	"errors"
+	"regexp"
 	"slices"
 	"strings"
+
+	"cairn/storage/errs"
 )
 
 // NameFilter reports whether the reader of a report may not see the names of objects in a bucket or, for "", in at
 // least one. Its methods return copies without these names, and without the errors that can contain them. So a user who
 // is denied all data can still watch the store.
 type NameFilter func(bucket string) bool
+
+// UserNames, which is no bucket, asks a NameFilter about the names of users.
+const UserNames = "/users"
 
 // HiddenName replaces a name or a text.
 const HiddenName = "(hidden, because a policy denies you listings)"
@@ -21,11 +28,13 @@ func (hides NameFilter) apply(bucket string, texts ...*string) {
 	}
 }
 
-// applyToCondition filters the text of a condition or alarm, if its kind can quote an object.
+// applyToCondition filters the text of a condition or alarm, if its kind can quote an object or a user.
 func (hides NameFilter) applyToCondition(id string, text *string) {
 	switch name, _, _ := strings.Cut(id, ":"); name {
 	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore", "archive-unreadable":
 		hides.apply("", text)
+	case "users-partly-disabled", "file-not-applied":
+		hides.apply(UserNames, text)
 	}
 }
 
@@ -42,7 +51,7 @@ func edited[T any](list []T, edit func(*T)) []T {
 func (hides NameFilter) Status(s Status) Status {
 	s.Redundancy.Lost = edited(s.Redundancy.Lost, func(o *LostObject) { hides.apply(o.Bucket, &o.Key, &o.Why) })
 	s.Redundancy.Faults, s.Replication = hides.Problems(s.Redundancy.Faults), hides.Replication(s.Replication)
-	s.Encrypting = edited(s.Encrypting, func(e *Encrypting) { hides.apply(e.Bucket, &e.Why) })
+	s.Encrypting = hides.Encrypting(s.Encrypting)
 	s.Troubles = edited(s.Troubles, func(t *Trouble) { hides.applyToCondition(t.Name, &t.Text) })
 	s.Conditions = edited(s.Conditions, func(c *Condition) {
 		before := c.Text
@@ -90,4 +99,19 @@ func (hides NameFilter) Workers(all []Worker) []Worker {
 // Lifecycle filters the states of lifecycle work.
 func (hides NameFilter) Lifecycle(all []Lifecycle) []Lifecycle {
 	return edited(all, func(l *Lifecycle) { hides.apply("", &l.Error) })
+}
+
+// Encrypting filters the progress of encryption.
+func (hides NameFilter) Encrypting(all []Encrypting) []Encrypting {
+	return edited(all, func(e *Encrypting) { hides.apply(e.Bucket, &e.Why) })
+}
+
+// Refusal filters an error, or nil, that names objects with %q. Its advice stays.
+func (hides NameFilter) Refusal(err error) error {
+	e, ok := errors.AsType[*errs.Error](err)
+	if !ok || !strings.Contains(e.Detail, `"`) || !hides("") {
+		return err
+	}
+	quoted := regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	return errs.New(e.Kind, e.Op, e.Subject, quoted.ReplaceAllLiteralString(e.Detail, HiddenName))
 }

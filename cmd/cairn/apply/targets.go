@@ -2,7 +2,6 @@ package apply
 
 import (
 	"context"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/server/admin"
 	"cairn/server/events/target/kinds"
+	"cairn/server/status"
 )
 
 func (p *planner) planTargets(ctx context.Context) error {
@@ -22,7 +22,7 @@ func (p *planner) planTargets(ctx context.Context) error {
 			hideURL(asObject(c.After))
 		}
 		if strings.Contains(r.want.child("settings").text("url"), "?") {
-			p.warn(r.at.in("settings", "url"), "exports and lists show this URL: if it contains a token, move it to secrets")
+			p.warn(r.at.in("settings", "url"), "exports show this URL: if it contains a token, move it to secrets")
 		}
 		differs, err := p.secretsDiffer(ctx, r)
 		if err != nil {
@@ -57,8 +57,8 @@ func (p *planner) planTargets(ctx context.Context) error {
 // hideURL removes the path and query from the URL in the settings of a Change. Plans end up in logs, and either part
 // can be a token.
 func hideURL(settings object) {
-	if u, err := url.Parse(settings.text("url")); err == nil && strings.Trim(u.Path, "/")+u.RawQuery != "" {
-		settings["url"] = u.Scheme + "://" + u.Host + "/..."
+	if url := settings.text("url"); url != "" {
+		settings["url"] = status.HideURL(url)
 	}
 }
 

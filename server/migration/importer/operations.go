@@ -157,7 +157,7 @@ func (s *Service) Start(ctx context.Context, o Options) error {
 			j.Switched, j.CutoffMS = false, 0 // the clients of the added buckets still have to switch
 		}
 		j.Phase, j.Endpoint, j.Product, j.Users, j.WriteBack, j.Buckets = Preparing, at.Endpoint, src.product, !o.NoUsers, !o.NoWriteBack, nil
-		j.StoreID = cmp.Or(j.StoreID, src.id)
+		j.StoreID, j.Creator = cmp.Or(j.StoreID, src.id), o.Creator
 		if len(o.Buckets) > 0 {
 			j.Buckets = names
 		}

@@ -57,7 +57,7 @@ func (w *jobRunner) recordItems(ctx context.Context, prefix string, items []sett
 func (w *jobRunner) importUsers(ctx context.Context, src *source, notes *Notes) error {
 	var items []settings.Item
 	err := w.noteSettings(notes, func(c *settings.Importer) (_ []settings.Item, err error) {
-		items, err = c.Users(ctx, src.link, true)
+		items, err = c.UsersAs(ctx, w.job.Creator, src.link, true)
 		return items, err
 	})
 	if err != nil {

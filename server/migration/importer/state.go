@@ -55,6 +55,8 @@ type job struct {
 	Store uint64 `json:"store,omitempty" since:"4"`
 	// Unsent is how many new writes the old store lacked when the import was canceled.
 	Unsent int64 `json:"unsent,omitempty" since:"4"`
+	// Creator is Options.Creator of the last start.
+	Creator string `json:"creator,omitempty" since:"5"`
 }
 
 // switchOver records that all clients have switched at a range time. Their last writes may be dated a little later,

@@ -47,6 +47,8 @@ type Options struct {
 	NoWriteBack bool      `json:"no_write_back,omitempty"` // do not send new writes to the old store
 	// ResetOptions makes a repeated start use the defaults for omitted options, instead of those of the running import.
 	ResetOptions bool `json:"reset_options,omitempty"`
+	// Creator is the policy.Identity.Origin of the caller, which only the server sets.
+	Creator string `json:"-"`
 }
 
 // FinishOptions says what to do about problems.

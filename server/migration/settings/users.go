@@ -11,6 +11,7 @@ import (
 	"cairn/s3api/directory"
 	"cairn/s3api/iam"
 	"cairn/s3api/miniopolicy"
+	"cairn/s3api/policy"
 	"cairn/server/replication/site"
 	"cairn/storage/errs"
 )
@@ -50,6 +51,11 @@ const (
 // Users imports the policies, groups, users and service accounts of the old store. Without apply, it changes nothing
 // and returns what would happen.
 func (c *Importer) Users(ctx context.Context, link *site.Link, apply bool) ([]Item, error) {
+	return c.UsersAs(ctx, "", link, apply)
+}
+
+// UsersAs is Users for a caller with a policy.Identity.Origin, whose revocation also ends the imported keys.
+func (c *Importer) UsersAs(ctx context.Context, origin string, link *site.Link, apply bool) ([]Item, error) {
 	product, err := c.detect(ctx, link, true) // afterwards, a denial means a missing permission, not a wrong key
 	if err != nil {
 		return nil, err
@@ -72,6 +78,7 @@ func (c *Importer) Users(ctx context.Context, link *site.Link, apply bool) ([]It
 	if err != nil {
 		return nil, err
 	}
+	d = d.As(&policy.Identity{Origin: origin})
 	p := &userImport{accounts: a, d: d, m: miniopolicy.NewDirectory(d), apply: apply, usable: map[[2]string]bool{}}
 	p.rootKey, p.rootSecret = c.cfg.Root()
 	if err := p.resolveLDAP(ctx, c.cfg.Directory); err != nil {
@@ -237,9 +244,9 @@ func (p *userImport) importPolicy(ctx context.Context, name string, uploads bool
 	return r, nil
 }
 
-func (p *userImport) isAttached(policy string) bool {
-	return slices.ContainsFunc(p.users, func(u miniopolicy.User) bool { return slices.Contains(u.Policies, policy) }) ||
-		slices.ContainsFunc(p.groups, func(g miniopolicy.Group) bool { return slices.Contains(g.Policies, policy) })
+func (p *userImport) isAttached(name string) bool {
+	return slices.ContainsFunc(p.users, func(u miniopolicy.User) bool { return slices.Contains(u.Policies, name) }) ||
+		slices.ContainsFunc(p.groups, func(g miniopolicy.Group) bool { return slices.Contains(g.Policies, name) })
 }
 
 // administrator is the AWS managed policy for the root key of the old store. Its commas keep it apart from the names of

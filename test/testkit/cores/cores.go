@@ -127,7 +127,7 @@ func tokenFor(ctx context.Context, c *netcluster.Cluster, n *netcluster.Node) (s
 	if _, err := n.FS().Stat(path.Join(n.Dir, "node.json")); n.First || err == nil {
 		return "", nil
 	}
-	return c.Nodes[0].Process().(Node).Core.NewToken(ctx, time.Hour)
+	return c.Nodes[0].Process().(Node).Core.NewToken(ctx, time.Hour, nil)
 }
 
 // ListenOn returns the core.Env.Listen of a simulated host.

@@ -1,0 +1,63 @@
+package core
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/pki"
+	"cairn/s3api/credentials"
+	"cairn/s3api/iam"
+	"cairn/s3api/policy"
+	"cairn/storage/errs"
+)
+
+// boundTokenID returns the ID of a join token from format 5 on. A joining node gets the root credentials, so the token
+// becomes unknown when they are replaced. It also does if the record of its creator is lost; "": it needs none.
+func (c *Core) boundTokenID(secret []byte, creator string) []byte {
+	h := hmac.New(sha256.New, secret)
+	h.Write([]byte("cairn: join token, 1 " + c.Root().Mark() + creator))
+	return h.Sum(nil)
+}
+
+// recordToken makes a join token valid. For by, see NewToken.
+func (c *Core) recordToken(ctx context.Context, token pki.Token, valid time.Duration, by *policy.Identity) error {
+	if c.Controller.Topology().Format < cluster.Format5 { // a node of an earlier release may admit the new one
+		return c.Controller.NewToken(ctx, []byte(token.ID()), valid)
+	}
+	if by == nil || by.Root && by.Origin == "" {
+		return c.Controller.NewToken(ctx, c.boundTokenID(token.Secret[:], ""), valid)
+	}
+	creator, err := credentials.EncodeIdentity(by)
+	if err != nil {
+		return err
+	}
+	// This comes first, because it limits the number of tokens.
+	if err := c.Controller.NewToken(ctx, c.boundTokenID(token.Secret[:], string(creator)), valid); err != nil {
+		return err
+	}
+	record := iam.JoinToken{Creator: string(creator), Until: c.Groups.Now().Add(valid).UTC()}
+	return c.Identities.PutJoinToken(ctx, token.ID(), record, c.Groups.Time())
+}
+
+// tokenIDs implements controller.TokenIDs.
+func (c *Core) tokenIDs(ctx context.Context, secret []byte) ([][]byte, error) {
+	plain := pki.TokenID(secret)
+	record, err := c.Identities.JoinToken(ctx, plain)
+	if err == nil && record.Creator != "" {
+		_, err = c.authors().ResolveIdentity(ctx, []byte(record.Creator))
+	}
+	switch {
+	case errs.Is(err, errs.NotFound), errs.Is(err, errs.AccessDenied), errs.Is(err, errs.Corrupt):
+		return nil, errs.New(errs.AccessDenied, "join", "", "the join token has ended with the credentials that created it")
+	case err != nil:
+		return nil, errs.Newf(errs.Unavailable, "join", "", "the join token cannot be checked now: %v", err)
+	}
+	bound := c.boundTokenID(secret, record.Creator)
+	if c.Controller.Topology().Format < cluster.Format5 {
+		return [][]byte{[]byte(plain), bound}, nil
+	}
+	return [][]byte{bound, []byte(plain)}, nil
+}
