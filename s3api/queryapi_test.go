@@ -37,6 +37,10 @@ func (p people) Credential(_ context.Context, accessKey string) (iam.Credential,
 	return iam.Credential{Secret: "ann's", Identity: p.ann()}, nil
 }
 
+func (people) Mark() (uint64, bool) { return 0, false }
+
+func (people) OriginRevoked(context.Context, string) (bool, error) { return false, nil }
+
 func (people) IdentityKey(context.Context) (seal.Key, error) { return seal.Key{1}, nil }
 
 func (p people) UserByID(context.Context, string, string) (*policy.Identity, error) {

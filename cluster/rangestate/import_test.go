@@ -171,6 +171,19 @@ func (w *importWorld) check() map[string][]int64 {
 	return dates
 }
 
+// listLast imports all versions of a key. Only markers that would hide a client's write may be left out, with a report.
+func (w *importWorld) listLast(key string) {
+	w.must(key, w.listing(key, w.old[key])) // adds the newer objects, below which a marker hides nothing
+	for i, res := range w.on(key, w.listing(key, w.old[key])).Entries[0].Entries {
+		if row := w.old[key][i]; !res.Ok {
+			if !row.DeleteMarker || errs.Kind(res.Kind) != errs.Conflict || w.written[key] == 0 {
+				w.t.Errorf("%v: got %v, want it imported", row, res)
+			}
+			w.deleted[row.ModifiedMs] = true
+		}
+	}
+}
+
 // TestImportConvergesDespiteReorderedCommands mixes repeated, reordered and stale commands of an import with writes of
 // clients and with splits. After a last listing, the bucket must have the writes of both stores in their order.
 func TestImportConvergesDespiteReorderedCommands(t *testing.T) {
@@ -182,7 +195,7 @@ func TestImportConvergesDespiteReorderedCommands(t *testing.T) {
 				w.check()
 			}
 			for _, key := range sortedKeys(w.old) {
-				w.must(key, w.listing(key, w.old[key]))
+				w.listLast(key)
 			}
 			got := w.check()
 			for key, want := range w.want {

@@ -340,7 +340,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Drive {{ $labels.subject }} was rolled back to an earlier state, or has lost recent data"
-          action: "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
+          action: "It is catching up, and any outdated metadata on it has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy"
       - alert: CairnMetadataSetAside
         expr: max by (job, subject) (cairn_condition{condition="metadata-set-aside"}) > 0
         labels: {severity: warning}

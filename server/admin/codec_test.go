@@ -48,7 +48,7 @@ func TestParametersKeepTheirReleasedMeaning(t *testing.T) {
 		{"POST /v1/cluster/leave?node=a&leaving=true&plan=true", "plan=false", 400, "plan must be true or false"},
 		{"POST /v1/encrypt?bucket=b&off=yes", "", 400, "off must be true or false"},
 		{"DELETE /v1/users/ann?key=", "", 400, "key is empty"},
-		{"DELETE /v1/users/ann", "", 200, "{Name:ann AccessKey:}"},
+		{"DELETE /v1/users/ann", "", 200, "{Name:ann AccessKey: Replay: KeyOnly:false}"},
 		{"POST /v1/cluster/leave?node=a&drive=d&leaving=1", "", 200, "{Node:a Drive: Zone:}"},
 		{"POST /v1/drives/retire?node=a&leaving=true", "", 400, "drive must be"},
 		{"POST /v1/drives/replace?path=d&plan=yes", "", 400, "force and plan true or false"},

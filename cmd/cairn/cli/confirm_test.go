@@ -53,8 +53,9 @@ func TestConfirm(t *testing.T) {
 		"replication home": {"replication home b --here", "replication home b --none"}, "replication failover": {"replication failover b --to east", "replication failover --force"},
 		"cluster set-zone": {"cluster set-zone b1 c"}, "drive set-zone": {"drive set-zone /mnt/disk1 c"}, "aside delete": {"aside delete b1:/mnt/disk1/state.corrupt"},
 		"protect": {"protect none"}, "media": {"media ssd"}, "import finish": {"import finish --no-wait"}, "import cancel": {"import cancel --no-wait"},
-		"bucket restore":     {"bucket restore b --at now"},
-		"bucket purge":       {"bucket purge b --all"},
+		"bucket restore": {"bucket restore b --at now"},
+		"bucket purge":   {"bucket purge b --all"},
+		"user revoke":    {"user revoke OLDKEY"}, "replication confirm": {"replication confirm"},
 		"ldap remove":        {"ldap remove"},
 		"replication mirror": {"replication mirror east", "replication mirror --stop"},
 		"events target add":  {"events target add ops log --replace"}, "events target remove": {"events target remove ops", "events target remove ops --force"}, "alarms tell": {"alarms tell", "alarms tell --room-days 5"},
@@ -70,14 +71,14 @@ func TestConfirm(t *testing.T) {
 			http.Error(w, "keys are needed (HTTP Basic)", http.StatusUnauthorized)
 			return
 		}
-		if r.Method != http.MethodGet {
+		if r.Method != http.MethodGet && (r.URL.Path != "/v1/userkeys/revoke" || !r.URL.Query().Has("plan")) {
 			changed++
 		}
 		if r.URL.Path == "/v1/bucket/purge" || r.URL.Path == "/v1/bucket/restore/plan" {
 			_, _ = w.Write([]byte(`{"plan": {"versions": 1}, "purged": {"versions": 1}}`))
 			return
 		}
-		_, _ = w.Write([]byte(`{"lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
+		_, _ = w.Write([]byte(`{"token": "hold", "lowers": true, "lowered": ["STANDARD"], "delete_at": "2027-01-02T15:04:05Z"}`))
 	}))
 	defer server.Close()
 	dir := t.TempDir()
@@ -116,7 +117,7 @@ func TestConfirm(t *testing.T) {
 				continue
 			}
 			released := !strings.HasPrefix(line, "site ") && !strings.HasPrefix(line, "replication ") && !strings.HasPrefix(line, "import ") && !strings.HasPrefix(line, "media ") && !strings.HasPrefix(line, "protect ") && !strings.Contains(line, "set-zone") && !strings.HasPrefix(line, "aside ") && line != "ldap remove"
-			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ")
+			released = released && !strings.HasPrefix(line, "mapping ") && !strings.HasPrefix(line, "bucket ") && !strings.HasPrefix(line, "user revoke ")
 			if did, errOut := try(line, "", false); did != released || !strings.Contains(errOut, "This ") || !strings.Contains(errOut, "add --yes") {
 				t.Errorf("%s in a script: done %v\n%s", line, did, errOut)
 			}

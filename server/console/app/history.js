@@ -37,8 +37,8 @@ function confirmRestore({ bucket, prefix, key, at }, onStarted, keepPublic = fal
     const plan = await scan('bucket/restore/plan?' + request, 'plan', options);
     return [warnings(plan), notes(plan.notes, 'state warn'), notes(plan.changes),
       h('p', { role: 'status' }, `This changes ${count(changed(plan))} of ${plural(plan.examined, 'file')}, and copies ${bytes(plan.copied_bytes)}.`, plan.expires && ` The first version that it needs leaves the history ${ago(plan.expires)}.`),
-      plan.old_dates && h('p', { class: 'quiet' }, 'Files return with their old dates, so caches and sync tools may overlook them.'),
-      plan.refusal ? h('p', { class: 'problem', role: 'alert' }, `The restore cannot begin, because ${plan.refusal}.`) : offer(form(h('p', null, 'Good changes after that time are reverted too. Another restore can undo this one, unless noted above.'), 'Restore',
+      plan.old_dates && h('p', { class: 'quiet' }, 'Files keep their old dates, so caches can miss the change.'),
+      plan.refusal ? h('p', { class: 'problem', role: 'alert' }, `It cannot begin, because ${plan.refusal}.`) : offer(form(h('p', null, 'Good changes after that time are reverted too. Another restore can undo this one, unless noted above.'), 'Restore',
         async () => onStarted(await admin('POST', `bucket/restore?${request}&bucket-id=${plan.bucket_id}`)), { dialog: d, kind: 'danger' }), 'cairn:RestoreBucket', { bucket })];
   });
   showPlan(keepPublic);

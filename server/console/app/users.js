@@ -248,6 +248,6 @@ function passwordCard(u, draw) {
 }
 
 const keyList = (u, draw) => [(u.keys || []).length === 0 ? h('p', null, 'None') : h('ul', { class: 'plain-list' }, u.keys.map((k) => h('li', null, h('div', null, h('code', null, k.access_key), ' ', k.enabled && !u.suspended ? badge('enabled', 'good') : badge(k.enabled ? 'suspended' : 'disabled'), h('br'), h('small', { class: 'quiet' }, k.used ? `last used ${ago(k.used)}` : 'never used')),
-  h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key-only=true&key=') + k.access_key, u.disabled ? `The key works once you enable the user ${u.name}` : 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
+  h('div', { class: 'row' }, offer(button(k.enabled ? 'Disable' : 'Enable', () => change('POST', path(u.name) + (k.enabled ? '/disable?key=' : '/enable?key-only=true&key=') + k.access_key, u.disabled ? 'Saved. The user is still disabled' : 'Saved', draw), { small: true }), changing('iam:UpdateAccessKey', u.name)),
     offer(button('Delete', () => ask('Delete this key?', 'Programs that use it lose access immediately.', 'Delete key', async () => { await admin('DELETE', path(u.name) + '?key=' + k.access_key); say('Key deleted'); await draw(); }), { small: true, kind: 'danger' }), changing('iam:DeleteAccessKey', u.name)))))),
 offer(button('Create key', () => key(u.name, draw), { small: true, icon: 'plus' }), changing('iam:CreateAccessKey', u.name))];

@@ -376,7 +376,7 @@ func ofHistories() []Row {
 		Name: "drive-rolled-back", Severity: status.Warning,
 		When:  "an old snapshot or a copy took the place of a drive, or its start after a crash has skipped damaged data. After it has caught up, a notice remains for a day",
 		Title: "Drive %s was rolled back to an earlier state, or has lost recent data",
-		Do:    "It is catching up, and its old metadata has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy",
+		Do:    "It is catching up, and any outdated metadata on it has no vote. Do not stop other drives or nodes until 'cairn status' says that the data is healthy",
 		find:  drivesRolledBack,
 	}, {
 		Name: "metadata-set-aside", Severity: status.Warning,
