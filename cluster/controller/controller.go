@@ -16,6 +16,7 @@ type Controller struct {
 	*clusterView
 	*lease
 	*localDrives
+	*restManager
 	*hardwareReporter
 	*linkWatcher
 	*excluder
@@ -57,7 +58,7 @@ func New(cfg Config) (*Controller, error) {
 	sessions := newSessions(e, view, lease, drives, incarnation)
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
-		env: e, clusterView: view, lease: lease, localDrives: drives, hardwareReporter: hardware, sessions: sessions,
+		env: e, clusterView: view, lease: lease, localDrives: drives, restManager: newRestManager(drives), hardwareReporter: hardware, sessions: sessions,
 		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives),

@@ -36,8 +36,8 @@ type localDrives struct {
 	publishing chan struct{}
 	part       atomic.Pointer[localPart] // see localPartOf
 
-	hasHardDisks atomic.Bool               // one was opened since the start
-	windowEnd    atomic.Pointer[time.Time] // see InWindow
+	hasHardDisks atomic.Bool // one was opened since the start
+	rest         restPolicy
 
 	regMu          sync.Mutex    // held over writing the registry
 	regPoke        chan struct{} // wakes registryLoop
@@ -61,7 +61,6 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 		})
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
-	view.wakeMetadata = ld.WakeMetadata
 	return ld
 }
 

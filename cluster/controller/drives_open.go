@@ -178,7 +178,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	}
 	ld.recordLocally(s, ident)
 	cfg.Identity, cfg.OnFail = ident, func(error) { poke(s.poke) }
-	cfg.OnWake = func(cause storage.WakeCause) { ld.wakePartners(ident.DriveID, cause) }
+	cfg.OnWake = func(cause storage.WakeCause) { ld.rest.wakePartners(ident.DriveID, cause) }
 	ld.hasHardDisks.CompareAndSwap(false, cfg.Rotating)
 	d, err := drive.Open(cfg)
 	if err != nil {
@@ -334,7 +334,7 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 			poke(ld.poked)
 		},
 		Writes:       func() uint64 { return uint64(d.AppendedBytes()) },
-		DefersWrites: func() bool { return ld.defersWrites(s, d) },
+		DefersWrites: func() bool { return ld.rest.defersWrites(s, d) },
 		Fail: func(err error) {
 			d.Fail(err)
 			poke(s.poke)

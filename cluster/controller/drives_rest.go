@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -13,7 +14,28 @@ import (
 	"cairn/storage/retry"
 )
 
-// This file decides which hard disks may rest, and when they wake. The drive itself knows whether it is in use.
+// restManager decides which hard disks may rest, and when they wake. The drive itself knows whether it is in use.
+type restManager struct {
+	*env
+	view   *clusterView
+	drives *localDrives
+
+	windowEnd atomic.Pointer[time.Time] // of the latest daily window of any slot
+}
+
+// restPolicy is what the drives need of the restManager.
+type restPolicy interface {
+	manageRest(*slot, *drive.Drive)
+	wakePartners(storage.DriveID, storage.WakeCause)
+	defersWrites(*slot, *drive.Drive) bool
+	restStatus(*drive.Drive) *RestStatus
+}
+
+func newRestManager(ld *localDrives) *restManager {
+	rm := &restManager{env: ld.env, view: ld.view, drives: ld}
+	ld.rest, ld.view.wakeMetadata = rm, rm.WakeMetadata
+	return rm
+}
 
 const (
 	// windowShare is the part of a day for which the window keeps drives awake at least: ten minutes, in which every
@@ -54,15 +76,15 @@ func dutiesOf(t *cluster.Topology) map[storage.DriveID]driveDuties {
 	return all
 }
 
-func (ld *localDrives) duties(id storage.DriveID) driveDuties {
-	return ld.localPartOf(ld.view.Topology()).duties()[id]
+func (rm *restManager) duties(id storage.DriveID) driveDuties {
+	return rm.drives.localPartOf(rm.view.Topology()).duties()[id]
 }
 
 // restObstacle returns why a hard disk cannot rest, for operators, or "".
-func (ld *localDrives) restObstacle(id storage.DriveID) string {
-	t := ld.view.Topology()
+func (rm *restManager) restObstacle(id storage.DriveID) string {
+	t := rm.view.Topology()
 	switch d := t.Drives[id]; {
-	case ld.cfg.Rest == RestOff || ld.cfg.Rest != RestOn && !t.RestByDefault:
+	case rm.cfg.Rest == RestOff || rm.cfg.Rest != RestOn && !t.RestByDefault:
 		return "Resting is off. To allow it, start the node with --drive-rest on."
 	case t.Format < cluster.Format5:
 		return "The upgrade is not finalized."
@@ -71,10 +93,10 @@ func (ld *localDrives) restObstacle(id storage.DriveID) string {
 	case d.Hardware.Disks.Overlaps(d.Hardware.DataDir):
 		return "The data directory is on its disk. Move that to an SSD."
 	}
-	switch duties := ld.duties(id); {
-	case ld.cfg.Cluster != nil && duties.replicas:
+	switch duties := rm.duties(id); {
+	case rm.cfg.Cluster != nil && duties.replicas:
 		return "It holds metadata of a cluster. Add an SSD to its node."
-	case ld.cfg.Cluster != nil && duties.warm:
+	case rm.cfg.Cluster != nil && duties.warm:
 		return "In a cluster, it must hold only archives. Give it the label cold, and the other classes enough other drives."
 	case duties.degraded:
 		return "Its data lacks a drive, or is being repaired or moved."
@@ -90,24 +112,24 @@ type restWindow struct {
 
 // Day returns the number of the present day. It follows the same time as lifecycle rules, so their round begins in the
 // window, and the windows of all nodes coincide.
-func (ld *localDrives) Day() int64 {
-	return ld.cfg.Groups.Time().UnixMilli() / ld.cfg.Day.Milliseconds()
+func (rm *restManager) Day() int64 {
+	return rm.cfg.Groups.Time().UnixMilli() / rm.cfg.Day.Milliseconds()
 }
 
 // manageRest lets a hard disk rest, or wakes it. Only the slot's loop calls it.
-func (ld *localDrives) manageRest(s *slot, d *drive.Drive) {
-	allowed := d.Rotating() && ld.restObstacle(d.ID()) == ""
+func (rm *restManager) manageRest(s *slot, d *drive.Drive) {
+	allowed := d.Rotating() && rm.restObstacle(d.ID()) == ""
 	if s.mayRest.Store(allowed); !allowed {
 		if s.window.day = 0; d.Resting() {
 			d.BeginWake(storage.WakeTopology)
 		}
 		return
 	}
-	w, today, length := &s.window, ld.Day(), ld.cfg.Day/windowShare
-	overdue := time.Since(w.began) > ld.cfg.Day+length // the store's time can go back
-	if overdue && time.Since(ld.startedAt) >= ld.cfg.Day/firstWindowShare || w.day != 0 && w.day != today {
+	w, today, length := &s.window, rm.Day(), rm.cfg.Day/windowShare
+	overdue := time.Since(w.began) > rm.cfg.Day+length // the store's time can go back
+	if overdue && time.Since(rm.drives.startedAt) >= rm.cfg.Day/firstWindowShare || w.day != 0 && w.day != today {
 		w.began = time.Now()
-		ld.windowEnd.Store(new(w.began.Add(length)))
+		rm.windowEnd.Store(new(w.began.Add(length)))
 		d.BeginWake(storage.WakeWindow)
 	}
 	if w.day = today; time.Since(w.began) >= length {
@@ -116,33 +138,33 @@ func (ld *localDrives) manageRest(s *slot, d *drive.Drive) {
 }
 
 // InWindow reports whether a drive of this node is awake for its daily window.
-func (ld *localDrives) InWindow() bool {
-	end := ld.windowEnd.Load()
+func (rm *restManager) InWindow() bool {
+	end := rm.windowEnd.Load()
 	return end != nil && time.Now().Before(*end)
 }
 
 // MayRest reports whether a drive of this node rests when it is unused.
-func (ld *localDrives) MayRest(id storage.DriveID) bool {
-	s, open := ld.slotOf(id)
+func (rm *restManager) MayRest(id storage.DriveID) bool {
+	s, open := rm.drives.slotOf(id)
 	return open && s.mayRest.Load()
 }
 
 // Resting reports whether an active drive of any node rests. News of other nodes takes some seconds.
-func (ld *localDrives) Resting(id storage.DriveID) bool {
-	if d := (*ld.stores.Load())[id]; d != nil {
+func (rm *restManager) Resting(id storage.DriveID) bool {
+	if d := (*rm.drives.stores.Load())[id]; d != nil {
 		return d.Resting()
 	}
-	spaces := ld.view.Spaces()
-	return spaces != nil && (*spaces)[id].Resting && plan.IsUp(ld.view.Topology(), id)
+	spaces := rm.view.Spaces()
+	return spaces != nil && (*spaces)[id].Resting && plan.IsUp(rm.view.Topology(), id)
 }
 
 // MetadataRests reports whether a change of metadata would wake a drive of this node.
-func (ld *localDrives) MetadataRests() bool {
-	if !ld.hasHardDisks.Load() {
+func (rm *restManager) MetadataRests() bool {
+	if !rm.drives.hasHardDisks.Load() {
 		return false
 	}
-	for id, d := range *ld.stores.Load() {
-		if d.Resting() && ld.duties(id).replicas {
+	for id, d := range *rm.drives.stores.Load() {
+		if d.Resting() && rm.duties(id).replicas {
 			return true
 		}
 	}
@@ -151,10 +173,10 @@ func (ld *localDrives) MetadataRests() bool {
 
 // wakePartners wakes the drives that the user of a waking drive probably needs next, so that a request waits for one
 // spin-up instead of several. Only clients are sure to name all archive drives that they need.
-func (ld *localDrives) wakePartners(of storage.DriveID, cause storage.WakeCause) {
-	archive := ld.duties(of).onlyArchives()
-	for id, d := range *ld.stores.Load() {
-		duties := ld.duties(id)
+func (rm *restManager) wakePartners(of storage.DriveID, cause storage.WakeCause) {
+	archive := rm.duties(of).onlyArchives()
+	for id, d := range *rm.drives.stores.Load() {
+		duties := rm.duties(id)
 		if d.Resting() && (duties.replicas || duties.onlyArchives() == archive && (!archive || cause != storage.WakeClient)) {
 			d.BeginWake(cause)
 		}
@@ -162,14 +184,14 @@ func (ld *localDrives) wakePartners(of storage.DriveID, cause storage.WakeCause)
 }
 
 // WakeMetadata returns when no group needs a resting drive to commit a command, or when ctx ends.
-func (ld *localDrives) WakeMetadata(ctx context.Context) {
-	for ld.MetadataRests() {
+func (rm *restManager) WakeMetadata(ctx context.Context) {
+	for rm.MetadataRests() {
 		ready := true
-		for _, g := range ld.view.Topology().Groups {
-			leader, _ := ld.cfg.Groups.LeaderOf(g.ID)
+		for _, g := range rm.view.Topology().Groups {
+			leader, _ := rm.cfg.Groups.LeaderOf(g.ID)
 			lead := 0 // of the voters that are awake over the others
 			for _, r := range g.Replicas {
-				d := (*ld.stores.Load())[r.Drive]
+				d := (*rm.drives.stores.Load())[r.Drive]
 				if d != nil && d.Resting() {
 					d.BeginWake(storage.WakeMetadata)
 					ready = ready && r.ID != leader
@@ -190,8 +212,8 @@ func (ld *localDrives) WakeMetadata(ctx context.Context) {
 
 // WakeDrives wakes the resting drives of this node together, and waits for them. The slot's loop reports one that
 // fails.
-func (ld *localDrives) WakeDrives(ctx context.Context, cause storage.WakeCause) {
-	resting := slices.DeleteFunc(ld.Drives(), func(d *drive.Drive) bool { return !d.Resting() })
+func (rm *restManager) WakeDrives(ctx context.Context, cause storage.WakeCause) {
+	resting := slices.DeleteFunc(rm.drives.Drives(), func(d *drive.Drive) bool { return !d.Resting() })
 	for _, d := range resting {
 		d.BeginWake(cause)
 	}
@@ -202,8 +224,8 @@ func (ld *localDrives) WakeDrives(ctx context.Context, cause storage.WakeCause) 
 
 // defersWrites implements multiraft.Drive.DefersWrites. The checkpoints of a busy store would keep an archive drive
 // awake forever.
-func (ld *localDrives) defersWrites(s *slot, d *drive.Drive) bool {
-	return d.Resting() || s.mayRest.Load() && ld.duties(d.ID()).onlyArchives() && !d.WokeWithin(witnessTicks*ld.cfg.Tick)
+func (rm *restManager) defersWrites(s *slot, d *drive.Drive) bool {
+	return d.Resting() || s.mayRest.Load() && rm.duties(d.ID()).onlyArchives() && !d.WokeWithin(witnessTicks*rm.cfg.Tick)
 }
 
 // RestStatus describes the rest of a hard disk.
@@ -212,19 +234,19 @@ type RestStatus struct {
 	Obstacle string // why it cannot rest, or only while the whole store is idle
 }
 
-func (ld *localDrives) restStatus(d *drive.Drive) *RestStatus {
+func (rm *restManager) restStatus(d *drive.Drive) *RestStatus {
 	if !d.Rotating() {
 		return nil
 	}
-	st := &RestStatus{d.RestStats(), ld.restObstacle(d.ID())}
+	st := &RestStatus{d.RestStats(), rm.restObstacle(d.ID())}
 	if !st.Resting {
-		st.Checked = ld.cfg.Now() // in every tick
+		st.Checked = rm.cfg.Now() // in every tick
 	}
 	switch {
 	case st.Obstacle != "":
-	case ld.duties(d.ID()).replicas:
+	case rm.duties(d.ID()).replicas:
 		st.Obstacle = "It holds metadata, so every change wakes it. Add SSDs for the metadata."
-	case ld.duties(d.ID()).warm:
+	case rm.duties(d.ID()).warm:
 		st.Obstacle = "It holds other classes than archives, whose requests wake it."
 	}
 	return st

@@ -45,7 +45,7 @@ func (ld *localDrives) DriveStatus() []DriveStatus {
 		st := DriveStatus{Path: s.Path, Open: d != nil, Trouble: trouble, Fault: trouble, Retired: left, Zone: ld.zoneOfDrive(s, id), Starts: starts, Detected: medium, OldImage: image}
 		if d != nil {
 			st.Drive, st.Stats = t.Drives[id], d.Stats()
-			st.Speed, st.Rest = s.speedOf(id), ld.restStatus(d)
+			st.Speed, st.Rest = s.speedOf(id), ld.rest.restStatus(d)
 			var slow string
 			st.Slow, slow = ld.speed.slowText(s, id)
 			st.Trouble = cmp.Or(trouble, slow)

@@ -64,7 +64,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 			w.drives.failSlot(s, d, err)
 			return
 		}
-		w.drives.manageRest(s, d)
+		w.drives.rest.manageRest(s, d)
 		w.updateUsage(s, d)
 		return
 	}

@@ -27,7 +27,7 @@ type clusterView struct {
 	spaces   usageCache
 	reading  chan struct{} // full during a read of sharedTopology; not a mutex, because its holder waits for a leader
 
-	wakeMetadata func(context.Context) // localDrives.WakeMetadata
+	wakeMetadata func(context.Context) // restManager.WakeMetadata
 
 	// The local copy of the system group lags behind its leader, so each has its own cache.
 	localCache, leaderCache sysstate.TopologyCache

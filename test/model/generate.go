@@ -69,7 +69,7 @@ func featureHistory(seed uint64) *generator {
 	cheap := append(slices.Repeat([]string{"one-drive"}, 120), all...)
 	switch kind := g.IntN(20); {
 	case kind < 3: // accidents that go back in time, while ranges split and merge
-		g.addSites(1, slices.Concat(all, []string{"one-drive", "two-drives", "two-drives", "three-drives", "three-zones"}))
+		g.addSites(1, slices.Concat(all, []string{"one-drive", "two-drives", "two-drives", "three-drives", "three-drives", "three-zones"}))
 		g.features = append(g.features, ranges)
 		g.enable([]string{backups, disasters, machineImages, siteImages}, 2+g.IntN(3))
 		g.enable([]string{driveFaults, driveAbsence, machineFaults, growth}, g.IntN(2))

@@ -85,6 +85,9 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"a secret URL needs the new data format":    upgrade,
+		"Too few drives have the label":             "it needs a store of an earlier release with media, and the command is that of TestFullSSDsStopOnlyTheirOwnClass",
+		". To start now, run 'cairn protect auto'":  "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit",
 		"first remove one with":                     "it needs a store at its limits: TestLimitsCountOnlyPresentNodesAndDrives",
 		"or lost in a recovery or restore":          salvage,
 		"was a member and has lost its data":        "TestWipedNodeNamesTheWayBack follows it",
