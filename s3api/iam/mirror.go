@@ -232,3 +232,21 @@ func DescribeWidening(key string, value []byte) string {
 	}
 	return DescribeRow(key, value)
 }
+
+// DescribeLostRevocation is like DescribeWidening for an Import that undoes RevokeKey. The key may be deleted at both
+// stores, so that only the row of its origin differs. It adds up to one row to the transaction.
+func DescribeLostRevocation(t *rows.Tx, key string, value []byte) (string, error) {
+	origin, isOrigin := strings.CutPrefix(key, originsPrefix)
+	var theirs originRow
+	if !isOrigin || len(value) > 0 && decode(key, value, &theirs) == nil && theirs.Revoked {
+		return "", nil
+	}
+	if revoked, err := isRevokedOrigin(t, origin); !revoked && !errs.Is(err, errs.Corrupt) {
+		return "", err
+	}
+	owner, accessKey, _ := splitOrigin(origin)
+	if accessKey == "" {
+		return "revocation of sessions of the user with the ID " + owner, nil
+	}
+	return "revocation of access key " + accessKey, nil
+}

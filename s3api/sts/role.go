@@ -46,7 +46,8 @@ func (s *service) assumeRole(c *query.Call) (any, error) {
 	if c.Form.Get("SerialNumber") != "" || c.Form.Get("TokenCode") != "" {
 		return nil, noDevices()
 	}
-	if c.Who.Root {
+	// A role session can renew itself, and without a user behind it would outlive the account's configured key.
+	if c.Who.Root || c.Who.Type == "FederatedUser" && c.Who.Source.UserID == "" {
 		e := refuse(http.StatusForbidden, "AccessDenied", "Roles may not be assumed by root accounts.")
 		e.Why = "an account itself cannot assume roles: use the keys of one of its users"
 		return nil, e

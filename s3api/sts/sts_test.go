@@ -202,3 +202,10 @@ func TestOwnSessions(t *testing.T) {
 	}
 	s.refused("ValidationError", root, "GetAccessKeyInfo", "AccessKeyId", "AKIANONE")
 }
+
+func TestFederatedUserOfAnAccountAssumesNoRole(t *testing.T) {
+	s := newTest(t)
+	_, of := s.call(s.dir.AccountIdentity("owner"), "GetFederationToken", "Name", "bob",
+		"Policy", `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}`)
+	s.refused("AccessDenied", s.has(of), "AssumeRole", "RoleArn", roleARN, "RoleSessionName", "me", "ExternalId", "secret")
+}

@@ -244,11 +244,18 @@ const lifecycleRulesMax = 1000
 // makeLifecycle creates the lifecycle worker.
 func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
+	homes := c.Failover.Confirmer()
+	confirm := func(ctx context.Context, bucket string) error {
+		if err := c.History.CheckGracePeriod(day); err != nil {
+			return err
+		}
+		return homes.Confirm(ctx, bucket)
+	}
 	lc := lifecycle.Config{
 		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.classRests,
 		Opened:     func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
-		Confirm:    c.Failover.Confirmer().Confirm,
+		Confirm:    confirm,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
 	}
 	if c.node != nil {

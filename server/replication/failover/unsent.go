@@ -2,6 +2,7 @@ package failover
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/binary"
@@ -111,21 +112,30 @@ func (s *Service) narrowUnsent(ctx context.Context) error {
 
 // recordDropped lists the unsent changes that items of the new primary are about to replace.
 func (s *Service) recordDropped(ctx context.Context, items []*sitepb.Item) error {
-	return s.changeHold(ctx, func(h *holdRow) {
-		for _, item := range items {
-			if !slices.Contains(h.Unsent, allSlots) && !slices.Contains(h.Unsent, slotOf(item.Key)) {
-				continue
-			}
-			title := iam.DescribeWidening(item.Key, item.Value)
-			if name, is := strings.CutPrefix(item.Key, bucketPrefix); is && len(item.Value) > 0 {
-				title = "settings of bucket " + name
-			}
-			if title = printable(title); title != "" && len(h.Dropped) >= droppedMax {
-				title = droppedFurther
-			}
-			if title != "" && !slices.Contains(h.Dropped, title) {
-				h.Count, h.Dropped = h.Count+1, append(h.Dropped, title)
-			}
-		}
+	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error {
+		return editHold(t, func(st *authority) error { return st.hold.addDropped(t, items) })
 	})
+}
+
+func (h *holdRow) addDropped(t *rows.Tx, items []*sitepb.Item) error {
+	for _, item := range items {
+		if !slices.Contains(h.Unsent, allSlots) && !slices.Contains(h.Unsent, slotOf(item.Key)) {
+			continue
+		}
+		title, err := iam.DescribeLostRevocation(t, item.Key, item.Value)
+		if err != nil {
+			return err
+		}
+		title = cmp.Or(title, iam.DescribeWidening(item.Key, item.Value))
+		if name, is := strings.CutPrefix(item.Key, bucketPrefix); is && len(item.Value) > 0 {
+			title = "settings of bucket " + name
+		}
+		if title = printable(title); title != "" && len(h.Dropped) >= droppedMax {
+			title = droppedFurther
+		}
+		if title != "" && !slices.Contains(h.Dropped, title) {
+			h.Count, h.Dropped = h.Count+1, append(h.Dropped, title)
+		}
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/server/admin"
+	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
@@ -134,4 +135,43 @@ func (s *store) addAdministrator(name string) admin.UserKey {
 	sdktest.Signer{Key: root.AccessKey, Secret: root.SecretKey, Service: "iam"}.PostForm(s.T, s.httpClient(), root.Endpoint+"/",
 		"Version", "2010-05-08", "Action", "AttachUserPolicy", "UserName", name, "PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess")
 	return key
+}
+
+func TestReturningPrimaryListsTheRevocationOfADeletedKey(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		ann := w.west.addUser("ann", "docs")
+		w.west.do("user delete ann --yes --key " + ann.AccessKey)
+		w.west.drain()
+		w.cut()
+		w.west.fails("user revoke --yes "+ann.AccessKey, "revoked here")
+		w.east.do("replication failover --force --yes")
+		w.heal()
+		time.Sleep(time.Minute)
+		w.west.do("replication confirm --plan", "revocation of access key "+ann.AccessKey)
+	})
+}
+
+func TestRestoredLifecycleRuleWaitsForADay(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		const day = 2 * time.Minute
+		w.east.halt()
+		w.west.cluster = func(cfg *config.Config) { cfg.LifecycleDay = day }
+		w.west.restart()
+		w.west.root.do("PUT docs", "")
+		w.west.root.do("PUT docs/k", "x")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		saved := w.west.backUp()
+		w.west.root.do("DELETE docs?lifecycle", "")
+		time.Sleep(3 * day)
+		w.west.restore(saved)
+		w.west.wantsCurrent("docs/k", "x")
+		time.Sleep(day * 2 / 3)
+		w.west.wantsCurrent("docs/k", "x")
+		w.west.do("lifecycle status", "metadata was restored")
+		time.Sleep(2 * day)
+		w.west.root.rejects("GET docs/k", "", "NoSuchKey")
+	})
 }
