@@ -38,6 +38,7 @@ func (s *selection) unseenWrites(ctx context.Context) (gaps []string, err error)
 	for _, home := range s.bucket.FormerHomes {
 		if home.FromMs <= s.atMS && s.atMS < home.UntilMs {
 			gaps = append(gaps, fmt.Sprintf("At that time, site %s may have accepted writes that this site had not received. "+
+				"Even after it has caught up, only its own history shows that time. "+
 				"For an exact result, fail over to it and restore there. To accept what this site knows, add --local-view.", home.Name))
 			break
 		}

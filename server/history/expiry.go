@@ -61,9 +61,9 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 	}
 	counted := failed == nil
 	var shortened []*metapb.SysBucket
-	replicates := map[uint64]bool{}
+	exists := map[uint64]bool{}
 	err = e.EachBucket(ctx, func(b *metapb.SysBucket) error {
-		used, replicates[b.Id] = used || b.History != nil, b.Replication != nil
+		used, exists[b.Id] = used || b.History != nil, true
 		if b.History.GetNextMs() != 0 {
 			shortened = append(shortened, b)
 		}
@@ -82,7 +82,7 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 		return ctx.Err()
 	})
 	if err == nil {
-		failed = errors.Join(failed, e.Keeper.updateTroubles(ctx, replicates, shortened))
+		failed = errors.Join(failed, e.Keeper.updateTroubles(ctx, exists, shortened))
 	}
 	if e.passes = passes; err == nil && used {
 		_, err = e.Keeper.Token()

@@ -44,6 +44,8 @@ type job struct {
 	AppliedMS int64                   `json:"applied,omitempty" since:"5"`
 	Checking  time.Duration           `json:"checking,omitempty" since:"5"`
 	Earlier   []status.EarlierRestore `json:"earlier,omitempty" since:"5"`
+	// EarlierUnsent contains the earlier restores with Unsent that were not repeated before this one.
+	EarlierUnsent []status.EarlierRestore `json:"earlier_unsent,omitempty" since:"5"`
 
 	losses *losses // of the previous batch at this node
 }
@@ -70,7 +72,7 @@ func (j *job) status() *status.RestoreJob {
 	out := &status.RestoreJob{
 		RestoreRequest: j.Request, RestoreCounts: j.Tally.Counts, State: status.RestoreRunning, User: j.User,
 		Started: timeOfMS(j.StartedMS), Warnings: j.Warnings, Notes: j.Tally.notes(^changeNotes), Error: j.Error,
-		Gaps: j.gaps(), Comparing: j.AppliedMS != 0 && j.FinishedMS == 0, CheckSeconds: j.Checking.Seconds(), Earlier: j.Earlier,
+		Gaps: slices.Concat(j.gaps(), j.Tally.senderGaps()), Comparing: j.AppliedMS != 0 && j.FinishedMS == 0, CheckSeconds: j.Checking.Seconds(), Earlier: j.Earlier,
 	}
 	if j.FinishedMS != 0 {
 		out.State, out.Finished = status.RestoreDone, timeOfMS(j.FinishedMS)
@@ -85,8 +87,9 @@ func (j *job) status() *status.RestoreJob {
 // earlierMax limits the earlier restores that a job names.
 const earlierMax = 10
 
-// follow takes over from the bucket's previous restore what an undo needs.
+// follow takes over from the bucket's previous restore what an undo and the alarm need.
 func (j *job) follow(previous *job, now cluster.Time) {
+	j.EarlierUnsent = previous.toRepeat()
 	all, q := previous.Earlier, previous.Request
 	if previous.Canceled || previous.Tally.Counts.Changed() > 0 {
 		all = slices.Insert(all, 0, status.EarlierRestore{Prefix: q.Prefix, Key: q.Key, Started: timeOfMS(previous.StartedMS)})

@@ -117,6 +117,9 @@ func (t *tally) add(keys []*keyState) {
 	kinds := noteKinds()
 	for _, k := range keys {
 		t.count(k)
+		if k.oneWay {
+			t.addNote(oneWayNote, k.key)
+		}
 		if k.cause != nil && t.Cause == "" {
 			t.Cause = errs.Message(k.cause)
 		}

@@ -51,7 +51,7 @@ func (r *Restorer) Plan(ctx context.Context, q status.RestoreRequest, progress f
 	plan := &status.RestorePlan{
 		RestoreRequest: s.RestoreRequest, RestoreCounts: sum.Counts, Warnings: s.warnings(),
 		Changes: sum.notes(changeNotes), Notes: sum.notes(^changeNotes),
-		Gaps: append(s.unseen, unsent...), OldDates: oldDates, CheckSeconds: s.checking.Seconds(),
+		Gaps: append(append(s.unseen, unsent...), sum.senderGaps()...), OldDates: oldDates, CheckSeconds: s.checking.Seconds(),
 	}
 	if err := s.checkSpace(ctx, copies); err != nil {
 		plan.Refusal = errs.Message(err)

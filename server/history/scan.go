@@ -101,6 +101,7 @@ type keyState struct {
 	nowLost     bool // now cannot be read
 	late        bool // then was replaced or deleted before the selected time, and this site learned that after it
 	displaced   bool // then has not been the newest version all the time since
+	oneWay      bool // see selection.cameOneWay
 	forgotten   bool // it is not known which versions were visible
 
 	unreadable noteSet     // why then cannot be read
@@ -136,7 +137,7 @@ func (k *keyState) add(s *selection, b *metapb.BucketRow, row *metapb.ObjectRow)
 	if k.before == nil && rangestate.VisibleAt(row, s.startedMS) {
 		k.before = row
 	}
-	k.oldest = row
+	k.oldest, k.oneWay = row, k.oneWay || s.cameOneWay(row)
 	updated := storage.Seq(row.GetSync().GetTagsAt())
 	// An earlier attempt may have made a version of the selected time private. If a client has, its ACL is kept.
 	if !was || isPublic(row) {

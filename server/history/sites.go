@@ -1,10 +1,15 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
+	"cairn/proto/metapb"
 	"cairn/s3api/replication"
+	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
@@ -16,10 +21,46 @@ func (s *selection) unsentWrites(ctx context.Context) (gaps []string, err error)
 	}
 	sites, err := s.cfg.SitesWithUnsentWrites(ctx, s.bucket)
 	for _, site := range sites {
-		gaps = append(gaps, fmt.Sprintf("Site %s has unsent writes, or cannot be asked for them. They can bring the damage back. "+
+		gaps = append(gaps, fmt.Sprintf("Site %s has unsent writes, or cannot be asked for them. Unless it only receives from this bucket, they can bring the damage back. "+
 			"Repeat the restore when 'cairn replication status --wait' succeeds. If the site is lost, stop replicating to it.", site))
 	}
 	return gaps, err
+}
+
+// toRepeat returns the restores up to this one whose keys may get late writes of another site. Only a complete restore
+// of all their keys replaces them.
+func (j *job) toRepeat() []status.EarlierRestore {
+	if j.FinishedMS == 0 {
+		return j.EarlierUnsent
+	}
+	q := j.Request
+	all := slices.DeleteFunc(slices.Clone(j.EarlierUnsent), func(e status.EarlierRestore) bool {
+		covers := q.Key == "" && strings.HasPrefix(cmp.Or(e.Key, e.Prefix), q.Prefix) || q.Key != "" && q.Key == e.Key
+		return covers && !j.Canceled
+	})
+	if j.Unsent {
+		all = append(all, status.EarlierRestore{Prefix: q.Prefix, Key: q.Key, Started: timeOfMS(j.StartedMS)})
+	}
+	if len(all) > earlierMax {
+		return []status.EarlierRestore{{Started: all[0].Started}} // the whole bucket
+	}
+	return all
+}
+
+// oneWayNote is the entry of a tally for keys with a version for which cameOneWay is true.
+const oneWayNote = "one-way"
+
+// cameOneWay reports whether a version is from a site that unsentWrites cannot ask, because no rule leads back to it.
+func (s *selection) cameOneWay(row *metapb.ObjectRow) bool {
+	return !s.LocalView && row.GetSync().GetReplica() && s.bucket.Replication == nil && s.bucket.Home == nil
+}
+
+func (t *tally) senderGaps() []string {
+	if t.Keys[oneWayNote] == 0 {
+		return nil
+	}
+	return []string{"This bucket has replicas from a site that cannot be asked for its unsent writes, which can bring the damage back. " +
+		"Restore at that site. If it is lost or no longer replicates to this bucket, add --local-view."}
 }
 
 // compareSites is the last step of a restore in a bucket with replication. comparing ends when it is canceled.

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -24,8 +25,8 @@ func (k *Keeper) Troubles() []status.Trouble {
 	return nil
 }
 
-// updateTroubles takes for each bucket whether it replicates, and the buckets whose period is about to become shorter.
-func (k *Keeper) updateTroubles(ctx context.Context, replicates map[uint64]bool, shortened []*metapb.SysBucket) error {
+// updateTroubles takes the IDs of all buckets, and the buckets whose period is about to become shorter.
+func (k *Keeper) updateTroubles(ctx context.Context, exists map[uint64]bool, shortened []*metapb.SysBucket) error {
 	var found []status.Trouble
 	for _, b := range shortened[:min(len(shortened), troublesMax)] {
 		found = append(found, status.Trouble{Name: "history-shortened", Subject: b.Name, Text: fmt.Sprintf(
@@ -34,10 +35,12 @@ func (k *Keeper) updateTroubles(ctx context.Context, replicates map[uint64]bool,
 	}
 	failures := map[string]string{} // by bucket. Running jobs sort last, and so replace ended ones
 	err := eachJob(ctx, k.Meta, jobPrefix, func(_ string, j *job, damage error) {
-		switch replicated, exists := replicates[j.Request.BucketID]; {
-		case damage != nil || !exists:
-		case j.Unsent && replicated && j.FinishedMS != 0: // the other site may return after weeks
+		switch {
+		case damage != nil || !exists[j.Request.BucketID]:
+		case j.Unsent && j.FinishedMS != 0 && k.mayReplicate(ctx, j.Request.Bucket): // the other site may return after weeks
 			failures[j.Request.Bucket] = "Late writes of another site can bring the damage back, so repeat it when that site has caught up"
+		case len(j.toRepeat()) > 0 && k.mayReplicate(ctx, j.Request.Bucket):
+			failures[j.Request.Bucket] = cmp.Or(j.failure(), "Late writes of another site can undo an earlier restore, so repeat that one for all its keys when that site has caught up")
 		case j.FinishedMS == 0 || !k.Meta.Time().ReachedMS(j.FinishedMS+failureShown.Milliseconds()):
 			failures[j.Request.Bucket] = j.failure()
 		}
@@ -52,6 +55,12 @@ func (k *Keeper) updateTroubles(ctx context.Context, replicates map[uint64]bool,
 	}
 	k.troubles.Store(&found)
 	return nil
+}
+
+// mayReplicate reads the bucket, because listings omit its rules. An error must not end an alarm.
+func (k *Keeper) mayReplicate(ctx context.Context, bucket string) bool {
+	b, err := k.Meta.BucketNamed(ctx, bucket)
+	return err != nil || b.Replication != nil
 }
 
 // failure returns what is wrong with a job, or "". It omits the error, which may name a key.

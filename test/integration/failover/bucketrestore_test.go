@@ -39,7 +39,7 @@ func TestRestoreToATimeThatTheSiteMissedRemovesNothing(t *testing.T) {
 		w.east.do(missed, "Restore: done\n")
 		w.east.do("replication failover --to west --yes")
 
-		w.west.fails(missed, "site east may have accepted writes", "2 not restored")
+		w.west.fails(missed, "site east may have accepted writes", "Even after it has caught up", "2 not restored")
 		for _, s := range []*store{w.west, w.east} {
 			s.wantsCurrent("docs/a", "good")
 			s.wantsCurrent("docs/new", "good")
@@ -54,14 +54,20 @@ func TestRestoreIsIncompleteWhileAFormerPrimaryHasUnsentWrites(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirroredWithHistory()
+		w.west.root.do("PUT docs/other", "good")
+		w.west.drain()
 		restore := restoreToNow() + " --local-view"
 		w.cut()
 		w.west.root.do("PUT docs/a", "bad")
 		w.east.do("replication failover --force --yes")
-		w.east.fails(restore, "Site west has unsent writes", "done, but incomplete")
+		w.east.fails(restore, "Site west has unsent writes", "Unless it only receives", "done, but incomplete")
 		w.heal()
 		w.west.drain()
 		time.Sleep(time.Minute)
+		w.east.condition("bucket-restore", true)
+		w.east.do(restore + " --key other")
+		w.east.do(restore + " --prefix o")
+		time.Sleep(2 * time.Minute)
 		w.east.condition("bucket-restore", true)
 		w.east.do(restore, "1 reverted")
 		w.west.wantsCurrent("docs/a", "good")
@@ -110,5 +116,18 @@ func TestRestoreToATimeThatABackupLacksIsIncomplete(t *testing.T) {
 		s.do("salvage release --force --yes")
 		s.fails(restore, "may have forgotten writes")
 		s.do(restoreToNow() + " --strict")
+	})
+}
+
+func TestRestoreAtAOneWayDestinationIsIncomplete(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.backedUp("", "k")
+		w.east.do("bucket history docs --days 30")
+		restore := restoreToNow()
+		w.cut()
+		w.west.root.do("PUT docs/k", "bad")
+		w.east.fails(restore, "cannot be asked for its unsent writes")
+		w.east.do(restore + " --local-view")
 	})
 }
