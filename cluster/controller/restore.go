@@ -438,6 +438,9 @@ func (r *restore) load(ctx context.Context, host *multiraft.Host) error {
 		if err := sysstate.RestoredCluster(r.later, r.authority, set); err != nil {
 			return err
 		}
+		if err := sysstate.MarkRestored(&r.system.Store, r.era, set); err != nil {
+			return err
+		}
 		return r.recordGroups(set)
 	})
 }

@@ -136,6 +136,22 @@ func Restored(k, value []byte, era cluster.Era, keepMS, relinkMS int64, set func
 	return set(k, value)
 }
 
+// RestoreMarkKey names the identity row that tells a restore from a recovery. Only its existence counts. It is removed
+// when the permissions of the backup may be used.
+const RestoreMarkKey = "history/restored"
+
+// MarkRestored calls set with that row, for a store that has st in its backup.
+func MarkRestored(st *metapb.SysStore, era cluster.Era, set func(k, value []byte) error) error {
+	if cluster.Format(st.StoreFormat) < cluster.Format3 { // it has no holds
+		return nil
+	}
+	value, err := (&metapb.SysIdentity{Generation: era.Count(st.Config), Value: []byte("\x01{}")}).MarshalVT() // see package rows
+	if err != nil {
+		return err
+	}
+	return set(identityKey(RestoreMarkKey), value)
+}
+
 // RestoredGroup returns the row of a group in such a store.
 func RestoredGroup(g *metapb.SysGroup) (k, value []byte, err error) {
 	value, err = g.MarshalVT()

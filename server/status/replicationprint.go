@@ -133,7 +133,11 @@ func (r *Replication) problems() (lines []string) {
 		add("! The lag is above %s. Check the network, and the bandwidth limit in 'cairn site list'.", span(r.Threshold()))
 	}
 	if r.Failed > 0 {
-		add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", count(int(r.Failed), "change"))
+		if r.Held {
+			add("! Changes wait for 'cairn replication confirm', which lists them before it asks. Not sent so far:")
+		} else {
+			add("! %s failed. cairn retries every few minutes: remove the cause. A version whose write has failed may exist only here, and one whose delete has failed only there.", count(int(r.Failed), "change"))
+		}
 		for _, f := range r.Failures {
 			add("  %q, %s: %s", f.Key, count(int(f.Attempts), "attempt"), f.Error)
 		}

@@ -22,6 +22,12 @@ func destroyers() map[string]proof {
 		"server/history.pruneResults": {"the result of a restore", "cluster.Time shows that it ended 90 days ago",
 			"server/history TestResultIsKeptFor90Days"},
 
+		// The hold of restored permissions.
+		"server/replication/failover.ConfirmHold": {"the mark of a restore", "an operator has confirmed the plan of this era",
+			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
+		"server/replication/failover.endNeedlessAccessHold": {"the mark of a restore", "the permissions grant nothing, or a pair has settled them",
+			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
+
 		// Usage reports.
 		"server/limits/usage.expire": {"the usage of a month", "cluster.Time shows that 13 further months have ended",
 			"server/limits/usage TestWrongClockChangesNoSizesAndRemovesNothing"},

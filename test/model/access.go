@@ -13,6 +13,9 @@ import (
 // auditAccess checks that revoked access does not work, and that granted access does.
 func (s *site) auditAccess() error {
 	w := s.world
+	if err := s.confirmAccess(); err != nil {
+		return err
+	}
 	for _, g := range w.ref.grants {
 		s.auditLinks(g)
 		s.auditLeaks(g)

@@ -2,11 +2,13 @@ package model
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"cairn/cluster"
+	"cairn/s3api/sigv4"
 )
 
 func confirmHold(c *call) error {
@@ -21,6 +23,36 @@ func (s *site) confirmHold() (released bool, err error) {
 	s.world.ref.holdDeletes(s.name, false) // before the command, which may work although it fails
 	out, err := s.run("replication confirm", "--yes")
 	return strings.Contains(out, "confirmed"), err
+}
+
+// checkAccessHeld checks that a store outside a pair serves neither users nor the public right after a restore.
+func (s *site) checkAccessHeld() {
+	if s.backupFormat < uint32(cluster.Format3) || slices.ContainsFunc(s.world.ref.flows, func(f *flow) bool { return f.bucket == "" }) {
+		return
+	}
+	if st, err := s.status(); err != nil || st.Failover != nil && st.Failover.Mirror != nil {
+		return
+	}
+	for _, g := range filter(s.world.ref.grants, func(g *grant) bool { return g.mapping == nil }) {
+		keys := &sigv4.Keys{AccessKey: g.accessKey, SecretKey: g.secretKey}
+		if _, err := s.send(request{method: http.MethodGet, bucket: g.bucket, query: query("list-type", "2"), keys: keys}); err == nil {
+			s.world.violate(AccessReturned, "%v can list %s at %s, although nobody has confirmed the restored permissions", g, g.bucket, s.name)
+		}
+	}
+}
+
+// confirmAccess confirms the permissions of a backup if they wait, as docs/recovery.md describes.
+func (s *site) confirmAccess() error {
+	if !s.restored {
+		return nil
+	}
+	plan, err := s.run("replication confirm", "--plan")
+	if strings.Contains(plan, "revoked after the backup") {
+		_, err = s.confirmHold()
+	} else if s.backupFormat < uint32(cluster.Format3) { // it has no holds
+		return nil
+	}
+	return err
 }
 
 // confirmHolds releases all that waits. A former primary lists its settings first, and then its deletes.

@@ -51,6 +51,7 @@ func (s *site) backUp() error {
 	must(os.RemoveAll(s.backupDir()))
 	must(os.Rename(dir, s.backupDir()))
 	s.backup = savepoint{at: began, changes: s.damage.changes}
+	s.backupFormat = st.Format.Store
 	for _, d := range s.drives() { // a new drive is recorded some seconds after its start
 		if slices.ContainsFunc(st.Drives, func(r status.Drive) bool { return r.Path == d.mountPoint && r.State == "active" }) {
 			s.backup.drives = append(s.backup.drives, d.device)
@@ -98,6 +99,10 @@ func restoreMetadata(c *call) error {
 	s.damage.dataLost, s.snapshot = true, savepoint{}
 	err := s.restoreBackup(args...)
 	c.ref.holdDeletes(s.name, err == nil)
+	if err == nil {
+		s.checkAccessHeld()
+		_ = s.confirmAccess() // the next audit tries again
+	}
 	return err
 }
 
@@ -122,6 +127,7 @@ func (s *site) restoreBackup(args ...string) error {
 		_, err = m.run("restore metadata", append(args, "--replace")...)
 	}
 	if s.restorePending = err != nil; err == nil {
+		s.restored = true
 		after := m.metadataTables()
 		for _, id := range sortedKeys(before) {
 			if after[id] == "" {

@@ -35,6 +35,7 @@ func (w *world) settle() {
 	}
 	statuses := map[*site]*status.Status{}
 	for _, s := range w.stores() {
+		_ = s.confirmAccess() // the audit tries again
 		statuses[s] = s.awaitRepair()
 	}
 	if len(w.ref.flows) > 0 {

@@ -70,7 +70,9 @@ type site struct {
 	damage         damage
 	backup         savepoint
 	snapshot       savepoint
-	restorePending bool // its metadata is lost, and the restore was refused
+	restorePending bool   // its metadata is lost, and the restore was refused
+	restored       bool   // from a backup, at any time
+	backupFormat   uint32 // 0: unknown
 	kmsKeys        []string
 
 	disturbed        bool                      // since it has last settled

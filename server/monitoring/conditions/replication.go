@@ -33,6 +33,9 @@ func replicationConditions() []Row {
 		Do:    "'cairn replication status' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy",
 		find: findSites(func(r *status.Replication) bool { return r.Failed > 0 }, func(r *status.Replication, f *found) {
 			f.text = fmt.Sprintf("'cairn replication status %s' lists them with the reasons. cairn retries them: remove the cause. This store may have their only copy", r.Bucket)
+			if r.Held {
+				f.text = fmt.Sprintf("Changes wait for your confirmation. 'cairn replication status %s' lists them with the reasons, and any that have failed", r.Bucket)
+			}
 		}),
 	}, {
 		Name: "replication-differs", Severity: status.Warning,

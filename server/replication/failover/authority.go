@@ -48,11 +48,12 @@ type stalenessRow struct {
 // authority is the state that decides whether this store may act on its role and its homes.
 type authority struct {
 	stalenessRow
-	role      *roleRow
-	hold      *holdRow
-	era       cluster.Era
-	recorded  bool // there is a stalenessRow
-	supported bool // the store's format has it
+	role       *roleRow
+	hold       *holdRow
+	era        cluster.Era
+	recorded   bool // there is a stalenessRow
+	supported  bool // the store's format has it
+	fromBackup bool // there is a row sysstate.RestoreMarkKey
 }
 
 func readAuthority(t *rows.Tx) (*authority, error) {
@@ -65,6 +66,13 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 		return st, nil
 	}
 	if st.role, err = rows.GetOrNew[roleRow](t, roleKey); err != nil {
+		return nil, err
+	}
+	if err := t.Load(sysstate.RestoreMarkKey, stalenessKey, holdKey); err != nil {
+		return nil, err
+	}
+	mark, err := rows.Get[struct{}](t, sysstate.RestoreMarkKey)
+	if st.fromBackup = mark != nil; err != nil {
 		return nil, err
 	}
 	row, err := rows.Get[stalenessRow](t, stalenessKey)
@@ -238,6 +246,7 @@ func (s *Service) contactPeersAtStartup(ctx context.Context) {
 	var d siteDirectory
 	if await(ctx, func() (err error) {
 		if _, err = s.freshAuthority(ctx); err == nil && s.ready() == nil {
+			_ = s.endNeedlessAccessHold(ctx) // before new users count as old ones; runCleanup tries again
 			d, err = s.cfg.Sites.List(ctx)
 		}
 		return err
@@ -393,6 +402,9 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
+	if err == nil && st.awaitsAccessReview() && c.Action == status.FailoverMirror {
+		return refuse("this store was restored, and its permissions may be outdated: first run 'cairn replication confirm'")
+	}
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
 		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: see 'cairn replication confirm'.", st.role.Site)
 	}

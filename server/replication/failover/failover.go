@@ -22,6 +22,7 @@
 //	history/hold          holdRow
 //	history/own           historyRow
 //	history/peers/STORE   peerRow
+//	history/restored      see sysstate.RestoreMarkKey
 //	history/strangers     peerRow
 //	homes/BUCKETID        homeRow
 //	mirror/local          localRow
@@ -136,7 +137,11 @@ func (s *Service) Run(ctx context.Context) {
 func (s *Service) runCleanup(ctx context.Context) {
 	moves, holds := &moveTask{Service: s}, &holdTask{Service: s}
 	s.runPeriodically(ctx, "failover cleanup", cleanupInterval, func(ctx context.Context) error {
-		if st, err := s.authority(ctx); err != nil || !st.recorded && st.supported { // the store never had a site
+		st, err := s.authority(ctx)
+		if err == nil && st.fromBackup {
+			err = s.endNeedlessAccessHold(ctx)
+		}
+		if err != nil || !st.recorded && st.supported && !st.hold.Restored { // the store never had a site
 			return err
 		}
 		return errors.Join(moves.step(ctx), holds.step(ctx), s.cfg.Replication().EndConsents(ctx))

@@ -118,6 +118,11 @@ func (o outgoingFencer) After(ctx context.Context, theirs *sitepb.Fence) error {
 // Admit checks the fence of a call on a bucket, which may be nil. It returns the account with which the call acts.
 // InvalidState: the caller means another bucket, or is no longer this store's peer. Busy: it must try again.
 func (s *Service) Admit(ctx context.Context, acct objects.Account, bucket, call string, f *sitepb.Fence) (objects.Account, error) {
+	if err := s.CheckCaller(ctx, acct); errs.Is(err, errs.AccessDenied) { // a sender must not take that for final
+		return acct, busyError("it may have outdated permissions: see 'cairn replication confirm' there")
+	} else if err != nil {
+		return acct, err
+	}
 	if f.GetOrigin() == "" {
 		return s.admitOrdinary(ctx, acct, bucket, call, f)
 	}
@@ -279,6 +284,9 @@ func (s *Service) trustedStore(ctx context.Context, acct objects.Account, bucket
 // Serve handles a call of failover.proto from another site, which has signed it with secret.
 func (s *Service) Serve(ctx context.Context, acct objects.Account, secret, call string, message []byte) ([]byte, error) {
 	if err := s.ready(); err != nil {
+		return nil, err
+	}
+	if err := s.checkSiteCall(ctx, acct, call, message); err != nil {
 		return nil, err
 	}
 	f, err := sitepb.FenceOf(message)

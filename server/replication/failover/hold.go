@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
+	"cairn/proto/sitepb"
 	"cairn/s3api/objects"
 	"cairn/s3api/replication"
 	"cairn/s3api/rows"
@@ -24,6 +26,7 @@ import (
 //	After                        This waits                              And ends by itself
 //	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
 //	                             in a pair, all requests but the owner's when the primary's settings have arrived
+//	a restore outside a pair     those requests                          if nobody else has access (oldaccess.go)
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
 //	a site was replaced          queued deletes that name no store       if there are none
@@ -70,7 +73,7 @@ func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 // editHold calls fn, and stores the hold that it leaves.
 func editHold(t *rows.Tx, fn func(*authority) error) error {
 	st, err := readAuthority(t)
-	if err != nil || !st.supported && !st.recorded {
+	if err != nil || !st.supported && !st.recorded && !st.fromBackup {
 		return err
 	}
 	before, err := readHold(t, st)
@@ -144,6 +147,8 @@ func (s *Service) MayServe(ctx context.Context) error {
 	switch st, err := s.authority(ctx); {
 	case err != nil:
 		return err
+	case st.awaitsAccessReview():
+		return refuse("this store was restored, and its permissions may be outdated: requests wait for 'cairn replication confirm'")
 	case st.hasOldPermissions():
 		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn replication confirm'")
 	case st.whyUnsent() != "":
@@ -162,6 +167,32 @@ func (s *Service) CheckCaller(ctx context.Context, caller objects.Account) error
 		return errs.New(errs.AccessDenied, operation, "", "this store may have outdated users and permissions: use the server's root credentials, and see 'cairn replication confirm'")
 	}
 	return err
+}
+
+// checkSiteCall is MayServe for a call of failover.proto. The other store of a pair may be registered with a stored
+// key, so the calls pass with which it brings its role and its permissions.
+func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, call string, message []byte) error {
+	if caller.HasConfiguredKey() {
+		return nil
+	}
+	held := s.MayServe(ctx)
+	if held == nil {
+		return nil
+	}
+	st, err := s.freshAuthority(ctx)
+	if err != nil {
+		return err
+	}
+	var role sitepb.RoleRequest
+	var items sitepb.ItemsRequest
+	var apply sitepb.ApplyRequest
+	switch {
+	case call == sitepb.CallRole && role.UnmarshalVT(message) == nil && st.role.active() && st.role.Peer == role.Store,
+		call == sitepb.CallItems && items.UnmarshalVT(message) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
+		call == sitepb.CallApply && apply.UnmarshalVT(message) == nil && st.role.isSecondaryOf(apply.Store):
+		return nil
+	}
+	return held
 }
 
 // deletingRules returns the destinations whose restored rules can destroy something. At a site of kind s3, every rule
@@ -196,6 +227,9 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 			reasons = append(reasons, fmt.Sprintf("This store was restored, so deletes and weaker locks wait. Repeat any later changes of the replication rules that can delete: %s.", join(rules)))
 		}
 	}
+	if st.awaitsAccessReview() {
+		reasons = append(reasons, "This store was restored, so only the keys in its configuration work. Before you confirm, revoke again what was revoked after the backup.")
+	}
 	if st.hasOldPermissions() {
 		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
 	}
@@ -213,6 +247,11 @@ func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error
 	}
 	h := st.hold
 	plan.Reasons, err = s.holdReasons(ctx, st, func(all []string) string { return strings.Join(all, ", ") })
+	if err == nil && st.awaitsAccessReview() {
+		var access []string
+		access, err = s.describeAccess(ctx, accessShown)
+		plan.Reasons = append(plan.Reasons, access...)
+	}
 	if err == nil && (h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS) > 0) {
 		err = s.cfg.Replication().ListHeld(ctx, &plan)
 	}
@@ -267,7 +306,7 @@ func (s *Service) ConfirmHold(ctx context.Context, token string) error {
 				delete(h.ReplacedMS, at)
 			}
 			h.Count, h.Restored, h.Outdated, h.Dropped = h.Count+1, false, false, nil
-			return nil
+			return t.Remove(sysstate.RestoreMarkKey)
 		})
 	})
 }

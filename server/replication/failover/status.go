@@ -50,7 +50,10 @@ func (s *Service) Status(ctx context.Context, bucket string) (out status.Homes, 
 
 // ProblemStatus is like Status for all buckets, but cheap: it has only the homes that are moving, and no local buckets.
 func (s *Service) ProblemStatus(ctx context.Context) (out status.Homes, err error) {
-	if d, err := s.cfg.Sites.List(ctx); err != nil || len(d) == 0 {
+	if d, err := s.cfg.Sites.List(ctx); err != nil {
+		return out, err
+	} else if len(d) == 0 {
+		_, out.Held, err = s.closedStatus(ctx)
 		return out, err
 	}
 	if err := s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error {

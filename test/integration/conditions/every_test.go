@@ -85,6 +85,7 @@ func untold() map[string]string {
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
+		"has rejected changes of users":             upgrade,
 		"a secret URL needs the new data format":    upgrade,
 		"Too few drives have the label":             "it needs a store of an earlier release with media, and the command is that of TestFullSSDsStopOnlyTheirOwnClass",
 		". To start now, run 'cairn protect auto'":  "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit",

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"cairn/proto/sitepb"
 	"cairn/server/admin"
+	"cairn/server/replication/site"
 	"cairn/test/testkit"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
@@ -30,6 +32,15 @@ func TestRestoredStoreHoldsStoredKeysInEveryAPI(t *testing.T) {
 			testkit.Must(w.T, says(w.west.listKMSKeys(c), advice))
 			api := &admin.Client{Base: "http://" + w.west.node + ":9001", AccessKey: c.link.Site.AccessKey, SecretKey: c.link.Site.SecretKey, HTTP: w.west.httpClient()}
 			testkit.Must(w.T, says(admin.ConfirmReplicationHold.Call(w.Context(), api, "token"), advice))
+		}
+		for _, call := range []site.Call{
+			{Name: sitepb.CallHomes}, {Name: sitepb.CallRole}, {Name: sitepb.CallKeys}, {Name: sitepb.CallJoin}, {Name: sitepb.CallItems},
+			{Name: sitepb.CallApply}, {Name: sitepb.CallUsage}, {Name: sitepb.CallVersions}, {Name: sitepb.CallCompare, Bucket: "docs"},
+		} {
+			call.In, call.Out = &sitepb.CompareRequest{}, &sitepb.CompareResponse{} // an empty message suits every call
+			if err := says(callers[0].link.Call(w.Context(), &call), advice); err != nil {
+				w.Errorf("the call %s is not held: %v", call.Name, err)
+			}
 		}
 		wantsAccess := func(c client) {
 			c.gets("GET docs/k", "secret")
@@ -55,8 +66,24 @@ func TestPrimaryWithAStoredRootKeyEndsTheHoldOfItsSecondary(t *testing.T) {
 		w.west.register(w.east, stored)
 		w.cut()
 		w.east.restore(w.east.backUp())
+		w.west.addUser("ann", "docs")
 		w.west.root.do("PUT docs/k", "later")
 		w.heal()
+		stored.gets("GET docs/k", "later")
+	})
+}
+
+func TestSecondaryWithAStoredRootKeyEndsTheHoldOfItsPrimary(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		stored := w.west.addRootKey()
+		w.east.register(w.west, stored)
+		saved := w.west.backUp()
+		w.west.addUser("ann", "docs")
+		w.west.root.do("PUT docs/k", "later")
+		w.west.drain()
+		w.west.restore(saved)
 		stored.gets("GET docs/k", "later")
 	})
 }
