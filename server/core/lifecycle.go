@@ -246,7 +246,7 @@ func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.
 	day := c.LifecycleDay()
 	homes := c.Failover.Confirmer()
 	confirm := func(ctx context.Context, bucket string) error {
-		if err := c.History.CheckGracePeriod(day); err != nil {
+		if err := c.Failover.MayExpire(ctx); err != nil {
 			return err
 		}
 		return homes.Confirm(ctx, bucket)

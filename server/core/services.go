@@ -35,7 +35,8 @@ func (c *Core) makeReports() {
 // makeHistoryKeeper creates the service for the periods of history, and returns its worker.
 func (c *Core) makeHistoryKeeper(day time.Duration) *history.Expirer {
 	c.History = &history.Keeper{
-		Meta: c.Meta, Objects: c.Objects, Sums: quota.Counters{Client: c.Meta}.Sums, Day: day,
+		MayExpire: func(ctx context.Context) error { return c.Failover.MayExpire(ctx) },
+		Meta:      c.Meta, Objects: c.Objects, Sums: quota.Counters{Client: c.Meta}.Sums, Day: day,
 		FS: c.env.FS, DataDir: c.cfg.DataDir, Rand: c.env.Rand, Logger: c.env.Logger, Self: c.nodeID(), Topology: c.Controller.Topology,
 	}
 	c.KeyGuard = &history.KeyGuard{Keeper: c.History, Keys: c.Keys, LeadsSystem: c.leadsSystem, EachBucket: lifecycleMeta{c: c}.eachBucket}

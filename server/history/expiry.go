@@ -53,7 +53,7 @@ func (e *Expirer) Step(ctx context.Context) (freed int64, _ bool, err error) {
 	var sums map[storage.BucketID]*metapb.CounterRow
 	var failed error // the last one; it does not delay other buckets
 	leads, used, passes := e.LeadsSystem(), false, map[uint64]expiryPass{}
-	if e.Resting() || e.Keeper.CheckGracePeriod(e.Keeper.Day) != nil {
+	if e.Resting() || leads && e.Keeper.MayExpire(ctx) != nil {
 		leads, passes = false, e.passes
 	}
 	if leads { // a restore hides versions even in a bucket that has never had a period

@@ -23,6 +23,9 @@ const sizeTimeout = 5 * time.Second
 // Keeper shows and changes for how long buckets keep removed versions, and purges them. All exported fields are
 // required. Its callers check the permissions.
 type Keeper struct {
+	// MayExpire returns an error while the settings may be outdated. Then neither history nor keys expire.
+	MayExpire func(context.Context) error
+
 	Meta    *metaclient.Client
 	Objects *objects.Store
 	// Sums returns the counters of the buckets with IDs from first to last.

@@ -73,7 +73,7 @@ func (g *KeyGuard) Step(ctx context.Context) (int64, bool, error) {
 
 // Needed is kms.Config.Needed. Only a new search of all history lets a key go.
 func (g *KeyGuard) Needed(ctx context.Context, key kms.PendingKey) (bool, error) {
-	if g.Keeper.CheckGracePeriod(g.Keeper.Day) != nil {
+	if g.Keeper.MayExpire(ctx) != nil {
 		return true, nil
 	}
 	need, err := g.confirm(ctx, key)

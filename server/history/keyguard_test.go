@@ -4,10 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"cairn/cluster"
-	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api/kms"
 	"cairn/s3api/objects"
@@ -108,23 +105,18 @@ func TestKeyLastsAsLongAsTheHistoryThatNeedsIt(t *testing.T) {
 	})
 }
 
-func TestOverdueKeyDeletionWaitsForADayAfterARecovery(t *testing.T) {
+func TestOverdueKeyDeletionWaitsWhileExpiryIsHeld(t *testing.T) {
 	withBucket(t, bucketKind{}, func(t *testing.T, f *restoreFixture) {
 		_, err := f.Core.Keys.ScheduleDeletion(f.ctx, f.putWithNewKey("a", kms.Spec{}), kms.DeletionDaysMin)
 		f.must(err)
 		f.ageKeyDeletions(kms.DeletionDaysMin + 1)
-		g := f.Core.Controller.Topology().Groups[cluster.SystemGroup]
-		op := &metapb.SetReplicasOp{Group: uint64(g.ID), Replicas: sysstate.ReplicasToRow(g.Replicas), IfMembers: g.Members, Out: []string{"lost"}}
-		_, err = f.Core.Meta.Sys(f.ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}})
-		f.must(err)
-		f.Core.History.Day = time.Minute
-		for _, want := range []int{1, 0} {
-			time.Sleep(40 * time.Second)
+		for deleted, held := range []error{context.DeadlineExceeded, nil} {
+			f.Core.History.MayExpire = func(context.Context) error { return held }
 			harness.TellTime(f.Core)
 			_, err := f.Core.Keys.Tend(f.ctx)
 			f.must(err)
-			if pending, err := f.Core.Keys.PendingKeys(f.ctx); err != nil || len(pending) != want {
-				t.Fatalf("want %d keys, got %v, %v", want, pending, err)
+			if pending, err := f.Core.Keys.PendingKeys(f.ctx); err != nil || len(pending) != 1-deleted {
+				t.Fatalf("want %d keys, got %v, %v", 1-deleted, pending, err)
 			}
 		}
 	})

@@ -27,6 +27,7 @@ import (
 //	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
 //	                             in a pair, all requests but the owner's when the primary's settings have arrived
 //	a restore outside a pair     those requests                          if nobody else has access (oldaccess.go)
+//	any restore                  expiry of objects, history and keys     if no setting asks for it (oldexpiry.go)
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
 //	a site was replaced          queued deletes that name no store       if there are none
@@ -230,6 +231,15 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 	if st.awaitsAccessReview() {
 		reasons = append(reasons, "This store was restored, so only the keys in its configuration work. Before you confirm, revoke again what was revoked after the backup.")
 	}
+	if st.fromBackup {
+		expiry, err := s.describeExpiry(ctx, 1)
+		if err != nil {
+			return nil, err
+		}
+		if len(expiry) > 0 {
+			reasons = append(reasons, "Lifecycle rules, history and deletions of KMS keys are as in the backup, and delete nothing yet. Repeat any later changes of them.")
+		}
+	}
 	if st.hasOldPermissions() {
 		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
 	}
@@ -251,6 +261,11 @@ func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error
 		var access []string
 		access, err = s.describeAccess(ctx, accessShown)
 		plan.Reasons = append(plan.Reasons, access...)
+	}
+	if err == nil && st.fromBackup {
+		var expiry []string
+		expiry, err = s.describeExpiry(ctx, accessShown)
+		plan.Reasons = append(plan.Reasons, expiry...)
 	}
 	if err == nil && (h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS) > 0) {
 		err = s.cfg.Replication().ListHeld(ctx, &plan)

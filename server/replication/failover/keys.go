@@ -8,12 +8,14 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/sitepb"
+	"cairn/s3api/kms"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
 )
 
 // Keys is the part of *kms.Service with which two stores share their KMS keys.
 type Keys interface {
+	PendingKeys(context.Context) ([]kms.PendingKey, error)
 	Descriptions(ctx context.Context) (map[string][]byte, error)
 	Adopt(ctx context.Context, id string, description []byte, fromPrimary bool) error
 	DropAliases(ctx context.Context, descriptions map[string][]byte) error

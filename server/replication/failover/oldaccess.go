@@ -19,9 +19,13 @@ const accessShown = 1000
 func (st *authority) awaitsAccessReview() bool { return st.fromBackup && !st.role.active() }
 
 // endNeedlessAccessHold removes the mark of a restore if a pair has settled its permissions, or they grant nothing.
+// Settings that delete data always need a confirmation.
 func (s *Service) endNeedlessAccessHold(ctx context.Context) error {
 	st, err := s.freshAuthority(ctx)
 	if err != nil || !st.fromBackup || st.hasOldPermissions() {
+		return err
+	}
+	if expiry, err := s.describeExpiry(ctx, 1); err != nil || len(expiry) > 0 {
 		return err
 	}
 	if st.awaitsAccessReview() {

@@ -153,7 +153,7 @@ func TestReturningPrimaryListsTheRevocationOfADeletedKey(t *testing.T) {
 	})
 }
 
-func TestRestoredLifecycleRuleWaitsForADay(t *testing.T) {
+func TestRestoredLifecycleRuleWaitsForTheConfirmation(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		const day = 2 * time.Minute
@@ -168,9 +168,11 @@ func TestRestoredLifecycleRuleWaitsForADay(t *testing.T) {
 		time.Sleep(3 * day)
 		w.west.restore(saved)
 		w.west.wantsCurrent("docs/k", "x")
-		time.Sleep(day * 2 / 3)
+		time.Sleep(3 * day)
 		w.west.wantsCurrent("docs/k", "x")
 		w.west.do("lifecycle status", "metadata was restored")
+		w.west.do("replication confirm --plan", "Bucket docs has lifecycle rules")
+		w.west.do("replication confirm --yes")
 		time.Sleep(2 * day)
 		w.west.root.rejects("GET docs/k", "", "NoSuchKey")
 	})

@@ -1,0 +1,43 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"cairn/storage/errs"
+)
+
+// MayExpire returns Unavailable while the settings of a backup wait for a confirmation. They can schedule deletions
+// that were canceled since, and are overdue now.
+func (s *Service) MayExpire(ctx context.Context) error {
+	st, err := s.authority(ctx)
+	if err == nil && st.fromBackup {
+		return errs.New(errs.Unavailable, "", "", "the metadata was restored, so nothing expires yet: see 'cairn replication confirm --plan'")
+	}
+	return err
+}
+
+// describeExpiry returns a sentence for each setting that deletes data by itself, up to limit.
+func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string, err error) {
+	keys, err := s.cfg.Keys.PendingKeys(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range keys {
+		lines = append(lines, fmt.Sprintf("KMS key %s is scheduled for deletion on %s.", k.ID, k.DeleteAt.UTC().Format(time.DateOnly)))
+	}
+	buckets, err := s.buckets(ctx)
+	for _, b := range buckets {
+		if len(b.Lifecycle.GetRules()) > 0 {
+			lines = append(lines, fmt.Sprintf("Bucket %s has lifecycle rules.", b.Name))
+		}
+		if b.History != nil {
+			lines = append(lines, fmt.Sprintf("The history of bucket %s has a period of %d days.", b.Name, b.History.Days))
+		}
+	}
+	if len(lines) > limit {
+		lines = append(lines[:limit], "This list omits further settings that delete data.")
+	}
+	return lines, err
+}
