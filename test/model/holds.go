@@ -55,9 +55,10 @@ func (s *site) confirmAccess() error {
 	return err
 }
 
-// confirmHolds releases all that waits. A former primary lists its settings first, and then its deletes.
+// confirmHolds releases all that waits. A former primary lists its settings first, and then its deletes. Those for a
+// site that was down can need a third confirmation.
 func (w *world) confirmHolds() {
-	for _, s := range slices.Repeat(w.stores(), 2) {
+	for _, s := range slices.Repeat(w.stores(), 3) {
 		if released, _ := s.confirmHold(); released { // an error shows as a queue that never empties
 			time.Sleep(catchUpTime)
 		}

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -42,6 +43,8 @@ type holdRow struct {
 	Restored   bool             `json:"restored,omitempty"`
 	ReturnedMS int64            `json:"returned_ms,omitempty"`
 	ReplacedMS map[string]int64 `json:"replaced_ms,omitempty"` // by site
+	// Unlisted contains, by site, what a confirmation has not released, because its plan could not list it.
+	Unlisted map[string]unlistedHold `json:"unlisted,omitempty"`
 
 	Outdated bool `json:"outdated,omitempty"` // the other store of the pair may have later permissions
 	// Unsent contains the slots in which this former primary has unsent changes, until it has the new one's settings.
@@ -68,6 +71,11 @@ func readHold(t *rows.Tx, st *authority) (*holdRow, error) {
 func (h *holdRow) wentBack() { h.Count, h.Restored, h.Outdated = h.Count+1, true, true }
 
 func (h *holdRow) returned(nowMS int64) { h.Count, h.ReturnedMS = h.Count+1, nowMS }
+
+// holdsChanges reports whether queued changes may have to wait.
+func (h *holdRow) holdsChanges() bool {
+	return h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS)+len(h.Unlisted) > 0
+}
 
 func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 
@@ -109,7 +117,8 @@ func (s *Service) Hold(ctx context.Context, at string) (replicate.Hold, error) {
 	if err != nil {
 		return replicate.Hold{}, err
 	}
-	return replicate.Hold{Restored: st.hold.Restored, ReturnedMS: st.hold.ReturnedMS, ReplacedMS: st.hold.ReplacedMS[at]}, nil
+	h, kept := st.hold, st.hold.Unlisted[at]
+	return replicate.Hold{Restored: h.Restored, RestoredMS: kept.RestoredMS, ReturnedMS: max(h.ReturnedMS, kept.ReturnedMS), ReplacedMS: h.ReplacedMS[at]}, nil
 }
 
 // PrepareSite must precede the registration of a site. replaced means that its name has stood for another store.
@@ -171,7 +180,8 @@ func (s *Service) CheckCaller(ctx context.Context, caller objects.Account) error
 }
 
 // checkSiteCall is MayServe for a call of failover.proto. The other store of a pair may be registered with a stored
-// key, so the calls pass with which it brings its role and its permissions.
+// key, so the calls pass with which it brings its role and its permissions. They do not after the restore of a backup,
+// whose keys may have been revoked long ago.
 func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, call string, message []byte) error {
 	if caller.HasConfiguredKey() {
 		return nil
@@ -188,6 +198,7 @@ func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, cal
 	var items sitepb.ItemsRequest
 	var apply sitepb.ApplyRequest
 	switch {
+	case st.fromBackup && st.hasOldPermissions():
 	case call == sitepb.CallRole && role.UnmarshalVT(message) == nil && st.role.active() && st.role.Peer == role.Store,
 		call == sitepb.CallItems && items.UnmarshalVT(message) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
 		call == sitepb.CallApply && apply.UnmarshalVT(message) == nil && st.role.isSecondaryOf(apply.Store):
@@ -242,6 +253,9 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 	}
 	if st.hasOldPermissions() {
 		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
+		if st.fromBackup {
+			reasons = append(reasons, fmt.Sprintf("If site %s uses another key for this store, it waits too. Confirm, or register this store there with its root credentials.", st.role.Site))
+		}
 	}
 	if len(st.hold.Dropped) > 0 {
 		reasons = append(reasons, fmt.Sprintf("Site %s took over without the last changes of this store, which may have revoked access. Repeat them at the primary: %s.", st.role.Site, join(st.hold.Dropped)))
@@ -250,10 +264,15 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 }
 
 // PlanHold lists what waits for a confirmation.
-func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error) {
+func (s *Service) PlanHold(ctx context.Context) (status.HoldPlan, error) {
+	plan, _, err := s.planHold(ctx)
+	return plan, err
+}
+
+func (s *Service) planHold(ctx context.Context) (plan status.HoldPlan, scope holdScope, err error) {
 	st, err := s.freshAuthority(ctx)
 	if err != nil {
-		return plan, err
+		return plan, scope, err
 	}
 	h := st.hold
 	plan.Reasons, err = s.holdReasons(ctx, st, func(all []string) string { return strings.Join(all, ", ") })
@@ -267,42 +286,27 @@ func (s *Service) PlanHold(ctx context.Context) (plan status.HoldPlan, err error
 		expiry, err = s.describeExpiry(ctx, accessShown)
 		plan.Reasons = append(plan.Reasons, expiry...)
 	}
-	if err == nil && (h.Restored || h.ReturnedMS != 0 || len(h.ReplacedMS) > 0) {
+	if err == nil && h.holdsChanges() {
 		err = s.cfg.Replication().ListHeld(ctx, &plan)
 	}
-	if len(plan.Reasons)+len(plan.Changes) > 0 {
-		listed := map[string]bool{}
-		for _, c := range plan.Changes {
-			listed[c.Bucket+" to "+c.Destination] = true
-		}
-		plan.Token = fmt.Sprintf("%s-%d", h.token(), len(listed))
-		if err == nil && (h.Restored || len(listed) > 0) {
-			err = s.warnUnlisted(ctx, &plan, listed)
-		}
+	if err != nil || len(plan.Reasons)+len(plan.Changes) == 0 {
+		return plan, scope, err
 	}
-	return plan, err
-}
-
-// warnUnlisted names the queues with changes of which a plan lists none. Only a sender finds out that a change is held,
-// and it cannot while its destination is down.
-func (s *Service) warnUnlisted(ctx context.Context, plan *status.HoldPlan, listed map[string]bool) error {
-	queues, err := s.cfg.Queues(ctx, "")
-	var unlisted []string
-	for _, q := range queues {
-		if name := q.Bucket + " to " + q.Destination(); !q.Drained() && !listed[name] {
-			unlisted = append(unlisted, name)
+	if h.Restored || len(plan.Changes) > 0 {
+		queues, err := s.cfg.Queues(ctx, "")
+		if err != nil {
+			return plan, scope, err
 		}
+		scope = scopeOf(plan.Changes, queues)
+		plan.Reasons = append(plan.Reasons, scope.warnings()...)
 	}
-	if len(unlisted) > 0 {
-		plan.Reasons = append(plan.Reasons, fmt.Sprintf("The list may be incomplete. A confirmation also releases any deletes among the unsent changes of: %s. "+
-			"If such a site is down, start it first.", strings.Join(unlisted, ", ")))
-	}
-	return err
+	plan.Token = fmt.Sprintf("%s-%d-%d", h.token(), len(scope.listed), len(scope.released))
+	return plan, scope, nil
 }
 
 // ConfirmHold releases what the plan with a token has listed. InvalidState: more is held now.
 func (s *Service) ConfirmHold(ctx context.Context, token string) error {
-	plan, err := s.PlanHold(ctx)
+	plan, scope, err := s.planHold(ctx)
 	if err != nil {
 		return err
 	}
@@ -312,13 +316,10 @@ func (s *Service) ConfirmHold(ctx context.Context, token string) error {
 			if token != plan.Token || !strings.HasPrefix(token, h.token()+"-") {
 				return refuse("nothing was changed, because the list of what waits has changed: repeat the command")
 			}
+			h.confirmSites(scope, s.cfg.Meta.NowMS())
 			// While all objects wait, the senders have not found the deletes among them for the plan.
 			if len(plan.Changes) > 0 && st.whyUnsent() == "" {
 				h.ReturnedMS = 0
-			}
-			for _, c := range plan.Changes {
-				at, _ := replication.Split(c.Destination)
-				delete(h.ReplacedMS, at)
 			}
 			h.Count, h.Restored, h.Outdated, h.Dropped = h.Count+1, false, false, nil
 			return t.Remove(sysstate.RestoreMarkKey)
@@ -343,7 +344,7 @@ func (t *holdTask) step(ctx context.Context) error {
 		t.token, t.since = h.token(), t.cfg.Now()
 		return nil
 	}
-	if !h.Restored && !h.Outdated && h.ReturnedMS == 0 && len(h.ReplacedMS) == 0 {
+	if !h.Outdated && !h.holdsChanges() {
 		return nil
 	}
 	rules, err := t.deletingRules(ctx)
@@ -376,9 +377,9 @@ func (h *holdRow) endDrained(behind []status.Replication) {
 	if len(behind) == 0 {
 		h.ReturnedMS = 0
 	}
-	for at := range h.ReplacedMS {
-		if !slices.ContainsFunc(behind, func(q status.Replication) bool { return q.Site == at }) {
-			delete(h.ReplacedMS, at)
-		}
+	drained := func(at string) bool {
+		return !slices.ContainsFunc(behind, func(q status.Replication) bool { return q.Site == at })
 	}
+	maps.DeleteFunc(h.ReplacedMS, func(at string, _ int64) bool { return drained(at) })
+	maps.DeleteFunc(h.Unlisted, func(at string, _ unlistedHold) bool { return drained(at) })
 }

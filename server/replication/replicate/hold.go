@@ -22,6 +22,8 @@ type Hold struct {
 	// Restored holds all of them, because the rules may have changed since the backup. The stores of a pair settle that
 	// between themselves.
 	Restored bool
+	// RestoredMS is when Restored was confirmed without a list for this site. It goes on for the earlier ones.
+	RestoredMS int64
 	// ReturnedMS is when this store learned that another site has taken over. It holds the earlier ones.
 	ReturnedMS int64
 	// ReplacedMS is when the site became another store. It holds the earlier deletes that name no store.
@@ -56,8 +58,9 @@ func (s *Source) Holds(ctx context.Context, key []byte, row *metapb.ObjectRow) (
 		return false, nil
 	}
 	changedMS := cmp.Or(row.RemovedMs, storage.NumberMS(storage.Seq(max(row.Seq, sync.GetHoldAt(), sync.GetBypassAt(), sync.GetAclAt()))))
+	restored := h.Restored || h.RestoredMS != 0 && changedMS <= h.RestoredMS
 	switch {
-	case h.Restored && !slices.ContainsFunc(replication.RulesTo(s.row.Replication, s.Destination), isMirrorRule):
+	case restored && !slices.ContainsFunc(replication.RulesTo(s.row.Replication, s.Destination), isMirrorRule):
 		return true, nil
 	case h.ReturnedMS != 0 && s.Home != nil && changedMS <= h.ReturnedMS+rangestate.AheadMaxMS:
 		return true, nil

@@ -122,6 +122,9 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 				continue
 			}
 			if len(r.GetFilter().GetTags()) == 0 {
+				if err := s.checkAuthor(ctx, bucket, r); err != nil {
+					return err
+				}
 				r.VersionDeletes, possible = new(true), true
 			}
 		}
@@ -130,6 +133,19 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 		}
 		return nil
 	})
+}
+
+// checkAuthor returns InvalidState if turning deletes on would restart a rule, by making the caller its author.
+func (s *Service) checkAuthor(ctx context.Context, bucket string, rule *metapb.ReplicationRule) error {
+	if rule.GetVersionDeletes() { // an unchanged rule keeps its author
+		return nil
+	}
+	err := s.cfg.Access.MaySend(ctx, bucket, rule, nil)
+	if errs.Is(err, errs.AccessDenied) {
+		return errs.Newf(errs.InvalidState, "replication", bucket, "nothing was changed, because this would restart the rule %q to %s, whose author has lost access: "+
+			"remove the rule, or put the bucket's rules again unchanged to become their author", rule.Id, replication.Destination(rule))
+	}
+	return err
 }
 
 func noRules(bucket string) error {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn/proto/sitepb"
 	"cairn/server/admin"
@@ -56,7 +57,7 @@ func TestRestoredStoreHoldsStoredKeysInEveryAPI(t *testing.T) {
 	})
 }
 
-func TestPrimaryWithAStoredRootKeyEndsTheHoldOfItsSecondary(t *testing.T) {
+func TestPrimaryWithAStoredRootKeyWaitsForItsRestoredSecondary(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
@@ -69,11 +70,12 @@ func TestPrimaryWithAStoredRootKeyEndsTheHoldOfItsSecondary(t *testing.T) {
 		w.west.addUser("ann", "docs")
 		w.west.root.do("PUT docs/k", "later")
 		w.heal()
+		w.east.confirmsPeer(stored)
 		stored.gets("GET docs/k", "later")
 	})
 }
 
-func TestSecondaryWithAStoredRootKeyEndsTheHoldOfItsPrimary(t *testing.T) {
+func TestSecondaryWithAStoredRootKeyWaitsForItsRestoredPrimary(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
@@ -84,7 +86,41 @@ func TestSecondaryWithAStoredRootKeyEndsTheHoldOfItsPrimary(t *testing.T) {
 		w.west.root.do("PUT docs/k", "later")
 		w.west.drain()
 		w.west.restore(saved)
+		w.west.confirmsPeer(stored)
 		stored.gets("GET docs/k", "later")
+	})
+}
+
+// confirmsPeer checks that the other store cannot end the hold with a stored key, and then confirms it.
+func (s *store) confirmsPeer(stored client) {
+	time.Sleep(time.Minute)
+	stored.rejects("GET docs/k", "", "cairn replication confirm")
+	s.do("replication confirm --yes", "it waits too")
+	time.Sleep(time.Minute)
+}
+
+func TestTurningDeletesOnRestartsNoRuleOfALostAuthor(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.west.root.makeBucket("docs")
+		for _, name := range []string{"active", "revoked", "disabled"} { // of a user and its bucket
+			w.west.root.makeBucket(name)
+			w.east.root.makeBucket(name)
+			key := w.west.addAdministrator(name)
+			w.west.as(key.AccessKey, key.SecretKey).do("PUT "+name+"?replication", "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Prefix></Prefix>"+
+				"<Status>Enabled</Status><Destination><Bucket>arn:aws:s3:east::"+name+"</Bucket></Destination></Rule></ReplicationConfiguration>")
+			if name == "revoked" {
+				w.west.do("user revoke --yes " + key.AccessKey)
+			}
+		}
+		w.west.do("user disable disabled")
+		w.west.do("replication deletes active on")
+		for _, bucket := range []string{"revoked", "disabled"} {
+			w.west.fails("replication deletes "+bucket+" on", "would restart the rule")
+			w.west.root.do("PUT "+bucket+"/k", "secret")
+			time.Sleep(20 * time.Second)
+			w.east.root.rejects("GET "+bucket+"/k", "", "NoSuchKey")
+		}
 	})
 }
 

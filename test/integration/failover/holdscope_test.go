@@ -35,7 +35,7 @@ func TestReturningPrimaryOpensNoLocalBucketToARevokedUser(t *testing.T) {
 	})
 }
 
-func TestHoldPlanNamesTheQueuesThatItCannotList(t *testing.T) {
+func TestReturningPrimaryKeepsTheDeletesThatItCannotList(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
@@ -54,7 +54,36 @@ func TestHoldPlanNamesTheQueuesThatItCannotList(t *testing.T) {
 		w.east.do("replication failover --force --yes")
 		w.heal()
 		time.Sleep(time.Minute)
-		w.west.do("replication confirm --plan", `"docs/k"`, "books to vault/books")
+		w.west.do("replication confirm --yes", `"docs/k"`, "books to vault/books", "another confirmation")
+		w.east.root.gets("GET docs/k", "NoSuchKey")
+		vault.start()
+		time.Sleep(2 * time.Minute)
+		vault.wantsCurrent("books/k", "copy")
+		w.west.do("replication confirm --yes", `"books/k"`)
+		vault.root.gets("GET books/k", "NoSuchKey")
+	})
+}
+
+func TestRestoredStoreKeepsTheDeletesThatItCannotList(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.backedUp("--deletes", "k", "later")
+		w.east.halt()
+		w.west.restore(w.west.backUp())
+		w.west.root.erase("docs", "k")
+		time.Sleep(time.Second)
+		w.west.do("replication confirm --yes", "another confirmation")
+		w.west.restart()
+		time.Sleep(time.Minute)
+		w.west.root.erase("docs", "later")
+		w.east.start()
+		time.Sleep(2 * time.Minute)
+		w.east.wantsVersions("later", 0)
+		w.east.wantsCurrent("docs/k", "last copy")
+		w.west.condition("replication-held", true)
+		w.west.do("replication confirm --yes", `"docs/k"`)
+		w.west.drain()
+		w.east.wantsVersions("k", 0)
 	})
 }
 
