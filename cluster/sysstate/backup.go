@@ -136,7 +136,7 @@ func Restored(k, value []byte, era cluster.Era, keepMS, relinkMS int64, set func
 	return set(k, value)
 }
 
-// RestoreMarkKey names the identity row that tells a restore from a recovery. Only its existence counts. It is removed
+// RestoreMarkKey names the identity row that tells a restore from a recovery. Package failover removes it
 // when the permissions of the backup may be used.
 const RestoreMarkKey = "history/restored"
 

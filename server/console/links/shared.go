@@ -2,24 +2,30 @@ package links
 
 import (
 	"context"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/cluster/sysstate"
 	"cairn/s3api/rows"
 )
 
-// SharedKeys returns a function that reports whether a link may open a key of a bucket. Links that do not work because
-// of their creators count too, because they may work again.
-func SharedKeys(ctx context.Context, meta rows.Meta, bucket string, now cluster.Time) (func(key string) bool, error) {
-	var all []Link
-	err := meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
+// Unexpired returns the links of all accounts that have not expired, whatever the state of their creators.
+func Unexpired(ctx context.Context, meta rows.Meta, now cluster.Time) (all []Link, err error) {
+	err = meta.Configuration(ctx, func(r sysstate.Reader) (err error) {
 		all, err = readLinks(rows.New(r, operation))
 		return err
 	})
+	return slices.DeleteFunc(all, func(l Link) bool { return now.Reached(l.Until) }), err
+}
+
+// SharedKeys returns a function that reports whether a link may open a key of a bucket. Links that do not work because
+// of their creators count too, because they may work again.
+func SharedKeys(ctx context.Context, meta rows.Meta, bucket string, now cluster.Time) (func(key string) bool, error) {
+	all, err := Unexpired(ctx, meta, now)
 	files, folders := map[string]bool{}, map[string]bool{}
 	for _, l := range all {
 		switch l.Normalize(); {
-		case l.Bucket != bucket || now.Reached(l.Until):
+		case l.Bucket != bucket:
 		case l.Folder:
 			folders[l.Key] = true
 		default:

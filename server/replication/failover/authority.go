@@ -54,6 +54,7 @@ type authority struct {
 	recorded   bool // there is a stalenessRow
 	supported  bool // the store's format has it
 	fromBackup bool // there is a row sysstate.RestoreMarkKey
+	settled    bool // see restoreMark
 }
 
 func readAuthority(t *rows.Tx) (*authority, error) {
@@ -71,8 +72,8 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 	if err := t.Load(sysstate.RestoreMarkKey, stalenessKey, holdKey); err != nil {
 		return nil, err
 	}
-	mark, err := rows.Get[struct{}](t, sysstate.RestoreMarkKey)
-	if st.fromBackup = mark != nil; err != nil {
+	mark, err := rows.Get[restoreMark](t, sysstate.RestoreMarkKey)
+	if st.fromBackup, st.settled = mark != nil, mark != nil && mark.Settled; err != nil {
 		return nil, err
 	}
 	row, err := rows.Get[stalenessRow](t, stalenessKey)

@@ -22,7 +22,7 @@
 //	history/hold          holdRow
 //	history/own           historyRow
 //	history/peers/STORE   peerRow
-//	history/restored      see sysstate.RestoreMarkKey
+//	history/restored      restoreMark
 //	history/strangers     peerRow
 //	homes/BUCKETID        homeRow
 //	mirror/local          localRow

@@ -8,15 +8,24 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/s3api/iam"
 	"cairn/s3api/rows"
+	"cairn/server/console/links"
 	"cairn/storage/errs"
 )
 
 // accessShown limits the users and the roles of an account that a plan names.
 const accessShown = 1000
 
+// restoreMark is the row sysstate.RestoreMarkKey.
+type restoreMark struct {
+	// Settled means that a pair has settled the permissions, so that only expiry waits, even if the pair ends.
+	Settled bool `json:"settled,omitempty"`
+}
+
 // awaitsAccessReview reports whether the store has the permissions of a backup, and no other store can correct them.
 // A recovery does not count: it usually loses nothing, and must bring the service back.
-func (st *authority) awaitsAccessReview() bool { return st.fromBackup && !st.role.active() }
+func (st *authority) awaitsAccessReview() bool {
+	return st.fromBackup && !st.settled && !st.role.active()
+}
 
 // endNeedlessAccessHold removes the mark of a restore if a pair has settled its permissions, or they grant nothing.
 // Settings that delete data always need a confirmation.
@@ -24,6 +33,11 @@ func (s *Service) endNeedlessAccessHold(ctx context.Context) error {
 	st, err := s.freshAuthority(ctx)
 	if err != nil || !st.fromBackup || st.hasOldPermissions() {
 		return err
+	}
+	if st.role.active() && !st.settled {
+		if err := rows.Change(ctx, s.cfg.Meta, operation, markSettled); err != nil {
+			return err
+		}
 	}
 	if expiry, err := s.describeExpiry(ctx, 1); err != nil || len(expiry) > 0 {
 		return err
@@ -34,6 +48,14 @@ func (s *Service) endNeedlessAccessHold(ctx context.Context) error {
 		}
 	}
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return t.Remove(sysstate.RestoreMarkKey) })
+}
+
+// markSettled sets restoreMark.Settled, unless a confirmation has removed the row meanwhile.
+func markSettled(t *rows.Tx) error {
+	if mark, err := rows.Get[restoreMark](t, sysstate.RestoreMarkKey); err != nil || mark == nil {
+		return err
+	}
+	return t.Put(sysstate.RestoreMarkKey, &restoreMark{Settled: true})
 }
 
 // describeAccess returns sentences about all that gives access to others than the accounts of the configuration. Each
@@ -50,6 +72,16 @@ func (s *Service) describeAccess(ctx context.Context, limit int) (lines []string
 		lines = append(lines, "The users of an LDAP directory can sign in.")
 	} else if !errs.Is(err, errs.NotFound) {
 		return nil, err
+	}
+	all, err := links.Unexpired(ctx, s.cfg.Meta, s.cfg.Meta.Time())
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range all[:min(len(all), limit)] {
+		lines = append(lines, fmt.Sprintf("Share link %s opens %q. You can revoke it in the console.", l.ID, l.Bucket+"/"+l.Key))
+	}
+	if len(all) > limit {
+		lines = append(lines, "There are further share links, which this list omits.")
 	}
 	shared, err := s.describeSharedBuckets(ctx, limit)
 	return append(lines, shared...), err

@@ -32,7 +32,10 @@ func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string
 		if len(b.Lifecycle.GetRules()) > 0 {
 			lines = append(lines, fmt.Sprintf("Bucket %s has lifecycle rules.", b.Name))
 		}
-		if b.History != nil {
+		if h := b.History; h.GetNextMs() != 0 {
+			lines = append(lines, fmt.Sprintf("The history of bucket %s is scheduled to shrink from %d to %d days on %s. To keep it, run 'cairn bucket history %[1]s --days %[2]d'.",
+				b.Name, h.Days, h.NextDays, time.UnixMilli(h.NextMs).UTC().Format(time.DateOnly)))
+		} else if h != nil {
 			lines = append(lines, fmt.Sprintf("The history of bucket %s has a period of %d days.", b.Name, b.History.Days))
 		}
 	}

@@ -1,11 +1,17 @@
 package failover
 
 import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
 	"strings"
 	"testing"
 	"time"
 
 	"cairn/cluster/netsim"
+	"cairn/server/config"
 	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 )
@@ -86,5 +92,71 @@ func TestRestoredStoreMirrorsNoUnconfirmedPermissions(t *testing.T) {
 		w.east.addRootKey()
 		w.east.restore(w.east.backUp())
 		w.east.fails("replication mirror west --yes", "first run 'cairn replication confirm'")
+	})
+}
+
+func TestRestoredShareLinkOfRootWaitsForTheConfirmation(t *testing.T) {
+	tier.Integration(t)
+	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+		s.cluster = func(cfg *config.Config) { cfg.ConsoleListen = s.node + ":9002" }
+		s.restart()
+		s.root.makeBucket("docs")
+		s.root.do("PUT docs/k", "secret")
+		jar, err := cookiejar.New(nil)
+		testkit.Must(s.T, err)
+		browse := func(method, path, body string) string {
+			r, err := http.NewRequestWithContext(s.Context(), method, "http://"+s.node+":9002/"+path, strings.NewReader(body))
+			testkit.Must(s.T, err)
+			r.Header.Set("X-Cairn-Console", "1")
+			browser := s.httpClient()
+			browser.Jar = jar
+			res, err := browser.Do(r)
+			testkit.Must(s.T, err)
+			defer res.Body.Close()
+			out, err := io.ReadAll(res.Body)
+			testkit.Must(s.T, err)
+			return string(out)
+		}
+		browse("POST", "api/session", fmt.Sprintf(`{"name":%q,"secret":%q}`, s.root.link.Site.AccessKey, s.root.link.Site.SecretKey))
+		created := browse("POST", "api/links", fmt.Sprintf(`{"bucket":"docs","key":"k","until":%q}`, time.Now().Add(time.Hour).Format(time.RFC3339)))
+		testkit.Must(s.T, says(created, "link/"))
+		var link struct{ ID, Path string }
+		testkit.Must(s.T, json.Unmarshal([]byte(created), &link))
+		s.restore(s.backUp())
+		time.Sleep(time.Minute)
+		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "Try again later"))
+		s.do("replication confirm --yes", "Share link "+link.ID)
+		testkit.Must(s.T, says(browse("GET", link.Path+"?as=save", ""), "secret"))
+	})
+}
+
+func TestPlanAfterARestoreNamesAPendingShorterHistory(t *testing.T) {
+	tier.Integration(t)
+	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+		s.root.makeBucket("docs")
+		s.do("bucket history docs --days 30")
+		s.do("bucket history docs --days 1")
+		s.restore(s.backUp())
+		s.shows("replication confirm --plan", "from 30 to 1 days", "'cairn bucket history docs --days 30'")
+		s.do("bucket history docs --days 30")
+		s.do("replication confirm --plan", "a period of 30 days")
+	})
+}
+
+func TestEndOfAPairDoesNotHoldSettledPermissionsAgain(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		w.west.do("bucket history docs --days 30")
+		key := w.west.addUser("ann", "docs")
+		ann := w.west.as(key.AccessKey, key.SecretKey)
+		w.west.drain()
+		w.west.restore(w.west.backUp())
+		time.Sleep(time.Minute)
+		w.west.do("replication mirror --stop --yes")
+		ann.do("GET docs", "")
+		w.west.do("replication confirm --plan", "delete nothing yet")
+		w.west.restore(w.west.backUp())
+		ann.rejects("GET docs", "", "cairn replication confirm")
 	})
 }
