@@ -107,7 +107,7 @@ func ShortfallOf(t *cluster.Topology, load placement.Load) (s Shortfall) {
 const uploadShare = 25
 
 // RewriteAwaitsSpace reports whether a group that has less parity than ClassDrives must keep its data for now. The plan
-// assumed that originals are freed, but a download or a snapshot of the file system can retain them. Repairs never wait.
+// assumed that originals are freed, but a download or a snapshot can retain them. Repairs never wait.
 func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluster.PG) bool {
 	needsRepair := func(id storage.DriveID) bool { return IsLeaving(t, id) || t.Drives[id].State == cluster.DriveRemoved }
 	if !placement.IsColder(pg.Class) || pg.Temporary || pg.Scheme.M == 0 || int(pg.Scheme.M) >= t.Protection.ClassDrives ||

@@ -82,7 +82,7 @@ func (r *revocationRows) identityKey() (*seal.Key, error) {
 	key, err := r.s.identityKey(r.t)
 	if errs.Is(err, errs.NotFound) {
 		key = seal.NewKey()
-		err = r.s.putIdentityKey(r.t, key)
+		err = r.s.putIdentityKey(r.t, &key)
 	}
 	if err == nil {
 		r.seals = &key

@@ -111,12 +111,12 @@ func (s *Service) IdentityKey(ctx context.Context) (key seal.Key, err error) {
 			return err
 		}
 		key = made
-		return s.putIdentityKey(t, made)
+		return s.putIdentityKey(t, &made)
 	})
 	return key, err
 }
 
-func (s *Service) putIdentityKey(t *rows.Tx, key seal.Key) error {
+func (s *Service) putIdentityKey(t *rows.Tx, key *seal.Key) error {
 	seals, err := s.seals()
 	if err != nil {
 		return err

@@ -43,12 +43,12 @@ func (v *visit) positionKey() (seal.Key, error) {
 	return sha256.Sum256([]byte(secret)), err
 }
 
-func sealPosition(key seal.Key, token string) string {
+func sealPosition(key *seal.Key, token string) string {
 	return base64.RawURLEncoding.EncodeToString(key.Seal([]byte(token), positionPurpose))
 }
 
 // openPosition reverses sealPosition. Any other text is the start of the folder.
-func openPosition(key seal.Key, text string) string {
+func openPosition(key *seal.Key, text string) string {
 	sealed, _ := base64.RawURLEncoding.DecodeString(text)
 	token, _ := key.Open(sealed, positionPurpose)
 	return string(token)

@@ -208,7 +208,7 @@ func (v *visit) serveFolderPage(below, after string) {
 		v.serveS3Error(err)
 		return
 	}
-	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: openPosition(key, after)}}
+	query := client.ListQuery{Prefix: prefix, Delimiter: "/", After: client.Position{Token: openPosition(&key, after)}}
 	l, size, err := v.list(query)
 	if err != nil {
 		v.serveS3Error(err)
@@ -253,7 +253,7 @@ func (v *visit) serveFolderPage(below, after string) {
 		fmt.Fprint(b, `<p class="quiet">This folder is empty.</p>`)
 	}
 	if l.Next != nil {
-		token := sealPosition(key, l.Next.Token)
+		token := sealPosition(&key, l.Next.Token)
 		fmt.Fprintf(b, `<p><a class="button" href="%s">More files</a></p>`, html.EscapeString("?p="+sigv4.EscapeQuery(below)+"&after="+token))
 	}
 	_ = b.Flush() // the client is gone
