@@ -244,18 +244,11 @@ const lifecycleRulesMax = 1000
 // makeLifecycle creates the lifecycle worker.
 func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.Options) {
 	day := c.LifecycleDay()
-	homes := c.Failover.Confirmer()
-	confirm := func(ctx context.Context, bucket string) error {
-		if err := c.Failover.MayExpire(ctx); err != nil {
-			return err
-		}
-		return homes.Confirm(ctx, bucket)
-	}
 	lc := lifecycle.Config{
 		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
 		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.classRests,
-		Opened:     func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
-		Confirm:    confirm,
+		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
+		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
 	}
 	if c.node != nil {

@@ -111,7 +111,9 @@ type Config struct {
 	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
 	// stored without compression. With an error, the data is moved as it is stored. nil: this is always so.
 	Opened func(ctx context.Context, h *objects.Held) (rewrite.Plane, error)
-	// Confirm returns an error if a bucket's home or rules may be outdated. Then no version of it expires. It may be nil.
+	// MayExpire returns an error while the rules may be outdated. Then they remove nothing. nil: they never are.
+	MayExpire func(context.Context) error
+	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires. nil: none can.
 	Confirm  func(ctx context.Context, bucket string) error
 	Topology func() *cluster.Topology
 	BirthMS  func() int64 // the last known range time: the birth time of chunks

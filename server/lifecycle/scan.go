@@ -223,10 +223,13 @@ func (w *Worker) isFinal() bool { return w.cfg.Topology().Format >= cluster.Form
 // ready returns the removals that can be carried out now. The others are at the end of the page.
 func (p *page) ready(ctx context.Context) []dueEnd {
 	confirm := sync.OnceValue(func() error { return p.w.cfg.Confirm(ctx, p.bucket.Name) })
+	mayExpire := sync.OnceValue(func() error { return p.w.cfg.MayExpire(ctx) })
 	var now, later []dueEnd
 	for _, d := range p.due {
 		var why error
 		switch what := d.entry.What; {
+		case p.w.cfg.MayExpire != nil && mayExpire() != nil:
+			why = mayExpire()
 		case what == metapb.ExpireEntry_NONCURRENT && !p.w.isFinal():
 			why = errNotFinal
 		case what != metapb.ExpireEntry_UPLOAD: // each site has its own uploads

@@ -297,7 +297,8 @@ func stateKinds() map[string]stateKind {
 		"identity x":     {garbled: "identity x/", missing: "x/"},
 		"identity kms/a": {garbled: "kms/a/", missing: "kms/a/"}, "identity kms/b": {garbled: "kms/b/", missing: "its data key cannot be decrypted"},
 		"identity kms/k": {garbled: "kms/k/", missing: "kms/k/"}, "identity kms/r": {garbled: "kms/ring", missing: "kms/ring"},
-		"identity usage": {garbled: "usage/", harmless: untraced},
+		"identity origins": {garbled: "identity origins/", missing: "origins/", all: true},
+		"identity usage":   {garbled: "usage/", harmless: untraced},
 
 		"system a": {elsewhere: "sysstate.TestCheck"}, "system i": {elsewhere: "identities"}, "system k": {elsewhere: "sysstate.TestCheck"}, "system m": {elsewhere: "sysstate.TestCheck"},
 		"system u": {elsewhere: "sysstate.TestCheck"},

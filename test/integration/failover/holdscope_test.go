@@ -191,7 +191,9 @@ func TestRestoredLifecycleRuleWaitsForTheConfirmation(t *testing.T) {
 		w.west.restart()
 		w.west.root.do("PUT docs", "")
 		w.west.root.do("PUT docs/k", "x")
-		w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"))
+		w.west.root.do("POST docs/open?uploads", "")
+		w.west.root.do("PUT docs?lifecycle", lifecycleRule("<Expiration><Days>1</Days></Expiration>"+
+			"<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>"))
 		saved := w.west.backUp()
 		w.west.root.do("DELETE docs?lifecycle", "")
 		time.Sleep(3 * day)
@@ -199,6 +201,7 @@ func TestRestoredLifecycleRuleWaitsForTheConfirmation(t *testing.T) {
 		w.west.wantsCurrent("docs/k", "x")
 		time.Sleep(3 * day)
 		w.west.wantsCurrent("docs/k", "x")
+		testkit.Must(w.T, says(w.west.root.do("GET docs?uploads", ""), "<Key>open</Key>"))
 		w.west.do("lifecycle status", "metadata was restored")
 		w.west.do("replication confirm --plan", "Bucket docs has lifecycle rules")
 		w.west.do("replication confirm --yes")
