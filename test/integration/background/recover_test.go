@@ -172,6 +172,7 @@ func TestRecoverForgets(t *testing.T) {
 		if rep := s.verify(false); !slices.ContainsFunc(rep.Problems, func(p status.Problem) bool { return p.Kind == verify.KindUnreferenced && p.Key == "late" }) {
 			t.Errorf("nobody finds what the forgotten write left: %+v", rep.Problems)
 		}
+		time.Sleep(5 * time.Minute) // an overdue scrub waits after a start
 		s.step(s.Repair.Scrub)
 		s.wantClean()
 		s.wantAll()

@@ -320,6 +320,7 @@ func advisedStates() []advised {
 			s.halt()
 			s.must(s.fs.RemoveTree(drive1(s)))
 			s.start()
+			time.Sleep(2 * time.Second) // status names the cause after the first check of the directory
 		}, last: func(s *advisedStore) { s.must(s.fs.MkdirAll(drive1(s), 0o755)) }},
 		{name: "node with another name", nodes: []string{"a1", "b1", "c1"}, words: true, cause: func(s *advisedStore) {
 			s.nodes["c1"].halt()

@@ -89,6 +89,8 @@ func untold() map[string]string {
 		"a secret URL needs the new data format":    upgrade,
 		"Too few drives have the label":             "it needs a store of an earlier release with media, and the command is that of TestFullSSDsStopOnlyTheirOwnClass",
 		". To start now, run 'cairn protect auto'":  "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit",
+		"so nothing expires yet":                    "TestRestoredLifecycleRuleWaitsForTheConfirmation follows it",
+		"is scheduled to shrink from":               "the command is that of the state 'shorter history'",
 		"first remove one with":                     "it needs a store at its limits: TestLimitsCountOnlyPresentNodesAndDrives",
 		"or lost in a recovery or restore":          salvage,
 		"was a member and has lost its data":        "TestWipedNodeNamesTheWayBack follows it",

@@ -119,7 +119,7 @@ func storeSentences(t *testing.T, told func(*machine, string)) {
 	r.send("PUT", "/photos?policy", `{"Version": "2012-10-17", "Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}}`)
 	denied, _ := r.s3("GET", "/photos/1", nil)
 	r.copy("REQUESTID", `<RequestId>(\w+)<`, string(denied))
-	for _, line := range []string{"cairn user delete backup --key OLDKEY", "cairn user revoke OLDKEY --plan", "cairn auth explain REQUESTID"} {
+	for _, line := range []string{"cairn user delete backup --key OLDKEY", "cairn user revoke OLDKEY --plan", "cairn user revoke OLDKEY --json --yes", "cairn auth explain REQUESTID"} {
 		told(r.machine, strings.NewReplacer(r.fills...).Replace(line))
 	}
 }
@@ -130,7 +130,8 @@ func mediaSentences(t *testing.T, told func(*machine, string)) {
 	r.begin(t)
 	r.mixedMedia()
 	defer r.end()
-	for _, line := range []string{"cairn media hdd STANDARD=ssd", "cairn protect drives=2", "cairn media STANDARD=any"} {
+	for _, line := range []string{"cairn media hdd STANDARD=ssd", "cairn protect drives=2", "cairn media STANDARD=any",
+		"cairn protect drives=1 --class STANDARD_IA --yes", "cairn protect drives=1 --class GLACIER --yes"} {
 		told(r.machine, line)
 		time.Sleep(time.Minute)
 	}
