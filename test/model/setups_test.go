@@ -22,7 +22,7 @@ func TestTwoHundredSetupsSurviveExactlyWhatStatusSays(t *testing.T) {
 
 func TestSetupsSurviveExactlyWhatStatusSays(t *testing.T) {
 	tier.Integration(t)
-	checkSetups(t, 1, 2, 6, 11, 27)
+	checkSetups(t, 1, 2, 6, 11, 14, 27)
 }
 
 // checkSetups runs the setups of some seeds, and requires every kind of loss among them.

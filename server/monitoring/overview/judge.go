@@ -58,6 +58,8 @@ type judge struct {
 	drives  map[storage.DriveID]*status.Drive
 	zones   map[string]cluster.Zone // by disk, for those that have a drive
 	places  map[placeKey]*loss.Place
+
+	withDataDirs facts // see includeColderClasses
 }
 
 type placeKey struct {

@@ -18,6 +18,7 @@ import (
 func AddProtection(e Evidence, s *status.Status) {
 	s.Redundancy.Unreadable += newJudge(e, s).unreadableGroups()
 	j := newJudge(e.withComingGroups(), s)
+	j.includeColderClasses()
 	s.Protection = j.protection(storage.Standard)
 	if len(s.Nodes) < 2 && s.Protection.Drives > 0 && slices.ContainsFunc(s.Groups, func(g status.Group) bool { return g.Voters == 2 }) {
 		s.Protection.Text += " After a failure while the server is stopped, the start may ask for 'cairn recover'."
@@ -34,6 +35,24 @@ func AddProtection(e Evidence, s *status.Status) {
 	}
 	j.addClasses(now &^ (otherClasses | shortfall))
 	j.addKeyRisks(now)
+}
+
+// includeColderClasses lets the sentence cover the colder classes, even without objects, if the disks of data
+// directories weaken them more than STANDARD. Placement does not know that such a disk stops all drives of a node.
+func (j *judge) includeColderClasses() {
+	if len(j.status.Nodes) < 2 || j.Topology.Protection.ClassDrives == 0 || len(j.Shortfall.Classes) > 0 {
+		return
+	}
+	const placed = sharedMachines | sharedDisks
+	survives := func(f facts, class storage.StorageClass) status.Tolerance {
+		return reported(j.tolerance(f, j.store(f, class)))
+	}
+	standard := survives(placed|dataDirs, storage.Standard)
+	for _, class := range []storage.StorageClass{storage.StandardIA, storage.Glacier} {
+		if lostTolerance(standard, survives(placed|dataDirs, class)) && !lostTolerance(standard, survives(placed, class)) {
+			j.Shortfall.Classes, j.withDataDirs = append(j.Shortfall.Classes, class), shortfall
+		}
+	}
 }
 
 // unreadableGroups returns the number of placement groups with objects that cannot be read until drives return. Data
@@ -159,7 +178,7 @@ func (j *judge) weaknesses() []weakness {
 		{len(r.Faults) > 0 || r.MoreFaults > 0 || s.Keys != nil && s.Keys.Missing != "", uncertainty, "Some metadata, keys or contents are damaged already."},
 		{len(s.Nodes) > 1, sharedMachines, "Some nodes share a machine, so they would fail together."},
 		{true, sharedDisks, j.sharedDisk()},
-		{len(s.Nodes) > 1, dataDirs, "A node has " + j.keyHolder() + " on the disk of a drive, and would stop with that disk."},
+		{len(s.Nodes) > 1, dataDirs | j.withDataDirs, "A node has " + j.keyHolder() + " on the disk of a drive, and would stop with that disk."},
 		{len(s.Usage.Classes) > 0 || len(j.Occupied) > 0, otherClasses, "Some objects are in a storage class that survives less than STANDARD."},
 		{len(j.Shortfall.Classes) > 0, shortfall, "The colder storage classes survive less than STANDARD."},
 		{len(j.Unrewritten) > 0, olderGroups, "Protection is reduced until older objects are rewritten for the current drives."},
