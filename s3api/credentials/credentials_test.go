@@ -166,7 +166,11 @@ func TestSessions(t *testing.T) {
 		t.Errorf("%+v", h.Account.Identity)
 	}
 	s.finds("another's token", u.AccessKey, other.Token, "InvalidToken")
-	s.finds("altered", u.AccessKey, u.Token[:9]+"A"+u.Token[10:], "InvalidToken")
+	letter := "A"
+	if u.Token[9] == 'A' {
+		letter = "B"
+	}
+	s.finds("altered", u.AccessKey, u.Token[:9]+letter+u.Token[10:], "InvalidToken")
 	s.finds("altered at its end", u.AccessKey, u.Token+"A", "InvalidToken")
 	s.finds("with the account's key", "OWNER", u.Token, "InvalidToken")
 	s.finds("with a user's key", "AKIAANN", u.Token, "InvalidToken")

@@ -33,8 +33,8 @@ func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string
 			lines = append(lines, fmt.Sprintf("Bucket %s has lifecycle rules.", b.Name))
 		}
 		if h := b.History; h.GetNextMs() != 0 {
-			lines = append(lines, fmt.Sprintf("The history of bucket %s is scheduled to shrink from %d to %d days on %s. To keep it, run 'cairn bucket history %[1]s --days %[2]d'.",
-				b.Name, h.Days, h.NextDays, time.UnixMilli(h.NextMs).UTC().Format(time.DateOnly)))
+			lines = append(lines, fmt.Sprintf("The history of bucket %s is scheduled to shrink from %d to %d days on %s. To keep it, run 'cairn bucket history %s --days %d'.",
+				b.Name, h.Days, h.NextDays, time.UnixMilli(h.NextMs).UTC().Format(time.DateOnly), b.Name, h.Days))
 		} else if h != nil {
 			lines = append(lines, fmt.Sprintf("The history of bucket %s has a period of %d days.", b.Name, b.History.Days))
 		}

@@ -111,7 +111,8 @@ func noDeletes(bucket string) error {
 
 // SetDeletes turns the replication of deletes of versions on or off, in all rules of a bucket that can have it.
 func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket string, on bool) error {
-	return s.changeRules(ctx, by, bucket, func(cfg *metapb.ReplicationConfig) error {
+	var stopped error // reported after the caller's own missing permissions
+	by, cfg, err := s.changedRules(ctx, by, bucket, func(cfg *metapb.ReplicationConfig) error {
 		if len(cfg.Rules) == 0 {
 			return noRules(bucket)
 		}
@@ -122,8 +123,8 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 				continue
 			}
 			if len(r.GetFilter().GetTags()) == 0 {
-				if err := s.checkAuthor(ctx, bucket, r); err != nil {
-					return err
+				if stopped == nil {
+					stopped = s.checkAuthor(ctx, bucket, r)
 				}
 				r.VersionDeletes, possible = new(true), true
 			}
@@ -133,6 +134,13 @@ func (s *Service) SetDeletes(ctx context.Context, by objects.Account, bucket str
 		}
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	if stopped != nil {
+		return stopped
+	}
+	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
 }
 
 // checkAuthor returns InvalidState if turning deletes on would restart a rule, by making the caller its author.
