@@ -160,17 +160,8 @@ func noRules(bucket string) error {
 	return errs.New(errs.NotFound, "replication", bucket, "the bucket has no enabled replication rule: add one with 'cairn replication add BUCKET SITE'")
 }
 
-// changeRules changes a copy of a bucket's rules, tests their destinations, and stores them. Of two concurrent changes,
-// the later one wins, as with PutBucketReplication.
-func (s *Service) changeRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) error {
-	by, cfg, err := s.changedRules(ctx, by, bucket, change)
-	if err != nil {
-		return err
-	}
-	return s.cfg.Objects.PutBucketReplication(ctx, by, bucket, cfg)
-}
-
-// changedRules returns the rules that changeRules stores, and the account that does it.
+// changedRules changes a copy of a bucket's rules, and tests their destinations. It returns them with the account that
+// stores them. Of two concurrent changes, the later one wins, as with PutBucketReplication.
 func (s *Service) changedRules(ctx context.Context, by objects.Account, bucket string, change func(*metapb.ReplicationConfig) error) (objects.Account, *metapb.ReplicationConfig, error) {
 	b, err := s.bucket(ctx, 0, bucket)
 	if err != nil {
