@@ -81,3 +81,14 @@ func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
 	go func() { free.Store(d.index.db.NewSnapshot() != nil) }() // closing it would wait for the manifest
 	eventually(t, "Pebble's mutex is free", free.Load)
 }
+
+func TestBubbleEndsAfterADriveHasAbandonedItsIndex(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		fs := newMem(t)
+		d := told(t, small(fs))
+		fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
+		if d.flushIndex(t.Context()) || d.Failed() == nil {
+			t.Fatal("want the drive to fail")
+		}
+	})
+}

@@ -50,17 +50,7 @@ func TestClusterSurvivesRandomDisasters(t *testing.T) {
 	}
 	for i := range n {
 		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
-			// Pebble blocks forever on a drive that failed, and a bubble panics over such goroutines.
-			ended := false
-			defer func() {
-				if r := recover(); r != nil && !(ended && strings.Contains(fmt.Sprint(r), "blocked goroutines remain")) {
-					panic(r)
-				}
-			}()
-			bubble.Test(t, func(t *testing.T) {
-				newDoomed(t, first+uint64(i)).run()
-				ended = true
-			})
+			bubble.Test(t, func(t *testing.T) { newDoomed(t, first+uint64(i)).run() })
 		})
 	}
 }

@@ -46,18 +46,7 @@ func TestDisasters(t *testing.T) {
 	}
 	for i := range n {
 		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
-			// Pebble blocks forever on a drive that failed (see raftlog.Engine), and a bubble panics over goroutines that are
-			// left. That panic says nothing of the store.
-			ended := false
-			defer func() {
-				if r := recover(); r != nil && !(ended && strings.Contains(fmt.Sprint(r), "blocked goroutines remain")) {
-					panic(r)
-				}
-			}()
-			bubble.Test(t, func(t *testing.T) {
-				newLife(t, first+uint64(i)).run()
-				ended = true
-			})
+			bubble.Test(t, func(t *testing.T) { newLife(t, first+uint64(i)).run() })
 		})
 	}
 }

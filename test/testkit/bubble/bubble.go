@@ -19,12 +19,25 @@ import (
 
 // Test runs f in a bubble, as synctest.Test does. Under the race detector, the entire process uses only one processor
 // until the last concurrent bubble has ended.
+//
+// Goroutines that are left at the end cause a panic, unless a failed drive has abandoned its Pebble in this bubble.
+// Whether that happens depends on what Pebble was doing at that moment, so no test that fails a drive can rule it out.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
 	if raceEnabled {
 		t.Cleanup(one.enter())
 	}
-	synctest.Test(t, f)
+	var name string
+	defer func() {
+		panicked := recover()
+		if err, ok := panicked.(error); panicked != nil && !(ok && leftGoroutines(err) && hasAbandonedPebble(name)) {
+			panic(panicked)
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		name = currentBubble()
+		f(t)
+	})
 }
 
 // processors manages the GOMAXPROCS of the process while bubbles run in it.

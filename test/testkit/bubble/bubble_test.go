@@ -48,3 +48,16 @@ func TestProcessorsComeBack(t *testing.T) {
 		t.Errorf("%d processors after the last bubble, %d before the first", n, before)
 	}
 }
+
+func TestLeakedGoroutinesCauseAPanic(t *testing.T) {
+	for name, leak := range map[string]func(){"channel": func() { <-make(chan int) }, "select": func() { select {} }} {
+		t.Run(name, func(t *testing.T) {
+			defer func() {
+				if err, ok := recover().(error); !ok || !leftGoroutines(err) {
+					t.Errorf("the bubble ended with %v, want a panic about its goroutine", err)
+				}
+			}()
+			Test(t, func(*testing.T) { go leak() })
+		})
+	}
+}

@@ -1,0 +1,31 @@
+package bubble
+
+import (
+	"fmt"
+	"regexp"
+	"runtime"
+	"strings"
+)
+
+// leftGoroutines reports whether a panic of synctest.Test says that the test has ended, but not all of its goroutines.
+func leftGoroutines(panicked error) bool {
+	return strings.Contains(panicked.Error(), "main bubble goroutine has exited but blocked goroutines remain")
+}
+
+// currentBubble returns the name that stack traces use for the bubble of the calling goroutine.
+func currentBubble() string {
+	header := make([]byte, 128)
+	return string(regexp.MustCompile(`synctest bubble \d+`).Find(header[:runtime.Stack(header, false)]))
+}
+
+// hasAbandonedPebble reports whether cairn has blocked a goroutine of a Pebble in the bubble. It does that on purpose,
+// and forever, if the drive fails during a change, because Pebble cannot handle the error.
+func hasAbandonedPebble(bubble string) bool {
+	const header = `\[select \(no cases\)[^\]]*, %s[\], ].*\n.*/(storage/drive|cluster/raftlog)\.`
+	for size := 1 << 20; ; size *= 2 {
+		stacks := make([]byte, size)
+		if n := runtime.Stack(stacks, true); n < size {
+			return regexp.MustCompile(fmt.Sprintf(header, bubble)).Match(stacks[:n])
+		}
+	}
+}
