@@ -28,7 +28,7 @@ type options struct {
 	Cairn     string `env:"CAIRN" help:"Binary of cairn. By default, it is built from this tree."`
 	Minio     string `env:"MINIO" help:"Binary of MinIO. Without it, only cairn is measured."`
 	Only      string `env:"ONLY" enum:",cairn,minio" default:"" help:"Measure only cairn or only minio."`
-	Disks     int    `env:"DISKS" enum:"6,12" default:"6" help:"Number of hard disks: 6 or 12."`
+	Disks     int    `env:"DISKS" enum:"6,8,12" default:"6" help:"Number of hard disks: 6, 8 or 12."`
 	Rounds    int    `env:"ROUNDS" default:"3" help:"Number of measurements of each row. The table shows the median."`
 	Rows      string `env:"ROWS" help:"Regular expression that selects rows by name."`
 	Counters  bool   `env:"COUNTERS" help:"Also show seeks, flushes, bytes, CPU time and peak memory."`
