@@ -2,7 +2,9 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
+	"math"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -195,10 +197,10 @@ func (c *condition) compare(e *evaluation, s string) outcome {
 }
 
 func (c *condition) read(s string) (v value, ok bool) {
-	var err error
 	switch c.kind {
 	case number:
-		v.number, err = strconv.ParseFloat(s, 64)
+		n, err := strconv.ParseFloat(s, 64)
+		return value{number: n}, err == nil && !math.IsNaN(n) // ParseFloat accepts "NaN", which has no order
 	case date:
 		v.at, ok = parseTime(s)
 		return v, ok
@@ -206,13 +208,13 @@ func (c *condition) read(s string) (v value, ok bool) {
 		v.network, ok = parseNetwork(s)
 		return v, ok
 	}
-	return v, err == nil
+	return v, true
 }
 
 func (c *condition) one(e *evaluation, want *value, s string, got *value) bool {
 	switch c.kind {
 	case number:
-		return c.ordered(compareFloats(got.number, want.number))
+		return c.ordered(cmp.Compare(got.number, want.number))
 	case date:
 		return c.ordered(got.at.Compare(want.at))
 	case address:
@@ -236,16 +238,6 @@ func (c *condition) text(e *evaluation, pattern []byte, s string) bool {
 		return bytes.EqualFold(pattern, []byte(s))
 	}
 	return string(pattern) == s
-}
-
-func compareFloats(a, b float64) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 func (c *condition) ordered(sign int) bool {

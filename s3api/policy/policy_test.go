@@ -70,6 +70,20 @@ func TestDecide(t *testing.T) {
 	}
 }
 
+// A client chooses the values of its tags, and "NaN" must not pass for a number within a limit.
+func TestNaNIsNoNumberInARequest(t *testing.T) {
+	r := Request{Action: "s3:PutObject", Bucket: "photos", Key: "a", Keys: keys{"s3:requestobjecttag/level": {"NaN"}}}
+	for _, comparison := range []string{"Equals", "NotEquals", "LessThan", "LessThanEquals", "GreaterThan", "GreaterThanEquals"} {
+		for effect, want := range map[string]Decision{"Allow": None, "Deny": Deny} {
+			p := parse(t, `{"Effect":"`+effect+`","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::photos/*",
+				"Condition":{"Numeric`+comparison+`":{"s3:RequestObjectTag/level":3}}}`)
+			if got, _ := says(p, &r); got != want {
+				t.Errorf("%s with Numeric%s: got %s, want %s", effect, comparison, got, want)
+			}
+		}
+	}
+}
+
 func TestConditions(t *testing.T) {
 	at := keys{"aws:sourceip": {"203.0.113.7"}, "aws:securetransport": {"false"}, "aws:currenttime": {"2026-12-21T10:00:00Z"}, "s3:max-keys": {"10"}, "s3:prefix": {"a/*"},
 		"s3:requestobjecttagkeys": {"Team", "Cost"}, "s3:existingobjecttag/Team": {"blue"}, "aws:useragent": {"Mozilla/5.0"}, "s3:versionid": {"no number"}}
