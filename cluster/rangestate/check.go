@@ -97,8 +97,8 @@ func holds(c *metapb.Conditions, row *metapb.ObjectRow) errs.Kind {
 		return 0
 	}
 	switch {
-	case len(c.IfMatch) > 0 && !listed(c.IfMatch, row.Etag),
-		listed(c.IfNoneMatch, row.Etag),
+	case len(c.IfMatch) > 0 && !MatchesETag(c.IfMatch, row.Etag),
+		MatchesETag(c.IfNoneMatch, row.Etag),
 		c.IfMatchModifiedMs != 0 && c.IfMatchModifiedMs/1000 != row.ModifiedMs/1000, // HTTP dates have whole seconds
 		c.HasMatchSize && c.IfMatchSize != int64(row.Size):
 		return errs.PreconditionFailed
@@ -106,7 +106,8 @@ func holds(c *metapb.Conditions, row *metapb.ObjectRow) errs.Kind {
 	return 0
 }
 
-func listed(etags []string, etag string) bool {
+// MatchesETag reports whether the list of an If-Match or If-None-Match condition selects an object with this ETag.
+func MatchesETag(etags []string, etag string) bool {
 	for _, e := range etags {
 		if e == "*" || e == etag {
 			return true

@@ -244,7 +244,7 @@ func checkRead(c Conditions, row *metapb.ObjectRow, now time.Time) (notModified 
 	failed := errs.New(errs.PreconditionFailed, "get", "", "")
 	switch {
 	case len(c.IfMatch) > 0:
-		if !etagListed(c.IfMatch, row.Etag) {
+		if !rangestate.MatchesETag(c.IfMatch, row.Etag) {
 			return false, failed
 		}
 	case !c.IfUnmodifiedSince.IsZero() && modified.After(c.IfUnmodifiedSince):
@@ -252,7 +252,7 @@ func checkRead(c Conditions, row *metapb.ObjectRow, now time.Time) (notModified 
 	}
 	switch {
 	case len(c.IfNoneMatch) > 0:
-		return etagListed(c.IfNoneMatch, row.Etag), nil
+		return rangestate.MatchesETag(c.IfNoneMatch, row.Etag), nil
 	case c.IfModifiedSince.After(now) && !c.IfModifiedSince.Equal(modified): // S3 ignores dates in the future. The clock that dated the object may be ahead
 	case !c.IfModifiedSince.IsZero() && !modified.After(c.IfModifiedSince):
 		return true, nil

@@ -335,21 +335,12 @@ func (s *Store) precheck(ctx context.Context, b Bucket, key storage.Key, c Condi
 		switch {
 		case len(c.IfMatch) > 0 && row == nil:
 			return errs.New(errs.NoSuchKey, "put", string(key), "")
-		case len(c.IfMatch) > 0 && !etagListed(c.IfMatch, row.Etag),
-			len(c.IfNoneMatch) > 0 && row != nil && etagListed(c.IfNoneMatch, row.Etag):
+		case len(c.IfMatch) > 0 && !rangestate.MatchesETag(c.IfMatch, row.Etag),
+			len(c.IfNoneMatch) > 0 && row != nil && rangestate.MatchesETag(c.IfNoneMatch, row.Etag):
 			return errs.New(errs.PreconditionFailed, "put", string(key), "")
 		}
 		return nil
 	})
-}
-
-func etagListed(list []string, etag string) bool {
-	for _, e := range list {
-		if e == "*" || e == etag {
-			return true
-		}
-	}
-	return false
 }
 
 // commitPut proposes the single command that makes a written object visible. b is current, ownedBy is the object's

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -88,20 +89,10 @@ func (w *world) someRows(rnd *rand.Rand) {
 	}
 	for u := range 10 {
 		key := storage.Key(fmt.Sprintf("%s/%02d", []string{"a", "b", "c"}[u%3], u*5))
-		i, _ := slices.BinarySearchFunc(w.rows, key+"\x00", func(e *entry, k storage.Key) int { return cmpKeys(e.key, k) })
+		i, _ := slices.BinarySearchFunc(w.rows, key+"\x00", func(e *entry, k storage.Key) int { return cmp.Compare(e.key, k) })
 		w.seq++
 		w.rows = slices.Insert(w.rows, i, &entry{key: key, upload: &metapb.UploadRow{Seq: w.seq, Nonce: w.seq, InitiatedMs: ago(), Bytes: 1000}})
 	}
-}
-
-func cmpKeys(a, b storage.Key) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 // someRules returns up to five rules that do not depend on each other's actions in the same round.

@@ -55,6 +55,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -194,29 +195,19 @@ func newPool(drives []cluster.Drive, keep func(cluster.Drive) bool) pool {
 		if len(a.drives) != len(b.drives) {
 			return len(b.drives) - len(a.drives)
 		}
-		return compare(a.name, b.name)
+		return cmp.Compare(a.name, b.name)
 	})
 	return p
 }
 
 func compareDrives(a, b cluster.Drive) int {
-	if c := compare(a.Node, b.Node); c != 0 {
+	if c := cmp.Compare(a.Node, b.Node); c != 0 {
 		return c
 	}
-	if c := compare(a.Path, b.Path); c != 0 {
+	if c := cmp.Compare(a.Path, b.Path); c != 0 {
 		return c
 	}
-	return compare(string(a.ID[:]), string(b.ID[:]))
-}
-
-func compare[T ~string](a, b T) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
+	return cmp.Compare(string(a.ID[:]), string(b.ID[:]))
 }
 
 // room returns the number of shards that fit if each zone takes at most q.

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"cairn/cluster"
@@ -35,7 +36,7 @@ func Voters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 		n, perZone = 3, 1
 	}
 	set := chooseSet(p, perZone, n, metadataRanks(drives), nil)
-	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return compare(a.Zone, b.Zone) })
+	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
 	for _, d := range set {
 		ids = append(ids, d.ID)
 	}
@@ -109,7 +110,7 @@ func LocalVoters(drives []cluster.Drive, want int) (ids []storage.DriveID) {
 		return Voters(drives, want)
 	}
 	set := chooseSet(p, max(1, 3-len(p.zones)), 2, metadataRanks(drives), nil)
-	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return compare(a.Zone, b.Zone) })
+	slices.SortStableFunc(set, func(a, b cluster.Drive) int { return cmp.Compare(a.Zone, b.Zone) })
 	return []storage.DriveID{set[0].ID, set[1].ID}
 }
 
