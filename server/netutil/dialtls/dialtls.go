@@ -2,10 +2,12 @@
 package dialtls
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 
 	"cairn/storage/textfile"
 )
@@ -68,6 +70,15 @@ func (c *Config) Client() (*tls.Config, error) {
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own.pair() }
 	}
 	return conf, nil
+}
+
+// Dialer returns a function that opens connections, without TLS if conf is nil. The server's certificate must name the
+// host of the address, unless conf has a ServerName.
+func Dialer(conf *tls.Config) func(ctx context.Context, network, address string) (net.Conn, error) {
+	if conf == nil {
+		return new(net.Dialer).DialContext
+	}
+	return (&tls.Dialer{Config: conf}).DialContext
 }
 
 func (c *Config) pair() (*tls.Certificate, error) {

@@ -214,7 +214,7 @@ type link struct {
 }
 
 func dial(ctx context.Context, c Config, secure *tls.Config) (*link, error) {
-	raw, err := connect(ctx, c, secure)
+	raw, err := dialtls.Dialer(secure)(ctx, "tcp", c.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -228,13 +228,6 @@ func dial(ctx context.Context, c Config, secure *tls.Config) (*link, error) {
 		return nil, errors.Join(err, ctx.Err())
 	}
 	return l, nil
-}
-
-func connect(ctx context.Context, c Config, secure *tls.Config) (net.Conn, error) {
-	if secure == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", c.Address)
-	}
-	return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", c.Address)
 }
 
 func open(raw net.Conn, c Config) (*link, error) {

@@ -177,7 +177,7 @@ func (d disconnected) Error() string {
 }
 
 func dial(ctx context.Context, c Config, secure *tls.Config) (*link, error) {
-	raw, err := connect(ctx, c, secure)
+	raw, err := dialtls.Dialer(secure)(ctx, "tcp", c.Address)
 	if err != nil {
 		return nil, err
 	}
@@ -217,13 +217,6 @@ func dial(ctx context.Context, c Config, secure *tls.Config) (*link, error) {
 		}
 	}
 	return l, nil
-}
-
-func connect(ctx context.Context, c Config, secure *tls.Config) (net.Conn, error) {
-	if secure == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", c.Address)
-	}
-	return (&tls.Dialer{Config: secure}).DialContext(ctx, "tcp", c.Address)
 }
 
 // bounded rejects packets that are longer than the limit that cairn has sent to the broker. The client would allocate

@@ -16,7 +16,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"time"
@@ -145,12 +144,8 @@ var errClosed = errors.New("redis: closed")
 func (a *appender) dial(ctx context.Context, to int) (*conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.conf.Timeout/time.Duration(len(a.conf.Addresses)))
 	defer cancel()
-	dial := (&net.Dialer{}).DialContext
-	if a.tls != nil {
-		dial = (&tls.Dialer{Config: a.tls}).DialContext // the expected name is the host of the address, unless one is configured
-	}
 	c, err := redigo.DialContext(ctx, "tcp", a.conf.Addresses[to],
-		redigo.DialContextFunc(dial), redigo.DialUsername(a.conf.User), redigo.DialPassword(a.conf.Password), redigo.DialDatabase(a.conf.DB))
+		redigo.DialContextFunc(dialtls.Dialer(a.tls)), redigo.DialUsername(a.conf.User), redigo.DialPassword(a.conf.Password), redigo.DialDatabase(a.conf.DB))
 	if err != nil {
 		return nil, err
 	}
