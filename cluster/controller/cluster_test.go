@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	mrand "math/rand/v2"
@@ -33,6 +32,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/rafttest"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -164,14 +164,12 @@ func (m *mesh) cut(how string, a, b []cluster.NodeID) {
 	}
 }
 
-// raftEnd is a process's multiraft.Transport.
-type raftEnd struct{ p *process }
-
-func (e raftEnd) to(ctx context.Context, env multiraft.Envelope) (multiraft.Transport, error) {
+// findReceiver is the process's rafttest.Transport.
+func (p *process) findReceiver(ctx context.Context, env multiraft.Envelope) (multiraft.Transport, error) {
 	for {
-		if node, ok := e.p.ctl.Resolve(env.Group, env.To); ok {
-			if p, err := e.p.n.m.reach(ctx, line{from: e.p, to: node}); err == nil {
-				return p.host.Transport(), nil
+		if node, ok := p.ctl.Resolve(env.Group, env.To); ok {
+			if to, err := p.n.m.reach(ctx, line{from: p, to: node}); err == nil {
+				return to.host.Transport(), nil
 			}
 		}
 		select {
@@ -182,69 +180,28 @@ func (e raftEnd) to(ctx context.Context, env multiraft.Envelope) (multiraft.Tran
 	}
 }
 
+// raftEnd gives heartbeats and votes a deadline.
+type raftEnd struct{ rafttest.Transport }
+
 func (e raftEnd) AppendEntries(ctx context.Context, env multiraft.Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
 	if multiraft.IsHeartbeat(req) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.AppendEntries(ctx, env, req)
+	return e.Transport.AppendEntries(ctx, env, req)
 }
 
 func (e raftEnd) RequestVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestVoteRequest) (*raft.RequestVoteResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.RequestVote(ctx, env, req)
+	return e.Transport.RequestVote(ctx, env, req)
 }
 
 func (e raftEnd) RequestPreVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestPreVoteRequest) (*raft.RequestPreVoteResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.RequestPreVote(ctx, env, req)
-}
-
-func (e raftEnd) InstallSnapshot(ctx context.Context, env multiraft.Envelope, req *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.InstallSnapshot(ctx, env, req, data)
-}
-
-func (e raftEnd) TimeoutNow(ctx context.Context, env multiraft.Envelope, term uint64) error {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return err
-	}
-	return to.TimeoutNow(ctx, env, term)
-}
-
-func (e raftEnd) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint64, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return 0, err
-	}
-	return to.ConfirmTerm(ctx, env)
-}
-
-func (e raftEnd) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return err
-	}
-	return to.ConfirmMerge(ctx, env, m)
+	return e.Transport.RequestPreVote(ctx, env, req)
 }
 
 // Propose and CreateReplica stand for the metadata plane's way over the network.
@@ -334,7 +291,7 @@ func (n *member1) config(p *process) Config {
 func (n *member1) start() error {
 	p := &process{n: n, addr: n.addr, rpc: services{}}
 	host, err := multiraft.New(multiraft.Config{
-		Node: n.id, NewStateMachine: NewStateMachine, Remote: raftEnd{p}, LogMemTableBytes: 256 << 10, StateMemTableBytes: 256 << 10,
+		Node: n.id, NewStateMachine: NewStateMachine, Remote: raftEnd{p.findReceiver}, LogMemTableBytes: 256 << 10, StateMemTableBytes: 256 << 10,
 	})
 	if err != nil {
 		return err

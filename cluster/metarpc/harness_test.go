@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
@@ -31,6 +29,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/rafttest"
 )
 
 // nodes is a test cluster: nodes n0, n1, ... with one drive each, in three zones. The first `voters` nodes have
@@ -148,7 +147,7 @@ func (c *nodes) newNode(i int) *node {
 		t.Fatal(err)
 	}
 	var err error
-	if a.host, err = multiraft.New(multiraft.Config{Node: a.id, NewStateMachine: newStateMachine, Remote: raftEnd{a}}); err != nil {
+	if a.host, err = multiraft.New(multiraft.Config{Node: a.id, NewStateMachine: newStateMachine, Remote: rafttest.Transport(a.findReceiver)}); err != nil {
 		t.Fatal(err)
 	}
 	a.drive = multiraft.Drive{ID: driveID(i), FS: fs, Dir: "d"}
@@ -315,14 +314,12 @@ func (c *nodes) follower(g cluster.GroupID) *node {
 	return nil
 }
 
-// raftEnd delivers a node's Raft messages by direct calls.
-type raftEnd struct{ a *node }
-
-func (e raftEnd) to(ctx context.Context, env multiraft.Envelope) (multiraft.Transport, error) {
+// findReceiver is the node's rafttest.Transport.
+func (a *node) findReceiver(ctx context.Context, env multiraft.Envelope) (multiraft.Transport, error) {
 	for {
-		for i, b := range e.a.c.all {
+		for i, b := range a.c.all {
 			for _, g := range []cluster.GroupID{cluster.SystemGroup, cluster.FirstRange} {
-				if replicaOn(g, i).ID == env.To && !e.a.c.isCut(b.id) && !e.a.c.isCut(e.a.id) {
+				if replicaOn(g, i).ID == env.To && !a.c.isCut(b.id) && !a.c.isCut(a.id) {
 					return b.host.Transport(), nil
 				}
 			}
@@ -333,62 +330,6 @@ func (e raftEnd) to(ctx context.Context, env multiraft.Envelope) (multiraft.Tran
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-}
-
-func (e raftEnd) AppendEntries(ctx context.Context, env multiraft.Envelope, req *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.AppendEntries(ctx, env, req)
-}
-
-func (e raftEnd) RequestVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestVoteRequest) (*raft.RequestVoteResponse, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.RequestVote(ctx, env, req)
-}
-
-func (e raftEnd) RequestPreVote(ctx context.Context, env multiraft.Envelope, req *raft.RequestPreVoteRequest) (*raft.RequestPreVoteResponse, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.RequestPreVote(ctx, env, req)
-}
-
-func (e raftEnd) InstallSnapshot(ctx context.Context, env multiraft.Envelope, req *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return nil, err
-	}
-	return to.InstallSnapshot(ctx, env, req, data)
-}
-
-func (e raftEnd) TimeoutNow(ctx context.Context, env multiraft.Envelope, term uint64) error {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return err
-	}
-	return to.TimeoutNow(ctx, env, term)
-}
-
-func (e raftEnd) ConfirmTerm(ctx context.Context, env multiraft.Envelope) (uint64, error) {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return 0, err
-	}
-	return to.ConfirmTerm(ctx, env)
-}
-
-func (e raftEnd) ConfirmMerge(ctx context.Context, env multiraft.Envelope, m cluster.Merge) error {
-	to, err := e.to(ctx, env)
-	if err != nil {
-		return err
-	}
-	return to.ConfirmMerge(ctx, env, m)
 }
 
 // ---- commands ----

@@ -16,6 +16,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
 
@@ -115,7 +116,7 @@ func TestPowerCutsWithPrefillLoseNoCommit(t *testing.T) {
 	}
 	data := func(index uint64) []byte { return bytes.Repeat([]byte{byte(index)}, int(index*7919%40000)) }
 	plainAndEncrypted(t, func(t *testing.T, over func(*vfsx.Mem) vfs.FS) {
-		rng := rand.New(rand.NewPCG(seed(t), 2))
+		rng := rand.New(rand.NewPCG(seed.Of(t), 2))
 		from := cut{fs: vfsx.NewMem()}
 		closeStore(t, open(t, over(from.fs), Options{}))
 		for _, commits := range []uint64{1, 1, 20, 1} {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +20,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/seed"
 )
 
 func open(t testing.TB, fs vfs.FS, o Options) *Store {
@@ -177,25 +176,6 @@ func (m *model) check(t *testing.T, v *View) {
 	}
 }
 
-// seed returns the seed for a test's random choices: always the same, or the value of CAIRN_SEED, which is a number or
-// "random".
-func seed(t testing.TB) uint64 {
-	t.Helper()
-	n := uint64(1)
-	switch s := os.Getenv("CAIRN_SEED"); s {
-	case "":
-	case "random":
-		n = rand.Uint64()
-	default:
-		var err error
-		if n, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatalf("CAIRN_SEED: %v", err)
-		}
-	}
-	t.Logf("CAIRN_SEED=%d", n)
-	return n
-}
-
 // Random operations on several views and on a model, with restarts and power failures in between. All acknowledged data
 // must exist.
 func TestAgainstModel(t *testing.T) {
@@ -216,7 +196,7 @@ func TestAgainstModelEncrypted(t *testing.T) {
 }
 
 func againstModel(t *testing.T, over func(*vfsx.Mem, *rand.Rand) vfs.FS) {
-	rng := rand.New(rand.NewPCG(seed(t), 1))
+	rng := rand.New(rand.NewPCG(seed.Of(t), 1))
 	fs := vfsx.NewMem()
 	s := open(t, over(fs, rng), Options{MemTableBytes: 128 << 10, Rotating: rng.IntN(2) == 0})
 	ids := []string{"g1-a", "g1-aa", "g2-\xff"}
