@@ -3,9 +3,15 @@
 package e2e
 
 import (
+	"bytes"
+	"fmt"
+	"io"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
 // TestAuditCost prints what a request costs the server in processor time with records of it, beside a server that makes
@@ -47,6 +53,30 @@ func TestAuditCost(t *testing.T) {
 		}
 		for i, way := range ways {
 			t.Logf("%s of 4 KiB, audit %s: takes %.1f us of CPU, %.3f", op, way, float64(cost[i].Microseconds())/(rounds*each), float64(cost[i])/float64(cost[0]))
+		}
+	}
+}
+
+// load puts or gets the objects of one client.
+func (p *process) load(op, bucket string, client, n int, body []byte) {
+	c := p.client()
+	for i := range n {
+		key := aws.String(fmt.Sprintf("%d/%d", client, i))
+		if op == "PUT" {
+			if _, err := c.PutObject(p.t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: key, Body: bytes.NewReader(body)}, unsignedPayload); err != nil {
+				p.t.Error(err)
+				return
+			}
+			continue
+		}
+		out, err := c.GetObject(p.t.Context(), &s3.GetObjectInput{Bucket: &bucket, Key: key})
+		if err == nil {
+			_, err = io.Copy(io.Discard, out.Body)
+			out.Body.Close()
+		}
+		if err != nil {
+			p.t.Error(err)
+			return
 		}
 	}
 }
