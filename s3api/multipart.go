@@ -199,7 +199,7 @@ func (q *request) completeInput() (*objects.CompleteInput, error) {
 	}
 	for _, p := range parts {
 		for _, name := range p.Unknown {
-			if asksForGuarantee(name) {
+			if isUnsafeToIgnore(name) {
 				return nil, xmlError(&s3xml.Unsupported{Element: errs.Clip(name)})
 			}
 			q.h.ignored.elements.log(q.h.cfg.Logger, "element", name, q.op.name)

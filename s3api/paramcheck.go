@@ -24,7 +24,7 @@ func (q *request) checkParams() error {
 		case q.misspelledSelector(p.name) != "":
 			return badValue(p.name, p.value, "The query parameter "+p.name+" is unknown. Write it as "+q.misspelledSelector(p.name)+".")
 		case p.name == q.op.sub, amz && q.hoisted, !amz && plainParam(p.name), protocolParam(p.name):
-		case q.mayChange() && p.value != "" && asksForGuarantee(p.name) && !harmlessParam(p) && q.r.Header.Get(p.name) != p.value:
+		case q.mayChange() && p.value != "" && isUnsafeToIgnore(p.name) && !harmlessParam(p) && q.r.Header.Get(p.name) != p.value:
 			return notImplementedParam(p.name)
 		case p.value != "": // a name alone is often a random text against caches, or a token
 			q.h.ignored.params.log(q.h.cfg.Logger, "parameter", p.name, q.op.name)

@@ -11,10 +11,10 @@ import (
 // Clients gain headers, parameters and elements faster than installed servers are upgraded. So cairn ignores a name
 // that it does not know, unless a success would then be untrue.
 
-// asksForGuarantee reports whether an unknown name belongs to a family that must not be ignored. A stem can occur
+// isUnsafeToIgnore reports whether an unknown name belongs to a family that must not be ignored. A stem can occur
 // anywhere, however the name separates its words. Short stems are also part of harmless words such as "block", so their
 // hyphens require the start or end of a word.
-func asksForGuarantee(name string) bool {
+func isUnsafeToIgnore(name string) bool {
 	words := appendWords(make([]byte, 0, 128), name)
 	joined := slices.DeleteFunc(append(make([]byte, 0, 128), words...), func(c byte) bool { return c == '-' })
 	for _, stem := range [...]string{
