@@ -122,7 +122,7 @@ func (s *Service) CheckResync(ctx context.Context, bucket, destination string, a
 	}
 	ctx, cancel := context.WithTimeout(ctx, resyncCheckTimeout)
 	defer cancel()
-	if _, err := s.State(ctx, b, destination); isOtherStore(err) {
+	if _, err := s.State(ctx, b, destination); site.IsOtherStore(err) {
 		return errs.Newf(errs.InvalidState, "replication", bucket, "nothing was changed, because %v", site.ErrOtherStore)
 	}
 	var plan status.MergePlan

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -57,11 +56,6 @@ func (p peer) checkStore(state *sitepb.BucketState) error {
 		return site.ErrOtherStore
 	}
 	return nil
-}
-
-// isOtherStore reports whether an error is site.ErrOtherStore, of this store or in the response of the other one.
-func isOtherStore(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "leads to another store than the registered one")
 }
 
 // transfer is a change with its version.

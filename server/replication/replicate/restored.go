@@ -174,7 +174,7 @@ func (c *currentComparison) judge(ctx context.Context, keys []*currentKey, diffe
 		case k.later || !c.exact && !(k.touched && covers(rules, k.key)):
 		case !cairn:
 			page.Only = append(page.Only, &metapb.VersionPos{Key: k.key})
-		case !c.looksEqual(k):
+		case !c.currentObjectsMatch(k):
 			diffs = append(diffs, Difference{Key: k.key})
 		}
 	}
@@ -187,7 +187,9 @@ func (c *currentComparison) judge(ctx context.Context, keys []*currentKey, diffe
 	return err
 }
 
-func (c *currentComparison) looksEqual(k *currentKey) bool {
+// currentObjectsMatch reports whether clients get the same object at both sites, or none. Unless the comparison is
+// exact, an object that no rule selects may be missing at the destination.
+func (c *currentComparison) currentObjectsMatch(k *currentKey) bool {
 	here, there := k.mine != nil && !k.mine.DeleteMarker, k.theirs != nil && !k.theirs.DeleteMarker
 	switch {
 	case k.mine.GetSeq() == k.theirs.GetSeq() && k.mine.GetNonce() == k.theirs.GetNonce():

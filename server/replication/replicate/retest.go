@@ -38,7 +38,7 @@ func (s *Service) TestedStatus(ctx context.Context, bucket string) ([]status.Rep
 			r.Error, r.ErrorSince = errorText(why), r.At
 		}
 		// The bucket that has acknowledged the changes is gone, and its successor will be scanned.
-		if e := (*site.Error)(nil); isOtherStore(why) || errors.As(why, &e) && (e.Code == "NoSuchBucket" || e.Code == "InvalidBucketState") {
+		if e := (*site.Error)(nil); site.IsOtherStore(why) || errors.As(why, &e) && (e.Code == "NoSuchBucket" || e.Code == "InvalidBucketState") {
 			r.Walking, r.CompleteUntil = true, time.Time{}
 		}
 	}
