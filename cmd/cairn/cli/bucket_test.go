@@ -57,7 +57,7 @@ func TestDeletingABucketWithOnlyHistoryNamesThePurge(t *testing.T) {
 	s.want(ExitOK, "bucket history photos --days 1", "")
 	store.send(t, client.Request{Method: "PUT", Key: "a"})
 	store.send(t, client.Request{Method: "DELETE", Key: "a"})
-	s.want(ExitFailed, "bucket delete photos --yes", "cairn bucket purge")
+	s.want(ExitFailed, "bucket delete photos --yes", "For a purge, see 'cairn bucket purge --help'")
 }
 
 func TestPublicAndPrivateChangeOnlyAnonymousAccess(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"cairn/storage"
+	"cairn/storage/repair"
 )
 
 func TestStuckText(t *testing.T) {
@@ -16,7 +17,8 @@ func TestStuckText(t *testing.T) {
 		t.Error(s)
 	}
 	all.Add(&StuckReport{1, "chunk 17", since.Add(time.Hour), "later"})
-	all.Add(&StuckReport{2, `bucket 1 key "a key" version seq 9`, since, "drive /mnt/disk1 is down"})
+	object := repair.Row{ID: repair.RowID{Bucket: 1, Key: "a key"}} // text parses its description
+	all.Add(&StuckReport{2, object.String(), since, "drive /mnt/disk1 is down"})
 	want := `3 repairs are failing. The oldest, of photos/"a key", has been failing since 2026-03-04 05:06 UTC: drive /mnt/disk1 is down`
 	if got := all.text(names); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
