@@ -128,7 +128,12 @@ type receiver struct {
 
 func newReceiver(t *testing.T) *receiver {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	return newReceiverAt(t, "127.0.0.1")
+}
+
+func newReceiverAt(t *testing.T, ip string) *receiver {
+	t.Helper()
+	l, err := net.Listen("tcp", ip+":0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -206,7 +206,7 @@ func (f *fleet) command(args ...string) (code int, stdout, stderr string) {
 		ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
 		cmd := exec.CommandContext(ctx, bin, append(slices.Clone(args), "--data-dir", m.data, "--admin-listen", m.admin)...)
 		var out, errOut bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &errOut
+		cmd.Stdout, cmd.Stderr, cmd.Env = &out, &errOut, commandEnv()
 		_ = cmd.Run()
 		cancel()
 		if cmd.ProcessState == nil {

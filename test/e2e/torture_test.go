@@ -81,11 +81,18 @@ func tortureDuration(t *testing.T) time.Duration {
 // startTortureCluster starts six nodes in three zones, and creates a bucket.
 func startTortureCluster(t *testing.T, s uint64) *torment {
 	t.Helper()
-	x := &torment{fleet: newFleet(t), t: t, rnd: rand.New(rand.NewPCG(s, 0)), began: time.Now(), ledger: torture.NewLedger(s)}
+	return startTortureClusterOf(t, s, build)
+}
+
+// startTortureClusterOf is startTortureCluster with another binary and more flags.
+func startTortureClusterOf(t *testing.T, s uint64, bin func() (string, error), extra ...string) *torment {
+	t.Helper()
+	x := &torment{fleet: newFleet(t, extra...), t: t, rnd: rand.New(rand.NewPCG(s, 0)), began: time.Now(), ledger: torture.NewLedger(s)}
 	x.wires = newWires(t)
 	for _, zone := range []string{"a", "b", "c"} {
 		for range 2 {
-			if m := x.add(zone, 1); len(x.all) == 0 {
+			m := x.add(zone, 1)
+			if m.runs(bin); len(x.all) == 0 {
 				x.init(m)
 			} else {
 				x.join(m)
@@ -316,7 +323,11 @@ func (x *torment) retireDrive() change {
 // replaceDrive loses a drive for good, and has an empty folder in its place.
 func (x *torment) replaceDrive() change {
 	x.whole()
-	m := x.all[x.rnd.IntN(len(x.all))]
+	return x.emptyDrive(x.all[x.rnd.IntN(len(x.all))])
+}
+
+// emptyDrive is replaceDrive for a given node. The store must have its full redundancy.
+func (x *torment) emptyDrive(m *member) change {
 	path := m.drives[x.rnd.IntN(len(m.drives))]
 	m.kill()
 	if err := errors.Join(os.RemoveAll(path), os.Mkdir(path, 0o755)); err != nil {
@@ -392,7 +403,10 @@ func (x *torment) client(ctx context.Context, id int, rnd *rand.Rand) {
 		switch n := rnd.IntN(10); {
 		case n < 6:
 			key := keyOf(id, rnd.IntN(keysEach))
-			x.ledger.Write(key, n < 1, g.name, func(body []byte) error { return x.write(g.client, key, body, rnd) })
+			x.ledger.Write(key, n < 1, g.name, func(body []byte) error {
+				_, err := x.write(g.client, key, body, rnd)
+				return err
+			})
 		default:
 			key := keyOf(rnd.IntN(writers), rnd.IntN(keysEach))
 			_ = x.ledger.Read(key, g.name, func() ([]byte, error) { return x.get(g.client, key) })
@@ -401,30 +415,40 @@ func (x *torment) client(ctx context.Context, id int, rnd *rand.Rand) {
 	}
 }
 
-// write puts a body, a large one now and then in parts, or deletes the key if there is none.
-func (x *torment) write(c *s3.Client, key string, body []byte, rnd *rand.Rand) error {
+// write puts a body, a large one now and then in parts, or deletes the key if there is none. It returns the new
+// version, if the bucket has versions.
+func (x *torment) write(c *s3.Client, key string, body []byte, rnd *rand.Rand) (version string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestIn)
 	defer cancel()
 	bucket, class := x.bucket, x.classOf(key)
 	if body == nil {
-		_, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key})
-		return err
+		out, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key})
+		if err != nil {
+			return "", err
+		}
+		return aws.ToString(out.VersionId), nil
 	}
 	if len(body) < 100_000 || rnd.IntN(2) == 0 {
-		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(body), StorageClass: class})
-		return err
+		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: bytes.NewReader(body), StorageClass: class})
+		if err != nil {
+			return "", err
+		}
+		return aws.ToString(out.VersionId), nil
 	}
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: &key, StorageClass: class})
 	if err != nil {
-		return err
+		return "", err
 	}
 	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &bucket, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(body)})
 	if err != nil {
-		return err
+		return "", err
 	}
-	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: &key, UploadId: up.UploadId,
+	out, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: &key, UploadId: up.UploadId,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{ETag: part.ETag, PartNumber: aws.Int32(1), ChecksumCRC32: part.ChecksumCRC32}}}})
-	return err
+	if err != nil {
+		return "", err
+	}
+	return aws.ToString(out.VersionId), nil
 }
 
 func (x *torment) get(c *s3.Client, key string) ([]byte, error) {

@@ -33,6 +33,7 @@ const (
 	wiredEnv  = "CAIRN_E2E_WIRED"   // set for the run of a test in a namespace
 	networkIn = "CAIRN_TORTURE_NET" // "namespaces", "simulated"; empty: namespaces where they can be made
 	subnet    = "10.231.78."
+	testIP    = subnet + "254" // where nodes reach the test
 )
 
 // wired has the calling test run once more, in a network namespace, and reports whether it did. False: this is that
@@ -106,7 +107,7 @@ func newWires(t *testing.T) *wires {
 	}
 	w := &wires{t: t, links: wan.New(1500), hosts: map[string]*wan.Host{}}
 	t.Cleanup(w.links.Close)
-	w.ip("link set lo up", "link add cairn0 type bridge", "addr add "+subnet+"254/24 dev cairn0", "link set cairn0 up")
+	w.ip("link set lo up", "link add cairn0 type bridge", "addr add "+testIP+"/24 dev cairn0", "link set cairn0 up")
 	return w
 }
 
