@@ -32,7 +32,7 @@ type Step struct {
 	Expected time.Duration // for planning; a step may take longer
 	Needs    []string
 	Paths    []string
-	Reason   string // why it is manual
+	Reason   string // why it is manual, or takes more than durationMax
 	Commands []string
 }
 
@@ -59,8 +59,8 @@ func Parse(text string) (*Table, error) {
 			return nil, fmt.Errorf("step %s must have both the gate changed and paths, or neither", s.Name)
 		case s.Gate == Manual && s.Reason == "":
 			return nil, fmt.Errorf("step %s is manual: add a line with the reason", s.Name)
-		case s.Gate != Manual && s.Expected > durationMax:
-			return nil, fmt.Errorf("step %s takes more than %v: split it", s.Name, durationMax)
+		case s.Reason == "" && s.Expected > durationMax:
+			return nil, fmt.Errorf("step %s takes more than %v: split it, or add a line with the reason", s.Name, durationMax)
 		}
 	}
 	return t, nil
