@@ -116,6 +116,31 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 	}
 }
 
+// An interrupted release check repeats a whole step, so long steps must remain the exception.
+func TestOnlyOneStepRunsTheSoakAndOnlyItIsLong(t *testing.T) {
+	const soak, dir, name = "cluster-soak", "test/e2e", "TestSoakLosesNothingAndLeaksNothing"
+	text, err := os.ReadFile(testkit.RepoPath(".ci", "steps"))
+	testkit.Must(t, err)
+	table, err := steps.Parse(string(text))
+	testkit.Must(t, err)
+	for _, step := range table.ForRelease() {
+		if step.Reason != "" && step.Name != soak {
+			t.Errorf("step %s has a reason to be long, want that only for %s: split it", step.Name, soak)
+		}
+	}
+	test, ok := testIndex{}.in(t, dir)[name]
+	if !ok {
+		t.Fatalf("%s has no %s", dir, name)
+	}
+	commands, err := stepCommands()
+	testkit.Must(t, err)
+	for _, c := range commands {
+		if got, want := c.selects(dir, test), c.step.Name == soak; got != want {
+			t.Errorf("step %s selects %s: got %t, want %t", c.step.Name, name, got, want)
+		}
+	}
+}
+
 // TestDesignRules and TestRemovalsFitTheCode rely on this.
 func TestEveryWayToLeaveCIIsRecognized(t *testing.T) {
 	index := testIndex{}
