@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing/iotest"
@@ -140,15 +141,17 @@ func (x *soak) cancelUploads(rnd *rand.Rand) {
 }
 
 // despiteFaults repeats a client's work until it succeeds. The clients retry requests themselves, so a failure is an
-// error of the test unless it overlaps a fault.
+// error of the test unless it overlaps a fault, or is one that checkError accepts.
 func (x *soak) despiteFaults(work func() error) (ok bool) {
+	// An upload that stalls for uploadDays is aborted by the lifecycle rule.
+	stalled := regexp.MustCompile(`ServiceUnavailable|service is unable|SlowDown|reduce your request rate|(?i:timeout)|NoSuchUpload`)
 	var err error
 	wait.Poll(3*changeMax, 5*time.Second, func() bool {
 		before := x.disruptions.Load()
-		if err = work(); err == nil || before%2 == 0 && before == x.disruptions.Load() {
+		if err = work(); err == nil || before%2 == 0 && before == x.disruptions.Load() && !stalled.MatchString(err.Error()) {
 			return true
 		}
-		x.note("retrying after a fault: %.300v", err)
+		x.note("retrying: %.300v", err)
 		return false
 	})
 	if err != nil {
