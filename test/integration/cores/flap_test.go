@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/proto/metapb"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -123,8 +124,8 @@ func TestFlappingNode(t *testing.T) {
 		if led > 0 {
 			t.Error("a node that comes and goes leads metadata")
 		}
-		if most := int64(flaps * 3 * len(copyBody(0))); wrote > most {
-			t.Errorf("%d bytes were written, %d at most were missed", wrote, most)
+		if most := flaps * 3 * metapb.SealedBytes(int64(len(copyBody(0))), true); wrote > most {
+			t.Errorf("%d bytes were written, want at most %d for three encrypted copies of each new object", wrote, most)
 		}
 		end(t, c)
 	})
