@@ -82,7 +82,7 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Closed, "")
 	}
 	defer ds.users.Leave()
-	if err := ds.acceptRollback(ds.starts.own.Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
+	if err := ds.acceptRollback(ds.starts.own.Load().Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
 		return err
 	}
 	out = slices.Clone(out)

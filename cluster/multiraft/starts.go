@@ -82,14 +82,20 @@ type seenRow struct {
 
 // starts is what a drive knows about starts, its own and those of other drives.
 type starts struct {
-	own     startRow // as of the current start
-	self    Start
+	own     atomic.Pointer[startRow]         // as of the current start
 	seen    atomic.Pointer[map[uint64]Start] // by Log: what is durably remembered about other drives
-	meeting lock                             // held to change seen
+	meeting lock                             // held to change own or seen
 
 	refused atomic.Pointer[errs.Error] // set once the drive is rejected and must not act any more
 	once    sync.Once                  // for shutOut
 	told    sync.Once                  // for informing the owner
+}
+
+// self returns the drive's current start.
+func (s *starts) self() Start { return s.own.Load().current() }
+
+func (r *startRow) current() Start {
+	return Start{Log: r.Log, Count: r.Count, Mark: r.Marks[len(r.Marks)-1]}
 }
 
 // beginStart counts this start of the drive. log is the ID of the pairing of its stores, which is different for each
@@ -99,29 +105,29 @@ func (ds *driveStore) beginStart(log string) error {
 	if err != nil {
 		return errs.Wrap(errs.Corrupt, "multiraft.start", ds.d.Dir, err)
 	}
-	s := &ds.starts
+	s, own := &ds.starts, &startRow{}
 	s.meeting = make(lock, 1)
 	row, err := ds.log.Meta(startName)
 	if err == nil && row != nil {
-		err = parseRow(row, &s.own)
+		err = parseRow(row, own)
 	}
 	if err != nil {
 		return err
 	}
-	if s.own.Log != id {
-		s.own = startRow{Format: rowFormat, Log: id}
+	if own.Log != id {
+		own = &startRow{Format: rowFormat, Log: id}
 	}
-	s.own.Count++
-	s.own.Marks = append(s.own.Marks, rand.Uint64())
-	s.own.Marks = s.own.Marks[max(0, len(s.own.Marks)-marksMax):]
-	s.self = Start{Log: id, Count: s.own.Count, Mark: s.own.Marks[len(s.own.Marks)-1]}
-	if err := ds.loadCheckpoints(); err != nil {
+	own.Count++
+	own.Marks = append(own.Marks, rand.Uint64())
+	own.Marks = own.Marks[max(0, len(own.Marks)-marksMax):]
+	if err := ds.loadCheckpoints(own); err != nil {
 		return err
 	}
-	if s.own.Refused != "" && !ds.d.IgnoreRefusal {
-		s.refused.Store(ds.refusal(s.own.Refused))
+	s.own.Store(own)
+	if own.Refused != "" && !ds.d.IgnoreRefusal {
+		s.refused.Store(ds.refusal(own.Refused))
 	}
-	if err := ds.log.SetMeta(startName, encodeRow(s.own)); err != nil {
+	if err := ds.log.SetMeta(startName, encodeRow(own)); err != nil {
 		return err
 	}
 	rows, err := ds.log.MetaPrefix(seenPrefix)
@@ -140,14 +146,27 @@ func (ds *driveStore) beginStart(log string) error {
 	return nil
 }
 
+// changeStart durably changes what the drive knows about its own starts.
+func (ds *driveStore) changeStart(change func(*startRow)) error {
+	ds.starts.meeting.Lock()
+	defer ds.starts.meeting.Unlock()
+	row := *ds.starts.own.Load()
+	change(&row)
+	err := ds.log.SetMeta(startName, encodeRow(row))
+	if err == nil {
+		ds.starts.own.Store(&row)
+	}
+	return err
+}
+
 // remembers returns what the drive remembers about another one, or the zero Start.
 func (ds *driveStore) remembers(log uint64) Start { return (*ds.starts.seen.Load())[log] }
 
 // contradicts returns why a start that others remember of this drive shows that the drive was set back, or "" if it
 // does not.
 func (ds *driveStore) contradicts(s Start) string {
-	own := &ds.starts.own
-	if s.Log != own.Log || s == ds.starts.self {
+	own := ds.starts.own.Load()
+	if s.Log != own.Log || s == own.current() {
 		return ""
 	}
 	at := len(own.Marks) - 1 - int(own.Count-s.Count)
@@ -231,9 +250,7 @@ func (ds *driveStore) shutOut(why string, permanently bool) {
 		} else if ds.users.Enter() {
 			go func() {
 				defer ds.users.Leave()
-				row := ds.starts.own
-				row.Refused = why
-				if err := ds.log.SetMeta(startName, encodeRow(row)); err != nil {
+				if err := ds.changeStart(func(row *startRow) { row.Refused = why }); err != nil {
 					ds.h.driveLogger(ds.d).Warn("failed to record on the drive that it is rejected, the next start will detect it again", "err", err)
 				}
 				ds.tellRefused()
@@ -290,7 +307,7 @@ func meetingOf(err error) (m cluster.Meeting, ok bool) {
 
 // hears returns an error for a message that is not between the current starts of both sides.
 func (r *replica) hears(ctx context.Context, e *Envelope) error {
-	if e.By.Log == 0 || e.For == r.ds.starts.self && e.By == r.ds.remembers(e.By.Log) {
+	if e.By.Log == 0 || e.For == r.ds.starts.self() && e.By == r.ds.remembers(e.By.Log) {
 		return nil
 	}
 	ds := r.ds
@@ -307,7 +324,7 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 	if !ds.compareCheckpoint(Checkpoint{Start: e.For, Number: e.ForCheckpoint}) {
 		return errGone(opMeeting, r.id)
 	}
-	m := cluster.Meeting{Mine: ds.starts.self}
+	m := cluster.Meeting{Mine: ds.starts.self()}
 	known, last := ds.remembers(e.By.Log), ds.lastKnownBeside(e.By)
 	if known != e.By && (last.Start == Start{} || e.By.Count > last.Start.Count && e.Before == last.Start) {
 		if m.Twice = last.Start.Log != 0 && r.runs(ctx, e.From, last.Start); !m.Twice {
@@ -407,7 +424,7 @@ func (ds *driveStore) meetHere() {
 	if ds.isRefused() != nil {
 		return
 	}
-	if ds.starts.own.Unrecorded {
+	if ds.starts.own.Load().Unrecorded {
 		ds.reportRollback("an old image of it was put back, and a recovery has accepted it", true)
 	}
 	for _, o := range ds.h.openDrives() {
@@ -421,7 +438,7 @@ func (ds *driveStore) meetHere() {
 			ds.h.spawn(func() { // in the background, so that a drive that hangs blocks nothing; the first message does the same
 				ctx, cancel := context.WithTimeout(context.Background(), closePatience)
 				defer cancel()
-				other := pair[1].starts.self
+				other := pair[1].starts.self()
 				_ = pair[0].remember(ctx, pair[0].remembers(other.Log), other)
 			})
 		}
@@ -431,7 +448,7 @@ func (ds *driveStore) meetHere() {
 // compareWithMemoryOf reports whether the drive may still act, given what another one remembers of it.
 func (ds *driveStore) compareWithMemoryOf(o *driveStore) bool {
 	witnessed := o.witnessedOf(ds.d.ID)
-	switch why := ds.contradicts(o.remembers(ds.starts.self.Log)); {
+	switch why := ds.contradicts(o.remembers(ds.starts.self().Log)); {
 	case why == "":
 	case ds.d.Pair || witnessed.Sole:
 		ds.reportRollback(why, witnessed.Sole)

@@ -262,7 +262,7 @@ var (
 // none now.
 func (t *trans) route(id raft.ServerID) (*way, Envelope) {
 	r := t.r
-	e := Envelope{Group: r.g.id, From: r.id, To: cluster.ReplicaID(id), By: r.ds.starts.self}
+	e := Envelope{Group: r.g.id, From: r.id, To: cluster.ReplicaID(id), By: r.ds.starts.self()}
 	if log := r.places.get(e.To); log != 0 {
 		e.For = r.ds.remembers(log)
 	}
