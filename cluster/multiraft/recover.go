@@ -46,7 +46,13 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 // Recover may be repeated after any error; if the group is already recovered, it changes nothing. Errors: NotFound (no
 // such replica runs here), Conflict (the group has a leader, or the replica is empty), DriveFailed, Unavailable,
 // Closed.
+//
+// All other processes that remain must be called with an empty id afterwards. They only learn of the recovery.
 func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+	if id == "" {
+		h.PutOut(g, out)
+		return h.renewStarts(ctx)
+	}
 	h.awaitNoLeader(ctx, id)
 	return h.recover(ctx, g, id, out, commands, false)
 }
@@ -82,6 +88,9 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Closed, "")
 	}
 	defer ds.users.Leave()
+	if err := h.renewStarts(ctx); err != nil {
+		return err
+	}
 	if err := ds.acceptRollback(ds.starts.own.Load().Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
 		return err
 	}

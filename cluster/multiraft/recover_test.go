@@ -170,3 +170,45 @@ func TestRecoverHistories(t *testing.T) {
 		})
 	}
 }
+
+// The image remains in a recovery of another group, so only its new start protects it.
+func TestLostProcessDoesNotRejectAnImageThatARecoveryHasKept(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := newTrio(t, Config{})
+		defer o.close()
+		const kept = 0
+		o.checkpoint()
+		image := o.cells[kept].fs.KillClone()
+		for seed := range uint64(3) {
+			o.restart(kept, seed)
+			o.propose("missing on the image")
+			o.checkpoint()
+		}
+		putBack := func() {
+			o.part([2]int{kept, 1}, [2]int{kept, 2})
+			o.cells[kept].fs = image.KillClone()
+			o.restart(kept, 1)
+		}
+		wantRejections := func(want int, when string) {
+			t.Helper()
+			o.part()
+			time.Sleep(time.Minute)
+			if told := o.cells[kept].told(kept); len(told) != want {
+				t.Fatalf("%s, the owner of the drive got %v, want %d rejections", when, told, want)
+			}
+		}
+		putBack()
+		o.cells[kept].checkpoint()
+		if err := o.cells[kept].h.Recover(t.Context(), 2, "", nil); err != nil {
+			t.Fatal(err)
+		}
+		renewed := o.cells[kept].h.Checkpoints()
+		o.restart(kept, 2)
+		o.cells[kept].h.CompareCheckpoints(renewed)
+		wantRejections(0, "after the recovery and a power cut")
+		o.propose("after")
+		o.checkpoint()
+		putBack()
+		wantRejections(1, "after another rollback")
+	})
+}

@@ -16,6 +16,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 )
 
 // A drive that was set back, for example to an old image, has forgotten votes and entries on which others rely. raft
@@ -43,6 +44,9 @@ import (
 // started, it informs the others immediately, while it grants no votes yet (Config.VoteHold). So they can object first,
 // and will remember the start. Counting starts cannot detect an image that was taken during the drive's last start:
 // checkpoints.go does that.
+//
+// A recovery may continue with old images, because it gives up the only nodes that know better. These must not get the
+// images rejected if they return. So each remaining drive begins a start that is later than any that they can remember.
 
 // Start identifies one start of a drive.
 type Start = cluster.DriveStart
@@ -157,6 +161,43 @@ func (ds *driveStore) changeStart(change func(*startRow)) error {
 		ds.starts.own.Store(&row)
 	}
 	return err
+}
+
+// renewStarts gives the drives of a cluster node new starts, after which no earlier start counts against them. A drive
+// that cannot store its start fails. Error: Unavailable.
+func (h *Host) renewStarts(ctx context.Context) error {
+	for _, ds := range h.openDrives() {
+		if h.cfg.Remote == nil || ds.isRefused() != nil || !ds.users.Enter() {
+			continue
+		}
+		done := make(chan struct{})
+		go func() { // a drive that hangs blocks the caller only until it is dropped
+			defer close(done)
+			defer ds.users.Leave()
+			ds.renewStart(ctx)
+		}()
+		select {
+		case <-done:
+		case <-ds.failed:
+		case <-ds.closing:
+		case <-ctx.Done():
+		}
+	}
+	return errs.Wrap(errs.Unavailable, "multiraft.start", "", ctx.Err())
+}
+
+func (ds *driveStore) renewStart(ctx context.Context) {
+	c := &ds.checkpoints
+	for !c.writing.CompareAndSwap(false, true) { // that checkpoint would be stored for the old start, and witnessed for the new one
+		if !retry.Sleep(ctx, 10*time.Millisecond) {
+			return
+		}
+	}
+	defer c.writing.Store(false)
+	_ = ds.changeStart(func(row *startRow) {
+		row.Count = max(row.Count+1, uint64(ds.h.nowMS())) // the time, because the same image may be recovered twice
+		row.Marks, row.Checkpoints = []uint64{rand.Uint64()}, []uint64{c.latest()}
+	})
 }
 
 // remembers returns what the drive remembers about another one, or the zero Start.
