@@ -165,6 +165,7 @@ func copiesToWire(all map[cluster.GroupID]lineage.Copy) (out []*nodepb.MetadataC
 		out = append(out, &nodepb.MetadataCopy{
 			Group: uint64(g), Replicas: convertAll[string](c.Replicas), Bans: convertAll[string](c.Bans),
 			Restored: uint64(c.Lineage.Restored), Recoveries: c.Lineage.Recoveries, Serves: c.Serves, Unshared: c.Unshared,
+			Provisional: c.Lineage.Provisional, Members: convertAll[string](c.Members),
 		})
 	}
 	return out
@@ -176,7 +177,8 @@ func CopiesFromWire(all []*nodepb.MetadataCopy) map[cluster.GroupID]lineage.Copy
 	for _, c := range all[:min(len(all), replicasMax)] {
 		out[cluster.GroupID(c.Group)] = lineage.Copy{
 			Replicas: convertAll[cluster.ReplicaID](c.Replicas), Bans: convertAll[cluster.ReplicaID](c.Bans),
-			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries}, Serves: c.Serves, Unshared: c.Unshared,
+			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries, Provisional: c.Provisional},
+			Members: convertAll[cluster.ReplicaID](c.Members), Serves: c.Serves, Unshared: c.Unshared,
 		}
 	}
 	return out

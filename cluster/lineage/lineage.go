@@ -13,18 +13,30 @@ import (
 const recoveriesMax = 256
 
 // Lineage lists the recoveries that have led to a replica. A new replica inherits it with its first snapshot. The zero
-// value belongs to a group that was never recovered or restored, or only before format 5.
+// value belongs to a group that was never recovered or restored, or only by releases before 0.5.0.
 type Lineage struct {
 	Restored   cluster.Era       `json:"restored,omitempty"`   // that began with the last step, if that restored a backup
 	Recoveries []uint64          `json:"recoveries,omitempty"` // unique IDs, also of restores, each after those that it replaced
 	Survivor   cluster.ReplicaID `json:"survivor,omitempty"`   // with which the last recovery continued
 	Era        cluster.Era       `json:"era,omitempty"`        // of the store when this group was last recovered
+
+	// Provisional is Recoveries before format 5. An earlier release does not pass it on, so a replica without it may still
+	// be a descendant. Only the group's leader can tell: see Copy.Members.
+	Provisional []uint64 `json:"provisional,omitempty"`
 }
 
 // After returns the lineage of a replica that has l and is recovered.
 func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID, era cluster.Era) Lineage {
-	kept := l.Recoveries[max(0, len(l.Recoveries)-recoveriesMax+1):]
-	return Lineage{0, append(slices.Clone(kept), recovery), survivor, era}
+	return Lineage{Recoveries: extend(l.Recoveries, recovery), Survivor: survivor, Era: era}
+}
+
+// AfterProvisional is After before format 5.
+func (l Lineage) AfterProvisional(recovery uint64, era cluster.Era) Lineage {
+	return Lineage{Provisional: extend(l.Provisional, recovery), Era: era}
+}
+
+func extend(recoveries []uint64, next uint64) []uint64 {
+	return append(slices.Clone(recoveries[max(0, len(recoveries)-recoveriesMax+1):]), next)
 }
 
 // Restore returns the lineage of a replica that is created from a backup. It descends only from the copies that the
@@ -41,12 +53,24 @@ func Restore(id uint64, era cluster.Era, found ...Lineage) Lineage {
 	return l
 }
 
+// RestoreProvisional is Restore before format 5. It descends from no other recovery.
+func RestoreProvisional(id uint64, era cluster.Era) Lineage {
+	return Lineage{Restored: era, Provisional: []uint64{id}, Era: era}
+}
+
 // Last returns the ID of the last recovery, which identifies the history, or 0.
-func (l Lineage) Last() uint64 {
-	if len(l.Recoveries) == 0 {
+func (l Lineage) Last() uint64 { return last(l.Recoveries) }
+
+func last(recoveries []uint64) uint64 {
+	if len(recoveries) == 0 {
 		return 0
 	}
-	return l.Recoveries[len(l.Recoveries)-1]
+	return recoveries[len(recoveries)-1]
+}
+
+// Equal reports whether the same recovery has led to both.
+func (l Lineage) Equal(o Lineage) bool {
+	return l.Last() == o.Last() && last(l.Provisional) == last(o.Provisional)
 }
 
 // DescendsFrom reports whether a recovery or restore has replaced o by l, directly or not.
@@ -59,6 +83,7 @@ type Copy struct {
 	Replicas []cluster.ReplicaID // that have rows and are not banned, sorted; may be empty
 	Lineage  Lineage             // of Replicas
 	Bans     []cluster.ReplicaID // replicas that recoveries have given up by name, in any format
+	Members  []cluster.ReplicaID // of the group, if the copy leads it and has a provisional lineage
 
 	Unshared  bool  // it has acknowledged writes of clients that the other machine has not received
 	Serves    bool  // its process admits clients
@@ -85,6 +110,10 @@ func Decide(own, other Copy) (Verdict, []cluster.ReplicaID) {
 		banned = own.Replicas // a recovery cannot name the replicas that were created without its survivor
 		older = older || !own.Lineage.DescendsFrom(other.Lineage)
 		newer = newer || !other.Lineage.DescendsFrom(own.Lineage)
+	} else if missed := own.replacedBy(other); older {
+		banned = slices.Compact(slices.Sorted(slices.Values(append(banned, missed...))))
+	} else if !newer { // names count first, because a provisional lineage may have gaps
+		banned, older, newer = missed, len(missed) > 0, len(other.replacedBy(own)) > 0
 	}
 	switch {
 	case older && newer:
@@ -122,6 +151,14 @@ func (c Copy) bannedBy(o Copy) []cluster.ReplicaID {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(c.Replicas), func(id cluster.ReplicaID) bool { return !slices.Contains(o.Bans, id) })
+}
+
+// replacedBy returns the replicas of c that have missed the last provisional recovery of o, and are no members since.
+func (c Copy) replacedBy(o Copy) []cluster.ReplicaID {
+	if len(o.Members) == 0 || slices.Contains(c.Lineage.Provisional, last(o.Lineage.Provisional)) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Replicas), func(id cluster.ReplicaID) bool { return slices.Contains(o.Members, id) })
 }
 
 // outranks orders two histories. One that clients use is not displaced by one that is only starting.
