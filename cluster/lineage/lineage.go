@@ -18,7 +18,6 @@ type Lineage struct {
 	Restored   cluster.Era       `json:"restored,omitempty"`   // that began with the last step, if that restored a backup
 	Recoveries []uint64          `json:"recoveries,omitempty"` // unique IDs, also of restores, each after those that it replaced
 	Survivor   cluster.ReplicaID `json:"survivor,omitempty"`   // with which the last recovery continued
-	Era        cluster.Era       `json:"era,omitempty"`        // of the store when this group was last recovered
 
 	// Provisional is Recoveries before format 5. An earlier release does not pass it on, so a replica without it may still
 	// be a descendant. Only the group's leader can tell: see Copy.Members.
@@ -26,13 +25,13 @@ type Lineage struct {
 }
 
 // After returns the lineage of a replica that has l and is recovered.
-func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID, era cluster.Era) Lineage {
-	return Lineage{Recoveries: extend(l.Recoveries, recovery), Survivor: survivor, Era: era}
+func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID) Lineage {
+	return Lineage{Recoveries: extend(l.Recoveries, recovery), Survivor: survivor}
 }
 
 // AfterProvisional is After before format 5.
-func (l Lineage) AfterProvisional(recovery uint64, era cluster.Era) Lineage {
-	return Lineage{Provisional: extend(l.Provisional, recovery), Era: era}
+func (l Lineage) AfterProvisional(recovery uint64) Lineage {
+	return Lineage{Provisional: extend(l.Provisional, recovery)}
 }
 
 func extend(recoveries []uint64, next uint64) []uint64 {
@@ -48,14 +47,14 @@ func Restore(id uint64, era cluster.Era, found ...Lineage) Lineage {
 	}
 	slices.Sort(l.Recoveries)
 	l.Recoveries = slices.Compact(l.Recoveries)
-	l = l.After(id, "", era)
+	l = l.After(id, "")
 	l.Restored = era
 	return l
 }
 
 // RestoreProvisional is Restore before format 5. It descends from no other recovery.
 func RestoreProvisional(id uint64, era cluster.Era) Lineage {
-	return Lineage{Restored: era, Provisional: []uint64{id}, Era: era}
+	return Lineage{Restored: era, Provisional: []uint64{id}}
 }
 
 // Last returns the ID of the last recovery, which identifies the history, or 0.

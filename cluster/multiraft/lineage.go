@@ -69,9 +69,9 @@ func (h *Host) newRecoveryID() uint64 { return uint64(h.nowMS())<<20 | rand.Uint
 func (r *replica) recordRecovery() error {
 	t, l := r.h.topology.Load(), r.lineage.Load()
 	if t.Format < cluster.Format5 && l.Last() == 0 {
-		return r.setLineage(l.AfterProvisional(r.h.newRecoveryID(), cluster.EraOf(t.Version)))
+		return r.setLineage(l.AfterProvisional(r.h.newRecoveryID()))
 	}
-	return r.setLineage(l.After(r.h.newRecoveryID(), r.id, cluster.EraOf(t.Version)))
+	return r.setLineage(l.After(r.h.newRecoveryID(), r.id))
 }
 
 // RecordRestore makes all replicas, which were just created from a backup, descendants of the copies that the restore
@@ -286,26 +286,6 @@ func (ds *driveStore) lastChangeMS() (ms int64) {
 		}
 	}
 	return ms
-}
-
-// dropAbandoned bans and removes the drive's replica of a range that a recovery has undone: the range is older than the
-// recovery, and the recovered range has its keys. No group would ever remove it. dropAbandoned does not wait.
-func (ds *driveStore) dropAbandoned(g cluster.GroupID, recovered lineage.Lineage) {
-	t := ds.h.topology.Load()
-	if _, recorded := t.Groups[g]; recorded || cluster.EraOf(uint64(g)) >= recovered.Era || cluster.EraOf(t.Version) < recovered.Era {
-		return
-	}
-	r, lost, _ := ds.replicaOf(g)
-	if r != nil { // the next attempt to send the snapshot finds it stopped
-		ds.h.PutOut(g, []cluster.ReplicaID{r.id})
-	} else if lost.why != nil {
-		ds.h.outs.add(g, []cluster.ReplicaID{lost.id})
-		ds.h.spawn(func() {
-			if err := ds.h.dropGroup(ds, g); err != nil {
-				ds.h.driveLogger(ds.d).Warn("failed to remove the replica of an abandoned range, will retry", "group", g, "err", err)
-			}
-		})
-	}
 }
 
 // SetTopology passes on what the system group has recorded: the format and era, and which replicas are down.
