@@ -54,7 +54,10 @@ func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return h.renewStarts(ctx)
 	}
 	h.awaitNoLeader(ctx, id)
-	return h.recover(ctx, g, id, out, commands, false)
+	if err := h.recover(ctx, g, id, out, commands, false); err != nil {
+		return err // a group that has a leader after all must still detect old images
+	}
+	return h.renewStarts(ctx)
 }
 
 // Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that
@@ -88,9 +91,6 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Closed, "")
 	}
 	defer ds.users.Leave()
-	if err := h.renewStarts(ctx); err != nil {
-		return err
-	}
 	if err := ds.acceptRollback(ds.starts.own.Load().Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
 		return err
 	}
