@@ -153,8 +153,8 @@ func (r *replica) putOut() {
 }
 
 // forgetIfAllBanned makes a drive of a cluster forget the starts and checkpoints of other drives, like an empty one, if
-// no replica relies on them any more. A restore, or a recovery by an earlier release, may have continued with an old
-// image without renewing its start. To reject that now would leave the group without any copy.
+// no replica relies on them any more. A restore or recovery may have continued with an old image without renewing its
+// start. To reject that now would leave the group without any copy.
 func (ds *driveStore) forgetIfAllBanned() error {
 	ds.mu.Lock()
 	relies := slices.ContainsFunc(slices.Collect(maps.Values(ds.mu.replicas)), func(r *replica) bool { return !ds.h.outs.has(r.id) })

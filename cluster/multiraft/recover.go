@@ -51,13 +51,13 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 	if id == "" {
 		h.PutOut(g, out)
-		return h.renewStarts(ctx)
+		return h.renewStarts(ctx, g)
 	}
 	h.awaitNoLeader(ctx, id)
 	if err := h.recover(ctx, g, id, out, commands, false); err != nil {
 		return err // a group that has a leader after all must still detect old images
 	}
-	return h.renewStarts(ctx)
+	return h.renewStarts(ctx, g)
 }
 
 // Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that

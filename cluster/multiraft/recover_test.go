@@ -171,8 +171,8 @@ func TestRecoverHistories(t *testing.T) {
 	}
 }
 
-// The image remains in a recovery of another group, so only its new start protects it.
-func TestLostProcessDoesNotRejectAnImageThatARecoveryHasKept(t *testing.T) {
+// The recoveries ban no replica here, so only a new start protects the image.
+func TestLostProcessRejectsAnImageUnlessAllItsGroupsWereRecovered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := newTrio(t, Config{})
 		defer o.close()
@@ -197,11 +197,16 @@ func TestLostProcessDoesNotRejectAnImageThatARecoveryHasKept(t *testing.T) {
 				t.Fatalf("%s, the owner of the drive got %v, want %d rejections", when, told, want)
 			}
 		}
-		putBack()
-		o.cells[kept].checkpoint()
-		if err := o.cells[kept].h.Recover(t.Context(), 2, "", nil); err != nil {
-			t.Fatal(err)
+		recoverOnImage := func(g cluster.GroupID) {
+			putBack()
+			o.cells[kept].checkpoint()
+			if err := o.cells[kept].h.Recover(t.Context(), g, "", nil); err != nil {
+				t.Fatal(err)
+			}
 		}
+		recoverOnImage(2)
+		wantRejections(1, "after the recovery of another group")
+		recoverOnImage(1)
 		renewed := o.cells[kept].h.Checkpoints()
 		o.restart(kept, 2)
 		o.cells[kept].h.CompareCheckpoints(renewed)

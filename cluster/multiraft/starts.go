@@ -47,6 +47,8 @@ import (
 //
 // A recovery may continue with old images, because it gives up the only nodes that know better. These must not get the
 // images rejected if they return. So each remaining drive begins a start that is later than any that they can remember.
+// That is safe only if all groups were recovered. One that the images continue with their own majority has no bans, so
+// a lost node with a later term would overwrite it, and only the rejection prevents that.
 
 // Start identifies one start of a drive.
 type Start = cluster.DriveStart
@@ -89,6 +91,8 @@ type starts struct {
 	own     atomic.Pointer[startRow]         // as of the current start
 	seen    atomic.Pointer[map[uint64]Start] // by Log: what is durably remembered about other drives
 	meeting lock                             // held to change own or seen
+
+	recovered sync.Map // cluster.GroupID -> true, since the drive was opened: an image may have older recoveries, too
 
 	refused atomic.Pointer[errs.Error] // set once the drive is rejected and must not act any more
 	once    sync.Once                  // for shutOut
@@ -163,11 +167,14 @@ func (ds *driveStore) changeStart(change func(*startRow)) error {
 	return err
 }
 
-// renewStarts gives the drives of a cluster node new starts, after which no earlier start counts against them. A drive
-// that cannot store its start fails. Error: Unavailable.
-func (h *Host) renewStarts(ctx context.Context) error {
+// renewStarts notes that a group was recovered. If that was the last one, it gives the drives of a cluster node new
+// starts, after which no earlier start counts against them. A drive that cannot store its start fails. Error:
+// Unavailable.
+func (h *Host) renewStarts(ctx context.Context, recovered cluster.GroupID) error {
+	groups := h.knownGroups()
 	for _, ds := range h.openDrives() {
-		if h.cfg.Remote == nil || ds.isRefused() != nil || !ds.users.Enter() {
+		ds.starts.recovered.Store(recovered, true)
+		if h.cfg.Remote == nil || slices.ContainsFunc(groups, ds.starts.lacksRecovery) || ds.isRefused() != nil || !ds.users.Enter() {
 			continue
 		}
 		done := make(chan struct{})
@@ -184,6 +191,23 @@ func (h *Host) renewStarts(ctx context.Context) error {
 		}
 	}
 	return errs.Wrap(errs.Unavailable, "multiraft.start", "", ctx.Err())
+}
+
+// knownGroups returns the groups that are recorded, and those that have a replica here and were not merged.
+func (h *Host) knownGroups() []cluster.GroupID {
+	t := h.topology.Load()
+	groups := slices.Collect(maps.Keys(t.Groups))
+	for _, st := range h.Status() {
+		if !t.Merged(st.Group) {
+			groups = append(groups, st.Group)
+		}
+	}
+	return groups
+}
+
+func (s *starts) lacksRecovery(g cluster.GroupID) bool {
+	_, recovered := s.recovered.Load(g)
+	return !recovered
 }
 
 func (ds *driveStore) renewStart(ctx context.Context) {
