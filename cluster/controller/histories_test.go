@@ -23,6 +23,7 @@ func TestUnrecordedLeaderOfARecoveredRangeKeepsAsking(t *testing.T) {
 		const g = cluster.FirstRange
 		recovered := copiesToWire(map[cluster.GroupID]lineage.Copy{g: {
 			Replicas: []cluster.ReplicaID{"survivor"}, Members: []cluster.ReplicaID{"survivor"}, Lineage: lineage.Lineage{}.AfterProvisional(1),
+			Bans: []cluster.ReplicaID{"named"},
 		}})
 		var returned *process
 		for _, p := range m.alive() {

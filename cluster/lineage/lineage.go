@@ -113,6 +113,9 @@ func Decide(own, other Copy) (Verdict, []cluster.ReplicaID) {
 		banned = slices.Compact(slices.Sorted(slices.Values(append(banned, missed...))))
 	} else if !newer { // names count first, because a provisional lineage may have gaps
 		banned, older, newer = missed, len(missed) > 0, len(other.replacedBy(own)) > 0
+		if older && !other.knowsRecoveryOf(own) || newer && !own.knowsRecoveryOf(other) {
+			older, newer = true, true // two histories, even if only one of the copies leads
+		}
 	}
 	switch {
 	case older && newer:
@@ -160,10 +163,20 @@ func (c Copy) replacedBy(o Copy) []cluster.ReplicaID {
 	return slices.DeleteFunc(slices.Clone(c.Replicas), func(id cluster.ReplicaID) bool { return slices.Contains(o.Members, id) })
 }
 
+// knowsRecoveryOf reports whether c knows the last recovery of o before format 5, if there was one. After 0.4.0, only
+// bans are left of it.
+func (c Copy) knowsRecoveryOf(o Copy) bool {
+	if id := last(o.Lineage.Provisional); id != 0 {
+		return slices.Contains(c.Lineage.Provisional, id)
+	}
+	return !slices.ContainsFunc(o.Bans, func(id cluster.ReplicaID) bool { return !slices.Contains(c.Bans, id) })
+}
+
 // outranks orders two histories. One that clients use is not displaced by one that is only starting.
 func (c Copy) outranks(o Copy) bool {
 	if c.Serves != o.Serves {
 		return c.Serves
 	}
-	return cmp.Or(cmp.Compare(c.ChangedMS, o.ChangedMS), cmp.Compare(c.Lineage.Last(), o.Lineage.Last()), slices.Compare(c.Replicas, o.Replicas)) > 0
+	return cmp.Or(cmp.Compare(c.ChangedMS, o.ChangedMS), cmp.Compare(c.Lineage.Last(), o.Lineage.Last()),
+		cmp.Compare(last(c.Lineage.Provisional), last(o.Lineage.Provisional)), slices.Compare(c.Replicas, o.Replicas)) > 0
 }

@@ -204,6 +204,24 @@ func TestProvisionalLineageStopsReplicasThatHaveNoBan(t *testing.T) {
 	searchAll(t, limits{restores: 1, moves: 1}, limits{mixed: true, writes: 1})
 }
 
+func TestUnrelatedProvisionalLineagesAreTwoHistoriesInEveryRole(t *testing.T) {
+	ids := func(all ...cluster.ReplicaID) []cluster.ReplicaID { return all }
+	returned := Copy{Replicas: ids("x"), Members: ids("x"), Lineage: Lineage{}.AfterProvisional(1)}
+	restored := RestoreProvisional(2, 1)
+	for role, own := range map[string]Copy{
+		"leader":                  {Members: ids("a", "b"), Lineage: restored, Serves: true},
+		"follower":                {Lineage: restored, Serves: true},
+		"node without a leader":   {Lineage: restored},
+		"copy that 0.4.0 created": {Bans: ids("lost"), Serves: true},
+	} {
+		own.Replicas = ids("a")
+		verdict, _ := Decide(own, returned)
+		if opposite, _ := Decide(returned, own); verdict != Wins || opposite != Loses {
+			t.Errorf("a %s gets %q and the earlier recovery %q, want %q and %q", role, verdict, opposite, Wins, Loses)
+		}
+	}
+}
+
 func TestRestoredBackupsMeetSnapshotsAndMoves(t *testing.T) {
 	tier.Integration(t)
 	searchAll(t, limits{format5: true, moves: 1, backups: 3, writes: 2}, limits{format5: true, restores: 1, backups: 1, writes: 1})
