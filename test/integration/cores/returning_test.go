@@ -1,17 +1,25 @@
 package cores
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster"
+	"cairn/cluster/plan"
+	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -151,4 +159,219 @@ func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
 			})
 		})
 	}
+}
+
+// votersOf returns the nodes that vote in a group, as the first node has recorded them.
+func votersOf(c *netcluster.Cluster, g cluster.GroupID) []*netcluster.Node {
+	top := coreAt(c.Nodes[0]).Controller.Topology()
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *netcluster.Node) bool {
+		return !slices.ContainsFunc(top.Groups[g].Replicas, func(r cluster.Replica) bool { return r.Voter && top.Drives[r.Drive].Node == n.Name })
+	})
+}
+
+func nodesExcept(all []*netcluster.Node, except ...*netcluster.Node) []*netcluster.Node {
+	return slices.DeleteFunc(slices.Clone(all), func(n *netcluster.Node) bool { return slices.Contains(except, n) })
+}
+
+func stopSystemReplica(n *netcluster.Node) {
+	for _, r := range coreAt(n).Controller.Topology().Groups[cluster.SystemGroup].Replicas {
+		coreAt(n).Groups.Distrust(r.ID, errors.New("stopped by the test"))
+	}
+}
+
+// moveVoter moves a voter of the first range between nodes with one drive each.
+func moveVoter(c *netcluster.Cluster, from, to *netcluster.Node) {
+	var s plan.Swap
+	for id, d := range coreAt(c.Nodes[0]).Controller.Topology().Drives {
+		switch d.Node {
+		case from.Name:
+			s.From = id
+		case to.Name:
+			s.To = id
+		}
+	}
+	for _, n := range c.Nodes {
+		coreAt(n).Controller.MoveVoter(cluster.FirstRange, s)
+	}
+	time.Sleep(30 * time.Second)
+}
+
+// separateVoters returns two of four nodes that are a majority of the first range, but not of the system group.
+func separateVoters(t *testing.T, c *netcluster.Cluster) []*netcluster.Node {
+	t.Helper()
+	if voters := votersOf(c, cluster.FirstRange); slices.Equal(voters, votersOf(c, cluster.SystemGroup)) {
+		moveVoter(c, voters[2], nodesExcept(c.Nodes, voters...)[0])
+	}
+	system, voters := votersOf(c, cluster.SystemGroup), votersOf(c, cluster.FirstRange)
+	pair := nodesExcept(voters, system...)
+	if len(pair) != 1 || len(system) != 3 {
+		t.Fatalf("the system group has %d voters, and the range %d others, want 3 and 1", len(system), len(pair))
+	}
+	return append(pair, nodesExcept(voters, pair...)[0])
+}
+
+// Only the system group is recovered, so the range has no bans against the lost node with its later term.
+func TestRangeWithAMajorityOfSnapshotsIsNeverOverwrittenSilently(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		o := machines(t, false, 1, 1, 1, 1)
+		o.Tune = func(tune *core.Tuning) {
+			tune.Raft.SnapshotEntries, tune.Raft.TrailingLogs, tune.Raft.ProposalsMax = 32, 32, 32
+		}
+		c := startMachines(t, o)
+		defer end(t, c)
+		start := func(nodes []*netcluster.Node) {
+			for _, n := range nodes {
+				testkit.Must(t, n.Start(t.Context()))
+			}
+		}
+		stop := func(nodes []*netcluster.Node) {
+			for _, n := range nodes {
+				testkit.Must(t, n.Stop())
+			}
+		}
+		time.Sleep(time.Minute)
+		kept := separateVoters(t, c)
+		lost, voters := nodesExcept(c.Nodes, kept...), votersOf(c, cluster.FirstRange)
+		var w written
+		w.add(t, c.Nodes[0])
+		stop(kept) // both snapshots are of the same moment
+		images := []vfs.FS{kept[0].FS().KillClone(), kept[1].FS().KillClone()}
+		start(kept)
+		time.Sleep(10 * time.Second)
+		for range 4 {
+			stop(voters)
+			start(voters)
+			time.Sleep(10 * time.Second)
+		}
+		for range 200 {
+			wait.NoError(t, time.Minute, func() error { return putInline(t, c.Nodes[0]) })
+		}
+		time.Sleep(5 * time.Second)
+		lost[0].Kill()
+		lost[1].Kill()
+		stop(kept)
+		for i, n := range kept {
+			testkit.Must(t, n.FS().RemoveTree(n.Dir))
+			_, err := vfs.Clone(images[i], n.FS(), n.Dir, n.Dir, vfs.CloneSync)
+			testkit.Must(t, err)
+		}
+		start(kept)
+		recoverAt(t, kept[1])
+		w.add(t, kept[1])
+		w.check(t, kept[1])
+		start(lost)
+		time.Sleep(time.Minute)
+		rejected := slices.ContainsFunc(kept, func(n *netcluster.Node) bool {
+			return slices.ContainsFunc(coreAt(n).Status(t.Context()).Drives, func(d status.Drive) bool { return d.OldImage })
+		})
+		for _, key := range w {
+			got, err := kept[1].Process().Gateway().Get(t.Context(), key)
+			if refuses := rejected && errs.Is(err, errs.Unavailable); !refuses && (err != nil || !bytes.Equal(got, bodyOf(key))) {
+				t.Errorf("%s has %d bytes and %v (drives rejected: %t), want the object, or an outage with rejected drives", key, len(got), err, rejected)
+			}
+		}
+	})
+}
+
+// Neither history bans the replicas of the other, and before format 5, only leaders report their members.
+func TestFollowersOfARestoredStoreOutlastAnAbandonedRecovery(t *testing.T) {
+	tier.Integration(t)
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startInFormat(t, format, 1, 1, 1, 1)
+				defer end(t, c)
+				a := c.Nodes[0]
+				time.Sleep(time.Minute)
+				var w written
+				w.add(t, a)
+				from := backedUp(t, a)
+				voters := votersOf(c, cluster.FirstRange)
+				x := voters[len(voters)-1]
+				for id := range coreAt(x).Groups.Ends() {
+					coreAt(x).Groups.Distrust(id, errors.New("stopped by the test"))
+				}
+				time.Sleep(2 * time.Minute)
+				if added := nodesExcept(votersOf(c, cluster.FirstRange), voters...); len(added) > 0 {
+					x = added[0]
+				}
+				stopSystemReplica(x)
+				time.Sleep(2 * time.Minute)
+				if !slices.Contains(votersOf(c, cluster.FirstRange), x) {
+					t.Fatalf("%s has %+v, want a new voter of the range", x.Name, coreAt(x).Groups.Status())
+				}
+				rest := nodesExcept(c.Nodes, x)
+				for _, n := range rest {
+					n.Kill()
+				}
+				recoverAt(t, x)
+				x.Kill()
+				for _, n := range rest[1:] {
+					loseMetadata(t, n, n.Dir+"/disk0")
+				}
+				testkit.Must(t, errors.Join(rest[1].Start(t.Context()), rest[2].Start(t.Context())))
+				time.Sleep(10 * time.Second)
+				testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(x.Name)}}))
+				testkit.Must(t, a.Start(t.Context()))
+				time.Sleep(2 * time.Minute)
+				w.add(t, a)
+				testkit.Must(t, x.Start(t.Context()))
+				time.Sleep(2 * time.Minute)
+				if err := putInline(t, a); err != nil {
+					t.Fatalf("the restored store returns %v, want it to keep serving", err)
+				}
+				w.check(t, a)
+			})
+		})
+	}
+}
+
+// The survivor's copy of the system group has missed both a new node and a split, but its ranges have not.
+func TestRangeThatWasBornOnADriveThatTheRecoveryNeverKnewServes(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		o := machines(t, false, 1, 1, 1, 1)
+		o.Tune = func(tune *core.Tuning) { tune.Controller.HangAfter = time.Hour } // keeps the stopped replica
+		c := newMachines(t, o)
+		defer end(t, c)
+		all := c.Nodes
+		a, survivor, late := all[0], all[2], all[3]
+		c.Nodes = all[:3]
+		testkit.Must(t, cores.Start(t.Context(), c))
+		awaitCopies(t, c)
+		var w written
+		w.add(t, a)
+		time.Sleep(time.Minute)
+		stopSystemReplica(survivor)
+		c.Nodes = all
+		testkit.Must(t, late.Start(t.Context()))
+		wait.NoError(t, 5*time.Minute, func() error {
+			moveVoter(c, all[1], late)
+			if voters := votersOf(c, cluster.FirstRange); !slices.Equal(voters, nodesExcept(all, all[1])) {
+				return fmt.Errorf("%s has %+v, want the vote of %s", late.Name, coreAt(late).Groups.Status(), all[1].Name)
+			}
+			return nil
+		})
+		var child cluster.GroupID
+		atLeader(t, c, func(n *core.Core) (err error) {
+			child, err = n.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+			return err
+		})
+		time.Sleep(time.Second)
+		for _, n := range all {
+			n.Kill()
+		}
+		testkit.Must(t, survivor.Start(t.Context()))
+		recoverAt(t, survivor)
+		time.Sleep(time.Minute)
+		top := coreAt(survivor).Controller.Topology()
+		if _, known := top.Nodes[late.Name]; known {
+			t.Fatalf("the recovered store knows %s, want a copy from before it has joined", late.Name)
+		}
+		if _, recorded := top.Groups[child]; !recorded {
+			t.Errorf("the recovered store has the groups %+v, want range %d among them", top.Groups, child)
+		}
+		written{w[0], w[2]}.check(t, survivor) // one of each range; the others need shards on the lost nodes
+	})
 }
