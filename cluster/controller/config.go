@@ -54,8 +54,6 @@ type Groups interface {
 	Leads(g cluster.GroupID) (term uint64, ok bool)
 	Status() []multiraft.GroupStatus
 	Members(g cluster.GroupID) ([]cluster.Replica, error)
-	DropAbandoned(g cluster.GroupID) error
-	ReadDrive(id storage.DriveID, fn func(pebble.Reader) error) error
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy

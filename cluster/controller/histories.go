@@ -11,7 +11,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
-	"cairn/cluster/multiraft"
 	"cairn/cluster/pki"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
@@ -64,33 +63,12 @@ func (h *histories) historyLoop(ctx context.Context, announce func(context.Conte
 		if down := slices.DeleteFunc(h.view.OtherNodes(), h.view.isNodeUp); len(down) > 0 && h.view.LeadsSystem() {
 			announce(ctx, down, callTimeout)
 		}
-		if nodes := h.possibleSuccessors(); len(nodes) > 0 {
-			announce(ctx, nodes, callTimeout)
-		}
 		h.updateHold(func() {
 			maps.DeleteFunc(h.refusals, func(_ cluster.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })
 			nodes := h.view.Topology().Nodes
 			maps.DeleteFunc(h.losers, func(id cluster.NodeID, _ bool) bool { return nodes[id].State == cluster.NodeRemoved })
 		})
 	}
-}
-
-// possibleSuccessors returns the nodes of the recovered groups in which a replica runs here without being recorded. The
-// first announcement may have missed them, or found no leader, which alone can judge a provisional lineage.
-func (h *histories) possibleSuccessors() []cluster.NodeID {
-	t, nodes := h.view.Topology(), map[cluster.NodeID]bool{}
-	for _, st := range h.cfg.Groups.Status() {
-		if g := t.Groups[st.Group]; len(g.Out) > 0 && slices.ContainsFunc(st.Replicas, func(r multiraft.ReplicaStatus) bool {
-			_, recorded := recordedReplica(t, st.Group, r.ID)
-			return r.State == multiraft.ReplicaRunning && !recorded
-		}) {
-			for _, r := range g.Replicas {
-				nodes[t.Drives[r.Drive].Node] = true
-			}
-		}
-	}
-	delete(nodes, h.cfg.Node)
-	return slices.Sorted(maps.Keys(nodes))
 }
 
 // updateHold changes what is known, and then decides whether this node may commit.
@@ -187,7 +165,6 @@ func copiesToWire(all map[cluster.GroupID]lineage.Copy) (out []*nodepb.MetadataC
 		out = append(out, &nodepb.MetadataCopy{
 			Group: uint64(g), Replicas: convertAll[string](c.Replicas), Bans: convertAll[string](c.Bans),
 			Restored: uint64(c.Lineage.Restored), Recoveries: c.Lineage.Recoveries, Serves: c.Serves, Unshared: c.Unshared,
-			Provisional: c.Lineage.Provisional, Members: convertAll[string](c.Members),
 		})
 	}
 	return out
@@ -199,8 +176,7 @@ func CopiesFromWire(all []*nodepb.MetadataCopy) map[cluster.GroupID]lineage.Copy
 	for _, c := range all[:min(len(all), replicasMax)] {
 		out[cluster.GroupID(c.Group)] = lineage.Copy{
 			Replicas: convertAll[cluster.ReplicaID](c.Replicas), Bans: convertAll[cluster.ReplicaID](c.Bans),
-			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries, Provisional: c.Provisional},
-			Members: convertAll[cluster.ReplicaID](c.Members), Serves: c.Serves, Unshared: c.Unshared,
+			Lineage: lineage.Lineage{Restored: cluster.Era(c.Restored), Recoveries: c.Recoveries}, Serves: c.Serves, Unshared: c.Unshared,
 		}
 	}
 	return out

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 
 	"cairn/cluster"
-	"cairn/cluster/metaclient"
 	"cairn/cluster/multiraft"
 	"cairn/storage"
 	"cairn/storage/drive"
@@ -50,9 +49,7 @@ type Cluster struct {
 	Caller   func(context.Context) (cluster.NodeID, error)
 	Proposer Proposer
 	Replicas Replicas
-	// Elsewhere reads ranges that other nodes lead. Without it, ranges that a recovery has abandoned stay on the drives.
-	Elsewhere metaclient.Elsewhere
-	Network   Network // nil: this node reports nothing about its links
+	Network  Network // nil: this node reports nothing about its links
 	// Store is a drive of any node, nil if there is no way to it. Optional: without it no placement group is known to hold
 	// nothing.
 	Store func(storage.DriveID) storage.ShardStore

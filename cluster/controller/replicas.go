@@ -42,7 +42,6 @@ type replicaManager struct {
 	stopped       map[cluster.ReplicaID]time.Time   // replicas that stopped on working drives, and when
 	missing       map[cluster.ReplicaID]time.Time   // replicas that are recorded on drives here but do not exist, and since when
 	strays        map[cluster.ReplicaID]int         // how many times in a row a replica here was not recorded
-	unrecorded    map[cluster.GroupID]int           // likewise for a range
 	leading       map[cluster.GroupID]leaderTerm    // groups whose leader is here
 	transferredAt map[cluster.GroupID]time.Time     // see moveLeaderOffSlowDrive
 	settled       map[cluster.GroupID]*plan.Settled // of groups whose leader is here
@@ -107,9 +106,6 @@ func (rm *replicaManager) groupLoop(ctx context.Context) {
 		groups := rm.cfg.Groups.Status()
 		if rm.cfg.Cluster != nil && only == 0 {
 			rm.reportMissing(ctx, groups)
-		}
-		if only == 0 {
-			rm.sweepAbandoned(ctx, groups)
 		}
 		for _, st := range groups {
 			switch {

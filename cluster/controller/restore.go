@@ -497,11 +497,11 @@ func (r *restore) createGroups(host *multiraft.Host) error {
 			return err
 		}
 	}
-	format := 0 // the drives decide, not the backup: the replicas that it replaces may have a lineage
-	for _, f := range r.found {
-		format = max(format, f.Identity.Format)
+	// The drives decide, not the backup: the replicas that it replaces may have a lineage.
+	if slices.ContainsFunc(r.found, func(f SlotState) bool { return f.Identity.Format >= int(cluster.Format5) }) {
+		return host.RecordRestore(r.era, r.replacedLineages())
 	}
-	return host.RecordRestore(cluster.Format(format), r.era, r.replacedLineages())
+	return nil
 }
 
 // replacedLineages returns the lineages of all copies that the restore has found. A copy that cannot be read adds none,

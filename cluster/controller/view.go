@@ -58,13 +58,12 @@ func newClusterView(e *env) *clusterView {
 	cv.peers.nodes, cv.peers.replicas = map[cluster.NodeID]*peer{}, map[cluster.ReplicaID]cluster.NodeID{}
 	cv.topology.Store(&cluster.Topology{})
 	var groups metaclient.Groups = e.cfg.Groups
-	var elsewhere metaclient.Elsewhere
 	if e.cfg.Cluster != nil {
-		groups, elsewhere = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}, e.cfg.Cluster.Elsewhere
+		groups = leaderProposer{e.cfg.Groups, e.cfg.Cluster.Proposer}
 	}
 	cv.meta = metaclient.New(metaclient.Config{
 		Wake:   func(ctx context.Context) { cv.wakeMetadata(ctx) },
-		Groups: groups, Elsewhere: elsewhere, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
+		Groups: groups, Topology: cv.Topology, Now: e.cfg.Now, Rand: e.cfg.Rand, Timeout: proposeTimeout,
 	})
 	return cv
 }

@@ -13,29 +13,18 @@ import (
 const recoveriesMax = 256
 
 // Lineage lists the recoveries that have led to a replica. A new replica inherits it with its first snapshot. The zero
-// value belongs to a group that was never recovered or restored, or only by releases before 0.5.0.
+// value belongs to a group that was never recovered or restored, or only before format 5.
 type Lineage struct {
 	Restored   cluster.Era       `json:"restored,omitempty"`   // that began with the last step, if that restored a backup
 	Recoveries []uint64          `json:"recoveries,omitempty"` // unique IDs, also of restores, each after those that it replaced
 	Survivor   cluster.ReplicaID `json:"survivor,omitempty"`   // with which the last recovery continued
-
-	// Provisional is Recoveries before format 5. An earlier release does not pass it on, so a replica without it may still
-	// be a descendant. Only the group's leader can tell: see Copy.Members.
-	Provisional []uint64 `json:"provisional,omitempty"`
+	Era        cluster.Era       `json:"era,omitempty"`        // of the store when this group was last recovered
 }
 
 // After returns the lineage of a replica that has l and is recovered.
-func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID) Lineage {
-	return Lineage{Recoveries: extend(l.Recoveries, recovery), Survivor: survivor}
-}
-
-// AfterProvisional is After before format 5.
-func (l Lineage) AfterProvisional(recovery uint64) Lineage {
-	return Lineage{Provisional: extend(l.Provisional, recovery)}
-}
-
-func extend(recoveries []uint64, next uint64) []uint64 {
-	return append(slices.Clone(recoveries[max(0, len(recoveries)-recoveriesMax+1):]), next)
+func (l Lineage) After(recovery uint64, survivor cluster.ReplicaID, era cluster.Era) Lineage {
+	kept := l.Recoveries[max(0, len(l.Recoveries)-recoveriesMax+1):]
+	return Lineage{0, append(slices.Clone(kept), recovery), survivor, era}
 }
 
 // Restore returns the lineage of a replica that is created from a backup. It descends only from the copies that the
@@ -47,29 +36,17 @@ func Restore(id uint64, era cluster.Era, found ...Lineage) Lineage {
 	}
 	slices.Sort(l.Recoveries)
 	l.Recoveries = slices.Compact(l.Recoveries)
-	l = l.After(id, "")
+	l = l.After(id, "", era)
 	l.Restored = era
 	return l
 }
 
-// RestoreProvisional is Restore before format 5. It descends from no other recovery.
-func RestoreProvisional(id uint64, era cluster.Era) Lineage {
-	return Lineage{Restored: era, Provisional: []uint64{id}}
-}
-
 // Last returns the ID of the last recovery, which identifies the history, or 0.
-func (l Lineage) Last() uint64 { return last(l.Recoveries) }
-
-func last(recoveries []uint64) uint64 {
-	if len(recoveries) == 0 {
+func (l Lineage) Last() uint64 {
+	if len(l.Recoveries) == 0 {
 		return 0
 	}
-	return recoveries[len(recoveries)-1]
-}
-
-// Equal reports whether the same recovery has led to both.
-func (l Lineage) Equal(o Lineage) bool {
-	return l.Last() == o.Last() && last(l.Provisional) == last(o.Provisional)
+	return l.Recoveries[len(l.Recoveries)-1]
 }
 
 // DescendsFrom reports whether a recovery or restore has replaced o by l, directly or not.
@@ -82,7 +59,6 @@ type Copy struct {
 	Replicas []cluster.ReplicaID // that have rows and are not banned, sorted; may be empty
 	Lineage  Lineage             // of Replicas
 	Bans     []cluster.ReplicaID // replicas that recoveries have given up by name, in any format
-	Members  []cluster.ReplicaID // of the group, if the copy leads it and has a provisional lineage
 
 	Unshared  bool  // it has acknowledged writes of clients that the other machine has not received
 	Serves    bool  // its process admits clients
@@ -109,13 +85,6 @@ func Decide(own, other Copy) (Verdict, []cluster.ReplicaID) {
 		banned = own.Replicas // a recovery cannot name the replicas that were created without its survivor
 		older = older || !own.Lineage.DescendsFrom(other.Lineage)
 		newer = newer || !other.Lineage.DescendsFrom(own.Lineage)
-	} else if missed := own.replacedBy(other); older {
-		banned = slices.Compact(slices.Sorted(slices.Values(append(banned, missed...))))
-	} else if !newer { // names count first, because a provisional lineage may have gaps
-		banned, older, newer = missed, len(missed) > 0, len(other.replacedBy(own)) > 0
-		if older && !other.knowsRecoveryOf(own) || newer && !own.knowsRecoveryOf(other) {
-			older, newer = true, true // two histories, even if only one of the copies leads
-		}
 	}
 	switch {
 	case older && newer:
@@ -155,28 +124,10 @@ func (c Copy) bannedBy(o Copy) []cluster.ReplicaID {
 	return slices.DeleteFunc(slices.Clone(c.Replicas), func(id cluster.ReplicaID) bool { return !slices.Contains(o.Bans, id) })
 }
 
-// replacedBy returns the replicas of c that have missed the last provisional recovery of o, and are no members since.
-func (c Copy) replacedBy(o Copy) []cluster.ReplicaID {
-	if len(o.Members) == 0 || slices.Contains(c.Lineage.Provisional, last(o.Lineage.Provisional)) {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(c.Replicas), func(id cluster.ReplicaID) bool { return slices.Contains(o.Members, id) })
-}
-
-// knowsRecoveryOf reports whether c knows the last recovery of o before format 5, if there was one. After 0.4.0, only
-// bans are left of it.
-func (c Copy) knowsRecoveryOf(o Copy) bool {
-	if id := last(o.Lineage.Provisional); id != 0 {
-		return slices.Contains(c.Lineage.Provisional, id)
-	}
-	return !slices.ContainsFunc(o.Bans, func(id cluster.ReplicaID) bool { return !slices.Contains(c.Bans, id) })
-}
-
 // outranks orders two histories. One that clients use is not displaced by one that is only starting.
 func (c Copy) outranks(o Copy) bool {
 	if c.Serves != o.Serves {
 		return c.Serves
 	}
-	return cmp.Or(cmp.Compare(c.ChangedMS, o.ChangedMS), cmp.Compare(c.Lineage.Last(), o.Lineage.Last()),
-		cmp.Compare(last(c.Lineage.Provisional), last(o.Lineage.Provisional)), slices.Compare(c.Replicas, o.Replicas)) > 0
+	return cmp.Or(cmp.Compare(c.ChangedMS, o.ChangedMS), cmp.Compare(c.Lineage.Last(), o.Lineage.Last()), slices.Compare(c.Replicas, o.Replicas)) > 0
 }

@@ -21,7 +21,6 @@ type side struct {
 	history string // the truth that Decide does not see: one digit for each recovery that it has replaced, then its own
 	backup  bool   // the last digit is a restore of a backup
 	wrote   bool   // it has acknowledged writes that the other side lacks
-	dropped int    // digits at the start of history that a release before 0.5.0 has not passed on or recorded
 }
 
 // world is a state of the search. The sides can fail or be cut off at any time, so only their meetings are steps.
@@ -34,7 +33,7 @@ type world struct {
 
 type search struct {
 	*testing.T
-	limits
+	format5  bool
 	paths    map[world]string
 	queue    []world
 	verdicts map[Verdict]int
@@ -53,19 +52,11 @@ func (s *search) copyOf(d side, serves bool) Copy {
 		c.Replicas = []cluster.ReplicaID{name(d.replica)}
 	}
 	for i, recovery := range d.history {
-		if i < d.dropped {
-			continue
-		}
-		if !s.format5 {
-			c.Lineage = c.Lineage.AfterProvisional(uint64(recovery))
-		} else if d.backup && i == len(d.history)-1 {
+		if d.backup && i == len(d.history)-1 {
 			c.Lineage = Restore(uint64(recovery), cluster.Era(len(d.history)), c.Lineage)
-		} else {
-			c.Lineage = c.Lineage.After(uint64(recovery), "")
+		} else if s.format5 {
+			c.Lineage = c.Lineage.After(uint64(recovery), "", 0)
 		}
-	}
-	if d.leads && len(c.Lineage.Provisional) > 0 {
-		c.Members = []cluster.ReplicaID{name(d.replica), name(d.peer)}
 	}
 	return c
 }
@@ -94,16 +85,13 @@ func (s *search) meet(w world, i int, serves, otherServes bool) {
 	descends := own.history != other.history && own.includes(other)
 	diverged := !own.includes(other) && !other.includes(own)
 	abandoned := own.backup && !serves && !own.wrote && otherServes
-	// Before format 5, only a leader judges replicas that have no ban, and spares its members.
-	judges := func(d, o side) bool { return d.leads && !o.includes(d) && d.peer != o.replica }
-	undecided := !s.format5 && s.restores+s.moves > 0 && verdict == Same && !judges(own, other) && !judges(other, own)
 	want := ""
 	switch {
 	case stops && otherStops, stops && other.replica == 0 && own.bans != 0:
 		want = "one copy to remain"
 	case own.wrote && verdict == Ancestor:
 		want = "acknowledged writes to be kept"
-	case !both, undecided:
+	case !both:
 	case own.history != other.history && !stops && !otherStops:
 		want = "one of two histories to stop"
 	case own.history == other.history && verdict != Same:
@@ -142,12 +130,9 @@ func (s *search) expand(w world, i int) {
 	if own.leads && other.replica == 0 {
 		s.step(w, "copy from", i, func(w *world, own, other *side) {
 			w.replicas++
-			*other = side{replica: w.replicas, peer: own.replica, bans: own.bans, history: own.history, backup: own.backup, dropped: own.dropped}
+			*other = side{replica: w.replicas, peer: own.replica, bans: own.bans, history: own.history, backup: own.backup}
 			own.peer, own.wrote = w.replicas, false
 		})
-	}
-	if s.mixed && own.dropped < len(own.history) {
-		s.step(w, "use 0.4.0 on", i, func(_ *world, own, _ *side) { own.dropped = len(own.history) })
 	}
 	if own.leads && w.writes > 0 {
 		s.step(w, "write alone on", i, func(w *world, own, _ *side) { own.wrote, w.writes = true, w.writes-1 })
@@ -196,30 +181,7 @@ func (s *search) restoreBackup(w world, i int, what string, found ...side) {
 // checkpoints of package multiraft.
 func TestTwoHistoriesNeverBothContinue(t *testing.T) {
 	searchAll(t, limits{format5: true, restores: 2}, limits{format5: true, restores: 1, moves: 1},
-		limits{format5: true, backups: 3, writes: 1}, limits{})
-}
-
-// A lineage that 0.4.0 has not passed on must not stop a member.
-func TestProvisionalLineageStopsReplicasThatHaveNoBan(t *testing.T) {
-	searchAll(t, limits{restores: 1, moves: 1}, limits{mixed: true, writes: 1})
-}
-
-func TestUnrelatedProvisionalLineagesAreTwoHistoriesInEveryRole(t *testing.T) {
-	ids := func(all ...cluster.ReplicaID) []cluster.ReplicaID { return all }
-	returned := Copy{Replicas: ids("x"), Members: ids("x"), Lineage: Lineage{}.AfterProvisional(1)}
-	restored := RestoreProvisional(2, 1)
-	for role, own := range map[string]Copy{
-		"leader":                  {Members: ids("a", "b"), Lineage: restored, Serves: true},
-		"follower":                {Lineage: restored, Serves: true},
-		"node without a leader":   {Lineage: restored},
-		"copy that 0.4.0 created": {Bans: ids("lost"), Serves: true},
-	} {
-		own.Replicas = ids("a")
-		verdict, _ := Decide(own, returned)
-		if opposite, _ := Decide(returned, own); verdict != Wins || opposite != Loses {
-			t.Errorf("a %s gets %q and the earlier recovery %q, want %q and %q", role, verdict, opposite, Wins, Loses)
-		}
-	}
+		limits{format5: true, backups: 3, writes: 1}, limits{}) // names alone are enough only without snapshots and moves
 }
 
 func TestRestoredBackupsMeetSnapshotsAndMoves(t *testing.T) {
@@ -228,7 +190,7 @@ func TestRestoredBackupsMeetSnapshotsAndMoves(t *testing.T) {
 }
 
 type limits struct {
-	format5, mixed                   bool
+	format5                          bool
 	restores, moves, backups, writes int
 }
 
@@ -236,7 +198,7 @@ func searchAll(t *testing.T, all ...limits) {
 	for _, c := range all {
 		sides := [2]side{{replica: 1, peer: 2, leads: true}, {replica: 2, peer: 1}}
 		first := world{sides, sides, 2, 3, c.restores, c.moves, c.backups, c.writes}
-		s := &search{t, c, map[world]string{first: "the start"}, []world{first}, map[Verdict]int{}}
+		s := &search{t, c.format5, map[world]string{first: "the start"}, []world{first}, map[Verdict]int{}}
 		for n := 0; n < len(s.queue); n++ {
 			s.expand(s.queue[n], 0)
 			s.expand(s.queue[n], 1)
@@ -248,8 +210,8 @@ func searchAll(t *testing.T, all ...limits) {
 }
 
 func TestRestoreReplacesOnlyTheRecoveriesThatItFound(t *testing.T) {
-	old := Copy{Replicas: []cluster.ReplicaID{"a"}, Lineage: Lineage{}.After(9, "a")}
-	for want, found := range map[Verdict][]Lineage{Ancestor: {Lineage{}.After(7, "c"), old.Lineage}, Wins: nil} {
+	old := Copy{Replicas: []cluster.ReplicaID{"a"}, Lineage: Lineage{}.After(9, "a", 0)}
+	for want, found := range map[Verdict][]Lineage{Ancestor: {Lineage{}.After(7, "c", 0), old.Lineage}, Wins: nil} {
 		restored := Copy{Replicas: []cluster.ReplicaID{"b"}, Lineage: Restore(1, 2, found...)}
 		if verdict, _ := Decide(old, restored); verdict != want {
 			t.Errorf("after a restore that found %v, the recovered copy gets %q, want %q", found, verdict, want)
@@ -260,7 +222,7 @@ func TestRestoreReplacesOnlyTheRecoveriesThatItFound(t *testing.T) {
 func TestLineageIsLimited(t *testing.T) {
 	var before, l Lineage
 	for id := range uint64(2 * recoveriesMax) {
-		before, l = l, l.After(id+1, "")
+		before, l = l, l.After(id+1, "", 0)
 	}
 	if len(l.Recoveries) != recoveriesMax || !l.DescendsFrom(before) || before.DescendsFrom(l) {
 		t.Errorf("the lineage is %v, want the last %d recoveries", l.Recoveries, recoveriesMax)

@@ -80,6 +80,10 @@ func (s *Server) Recover(ctx context.Context, req *nodepb.RecoverRequest) (*node
 	}
 	defer done()
 	g, out := cluster.GroupID(req.Group), replicaIDs(req.Out)
+	if req.Replica == "" {
+		s.cfg.Host.PutOut(g, out)
+		return &nodepb.RecoverAnswer{}, nil
+	}
 	return &nodepb.RecoverAnswer{}, s.cfg.Host.Recover(ctx, g, cluster.ReplicaID(req.Replica), out, req.Commands...)
 }
 
@@ -91,11 +95,15 @@ func replicaIDs(ids []string) (out []cluster.ReplicaID) {
 }
 
 // Recover makes a replica on a node the only voter of its group; see multiraft.Host.Recover. If id is empty, the node
-// only learns of the recovery.
+// is only informed which replicas must never act again.
 func (r *Router) Recover(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	if node == r.cfg.Self {
+		if id == "" {
+			r.cfg.Host.PutOut(g, out)
+			return nil
+		}
 		return r.cfg.Host.Recover(ctx, g, id, out, commands...)
 	}
 	m, err := r.at(node)

@@ -97,18 +97,6 @@ func (h *Host) ban(g cluster.GroupID, ids []cluster.ReplicaID, lost bool) {
 	}
 }
 
-// mayHaveGivenUp reports whether a sender may be from before a recovery that could not name it. Its later term would
-// let it overwrite the recovered log before the two nodes have compared their copies (Meet). A new member waits only
-// until the topology arrives, because it is recorded before it is created.
-func (r *replica) mayHaveGivenUp(sender cluster.ReplicaID) bool {
-	isSender := func(o cluster.Replica) bool { return o.ID == sender }
-	if r.h.cfg.Remote == nil || slices.ContainsFunc(r.h.topology.Load().Groups[r.g.id].Replicas, isSender) {
-		return false
-	}
-	member, _ := r.memberOf(sender)
-	return !member && r.markerPoint().Index != 0 && len(r.h.Out(r.g.id)) > 0
-}
-
 func errPutOut(id cluster.ReplicaID) error {
 	why := fmt.Sprintf("its group lost the majority of its voters and was recovered without %s, which never acts again", id)
 	return &cluster.Meeting{Banned: true, Err: errs.New(errs.Foreign, opMeeting, bannedSubject, why)}
@@ -153,8 +141,8 @@ func (r *replica) putOut() {
 }
 
 // forgetIfAllBanned makes a drive of a cluster forget the starts and checkpoints of other drives, like an empty one, if
-// no replica relies on them any more. A restore or recovery may have continued with an old image without renewing its
-// start. To reject that now would leave the group without any copy.
+// no replica relies on them any more. The recovery may have continued with an old image. To reject that now would leave
+// the group without any copy.
 func (ds *driveStore) forgetIfAllBanned() error {
 	ds.mu.Lock()
 	relies := slices.ContainsFunc(slices.Collect(maps.Values(ds.mu.replicas)), func(r *replica) bool { return !ds.h.outs.has(r.id) })

@@ -62,9 +62,10 @@ type checkpointRow struct {
 
 // checkpoints is what a drive knows about checkpoints.
 type checkpoints struct {
-	reported atomic.Bool // Drive.RolledBack was called, and AcceptRollback has not been yet
-	writing  atomic.Bool // held to write the row, and to use changes
-	changes  uint64      // see driveStore.changes; as of the latest checkpoint
+	accepted atomic.Uint64 // see startRow.Accepted
+	reported atomic.Bool   // Drive.RolledBack was called, and AcceptRollback has not been yet
+	writing  atomic.Bool   // held to write the row, and to use changes
+	changes  uint64        // see driveStore.changes; as of the latest checkpoint
 
 	applied map[cluster.ReplicaID]uint64 // as found at the start; never changed
 
@@ -96,7 +97,7 @@ func (c *checkpoints) passed(number uint64) bool {
 }
 
 // loadCheckpoints completes the record of the previous start, and adds that of the new one. beginStart stores both.
-func (ds *driveStore) loadCheckpoints(own *startRow) error {
+func (ds *driveStore) loadCheckpoints() error {
 	var row checkpointRow
 	b, err := ds.log.Meta(checkpointName)
 	if err == nil && b != nil {
@@ -105,12 +106,14 @@ func (ds *driveStore) loadCheckpoints(own *startRow) error {
 	if err != nil {
 		return err
 	}
+	own := &ds.starts.own
 	own.Checkpoints = append(own.Checkpoints, 0)
 	own.Checkpoints = own.Checkpoints[max(0, len(own.Checkpoints)-marksMax):]
 	if last := own.lastCheckpoint(row.Own.Start); last != nil {
 		*last = row.Own.Number
 	}
 	c := &ds.checkpoints
+	c.accepted.Store(own.Accepted)
 	c.applied = row.Applied
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,7 +189,7 @@ func (ds *driveStore) beginCheckpoint(done chan<- struct{}) bool {
 		return false
 	}
 	changes, defers := ds.changes(), ds.defersWrites()
-	row := checkpointRow{Format: rowFormat, Own: Checkpoint{Drive: ds.d.ID, Start: ds.starts.self(), Number: c.latest()}}
+	row := checkpointRow{Format: rowFormat, Own: Checkpoint{Drive: ds.d.ID, Start: ds.starts.self, Number: c.latest()}}
 	if changes != c.changes {
 		row.Own.Number += 1 + rand.Uint64N(numberStepMax)
 	}
@@ -236,7 +239,7 @@ func (h *Host) Rejected(id storage.DriveID) error {
 func (h *Host) Checkpoints() (all []Checkpoint) {
 	for _, ds := range h.openDrives() {
 		if ds.trusted() {
-			all = append(all, Checkpoint{ds.d.ID, ds.starts.self(), ds.checkpoints.latest(), ds.hasOnlySingleMemberGroups()})
+			all = append(all, Checkpoint{ds.d.ID, ds.starts.self, ds.checkpoints.latest(), ds.hasOnlySingleMemberGroups()})
 		}
 	}
 	return all
@@ -331,12 +334,12 @@ func (h *Host) CompareCheckpoints(witnessed []Checkpoint) (compared []Checkpoint
 
 // compareCheckpoint reports whether the drive may still act, given a witnessed checkpoint of it.
 func (ds *driveStore) compareCheckpoint(w Checkpoint) bool {
-	why, own := "", ds.starts.own.Load()
-	if own.Accepted == 0 { // otherwise, a witness from before may know starts that the drive never had
+	why, accepted := "", ds.checkpoints.accepted.Load()
+	if accepted == 0 { // otherwise, a witness from before may know starts that the drive never had
 		why = ds.contradicts(w.Start)
 	}
-	last := own.lastCheckpoint(w.Start)
-	if last != nil && *last < w.Number && w.Start.Count >= own.Accepted || w.Start == own.current() && !ds.checkpoints.passed(w.Number) {
+	last := ds.starts.own.lastCheckpoint(w.Start)
+	if last != nil && *last < w.Number && w.Start.Count >= accepted || w.Start == ds.starts.self && !ds.checkpoints.passed(w.Number) {
 		why = "an old image of it was put back: it lacks changes that other drives have seen"
 	}
 	switch {
@@ -375,14 +378,15 @@ func (h *Host) acceptRollback(id storage.DriveID, unrecorded bool) error {
 }
 
 func (ds *driveStore) acceptRollback(unrecorded bool) error {
+	row := ds.starts.own
+	row.Accepted, row.Unrecorded, row.Refused = row.Count, unrecorded, "" // see Drive.IgnoreRefusal
 	if e := ds.starts.refused.Load(); e != nil {
 		return e
 	}
-	err := ds.changeStart(func(row *startRow) {
-		row.Accepted, row.Unrecorded, row.Refused = row.Count, unrecorded, "" // see Drive.IgnoreRefusal
-	})
-	if err == nil {
-		ds.checkpoints.reported.Store(false)
+	if err := ds.log.SetMeta(startName, encodeRow(row)); err != nil {
+		return err
 	}
-	return err
+	ds.checkpoints.accepted.Store(row.Accepted)
+	ds.checkpoints.reported.Store(false)
+	return nil
 }

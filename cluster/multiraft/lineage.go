@@ -8,7 +8,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
@@ -48,7 +47,7 @@ func (ds *driveStore) saveLineage(g cluster.GroupID, id cluster.ReplicaID, l lin
 
 // setLineage changes the replica's lineage durably.
 func (r *replica) setLineage(l lineage.Lineage) error {
-	if r.lineage.Load().Equal(l) {
+	if r.lineage.Load().Last() == l.Last() {
 		return nil
 	}
 	if !r.ds.users.Enter() {
@@ -65,25 +64,23 @@ func (r *replica) setLineage(l lineage.Lineage) error {
 // newRecoveryID returns an ID that begins with the time, so that the later of two unrelated recoveries wins a tie.
 func (h *Host) newRecoveryID() uint64 { return uint64(h.nowMS())<<20 | rand.Uint64N(1<<20) }
 
-// recordRecovery makes the replica a descendant of all others.
+// recordRecovery makes the replica a descendant of all others. That needs format 5: an earlier release would not pass
+// the lineage on, and its new replicas would look like ancestors.
 func (r *replica) recordRecovery() error {
 	t, l := r.h.topology.Load(), r.lineage.Load()
 	if t.Format < cluster.Format5 && l.Last() == 0 {
-		return r.setLineage(l.AfterProvisional(r.h.newRecoveryID()))
+		return nil
 	}
-	return r.setLineage(l.After(r.h.newRecoveryID(), r.id))
+	return r.setLineage(l.After(r.h.newRecoveryID(), r.id, cluster.EraOf(t.Version)))
 }
 
 // RecordRestore makes all replicas, which were just created from a backup, descendants of the copies that the restore
-// has found. Errors: DriveFailed, Unavailable.
-func (h *Host) RecordRestore(format cluster.Format, era cluster.Era, found map[cluster.GroupID][]lineage.Lineage) (err error) {
+// has found. It needs format 5, like recordRecovery. Errors: DriveFailed, Unavailable.
+func (h *Host) RecordRestore(era cluster.Era, found map[cluster.GroupID][]lineage.Lineage) (err error) {
 	id := h.newRecoveryID()
 	h.replicas.Range(func(_, v any) bool {
-		r, l := v.(*replica), lineage.RestoreProvisional(id, era)
-		if format >= cluster.Format5 {
-			l = lineage.Restore(id, era, found[r.g.id]...)
-		}
-		err = r.setLineage(l)
+		r := v.(*replica)
+		err = r.setLineage(lineage.Restore(id, era, found[r.g.id]...))
 		return err == nil
 	})
 	return err
@@ -117,28 +114,13 @@ func (h *Host) copyOf(id cluster.GroupID) lineage.Copy {
 				continue
 			}
 			c.Replicas = append(c.Replicas, r.id)
-			l := r.lineage.Load()
-			if l.DescendsFrom(c.Lineage) || l.Last() == c.Lineage.Last() && len(l.Provisional) > len(c.Lineage.Provisional) {
-				c.Lineage, c.Members = *l, nil
-			}
-			if len(l.Provisional) > 0 && l.Equal(c.Lineage) {
-				c.Members = append(c.Members, r.membersIfLeader()...)
+			if l := r.lineage.Load(); l.DescendsFrom(c.Lineage) {
+				c.Lineage = *l
 			}
 		}
 	}
 	slices.Sort(c.Replicas)
 	return c
-}
-
-// membersIfLeader returns the members of the group if no other replica can know later ones.
-func (r *replica) membersIfLeader() (members []cluster.ReplicaID) {
-	if r.raft.State() != raft.Leader && !slices.Equal(r.voters(), []cluster.ReplicaID{r.id}) {
-		return nil
-	}
-	for _, s := range r.configuration().Servers {
-		members = append(members, cluster.ReplicaID(s.ID))
-	}
-	return members
 }
 
 // Copies returns the argument for Meet in another process: the system group, and the groups that were ever recovered.
@@ -151,7 +133,7 @@ func (h *Host) Copies(serves bool) map[cluster.GroupID]lineage.Copy {
 	all := map[cluster.GroupID]lineage.Copy{}
 	h.groups.Range(func(k, _ any) bool {
 		g := k.(cluster.GroupID)
-		if c := h.copyOf(g); g == cluster.SystemGroup || len(c.Bans) > 0 || !c.Lineage.Equal(lineage.Lineage{}) {
+		if c := h.copyOf(g); g == cluster.SystemGroup || len(c.Bans) > 0 || c.Lineage.Last() != 0 {
 			c.Serves, c.Unshared = serves, g == cluster.SystemGroup && h.hasUnshared()
 			all[g] = c
 		}
@@ -286,6 +268,26 @@ func (ds *driveStore) lastChangeMS() (ms int64) {
 		}
 	}
 	return ms
+}
+
+// dropAbandoned bans and removes the drive's replica of a range that a recovery has undone: the range is older than the
+// recovery, and the recovered range has its keys. No group would ever remove it. dropAbandoned does not wait.
+func (ds *driveStore) dropAbandoned(g cluster.GroupID, recovered lineage.Lineage) {
+	t := ds.h.topology.Load()
+	if _, recorded := t.Groups[g]; recorded || cluster.EraOf(uint64(g)) >= recovered.Era || cluster.EraOf(t.Version) < recovered.Era {
+		return
+	}
+	r, lost, _ := ds.replicaOf(g)
+	if r != nil { // the next attempt to send the snapshot finds it stopped
+		ds.h.PutOut(g, []cluster.ReplicaID{r.id})
+	} else if lost.why != nil {
+		ds.h.outs.add(g, []cluster.ReplicaID{lost.id})
+		ds.h.spawn(func() {
+			if err := ds.h.dropGroup(ds, g); err != nil {
+				ds.h.driveLogger(ds.d).Warn("failed to remove the replica of an abandoned range, will retry", "group", g, "err", err)
+			}
+		})
+	}
 }
 
 // SetTopology passes on what the system group has recorded: the format and era, and which replicas are down.

@@ -280,7 +280,7 @@ func (h *Host) DropMerged(t *cluster.Topology) error {
 	return errors.Join(failed...)
 }
 
-// dropGroup destroys a drive's replica of a range whose keys belong to another one.
+// dropGroup destroys a drive's replica of a range that was merged into another one.
 func (h *Host) dropGroup(ds *driveStore, g cluster.GroupID) error {
 	if !h.lockAdmin(ds) {
 		return nil

@@ -115,9 +115,6 @@ func (h *Host) leader(op string, id cluster.GroupID) (*replica, error) {
 	if h.closed.Load() {
 		return nil, errs.New(errs.Closed, op, "", "")
 	}
-	if h.awaitsRecord(id) {
-		return nil, errs.Newf(errs.NotLeader, op, "", "group %d is from before a recovery, and is not recorded since", id)
-	}
 	g := h.group(id, false)
 	if g != nil {
 		if r := g.leader.Load(); r != nil {

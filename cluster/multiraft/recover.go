@@ -46,18 +46,9 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 // Recover may be repeated after any error; if the group is already recovered, it changes nothing. Errors: NotFound (no
 // such replica runs here), Conflict (the group has a leader, or the replica is empty), DriveFailed, Unavailable,
 // Closed.
-//
-// All other processes that remain must be called with an empty id afterwards. They only learn of the recovery.
 func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
-	if id == "" {
-		h.PutOut(g, out)
-		return h.renewStarts(ctx, g)
-	}
 	h.awaitNoLeader(ctx, id)
-	if err := h.recover(ctx, g, id, out, commands, false); err != nil {
-		return err // a group that has a leader after all must still detect old images
-	}
-	return h.renewStarts(ctx, g)
+	return h.recover(ctx, g, id, out, commands, false)
 }
 
 // Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that
@@ -91,7 +82,7 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 		return bad(errs.Closed, "")
 	}
 	defer ds.users.Leave()
-	if err := ds.acceptRollback(ds.starts.own.Load().Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
+	if err := ds.acceptRollback(ds.starts.own.Unrecorded); err != nil { // a lost node that returns may have witnessed a later state
 		return err
 	}
 	out = slices.Clone(out)

@@ -16,7 +16,6 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/retry"
 )
 
 // A drive that was set back, for example to an old image, has forgotten votes and entries on which others rely. raft
@@ -44,11 +43,6 @@ import (
 // started, it informs the others immediately, while it grants no votes yet (Config.VoteHold). So they can object first,
 // and will remember the start. Counting starts cannot detect an image that was taken during the drive's last start:
 // checkpoints.go does that.
-//
-// A recovery may continue with old images, because it gives up the only nodes that know better. These must not get the
-// images rejected if they return. So each remaining drive begins a start that is later than any that they can remember.
-// That is safe only if all groups were recovered. One that the images continue with their own majority has no bans, so
-// a lost node with a later term would overwrite it, and only the rejection prevents that.
 
 // Start identifies one start of a drive.
 type Start = cluster.DriveStart
@@ -88,22 +82,14 @@ type seenRow struct {
 
 // starts is what a drive knows about starts, its own and those of other drives.
 type starts struct {
-	own     atomic.Pointer[startRow]         // as of the current start
+	own     startRow // as of the current start
+	self    Start
 	seen    atomic.Pointer[map[uint64]Start] // by Log: what is durably remembered about other drives
-	meeting lock                             // held to change own or seen
-
-	recovered sync.Map // cluster.GroupID -> true, since the drive was opened: an image may have older recoveries, too
+	meeting lock                             // held to change seen
 
 	refused atomic.Pointer[errs.Error] // set once the drive is rejected and must not act any more
 	once    sync.Once                  // for shutOut
 	told    sync.Once                  // for informing the owner
-}
-
-// self returns the drive's current start.
-func (s *starts) self() Start { return s.own.Load().current() }
-
-func (r *startRow) current() Start {
-	return Start{Log: r.Log, Count: r.Count, Mark: r.Marks[len(r.Marks)-1]}
 }
 
 // beginStart counts this start of the drive. log is the ID of the pairing of its stores, which is different for each
@@ -113,29 +99,29 @@ func (ds *driveStore) beginStart(log string) error {
 	if err != nil {
 		return errs.Wrap(errs.Corrupt, "multiraft.start", ds.d.Dir, err)
 	}
-	s, own := &ds.starts, &startRow{}
+	s := &ds.starts
 	s.meeting = make(lock, 1)
 	row, err := ds.log.Meta(startName)
 	if err == nil && row != nil {
-		err = parseRow(row, own)
+		err = parseRow(row, &s.own)
 	}
 	if err != nil {
 		return err
 	}
-	if own.Log != id {
-		own = &startRow{Format: rowFormat, Log: id}
+	if s.own.Log != id {
+		s.own = startRow{Format: rowFormat, Log: id}
 	}
-	own.Count++
-	own.Marks = append(own.Marks, rand.Uint64())
-	own.Marks = own.Marks[max(0, len(own.Marks)-marksMax):]
-	if err := ds.loadCheckpoints(own); err != nil {
+	s.own.Count++
+	s.own.Marks = append(s.own.Marks, rand.Uint64())
+	s.own.Marks = s.own.Marks[max(0, len(s.own.Marks)-marksMax):]
+	s.self = Start{Log: id, Count: s.own.Count, Mark: s.own.Marks[len(s.own.Marks)-1]}
+	if err := ds.loadCheckpoints(); err != nil {
 		return err
 	}
-	s.own.Store(own)
-	if own.Refused != "" && !ds.d.IgnoreRefusal {
-		s.refused.Store(ds.refusal(own.Refused))
+	if s.own.Refused != "" && !ds.d.IgnoreRefusal {
+		s.refused.Store(ds.refusal(s.own.Refused))
 	}
-	if err := ds.log.SetMeta(startName, encodeRow(own)); err != nil {
+	if err := ds.log.SetMeta(startName, encodeRow(s.own)); err != nil {
 		return err
 	}
 	rows, err := ds.log.MetaPrefix(seenPrefix)
@@ -154,84 +140,14 @@ func (ds *driveStore) beginStart(log string) error {
 	return nil
 }
 
-// changeStart durably changes what the drive knows about its own starts.
-func (ds *driveStore) changeStart(change func(*startRow)) error {
-	ds.starts.meeting.Lock()
-	defer ds.starts.meeting.Unlock()
-	row := *ds.starts.own.Load()
-	change(&row)
-	err := ds.log.SetMeta(startName, encodeRow(row))
-	if err == nil {
-		ds.starts.own.Store(&row)
-	}
-	return err
-}
-
-// renewStarts notes that a group was recovered. If that was the last one, it gives the drives of a cluster node new
-// starts, after which no earlier start counts against them. A drive that cannot store its start fails. Error:
-// Unavailable.
-func (h *Host) renewStarts(ctx context.Context, recovered cluster.GroupID) error {
-	groups := h.knownGroups()
-	for _, ds := range h.openDrives() {
-		ds.starts.recovered.Store(recovered, true)
-		if h.cfg.Remote == nil || slices.ContainsFunc(groups, ds.starts.lacksRecovery) || ds.isRefused() != nil || !ds.users.Enter() {
-			continue
-		}
-		done := make(chan struct{})
-		go func() { // a drive that hangs blocks the caller only until it is dropped
-			defer close(done)
-			defer ds.users.Leave()
-			ds.renewStart(ctx)
-		}()
-		select {
-		case <-done:
-		case <-ds.failed:
-		case <-ds.closing:
-		case <-ctx.Done():
-		}
-	}
-	return errs.Wrap(errs.Unavailable, "multiraft.start", "", ctx.Err())
-}
-
-// knownGroups returns the groups that are recorded, and those that have a replica here and were not merged.
-func (h *Host) knownGroups() []cluster.GroupID {
-	t := h.topology.Load()
-	groups := slices.Collect(maps.Keys(t.Groups))
-	for _, st := range h.Status() {
-		if !t.Merged(st.Group) {
-			groups = append(groups, st.Group)
-		}
-	}
-	return groups
-}
-
-func (s *starts) lacksRecovery(g cluster.GroupID) bool {
-	_, recovered := s.recovered.Load(g)
-	return !recovered
-}
-
-func (ds *driveStore) renewStart(ctx context.Context) {
-	c := &ds.checkpoints
-	for !c.writing.CompareAndSwap(false, true) { // that checkpoint would be stored for the old start, and witnessed for the new one
-		if !retry.Sleep(ctx, 10*time.Millisecond) {
-			return
-		}
-	}
-	defer c.writing.Store(false)
-	_ = ds.changeStart(func(row *startRow) {
-		row.Count = max(row.Count+1, uint64(ds.h.nowMS())) // the time, because the same image may be recovered twice
-		row.Marks, row.Checkpoints = []uint64{rand.Uint64()}, []uint64{c.latest()}
-	})
-}
-
 // remembers returns what the drive remembers about another one, or the zero Start.
 func (ds *driveStore) remembers(log uint64) Start { return (*ds.starts.seen.Load())[log] }
 
 // contradicts returns why a start that others remember of this drive shows that the drive was set back, or "" if it
 // does not.
 func (ds *driveStore) contradicts(s Start) string {
-	own := ds.starts.own.Load()
-	if s.Log != own.Log || s == own.current() {
+	own := &ds.starts.own
+	if s.Log != own.Log || s == ds.starts.self {
 		return ""
 	}
 	at := len(own.Marks) - 1 - int(own.Count-s.Count)
@@ -315,7 +231,9 @@ func (ds *driveStore) shutOut(why string, permanently bool) {
 		} else if ds.users.Enter() {
 			go func() {
 				defer ds.users.Leave()
-				if err := ds.changeStart(func(row *startRow) { row.Refused = why }); err != nil {
+				row := ds.starts.own
+				row.Refused = why
+				if err := ds.log.SetMeta(startName, encodeRow(row)); err != nil {
 					ds.h.driveLogger(ds.d).Warn("failed to record on the drive that it is rejected, the next start will detect it again", "err", err)
 				}
 				ds.tellRefused()
@@ -372,7 +290,7 @@ func meetingOf(err error) (m cluster.Meeting, ok bool) {
 
 // hears returns an error for a message that is not between the current starts of both sides.
 func (r *replica) hears(ctx context.Context, e *Envelope) error {
-	if e.By.Log == 0 || e.For == r.ds.starts.self() && e.By == r.ds.remembers(e.By.Log) {
+	if e.By.Log == 0 || e.For == r.ds.starts.self && e.By == r.ds.remembers(e.By.Log) {
 		return nil
 	}
 	ds := r.ds
@@ -389,7 +307,7 @@ func (r *replica) hears(ctx context.Context, e *Envelope) error {
 	if !ds.compareCheckpoint(Checkpoint{Start: e.For, Number: e.ForCheckpoint}) {
 		return errGone(opMeeting, r.id)
 	}
-	m := cluster.Meeting{Mine: ds.starts.self()}
+	m := cluster.Meeting{Mine: ds.starts.self}
 	known, last := ds.remembers(e.By.Log), ds.lastKnownBeside(e.By)
 	if known != e.By && (last.Start == Start{} || e.By.Count > last.Start.Count && e.Before == last.Start) {
 		if m.Twice = last.Start.Log != 0 && r.runs(ctx, e.From, last.Start); !m.Twice {
@@ -489,7 +407,7 @@ func (ds *driveStore) meetHere() {
 	if ds.isRefused() != nil {
 		return
 	}
-	if ds.starts.own.Load().Unrecorded {
+	if ds.starts.own.Unrecorded {
 		ds.reportRollback("an old image of it was put back, and a recovery has accepted it", true)
 	}
 	for _, o := range ds.h.openDrives() {
@@ -503,7 +421,7 @@ func (ds *driveStore) meetHere() {
 			ds.h.spawn(func() { // in the background, so that a drive that hangs blocks nothing; the first message does the same
 				ctx, cancel := context.WithTimeout(context.Background(), closePatience)
 				defer cancel()
-				other := pair[1].starts.self()
+				other := pair[1].starts.self
 				_ = pair[0].remember(ctx, pair[0].remembers(other.Log), other)
 			})
 		}
@@ -513,7 +431,7 @@ func (ds *driveStore) meetHere() {
 // compareWithMemoryOf reports whether the drive may still act, given what another one remembers of it.
 func (ds *driveStore) compareWithMemoryOf(o *driveStore) bool {
 	witnessed := o.witnessedOf(ds.d.ID)
-	switch why := ds.contradicts(o.remembers(ds.starts.self().Log)); {
+	switch why := ds.contradicts(o.remembers(ds.starts.self.Log)); {
 	case why == "":
 	case ds.d.Pair || witnessed.Sole:
 		ds.reportRollback(why, witnessed.Sole)

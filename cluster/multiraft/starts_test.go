@@ -185,7 +185,8 @@ func TestStartsAndAnEarlierRelease(t *testing.T) {
 
 func TestContradictions(t *testing.T) {
 	ds := &driveStore{}
-	ds.starts.own.Store(&startRow{Log: 1, Count: 300, Marks: []uint64{98, 99, 100}})
+	ds.starts.own = startRow{Log: 1, Count: 300, Marks: []uint64{98, 99, 100}}
+	ds.starts.self = Start{Log: 1, Count: 300, Mark: 100}
 	for s, fine := range map[Start]bool{
 		{}:                              true,
 		{Log: 2, Count: 900}:            true, // of a log that no longer exists

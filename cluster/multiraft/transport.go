@@ -116,7 +116,7 @@ func (t receiver) to(ctx context.Context, op string, e Envelope) (*replica, erro
 		return nil, errPutOut(e.From)
 	}
 	r := t.h.replica(e.To)
-	if r == nil || r.g.id != e.Group || r.mayHaveGivenUp(e.From) {
+	if r == nil || r.g.id != e.Group {
 		return nil, errGone(op, e.To)
 	}
 	if err := r.hears(ctx, &e); err != nil {
@@ -262,7 +262,7 @@ var (
 // none now.
 func (t *trans) route(id raft.ServerID) (*way, Envelope) {
 	r := t.r
-	e := Envelope{Group: r.g.id, From: r.id, To: cluster.ReplicaID(id), By: r.ds.starts.self()}
+	e := Envelope{Group: r.g.id, From: r.id, To: cluster.ReplicaID(id), By: r.ds.starts.self}
 	if log := r.places.get(e.To); log != 0 {
 		e.For = r.ds.remembers(log)
 	}

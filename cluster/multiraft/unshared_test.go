@@ -19,7 +19,7 @@ func TestWriteWithoutTheOtherMachineIsRememberedUntilItArrives(t *testing.T) {
 		d = d.restart(1, 0, 1)
 		defer d.close()
 		ours := d.h.copyOf(cluster.SystemGroup)
-		recovered := lineage.Copy{Replicas: []cluster.ReplicaID{"b"}, Lineage: lineage.Lineage{}.After(1, "b")}
+		recovered := lineage.Copy{Replicas: []cluster.ReplicaID{"b"}, Lineage: lineage.Lineage{}.After(1, "b", 0)}
 		if verdict := d.h.Meet(map[cluster.GroupID]lineage.Copy{cluster.SystemGroup: recovered}, true); verdict != lineage.Loses {
 			t.Errorf("%+v gets %q, want it to stop and keep its write", ours, verdict)
 		}

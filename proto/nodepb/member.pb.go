@@ -196,8 +196,6 @@ type MetadataCopy struct {
 	Recoveries    []uint64               `protobuf:"fixed64,5,rep,packed,name=recoveries,proto3" json:"recoveries,omitempty"`
 	Serves        bool                   `protobuf:"varint,6,opt,name=serves,proto3" json:"serves,omitempty"`
 	Unshared      bool                   `protobuf:"varint,7,opt,name=unshared,proto3" json:"unshared,omitempty"`
-	Provisional   []uint64               `protobuf:"fixed64,8,rep,packed,name=provisional,proto3" json:"provisional,omitempty"`
-	Members       []string               `protobuf:"bytes,9,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -279,20 +277,6 @@ func (x *MetadataCopy) GetUnshared() bool {
 		return x.Unshared
 	}
 	return false
-}
-
-func (x *MetadataCopy) GetProvisional() []uint64 {
-	if x != nil {
-		return x.Provisional
-	}
-	return nil
-}
-
-func (x *MetadataCopy) GetMembers() []string {
-	if x != nil {
-		return x.Members
-	}
-	return nil
 }
 
 type AnnounceRequest struct {
@@ -1521,7 +1505,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\btried_ms\x18\x16 \x01(\x03R\atriedMs\"4\n" +
 	"\fHelloReplica\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x0e\n" +
-	"\x02id\x18\x02 \x01(\tR\x02id\"\x80\x02\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xc4\x01\n" +
 	"\fMetadataCopy\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x12\n" +
@@ -1531,9 +1515,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
 	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\x12 \n" +
-	"\vprovisional\x18\b \x03(\x06R\vprovisional\x12\x18\n" +
-	"\amembers\x18\t \x03(\tR\amembers\"\xa2\x01\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\xa2\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +

@@ -373,7 +373,6 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	tune.Controller.Groups, tune.Controller.Drive = c.Groups, c.openDrives(tune)
 	if c.node != nil {
 		c.node.setGroups(c.metered())
-		tune.Controller.Cluster.Elsewhere = c.node.router
 	}
 	tune.Controller.HoldsOnlyUncommitted, tune.Controller.Unreferenced = c.forsaken, c.unreferenced
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
