@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
@@ -113,6 +115,27 @@ func TestRolledBackMajorityKeepsItsMetadataAndWaits(t *testing.T) {
 			if _, err := n.fs.Stat("/data/d1/raftlog"); err != nil {
 				t.Errorf("%s has lost its metadata: %v", n.id, err)
 			}
+		}
+	})
+}
+
+func TestOldImageIsNotCalledUnusedWithoutALeader(t *testing.T) {
+	inMesh(t, func(t *testing.T, m *mesh) {
+		m.three()
+		const dir = "/data/d1"
+		n := m.n("c1")
+		n.stop()
+		image := n.fs.KillClone()
+		n.mustStart()
+		m.within(time.Minute, "three voters", func() string { return m.settled(3, 1) })
+		m.stopAll()
+		testkit.Must(t, n.fs.RemoveTree(dir))
+		_, err := vfs.Clone(image, n.fs, dir, dir, vfs.CloneSync)
+		testkit.Must(t, err)
+		n.mustStart()
+		time.Sleep(time.Minute)
+		if got := n.p.ctl.DriveStatus()[0].Trouble; !strings.Contains(got, "last copy") || strings.Contains(got, "drive replace") {
+			t.Errorf("the drive reports %q, want advice to keep it", got)
 		}
 	})
 }

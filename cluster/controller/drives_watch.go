@@ -283,6 +283,8 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 		w.readmitImage(ctx, s, t, err == nil, ident, fmt.Sprintf("holds an old image or a copy of drive %s", ident.DriveID.Short()))
 	case local != nil && ident.Starts < local.Starts && known:
 		w.readmitImage(ctx, s, t, err == nil, ident, oldImageText(ident, local.Starts))
+	case local != nil && ident.Starts < local.Starts && err != nil: // only the leader's list proves that a drive is unknown
+		w.drives.setProblem(s, nil, "%s. Keep it, because it may have the last copy of the metadata. Bring back the other drives, or this one in its latest state", oldImageText(ident, local.Starts))
 	case local != nil && ident.Starts < local.Starts:
 		w.drives.setProblem(s, nil, "%s. The drive was never in use: %s sets it aside and creates a new drive there", oldImageText(ident, local.Starts), replaceCommand(&w.cfg, s.Path))
 	case !known && err != nil && local.holdReason(ident) != "":
