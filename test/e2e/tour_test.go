@@ -43,40 +43,12 @@ func tour(t *testing.T) (server string, blocks []string) {
 	return server, blocks
 }
 
-// freshClone is what git clone gives, with the changes of the work tree.
-func freshClone(t *testing.T) string {
-	t.Helper()
-	dir := filepath.Join(t.TempDir(), "cairn")
-	files := command(t, os.Environ(), testkit.RepoPath(), "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-	for _, name := range strings.Split(strings.TrimSuffix(files, "\x00"), "\x00") {
-		data, err := os.ReadFile(testkit.RepoPath(name))
-		if os.IsNotExist(err) {
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		info, err := os.Stat(testkit.RepoPath(name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		path := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, data, info.Mode().Perm()|0o200); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return dir
-}
-
 // TestTour is the README's tour in a fresh clone, word for word but for the folder of its
 // copies; its ports come from the environment. So it meets neither a server nor a tour of somebody's. The server runs
 // in a terminal, as a reader's does: only there it shows the keys.
 func TestTour(t *testing.T) {
 	server, blocks := tour(t)
-	dir, copies := freshClone(t), filepath.Join(t.TempDir(), "tour")
+	dir, copies := testkit.FreshClone(t), filepath.Join(t.TempDir(), "tour")
 	// Compiling a new clone can take minutes. It must neither count as the server's start nor slow down parallel tests.
 	compile := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/cairn")
 	compile.Dir = dir

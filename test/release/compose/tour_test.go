@@ -20,7 +20,7 @@ import (
 // tour runs the README's tour, in a folder of its own, each aws command at the next of three nodes in three zones: what
 // one acknowledged, the next one reads and lists.
 func (p *project) tour(t *testing.T) {
-	root := testkit.RepoPath()
+	root := testkit.FreshClone(t)
 	text, err := os.ReadFile(filepath.Join(root, "README.md"))
 	if err != nil {
 		t.Fatal(err)
