@@ -3,7 +3,6 @@ package server_test
 import (
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -19,6 +18,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit/ports"
 	"cairn/test/testkit/sdktest"
 )
 
@@ -59,12 +59,7 @@ type lab struct {
 }
 
 func newLab(t *testing.T, change ...func(*config.Config)) *lab {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &lab{console: "http://" + free.Addr().String(), keys: map[string][2]string{"root": {"ROOTKEY", "root-secret-key"}, "other": {"ANNKEY", "ann-secret-key"}, "": {}}}
-	free.Close()
+	l := &lab{console: "http://" + ports.Reserve(t), keys: map[string][2]string{"root": {"ROOTKEY", "root-secret-key"}, "other": {"ANNKEY", "ann-secret-key"}, "": {}}}
 	l.running = run(t, append(change, func(c *config.Config) { c.ConsoleListen = strings.TrimPrefix(l.console, "http://") })...)
 	l.root = l.as("ROOTKEY", "root-secret-key")
 	if err := admin.EnableAudit.Call(t.Context(), l.admin, &status.Trail{File: true}); err != nil {
@@ -814,12 +809,7 @@ func delegatedAdministration(t *testing.T) {
 // TestConsoleChangesUsers: users of the console can do there everything that their policies allow, although their
 // temporary credentials would not be sufficient elsewhere.
 func TestConsoleChangesUsers(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := free.Addr().String()
-	free.Close()
+	at := ports.Reserve(t)
 	r := run(t, func(c *config.Config) { c.ConsoleListen = at })
 	if _, err := r.as("ROOTKEY", "root-secret-key").CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("photos")}); err != nil {
 		t.Fatal(err)

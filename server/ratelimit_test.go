@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"mime/multipart"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/ports"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
 )
@@ -29,10 +29,8 @@ func (l *lab) setLimits(subject status.LimitSubject, values map[string]string) {
 // The object is larger than the burst, so its transfer takes a minimum time however fast the machine is.
 func TestRateLimitsCoverEveryWayToData(t *testing.T) {
 	tier.Integration(t)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	testkit.Must(t, err)
-	free.Close()
-	l := newLab(t, compat, func(c *config.Config) { c.WebsiteListen = free.Addr().String() })
+	website := ports.Reserve(t)
+	l := newLab(t, compat, func(c *config.Config) { c.WebsiteListen = website })
 	ctx, data := t.Context(), strings.Repeat("x", 15_000)
 	object := &s3.PutObjectInput{Bucket: new("team"), Key: new("a"), Body: strings.NewReader(data)}
 	l.must(l.root.PutObject(ctx, object))
@@ -85,7 +83,7 @@ func TestRateLimitsCoverEveryWayToData(t *testing.T) {
 			"share link":      download(l.console+"/"+link.Path+"?as=save&f=a", ""),
 		},
 		{Role: "job"}:     {"role": session("Action", "AssumeRole", "RoleArn", role, "RoleSessionName", "run")},
-		{Bucket: "team"}:  {"website": download("http://"+free.Addr().String(), "team")},
+		{Bucket: "team"}:  {"website": download("http://"+website, "team")},
 		{Account: "root"}: {"anonymous": download(l.s3+"/team/a", "")},
 	} {
 		l.setLimits(subject, map[string]string{"read-bytes": "10KB", "write-bytes": "10KB", "read-requests": "1000"})

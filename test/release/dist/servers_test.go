@@ -5,7 +5,6 @@ package dist
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +12,7 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/ports"
 )
 
 // TestDocsServerCommandsWork runs the manual's commands that start a server without the package, with their own paths
@@ -173,14 +173,7 @@ func twoNodes(t *testing.T, a, b *machine, lines []string) {
 // runDocsImageCommands runs the commands for the image. The container, the volume and the port get other names, because
 // this machine may have a cairn of its own.
 func runDocsImageCommands(t *testing.T, release string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	free, id := l.Addr().String(), fmt.Sprintf("cairn-told-%d", os.Getpid())
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	free, id := ports.Reserve(t), fmt.Sprintf("cairn-told-%d", os.Getpid())
 	before, _ := command(t.Context(), "", nil, "docker", "image", "inspect", "--format", "{{.Id}}", "cairn:latest")
 	script := strings.NewReplacer("VERSION", "0.1.0", "--name cairn", "--name "+id, "-v cairn:", "-v "+id+":", "exec cairn", "exec "+id, "127.0.0.1:9000", free).Replace(documented(t, "install.md", "image"))
 	out, err := command(t.Context(), release, nil, "bash", "-euc", script)

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -33,6 +32,7 @@ import (
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/ports"
 	"cairn/test/testkit/servertest"
 )
 
@@ -236,15 +236,10 @@ type visitor struct {
 // visit starts a server in a folder and signs in.
 func visit(t *testing.T, dir string) *visitor {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = dir, 1
-	cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = "127.0.0.1:0", "127.0.0.1:0", l.Addr().String()
+	cfg.Listen, cfg.AdminListen, cfg.ConsoleListen = "127.0.0.1:0", "127.0.0.1:0", ports.Reserve(t)
 	cfg.RootAccessKey, cfg.RootSecretKey = rootKey, rootSecret
-	l.Close()
 	s := servertest.Start(t, cfg, server.Env{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	jar, err := cookiejar.New(nil)
 	if err != nil {
