@@ -72,6 +72,7 @@ type Exclusion struct {
 type LinkTraffic struct {
 	Bytes       int64 // acknowledged or received
 	Retransmits int64 // packets
+	Duplicates  int64 // retransmitted packets that had already arrived, as the receiver has reported (D-SACK)
 	Broken      bool  // a connection has failed, and is not open again yet
 	Interrupted bool  // an open connection was reset, or has fallen silent
 	Queued      bool  // a probe has found that packets wait in a queue, so the link is full

@@ -75,7 +75,8 @@ func (r result) failed() bool { return r.state != cluster.LinkWorks && !r.busy }
 // Observe takes the traffic of one tick. suspect and busy are the leader's Advice.
 func (m *Monitor) Observe(now time.Time, t cluster.LinkTraffic, suspect, busy bool) Action {
 	m.observeLoad(now, t, busy)
-	if suspect || t.Broken || t.Retransmits > 1 {
+	// A busy receiver acknowledges late, so TCP repeats packets that were never lost. Probes would add to its load.
+	if suspect || t.Broken || t.Retransmits-t.Duplicates > 1 {
 		m.suspectedAt = now
 	}
 	// The other links of a suspect need a transfer too, or the wrong end of the first faulty one could be excluded.

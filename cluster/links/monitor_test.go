@@ -59,6 +59,16 @@ func TestHealthyLinkIsNeverProbed(t *testing.T) {
 	}
 }
 
+func TestOnlyLostPacketsCauseAProbe(t *testing.T) {
+	for duplicates, want := range map[int64]Action{0: Probe, 8: Probe, 9: Wait, 10: Wait, 11: Wait} {
+		var m Monitor
+		traffic := cluster.LinkTraffic{Bytes: 1 << 20, Retransmits: 10, Duplicates: duplicates}
+		if got := m.Observe(time.Unix(1e9, 0), traffic, false, false); got != want {
+			t.Errorf("%+v gives the action %d, want %d", traffic, got, want)
+		}
+	}
+}
+
 func TestTransfersAreProbedAfterInterruptionsButDoNotFillTheLink(t *testing.T) {
 	for _, c := range []struct {
 		traffic cluster.LinkTraffic

@@ -51,20 +51,25 @@ func (st *socketTable) add(node cluster.NodeID, addr string, conn net.Conn) {
 	p.open, p.address = append(p.open, &socket{conn: conn}), addr
 }
 
-// updateLocked reads the counters of a node's connections, and forgets the closed ones.
-func (st *socketTable) updateLocked(node cluster.NodeID) *peerSockets {
+func (st *socketTable) peerLocked(node cluster.NodeID) *peerSockets {
 	if st.nodes == nil {
 		st.nodes = map[cluster.NodeID]*peerSockets{}
 	}
 	if st.nodes[node] == nil {
 		st.nodes[node] = &peerSockets{}
 	}
-	p := st.nodes[node]
+	return st.nodes[node]
+}
+
+// updateLocked reads the counters of a node's connections, with a system call for each, and forgets the closed ones.
+func (st *socketTable) updateLocked(node cluster.NodeID) *peerSockets {
+	p := st.peerLocked(node)
 	p.open = slices.DeleteFunc(p.open, func(s *socket) bool {
 		now, ok := socketTraffic(s.conn)
 		if ok {
 			p.unread.Bytes += now.Bytes - s.counted.Bytes
 			p.unread.Retransmits += max(0, now.Retransmits-s.counted.Retransmits) // the kernel's counter wraps
+			p.unread.Duplicates += max(0, now.Duplicates-s.counted.Duplicates)
 			s.counted = now
 		}
 		return !ok
@@ -86,14 +91,14 @@ func (c *Client) LinkTraffic(node cluster.NodeID) (t cluster.LinkTraffic) {
 func (st *socketTable) noteFailure(node cluster.NodeID) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.updateLocked(node).unread.Broken = true
+	st.peerLocked(node).unread.Broken = true
 }
 
 // noteInterruption is noteFailure for a connection that was open.
 func (st *socketTable) noteInterruption(node cluster.NodeID) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	unread := &st.updateLocked(node).unread
+	unread := &st.peerLocked(node).unread
 	unread.Broken, unread.Interrupted = true, true
 }
 
@@ -101,14 +106,14 @@ func (st *socketTable) noteInterruption(node cluster.NodeID) {
 func (st *socketTable) noteQueue(node cluster.NodeID) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.updateLocked(node).unread.Queued = true
+	st.peerLocked(node).unread.Queued = true
 }
 
 // noteRoundTrip returns by how much a round trip to a node has exceeded the fastest one.
 func (st *socketTable) noteRoundTrip(node cluster.NodeID, took time.Duration) (excess time.Duration) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	p := st.updateLocked(node)
+	p := st.peerLocked(node)
 	if p.fastest == 0 || took < p.fastest {
 		p.fastest = max(took, 1)
 	}
