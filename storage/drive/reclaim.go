@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 const (
@@ -25,7 +27,11 @@ const (
 func (k *keeper) space() (free int64, scarce bool, err error) {
 	usage, err := k.d.fs.GetDiskUsage(k.d.dir)
 	free = int64(usage.AvailBytes)
-	return free, free-k.d.cfg.ReserveBytes < int64(usage.TotalBytes)/scarceParts, err
+	return free, k.d.isScarce(usage), err
+}
+
+func (d *Drive) isScarce(usage vfs.DiskUsage) bool {
+	return int64(usage.AvailBytes)-d.cfg.ReserveBytes < int64(usage.TotalBytes)/scarceParts
 }
 
 // kept returns the bytes that a compaction of e may have to copy.

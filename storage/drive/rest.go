@@ -194,9 +194,10 @@ func (d *Drive) WokeWithin(span time.Duration) bool {
 	return time.Since(d.rest.woken) < span
 }
 
-// DiskUsage queries the file system, which does not count as a use. A resting drive returns the last result.
+// DiskUsage queries the file system, which does not count as a use. A resting drive returns the last result, unless
+// space was scarce: a full store rejects uploads before they wake it, so it would not notice that a snapshot is gone.
 func (d *Drive) DiskUsage() (vfs.DiskUsage, error) {
-	if last := d.rest.usage.Load(); last != nil && d.Resting() {
+	if last := d.rest.usage.Load(); last != nil && d.Resting() && !d.isScarce(*last) {
 		return *last, nil
 	}
 	u, err := d.cfg.FS.GetDiskUsage(d.dir)
