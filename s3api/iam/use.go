@@ -8,7 +8,6 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/s3api/rows"
-	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/worker"
 )
@@ -103,8 +102,8 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// flushUses stores the remembered uses. It drops those that cannot be stored now: the next use is recorded within an
-// hour.
+// flushUses stores the remembered uses. Those that cannot be stored now remain for the next call: a disk may be
+// spinning up, a key may have changed, or another gateway may have been faster.
 func (s *Service) flushUses(ctx context.Context) {
 	for {
 		some := s.uses.take()
@@ -112,6 +111,9 @@ func (s *Service) flushUses(ctx context.Context) {
 			return
 		}
 		if err := s.writeUses(ctx, some); err != nil {
+			for key, row := range some {
+				s.uses.note(key, row)
+			}
 			worker.Fail(ctx, err)
 			s.cfg.Logger.Debug("last use of access keys not saved", "error", err)
 			return
@@ -154,10 +156,5 @@ func (s *Service) writeUses(ctx context.Context, some map[string]useRow) error {
 	}
 	op.Quiet = true
 	_, err = s.cfg.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_ChangeIdentities{ChangeIdentities: op}})
-	if errs.Is(err, errs.Conflict) { // a key was changed, or another gateway was faster
-		for key, row := range some {
-			s.uses.note(key, row)
-		}
-	}
 	return err
 }

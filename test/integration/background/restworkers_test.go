@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/s3api/iam"
+	"cairn/server/config"
+	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/test/testkit"
@@ -60,6 +63,27 @@ func TestRestDelaysNoScrubOfDamagedMetadata(t *testing.T) {
 		s.damageLargestTable(letterDir('a') + "/state/") // flips the bit back
 		if !wait.Poll(6*time.Minute, time.Second, func() bool { return len(s.Checker.DamagedMetadata()) == 0 }) {
 			s.Errorf("want the damaged store scrubbed again before the window:%s", s.describe())
+		}
+	})
+}
+
+func TestSpinUpLosesNoLastUseOfAKey(t *testing.T) {
+	onSleepyStore(t, "abc", 12*restDay, 0, func(s *sleepyStore) {
+		ctx := s.Context()
+		users, err := s.Identities.In(core.Accounts(new(config.Default()))[0].ID)
+		testkit.Must(s.T, err)
+		_, err = users.Create(ctx, iam.Entity{Kind: iam.KindUser, Name: "ann"})
+		testkit.Must(s.T, err)
+		key, _, err := users.CreateKey(ctx, "ann")
+		testkit.Must(s.T, err)
+		s.awaitStandby()
+		credential, err := s.Identities.Credential(ctx, key.ID)
+		testkit.Must(s.T, err)
+		credential.Used("s3") // as in a listing from the cache
+		time.Sleep(3 * time.Minute)
+		s.awaitStandby() // the attempts have ended
+		if _, use, err := users.LastUse(ctx, key.ID); err != nil || use.At.IsZero() {
+			s.Errorf("the last use is %+v (%v), want a time", use, err)
 		}
 	})
 }
