@@ -119,11 +119,15 @@ func RewriteAwaitsSpace(t *cluster.Topology, spaces placement.Spaces, pg *cluste
 	if err != nil || p.Scheme.M <= pg.Scheme.M {
 		return false
 	}
-	var free, total int64
+	free, total := map[storage.DriveID]int64{}, map[storage.DriveID]int64{}
 	for _, d := range p.OnMedium(drives) {
-		free, total = free+spaces[d.ID].Free+spaces[d.ID].Headroom, total+spaces[d.ID].Total
+		free[d.ID], total[d.ID] = spaces[d.ID].Free+spaces[d.ID].Headroom, spaces[d.ID].Total
 	}
-	return free < total/uploadShare
+	usable := func(bytes map[storage.DriveID]int64) int64 { // no stripe can use the excess of one large drive
+		return placement.UsableBytes(placement.Capacity(t.Protection, pg.Class, drives, bytes))
+	}
+	almostFull := func(d cluster.Drive) bool { return free[d.ID] < total[d.ID]/uploadShare } // much cheaper than usable
+	return slices.ContainsFunc(drives, almostFull) && usable(free) < usable(total)/uploadShare
 }
 
 // fillPercentMax limits the search for RewriteSpace.FillPercent.

@@ -130,6 +130,20 @@ func TestRewriteOfColderClassesLeavesSpaceForUploads(t *testing.T) {
 	}
 }
 
+func TestRewriteOfColderClassesCountsOnlyUsableSpace(t *testing.T) {
+	for usedGB, want := range map[int64]bool{950: false, 970: true, 1000: true} {
+		top, spaces := newStoreOn(t, []int64{2000, 1000, 1000, 1000, 1000, 1000, 1000, 1000})
+		pg := addGroup(top, storage.StandardIA, false)
+		top.Protection.ClassDrives = 2
+		for id, s := range spaces {
+			spaces[id] = placement.Space{Total: s.Total, Free: s.Total - usedGB*1e9}
+		}
+		if got := RewriteAwaitsSpace(top, spaces, &pg); got != want {
+			t.Errorf("with %d GB on each drive, the rewrite waits: %t, want %t", usedGB, got, want)
+		}
+	}
+}
+
 func TestChunksAreMisplacedIfTheirClassWantsMoreOrEncodesThem(t *testing.T) {
 	top, spaces := newStoreOn(t, equalDrives(1, 8)...)
 	weak, coded, copies := addGroup(top, storage.OnezoneIA, false).ID, addGroup(top, storage.Standard, false).ID, addGroup(top, storage.Standard, true).ID
