@@ -84,10 +84,10 @@ func TestDiscardingUnsentChangesNeedsAConfirmation(t *testing.T) {
 	east.apply("buckets: {copy: {versioning: Enabled}}")
 	s.addSite("east", east)
 	s.apply(replicationFile("data", "copy", ""))
-	east.allowed("DELETE", "copy", "")
 	const file = "buckets: {data: {replication: none, %s}}"
 	unconfirmed := fmt.Sprintf(file, "confirm: []")
 	early := s.plan(unconfirmed)
+	east.allowed("DELETE", "copy", "") // after the plan, because the sender then searches for what the destination has lost
 	s.allowed("PUT", "data", "abc")
 	if err := early.Run(t.Context()); !strings.Contains(fmt.Sprint(err), "1 for east/copy") {
 		t.Errorf("a plan from before the upload returns %v, want the unsent change", err)
