@@ -491,15 +491,17 @@ func (c *nodes) leader(role string) *process {
 	return nil
 }
 
-// TestClusterOneWinner: of 32 writers of one key with If-None-Match: * over all
-// gateways exactly one is told that it won, while the leader of their range is killed. A writer that
-// heard nothing may have won too, so then none is told.
 // TestClusterDisksNotMounted: two nodes of different zones lose their power, and find empty folders where their disks
 // should be. They wait for the disks, say so, and with the disks back nothing is missing.
 func TestClusterDisksNotMounted(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
 	c := startNodes(t, 3, 2)
+	// With this level, small objects have only two copies.
+	if code, out, why := c.all[0].admins("protect", "zone", "--class", "STANDARD_IA", "--yes"); code != 0 {
+		t.Fatalf("protect exits with %d, want 0: %s%s", code, out, why)
+	}
+	c.all[0].waitWhole(clusterMax)
 	client := c.all[0].client()
 	object := func(i int) (string, []byte) { return fmt.Sprintf("copies-%d", i), noiseBytes(uint64(i), 5000) }
 	const objects = 40
@@ -552,6 +554,9 @@ func TestClusterDisksNotMounted(t *testing.T) {
 	}
 }
 
+// TestClusterOneWinner: of 32 writers of one key with If-None-Match: * over all
+// gateways exactly one is told that it won, while the leader of their range is killed. A writer that
+// heard nothing may have won too, so then none is told.
 func TestClusterOneWinner(t *testing.T) {
 	tier.Release(t)
 	c := startNodes(t, 3, 2)
