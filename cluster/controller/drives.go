@@ -83,6 +83,7 @@ type slot struct {
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only
+	mounts  uint64      // slot loop only: mountTable.checksum at the last check during a rest
 
 	drv           *drive.Drive    // open; nil if not
 	id            storage.DriveID // of drv, or of the drive that was open here last

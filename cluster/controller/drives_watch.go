@@ -24,6 +24,7 @@ type slotWatcher struct {
 	view   *clusterView
 	lease  *lease
 	drives *localDrives
+	mounts mountTable
 }
 
 // watchSlot is a slot's loop: all input and output on the directory happens here.
@@ -57,7 +58,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	defer s.checkStartedAt.Store(0)
 	if d != nil {
 		err := d.Failed()
-		if err == nil && !d.Resting() {
+		if err == nil && (!d.Resting() || w.mountsMayHaveChanged(s)) {
 			err = d.Check()
 		}
 		if err != nil {
@@ -118,6 +119,14 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 	default:
 		w.handleFormatted(ctx, s, f.Identity)
 	}
+}
+
+// mountsMayHaveChanged reports whether an operator may have replaced a disk since the last call for this slot. Status
+// must then not count a resting drive unchecked, because the operator takes "healthy" as permission to erase it.
+func (w *slotWatcher) mountsMayHaveChanged(s *slot) bool {
+	before := s.mounts
+	s.mounts = w.mounts.checksum(w.cfg.FS, w.cfg.Tick)
+	return s.mounts == 0 || s.mounts != before
 }
 
 // handleMissing creates the directory of a slot that never had a drive, if that is allowed.

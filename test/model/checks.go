@@ -45,6 +45,7 @@ const (
 	FalseSpace        Check = "false-space"       // writes get 507, but status does not say that the store is full
 	FalseUsage        Check = "false-usage"       // a usage report lacks requests, or has more than clients have sent
 	SlowMetadata      Check = "slow-metadata"     // everything has settled, but metadata is on a hard disk that an SSD could replace
+	UnseenUnmount     Check = "unseen-unmount"    // status counts a resting drive that is no longer mounted
 	FailedSpinUp      Check = "failed-spin-up"    // a request or a drive has failed only because disks had stopped
 	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart

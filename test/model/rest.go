@@ -58,7 +58,26 @@ func stopDisks(c *call) error {
 			return err
 		}
 	}
+	if s.awaitStandby(spinUp) {
+		s.unmountRestingDrive()
+		s.awaitRepair()
+	}
 	return nil
+}
+
+// unmountRestingDrive hides a drive from its process until status reports that. Open files keep working, as after
+// "umount -l".
+func (s *site) unmountRestingDrive() {
+	d := s.drives()[0]
+	d.machine.process.mounts.unmount(d.mountPoint)
+	defer d.plug()
+	s.world.count(UnseenUnmount)
+	if !eventually(time.Minute, func() bool {
+		st, err := s.status()
+		return err != nil || slices.ContainsFunc(st.Drives, func(d status.Drive) bool { return d.Fails() })
+	}) {
+		s.world.refute(UnseenUnmount, "%s counts %s as working a minute after it was unmounted", s.name, d)
+	}
 }
 
 // awaitStandby reports whether all drives come to rest, and their disks stop.

@@ -73,7 +73,18 @@ func onSleepyStore(t *testing.T, letters string, day time.Duration, format clust
 	})
 }
 
+// setMountTable changes what Linux shows of the mounts. cairn only compares the text.
+func (s *sleepyStore) setMountTable(text string) {
+	testkit.Must(s.T, vfsx.MakeDir(s.fs, "/proc/self"))
+	f, err := s.fs.Create("/proc/self/mountinfo", "")
+	testkit.Must(s.T, err)
+	defer f.Close()
+	_, err = f.Write([]byte(text))
+	testkit.Must(s.T, err)
+}
+
 func (s *sleepyStore) powerOn() {
+	s.setMountTable("boot")
 	s.motors = map[string]*standby.Disk{}
 	for _, letter := range strings.TrimRight(s.letters, ssdLetters) {
 		s.motors[letterDir(letter)] = standby.New(max(standbyTimer, s.day/72), spinUp)
@@ -293,6 +304,22 @@ func (s *sleepyStore) wantDeadDiskReported() {
 	if d := s.driveAt(letterDir('b')); d.Rest.Resting || !strings.Contains(d.Rest.Obstacle, "lacks a drive") {
 		s.Errorf("want its partner awake, got %+v", d.Rest)
 	}
+}
+
+func TestRestHidesNoUnmountedDisk(t *testing.T) {
+	onSleepyStore(t, archiveLetters, 6*restDay, 0, func(s *sleepyStore) {
+		s.putIn("a", storage.Glacier, s.noise(200_000))
+		s.awaitStandby()
+		s.setMountTable("an unrelated mount")
+		time.Sleep(20 * time.Second)
+		if !s.motors[letterDir('a')].Stopped() {
+			s.Errorf("an unrelated mount has started the disk, want it stopped%s", s.describe())
+		}
+		testkit.Must(s.T, s.fs.Rename(letterDir('a'), "/unmounted"))
+		s.setMountTable("without the disk")
+		time.Sleep(45 * time.Second)
+		s.wantDeadDiskReported()
+	})
 }
 
 func TestSpinUpThatNeverEndsFailsOnlyTheDrive(t *testing.T) {
