@@ -246,7 +246,7 @@ func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.
 	day := c.LifecycleDay()
 	lc := lifecycle.Config{
 		Meta: lifecycleMeta{ranges: m, c: c}, Plane: c.Bodies, Pins: c.Pins, Topology: c.Controller.Topology, BirthMS: c.Meta.NowMS,
-		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.classRests,
+		Day: day, Time: c.Groups.Time, Youngest: c.Groups.Youngest, Rand: c.Meta.Random64, Logger: c.env.Logger, Resting: c.moveWaits,
 		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -38,9 +39,20 @@ func (c *Core) anyDriveRests() bool {
 	return false
 }
 
-// classRests reports whether a write to a class may wake a drive.
-func (c *Core) classRests(class storage.StorageClass) bool {
-	if !c.anyDriveRests() {
+// anyAwakeDriveIsFull reports whether a drive of any node is nearly full, and does not rest.
+func (c *Core) anyAwakeDriveIsFull() bool {
+	for id, space := range *cmp.Or(c.Controller.Spaces(), &placement.Spaces{}) {
+		if space.NearlyFull() && !c.Controller.Resting(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// moveWaits reports whether a move to a class should wait until its drives wake. It does not if uploads may need the
+// space that it frees.
+func (c *Core) moveWaits(class storage.StorageClass) bool {
+	if !c.anyDriveRests() || c.anyAwakeDriveIsFull() {
 		return false
 	}
 	for _, pg := range c.Controller.Topology().PGs {

@@ -125,7 +125,7 @@ type Config struct {
 	Youngest func(ms int64) int64
 	Rand     func() uint64 // default math/rand/v2
 	Logger   *slog.Logger  // nil: no log
-	// Resting reports whether a move to a class would wake drives. It then waits for the round at midnight. nil: never.
+	// Resting reports whether a move to a class should wait for its drives, at most until midnight. nil: never.
 	Resting func(storage.StorageClass) bool
 
 	Parallel   int           // objects moved at the same time; default 2
@@ -188,6 +188,8 @@ type Worker struct {
 	// mayWake is set until the moves of the round at midnight are done, however long its scans take. The first round in
 	// a range counts as such, because a restart may have interrupted that one.
 	mayWake bool
+	// postponed are the classes whose moves wait for Config.Resting. They are in no queue.
+	postponed []storage.StorageClass
 }
 
 // bucket is a bucket with its compiled rules.
@@ -271,6 +273,10 @@ func (w *Worker) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	awake := slices.ContainsFunc(w.postponed, func(class storage.StorageClass) bool { return !w.cfg.Resting(class) })
+	if awake && len(w.ends) == 0 {
+		w.mayWake, w.retryAt = true, time.Now() // the drives may rest again before the scans end
+	}
 	tieredKnown := true
 	if w.due() {
 		tieredKnown = w.readTiered(ctx)
@@ -298,7 +304,7 @@ func (w *Worker) plan(ctx context.Context) error {
 	w.ends, w.moves = slices.DeleteFunc(w.ends, gone), slices.DeleteFunc(w.moves, gone)
 	if w.due() {
 		w.mayWake = w.mayWake || w.cfg.Time().ReachedMS(w.nextMS)
-		w.retryAt, w.nextMS = time.Time{}, w.nextDue()
+		w.retryAt, w.nextMS, w.postponed = time.Time{}, w.nextDue(), nil
 		w.scheduleScans(func(*scan) bool { return true }, led)
 	}
 	if !tieredKnown && w.retryAt.IsZero() {

@@ -89,6 +89,9 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 			w.moving.failed = true
 		case w.awaitsWindow(m):
 			w.status.postponed(b, m.action)
+			if !slices.Contains(w.postponed, m.action.Class) {
+				w.postponed = append(w.postponed, m.action.Class)
+			}
 		default:
 			batch = append(batch, m)
 		}

@@ -87,3 +87,31 @@ func TestSpinUpLosesNoLastUseOfAKey(t *testing.T) {
 		}
 	})
 }
+
+func TestRestPostponesMovesOnlyWhileThatIsUseful(t *testing.T) {
+	for name, event := range map[string]func(*sleepyStore){
+		"the disks wake": func(s *sleepyStore) { s.putIn("archive", storage.Glacier, s.noise(200_000)) },
+		"the SSDs fill up": func(s *sleepyStore) {
+			for i := 0; s.b.Put(s.Context(), fmt.Sprint("hot", i), s.noise(ssdBytes/40)) == nil; i++ {
+				if i == 200 {
+					s.Fatal("all uploads succeed, want the SSDs to be full")
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSleepyStore(t, archiveLetters, 2*restDay, 0, func(s *sleepyStore) {
+				s.put("logs/a", 200_000)
+				s.sleepUntil(0)
+				s.sleepUntil(0.05)
+				s.awaitStandby()
+				s.rules(moving("logs/", 0, storage.Glacier))
+				time.Sleep(2 * time.Minute)
+				s.wantClass("logs/a", "")
+				event(s)
+				time.Sleep(time.Minute)
+				s.wantClass("logs/a", storage.Glacier)
+			})
+		})
+	}
+}
