@@ -119,7 +119,9 @@ func (r *review) lowers(next, unshared cluster.Protection) bool {
 				plan, _ := placement.PlanFor(p, class, r.drives, small) // without drives, it has no parity
 				return plan
 			}
-			if was := planOf(r.before); was.Scheme.M > 0 && (!planOf(sameLevel).AsSafeAs(was) || planOf(next).Scheme.M < min(was.Scheme.M, planOf(unshared).Scheme.M)) {
+			// ONEZONE_IA promises one drive. It spreads over nodes only until there is a second zone.
+			was, then := planOf(r.before), planOf(sameLevel)
+			if was.Scheme.M > 0 && (!then.InZone && !then.AsSafeAs(was) || planOf(next).Scheme.M < min(was.Scheme.M, planOf(unshared).Scheme.M)) {
 				return true
 			}
 		}

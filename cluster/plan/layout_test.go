@@ -63,7 +63,7 @@ func (s *physicalStore) load() placement.Load {
 func (s *physicalStore) review(t *testing.T) string {
 	t.Helper()
 	for i := range 2 {
-		next, ok := ReviewLayout(s.Topology, []storage.StorageClass{storage.Standard, storage.StandardIA}, s.spaces, s.load)
+		next, ok := ReviewLayout(s.Topology, []storage.StorageClass{storage.Standard, storage.StandardIA, storage.OnezoneIA, storage.Glacier}, s.spaces, s.load)
 		if !ok || i == 1 && !next.Equal(s.Protection) {
 			t.Fatalf("review %d: want a decision that lasts, got %+v after %+v", i, next, s.Protection)
 		}
@@ -89,6 +89,7 @@ func TestChangesThatShrinkOrWeakenAStoreWaitForConfirmation(t *testing.T) {
 		"the same without data":         {six, "bG1x", 0, "1+2", "1+2"},
 		"another node":                  {six, "aG1x", 1, "5+2", "5+2"},
 		"two equal zones":               {"aA1x aA1y", "bB1x bB1y cC1x cC1y", 90, "3+3", "3+3"},
+		"zones for two machines":        {"aA1x aB1x", "bC1x bD1x cE1x cF1x", 1, "3+3", "3+3"},
 		"a mirror for a full drive":     {"aA1x", "aA1y", 95, "1+1", "1+1"},
 		"a small second machine":        {"aA1x aA1y aA1z", "aB1x", 1, "2+1 waiting", "1+1"},
 		"new pods on two machines":      {pods, "", 0, "2+2", "2+2"},

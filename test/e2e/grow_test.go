@@ -39,7 +39,14 @@ func TestGrowAndShrink(t *testing.T) {
 	first.drives = []string{filepath.Join(first.data, "zone-a", "drive-1")} // where the process has it by itself
 	first.start()
 	f.founded(first)
-	for _, zone := range []string{"a", "b", "b", "c", "c"} {
+	f.join(f.add("a", 1))
+	f.until("two nodes share the data", changeMax, func(s *status.Status) string {
+		if len(s.Plans) == 0 || s.Plans[0].Scheme != "1+1" {
+			return "STANDARD is not mirrored yet"
+		}
+		return ""
+	})
+	for _, zone := range []string{"b", "b", "c", "c"} {
 		f.join(f.add(zone, 1))
 	}
 	f.until("six nodes, and all is as meant", changeMax, f.unfinished)
