@@ -214,7 +214,7 @@ func (c *condition) read(s string) (v value, ok bool) {
 func (c *condition) one(e *evaluation, want *value, s string, got *value) bool {
 	switch c.kind {
 	case number:
-		return c.ordered(cmp.Compare(got.number, want.number))
+		return !math.IsNaN(want.number) && c.ordered(cmp.Compare(got.number, want.number)) // a stored policy may have it
 	case date:
 		return c.ordered(got.at.Compare(want.at))
 	case address:

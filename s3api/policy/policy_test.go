@@ -84,6 +84,17 @@ func TestNaNIsNoNumberInARequest(t *testing.T) {
 	}
 }
 
+func TestNaNInAPolicyAllowsNothing(t *testing.T) {
+	r := Request{Action: "s3:PutObject", Bucket: "photos", Key: "a", Keys: keys{"s3:requestobjecttag/level": {"3"}}}
+	for _, comparison := range []string{"Equals", "LessThan", "LessThanEquals", "GreaterThan", "GreaterThanEquals"} {
+		p := parse(t, `{"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::photos/*",
+			"Condition":{"Numeric`+comparison+`":{"s3:RequestObjectTag/level":"NaN"}}}`)
+		if got, _ := says(p, &r); got != None {
+			t.Errorf("Numeric%s: got %s, want %s", comparison, got, None)
+		}
+	}
+}
+
 func TestConditions(t *testing.T) {
 	at := keys{"aws:sourceip": {"203.0.113.7"}, "aws:securetransport": {"false"}, "aws:currenttime": {"2026-12-21T10:00:00Z"}, "s3:max-keys": {"10"}, "s3:prefix": {"a/*"},
 		"s3:requestobjecttagkeys": {"Team", "Cost"}, "s3:existingobjecttag/Team": {"blue"}, "aws:useragent": {"Mozilla/5.0"}, "s3:versionid": {"no number"}}
