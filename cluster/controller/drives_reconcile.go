@@ -101,6 +101,9 @@ func (rc *reconciler) dropHung() {
 		rc.mu.Lock()
 		d := s.drv
 		rc.mu.Unlock()
+		if d != nil && d.Resting() && now-since < int64(storage.WakeTimeout) {
+			continue // the check has missed the kernel's cache, and waits for a spin-up
+		}
 		if d != nil {
 			rc.drives.failSlot(s, d, errs.Newf(errs.Timeout, "watch", s.Path, "the drive has not responded for %s", rc.cfg.HangAfter))
 		} else {

@@ -72,11 +72,11 @@ func (s *site) unmountRestingDrive() {
 	d.machine.process.mounts.unmount(d.mountPoint)
 	defer d.plug()
 	s.world.count(UnseenUnmount)
-	if !eventually(time.Minute, func() bool {
+	if !eventually(5*time.Second, func() bool {
 		st, err := s.status()
 		return err != nil || slices.ContainsFunc(st.Drives, func(d status.Drive) bool { return d.Fails() })
 	}) {
-		s.world.refute(UnseenUnmount, "%s counts %s as working a minute after it was unmounted", s.name, d)
+		s.world.refute(UnseenUnmount, "%s counts %s as working five seconds after it was unmounted", s.name, d)
 	}
 }
 

@@ -322,6 +322,28 @@ func TestRestHidesNoUnmountedDisk(t *testing.T) {
 	})
 }
 
+// The kernel may evict the inode of drive.json during a rest.
+func TestSpinUpForACheckFailsNoDrive(t *testing.T) {
+	onSleepyStore(t, archiveLetters, 6*restDay, 0, func(s *sleepyStore) {
+		s.awaitStandby()
+		dir := letterDir('a')
+		s.motors[dir].SetSpinUp(30 * time.Second)
+		s.fs.SetHook(func(_ vfsx.Op, path string) error {
+			if strings.HasPrefix(path, dir) {
+				s.motors[dir].Access(vfsx.OpRead, path)
+			}
+			return nil
+		})
+		s.setMountTable("an unrelated mount")
+		for range 12 {
+			time.Sleep(5 * time.Second)
+			if d := s.driveAt(dir); d.Fails() {
+				s.Fatalf("want a working drive, got %+v", d)
+			}
+		}
+	})
+}
+
 func TestSpinUpThatNeverEndsFailsOnlyTheDrive(t *testing.T) {
 	for letters, class := range map[string]storage.StorageClass{archiveLetters: storage.Glacier, "abcd": storage.Standard} {
 		onSleepyStore(t, letters, 3*restDay, 0, func(s *sleepyStore) {
