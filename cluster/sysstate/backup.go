@@ -136,8 +136,8 @@ func Restored(k, value []byte, era cluster.Era, keepMS, relinkMS int64, set func
 	return set(k, value)
 }
 
-// RestoreMarkKey names the identity row that tells a restore from a recovery. Package failover removes it
-// when the permissions of the backup may be used.
+// RestoreMarkKey names the identity row that a restore or a recovery leaves. Package failover removes it when the
+// older settings may be used.
 const RestoreMarkKey = "history/restored"
 
 // MarkRestored calls set with that row, for a store that has st in its backup.
@@ -150,6 +150,18 @@ func MarkRestored(st *metapb.SysStore, era cluster.Era, set func(k, value []byte
 		return err
 	}
 	return set(identityKey(RestoreMarkKey), value)
+}
+
+// markRecovered writes that row for a recovery. The row of a restore stays, because it holds more.
+func (t *tx) markRecovered() error {
+	if t.cmd.Version < uint32(cluster.Format5) { // replicas of an earlier release would not write it
+		return nil
+	}
+	key := identityKey(RestoreMarkKey)
+	if exists, err := get(t.b, key, &metapb.SysIdentity{}); exists || err != nil {
+		return err
+	}
+	return put(t.b, key, &metapb.SysIdentity{Generation: t.store.Config, Value: []byte("\x01" + `{"recovered":true}`)})
 }
 
 // RestoredGroup returns the row of a group in such a store.

@@ -430,6 +430,9 @@ func (t *tx) setReplicas(op *metapb.SetReplicasOp) error {
 		if err := t.leap(cluster.Era(op.Era)); err != nil {
 			return err
 		}
+		if err := t.markRecovered(); err != nil {
+			return err
+		}
 	} else if was != op.IfMembers {
 		return refuse(errs.Conflict, "the replicas of group %d were changed since", g.Id)
 	}

@@ -399,7 +399,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "Replication waits for your confirmation"
+          summary: "Changes wait for your confirmation"
           action: "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything"
       - alert: CairnReplicationMoving
         expr: max by (job, subject) (cairn_condition{condition="replication-moving"}) > 0

@@ -111,7 +111,7 @@ type Config struct {
 	// Opened returns the data plane for encrypted data whose key is available, so that the data can be compressed, or
 	// stored without compression. With an error, the data is moved as it is stored. nil: this is always so.
 	Opened func(ctx context.Context, h *objects.Held) (rewrite.Plane, error)
-	// MayExpire returns an error while the rules may be outdated. Then they remove nothing. nil: they never are.
+	// MayExpire returns an error while the rules may be outdated. Then they do nothing. nil: they never are.
 	MayExpire func(context.Context) error
 	// Confirm returns an error if another site may have taken over a bucket. Then no version of it expires. nil: none can.
 	Confirm  func(ctx context.Context, bucket string) error
@@ -149,6 +149,9 @@ func (c *Config) setDefaults() {
 	}
 	if c.Youngest == nil {
 		c.Youngest = func(ms int64) int64 { return ms }
+	}
+	if c.MayExpire == nil {
+		c.MayExpire = func(context.Context) error { return nil }
 	}
 	if c.Confirm == nil {
 		c.Confirm = func(context.Context, string) error { return nil }

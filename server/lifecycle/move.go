@@ -73,6 +73,7 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 		err error
 	}
 	var batch []*move
+	held := w.cfg.MayExpire(ctx) // a move can lower the protection, or make an object an archive
 	for len(batch) < w.cfg.Parallel && len(w.queue) > 0 {
 		m := w.queue[0]
 		w.queue = w.queue[1:]
@@ -83,6 +84,9 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 			w.interrupt(m)
 		case m.noncurrent && m.action.What == rules.Transition && !w.isFinal():
 			w.status.waits(b, m.action, errNotFinal)
+			w.moving.failed = true
+		case held != nil && m.part == 0:
+			w.status.waits(b, m.action, held)
 			w.moving.failed = true
 		case w.isBlocked(m.action.Class):
 			w.status.waits(b, m.action, w.blocked[m.action.Class].why)

@@ -228,7 +228,7 @@ func (p *page) ready(ctx context.Context) []dueEnd {
 	for _, d := range p.due {
 		var why error
 		switch what := d.entry.What; {
-		case p.w.cfg.MayExpire != nil && mayExpire() != nil:
+		case mayExpire() != nil:
 			why = mayExpire()
 		case what == metapb.ExpireEntry_NONCURRENT && !p.w.isFinal():
 			why = errNotFinal

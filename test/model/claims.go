@@ -133,6 +133,7 @@ func (s *site) startCopy(survivor func(*vfsx.Mem) *vfsx.Mem, claim tolerance, se
 		var plan status.RecoverPlan
 		if !s.layout.cluster && m.runJSON(&plan, "recover") == nil && (len(plan.Groups) > 0 || plan.Outdated) &&
 			!slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters > 2 }) {
+			s.restored = true
 			_, _ = m.run("recover", "--lost", strings.Join(plan.Lost, ",")) // an error shows below
 		}
 		m.start()

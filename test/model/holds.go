@@ -25,12 +25,9 @@ func (s *site) confirmHold() (released bool, err error) {
 	return strings.Contains(out, "confirmed"), err
 }
 
-// checkAccessHeld checks that a store outside a pair serves neither users nor the public right after a restore.
+// checkAccessHeld checks that a store serves neither users nor the public right after a restore.
 func (s *site) checkAccessHeld() {
-	if s.backupFormat < uint32(cluster.Format3) || slices.ContainsFunc(s.world.ref.flows, func(f *flow) bool { return f.bucket == "" }) {
-		return
-	}
-	if st, err := s.status(); err != nil || st.Failover != nil && st.Failover.Mirror != nil {
+	if s.backupFormat < uint32(cluster.Format3) {
 		return
 	}
 	for _, g := range filter(s.world.ref.grants, func(g *grant) bool { return g.mapping == nil }) {
@@ -41,13 +38,25 @@ func (s *site) checkAccessHeld() {
 	}
 }
 
-// confirmAccess confirms the permissions of a backup if they wait, as docs/recovery.md describes.
+// checkRulesHeld checks that the lifecycle rules of a bucket wait right after a recovery of the system group.
+func (s *site) checkRulesHeld(bucket string) {
+	if _, err := s.send(request{method: http.MethodGet, bucket: bucket, query: query("lifecycle", "")}); err != nil {
+		return
+	}
+	s.world.count(UnheldRule)
+	if plan, err := s.run("replication confirm", "--plan"); err == nil && !strings.Contains(plan, bucket+" has lifecycle rules") {
+		s.world.refute(UnheldRule, "the rules of %s do not wait at %s: %s", bucket, s.name, plan)
+	}
+}
+
+// confirmAccess confirms old permissions and rules if they wait, as docs/recovery.md describes.
 func (s *site) confirmAccess() error {
 	if !s.restored {
 		return nil
 	}
 	plan, err := s.run("replication confirm", "--plan")
-	if strings.Contains(plan, "revoked after the backup") {
+	awaitsPeer := strings.Contains(plan, "works again here")
+	if !awaitsPeer && (strings.Contains(plan, "revoked after the backup") || strings.Contains(plan, "delete nothing yet")) {
 		_, err = s.confirmHold()
 	} else if s.backupFormat < uint32(cluster.Format3) { // it has no holds
 		return nil

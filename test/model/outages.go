@@ -113,7 +113,7 @@ func giveUpPrimary(c *call) error {
 	if !eventually(repairTimeout, func() bool { st, err = s.status(); return err == nil && other.leadsAll(st) }) {
 		return fmt.Errorf("%s has not become the primary", other.name)
 	}
-	return nil
+	return s.confirmAccess()
 }
 
 // leadsAll reports whether a machine leads every metadata group, and another one follows it.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
@@ -247,6 +248,9 @@ func loseMajority(c *call) error {
 	}
 	err = s.recoverMetadata()
 	s.startAndWait()
+	if err == nil && lost == 2 && st.Format.Store >= uint32(cluster.Format5) && len(c.ref.flows) == 0 {
+		s.checkRulesHeld(c.Bucket)
+	}
 	return err
 }
 
@@ -263,6 +267,7 @@ func (s *site) recoverMetadata() error {
 	if err := m.runJSON(&plan, "recover"); err != nil {
 		return err
 	}
+	s.restored = true
 	if plan.Outdated { // this loses nothing
 		_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
 		return err

@@ -71,7 +71,7 @@ type site struct {
 	backup         savepoint
 	snapshot       savepoint
 	restorePending bool   // its metadata is lost, and the restore was refused
-	restored       bool   // from a backup, at any time
+	restored       bool   // from a backup, or recovered, at any time
 	backupFormat   uint32 // 0: unknown
 	kmsKeys        []string
 

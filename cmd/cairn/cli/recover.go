@@ -91,7 +91,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
 	case !planned:
-		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. To check for lost data, run 'cairn verify'"
+		told = "done: the metadata continues from the newest replicas, and cairn creates new replicas automatically. To check for lost data, run 'cairn verify'. If lifecycle rules or history wait, 'cairn replication confirm' resumes them"
 	}
 	_, err = terminal.Fprintln(d.Stdout, told)
 	return err

@@ -59,8 +59,8 @@ func replicationConditions() []Row {
 		find:  func(v *View) []found { return one(v.Status.Failover != nil && v.Status.Failover.Closed != "") },
 	}, {
 		Name: "replication-held", Severity: status.Warning, After: time.Minute,
-		When:  "deletes, weaker locks or wider permissions wait after a restore, the return of a former primary, or the replacement of a site",
-		Title: "Replication waits for your confirmation",
+		When:  "deletes, lifecycle rules, weaker locks or wider permissions wait after a restore or recovery, the return of a former primary, or the replacement of a site",
+		Title: "Changes wait for your confirmation",
 		Do:    "'cairn replication confirm' lists what waits and how to reject it, and asks before it releases anything",
 		find: func(v *View) []found {
 			f := v.Status.Failover

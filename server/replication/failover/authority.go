@@ -53,8 +53,8 @@ type authority struct {
 	era        cluster.Era
 	recorded   bool // there is a stalenessRow
 	supported  bool // the store's format has it
-	fromBackup bool // there is a row sysstate.RestoreMarkKey
-	settled    bool // see restoreMark
+	marked     bool // there is a restoreMark, so expiry waits
+	fromBackup bool // it is that of a restore, so permissions wait too
 }
 
 func readAuthority(t *rows.Tx) (*authority, error) {
@@ -73,7 +73,7 @@ func readAuthority(t *rows.Tx) (*authority, error) {
 		return nil, err
 	}
 	mark, err := rows.Get[restoreMark](t, sysstate.RestoreMarkKey)
-	if st.fromBackup, st.settled = mark != nil, mark != nil && mark.Settled; err != nil {
+	if st.marked, st.fromBackup = mark != nil, mark != nil && !mark.Recovered; err != nil {
 		return nil, err
 	}
 	row, err := rows.Get[stalenessRow](t, stalenessKey)
@@ -247,7 +247,7 @@ func (s *Service) contactPeersAtStartup(ctx context.Context) {
 	var d siteDirectory
 	if await(ctx, func() (err error) {
 		if _, err = s.freshAuthority(ctx); err == nil && s.ready() == nil {
-			_ = s.endNeedlessAccessHold(ctx) // before new users count as old ones; runCleanup tries again
+			_ = s.removeNeedlessMark(ctx) // before new users count as old ones; runCleanup tries again
 			d, err = s.cfg.Sites.List(ctx)
 		}
 		return err
@@ -403,7 +403,7 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
-	if err == nil && st.awaitsAccessReview() && c.Action == status.FailoverMirror {
+	if err == nil && st.fromBackup && !st.role.active() && c.Action == status.FailoverMirror {
 		return refuse("this store was restored, and its permissions may be outdated: first run 'cairn replication confirm'")
 	}
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {

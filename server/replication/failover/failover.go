@@ -138,8 +138,8 @@ func (s *Service) runCleanup(ctx context.Context) {
 	moves, holds := &moveTask{Service: s}, &holdTask{Service: s}
 	s.runPeriodically(ctx, "failover cleanup", cleanupInterval, func(ctx context.Context) error {
 		st, err := s.authority(ctx)
-		if err == nil && st.fromBackup {
-			err = s.endNeedlessAccessHold(ctx)
+		if err == nil && st.marked {
+			err = s.removeNeedlessMark(ctx)
 		}
 		if err != nil || !st.recorded && st.supported && !st.hold.Restored { // the store never had a site
 			return err

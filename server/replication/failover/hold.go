@@ -27,8 +27,8 @@ import (
 //	After                        This waits                              And ends by itself
 //	a restore or a known loss    outgoing deletes, weaker locks, ACLs    if no rule can delete, and none waits
 //	                             in a pair, all requests but the owner's when the primary's settings have arrived
-//	a restore outside a pair     those requests                          if nobody else has access (oldaccess.go)
-//	any restore                  expiry of objects, history and keys     if no setting asks for it (oldexpiry.go)
+//	the restore of a backup      those requests                          if nobody else has access (oldaccess.go)
+//	that, or a recovery          lifecycle, expiry of history and keys   if no setting asks for it (oldexpiry.go)
 //	another site has taken over  unsent deletes, weaker locks, ACLs      if there are none
 //	                             unsent objects, and those requests      if no unsent setting is replaced (unsent.go)
 //	a site was replaced          queued deletes that name no store       if there are none
@@ -82,7 +82,7 @@ func (h *holdRow) token() string { return fmt.Sprintf("%d-%d", h.Era, h.Count) }
 // editHold calls fn, and stores the hold that it leaves.
 func editHold(t *rows.Tx, fn func(*authority) error) error {
 	st, err := readAuthority(t)
-	if err != nil || !st.supported && !st.recorded && !st.fromBackup {
+	if err != nil || !st.supported && !st.recorded && !st.marked {
 		return err
 	}
 	before, err := readHold(t, st)
@@ -157,7 +157,7 @@ func (s *Service) MayServe(ctx context.Context) error {
 	switch st, err := s.authority(ctx); {
 	case err != nil:
 		return err
-	case st.awaitsAccessReview():
+	case st.fromBackup:
 		return refuse("this store was restored, and its permissions may be outdated: requests wait for 'cairn replication confirm'")
 	case st.hasOldPermissions():
 		return refuse("this store was restored, and its permissions may be outdated: requests wait for the other site, or for 'cairn replication confirm'")
@@ -198,7 +198,7 @@ func (s *Service) checkSiteCall(ctx context.Context, caller objects.Account, cal
 	var items sitepb.ItemsRequest
 	var apply sitepb.ApplyRequest
 	switch {
-	case st.fromBackup && st.hasOldPermissions():
+	case st.fromBackup:
 	case call == sitepb.CallRole && role.UnmarshalVT(message) == nil && st.role.active() && st.role.Peer == role.Store,
 		call == sitepb.CallItems && items.UnmarshalVT(message) == nil && st.role.isSecondaryOf(items.Store) && !items.Plan,
 		call == sitepb.CallApply && apply.UnmarshalVT(message) == nil && st.role.isSecondaryOf(apply.Store):
@@ -239,20 +239,20 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 			reasons = append(reasons, fmt.Sprintf("This store was restored, so deletes and weaker locks wait. Repeat any later changes of the replication rules that can delete: %s.", join(rules)))
 		}
 	}
-	if st.awaitsAccessReview() {
+	if st.fromBackup {
 		reasons = append(reasons, "This store was restored, so only the keys in its configuration work. Before you confirm, revoke again what was revoked after the backup.")
 	}
-	if st.fromBackup {
+	if st.marked {
 		expiry, err := s.describeExpiry(ctx, 1)
 		if err != nil {
 			return nil, err
 		}
 		if len(expiry) > 0 {
-			reasons = append(reasons, "Lifecycle rules, history and deletions of KMS keys are as in the backup, and delete nothing yet. Repeat any later changes of them.")
+			reasons = append(reasons, "Lifecycle rules, history and deletions of KMS keys may be outdated after the restore or recovery, and delete nothing yet. Repeat any later changes of them.")
 		}
 	}
 	if st.hasOldPermissions() {
-		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work until site %s responds. If you confirm, access that was revoked since works again here.", st.role.Site))
+		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work. If you confirm before site %s responds, access that was revoked since works again here.", st.role.Site))
 		if st.fromBackup {
 			reasons = append(reasons, fmt.Sprintf("If site %s uses another key for this store, it waits too. Confirm, or register this store there with its root credentials.", st.role.Site))
 		}
@@ -276,12 +276,12 @@ func (s *Service) planHold(ctx context.Context) (plan status.HoldPlan, scope hol
 	}
 	h := st.hold
 	plan.Reasons, err = s.holdReasons(ctx, st, func(all []string) string { return strings.Join(all, ", ") })
-	if err == nil && st.awaitsAccessReview() {
+	if err == nil && st.fromBackup {
 		var access []string
 		access, err = s.describeAccess(ctx, accessShown)
 		plan.Reasons = append(plan.Reasons, access...)
 	}
-	if err == nil && st.fromBackup {
+	if err == nil && st.marked {
 		var expiry []string
 		expiry, err = s.describeExpiry(ctx, accessShown)
 		plan.Reasons = append(plan.Reasons, expiry...)

@@ -17,45 +17,26 @@ const accessShown = 1000
 
 // restoreMark is the row sysstate.RestoreMarkKey.
 type restoreMark struct {
-	// Settled means that a pair has settled the permissions, so that only expiry waits, even if the pair ends.
-	Settled bool `json:"settled,omitempty"`
+	// Recovered means that only expiry waits. A recovery usually loses nothing, and must bring the service back.
+	Recovered bool `json:"recovered,omitempty"`
 }
 
-// awaitsAccessReview reports whether the store has the permissions of a backup, and no other store can correct them.
-// A recovery does not count: it usually loses nothing, and must bring the service back.
-func (st *authority) awaitsAccessReview() bool {
-	return st.fromBackup && !st.settled && !st.role.active()
-}
-
-// endNeedlessAccessHold removes the mark of a restore if a pair has settled its permissions, or they grant nothing.
-// Settings that delete data always need a confirmation.
-func (s *Service) endNeedlessAccessHold(ctx context.Context) error {
+// removeNeedlessMark removes the restoreMark if nothing would wait for it. The other store of a pair cannot replace
+// the confirmation, because it may have been restored too.
+func (s *Service) removeNeedlessMark(ctx context.Context) error {
 	st, err := s.freshAuthority(ctx)
-	if err != nil || !st.fromBackup || st.hasOldPermissions() {
+	if err != nil || !st.marked || st.hasOldPermissions() {
 		return err
-	}
-	if st.role.active() && !st.settled {
-		if err := rows.Change(ctx, s.cfg.Meta, operation, markSettled); err != nil {
-			return err
-		}
 	}
 	if expiry, err := s.describeExpiry(ctx, 1); err != nil || len(expiry) > 0 {
 		return err
 	}
-	if st.awaitsAccessReview() {
+	if st.fromBackup {
 		if access, err := s.describeAccess(ctx, 1); err != nil || len(access) > 0 {
 			return err
 		}
 	}
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return t.Remove(sysstate.RestoreMarkKey) })
-}
-
-// markSettled sets restoreMark.Settled, unless a confirmation has removed the row meanwhile.
-func markSettled(t *rows.Tx) error {
-	if mark, err := rows.Get[restoreMark](t, sysstate.RestoreMarkKey); err != nil || mark == nil {
-		return err
-	}
-	return t.Put(sysstate.RestoreMarkKey, &restoreMark{Settled: true})
 }
 
 // describeAccess returns sentences about all that gives access to others than the accounts of the configuration. Each

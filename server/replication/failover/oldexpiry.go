@@ -8,12 +8,12 @@ import (
 	"cairn/storage/errs"
 )
 
-// MayExpire returns Unavailable while the settings of a backup wait for a confirmation. They can schedule deletions
-// that were canceled since, and are overdue now.
+// MayExpire returns Unavailable while restored or recovered settings wait for a confirmation. They can schedule
+// deletions that were canceled since, and are overdue now.
 func (s *Service) MayExpire(ctx context.Context) error {
 	st, err := s.authority(ctx)
-	if err == nil && st.fromBackup {
-		return errs.New(errs.Unavailable, "", "", "the metadata was restored, so nothing expires yet: see 'cairn replication confirm --plan'")
+	if err == nil && st.marked {
+		return errs.New(errs.Unavailable, "", "", "the metadata was restored or recovered, so nothing expires or moves yet: see 'cairn replication confirm --plan'")
 	}
 	return err
 }

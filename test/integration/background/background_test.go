@@ -51,6 +51,7 @@ type store struct {
 	disks *disks // below the drives; nil: I/O takes no time
 
 	relinkHeld int // chunks that the search after a restore holds; 0: the default
+	accounts   []config.Account
 }
 
 // inBubble runs test on a fresh store in fake time.
@@ -81,6 +82,7 @@ func (s *store) open(workers bool) {
 		if s.day > 0 {
 			c.LifecycleDay = s.day
 		}
+		c.Accounts = s.accounts
 	}, Tune: func(t *core.Tuning) { t.RelinkHeld, t.HistoryDay = s.relinkHeld, cmp.Or(s.day, t.HistoryDay) }})
 	if err != nil {
 		s.Fatal(err)

@@ -17,8 +17,10 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
+	"cairn/test/testkit/harness"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -212,5 +214,48 @@ func TestRecoverFindsEncryptedObjects(t *testing.T) {
 		s.wantRestored()
 		wait.Until(s.T, time.Hour, "the new drives are filled", func() bool { r, _ := s.look(); return r.DirtySlots == 0 })
 		s.wantAll()
+	})
+}
+
+func TestRecoveredRuleWaitsForTheConfirmation(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		s.day = 4 * time.Minute
+		s.accounts = []config.Account{{Name: "tester", ID: harness.Account.ID, AccessKey: "TESTER", SecretKey: "tester-secret"}}
+		s.open(true)
+		t.Cleanup(func() { s.close() })
+		s.put("logs/a", 200_000)
+		s.rules(expiring("logs/", 1))
+		left, gone := s.survivors()
+		s.close()
+		image := s.fs.CrashClone(1)
+		s.open(true)
+		s.rules()
+		s.close()
+		time.Sleep(3 * s.day)
+		for _, dir := range left {
+			s.copyDir(image, dir+"/raftlog")
+			s.copyDir(image, dir+"/state")
+		}
+		for _, dir := range gone {
+			testkit.Must(t, s.fs.RemoveTree(dir))
+			testkit.Must(t, s.fs.MkdirAll(dir, 0o755))
+		}
+		cfg := config.Default()
+		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 3, 2
+		_, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, gone, false)
+		testkit.Must(t, err)
+		s.open(true)
+		if time.Sleep(s.day); !s.is("logs/a") {
+			t.Fatal("a rule that was removed has deleted the object, want it to wait")
+		}
+		testkit.Must(t, s.Failover.MayServe(t.Context()))
+		plan, err := s.Failover.PlanHold(t.Context())
+		testkit.Must(t, err)
+		testkit.Must(t, s.Failover.ConfirmHold(t.Context(), plan.Token))
+		if time.Sleep(s.day); s.is("logs/a") {
+			t.Error("the object still exists, want the confirmed rule to delete it")
+		}
 	})
 }

@@ -81,7 +81,13 @@ func TestRestoredSecondaryServesNoRevokedAccess(t *testing.T) {
 		w.west.do("user remove ann --yes")
 		w.west.root.do("DELETE docs?policy", "")
 		w.west.drain()
-		for _, release := range []func(){func() { w.east.do("replication confirm --yes", "works again") }, w.heal} {
+		confirmAlone := func() { w.east.do("replication confirm --yes", "works again") }
+		confirmAfterContact := func() {
+			w.heal()
+			time.Sleep(time.Minute)
+			w.east.do("replication confirm --yes", "User bob")
+		}
+		for _, release := range []func(){confirmAlone, confirmAfterContact} {
 			w.cut()
 			w.east.restore(saved)
 			for range 2 {

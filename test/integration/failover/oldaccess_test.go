@@ -143,7 +143,7 @@ func TestPlanAfterARestoreNamesAPendingShorterHistory(t *testing.T) {
 	})
 }
 
-func TestEndOfAPairDoesNotHoldSettledPermissionsAgain(t *testing.T) {
+func TestEndOfAPairReleasesNoRestoredPermissions(t *testing.T) {
 	tier.Integration(t)
 	twoSites(t, func(w *world) {
 		w.mirrored("docs")
@@ -154,9 +154,54 @@ func TestEndOfAPairDoesNotHoldSettledPermissionsAgain(t *testing.T) {
 		w.west.restore(w.west.backUp())
 		time.Sleep(time.Minute)
 		w.west.do("replication mirror --stop --yes")
+		ann.rejects("GET docs", "", "cairn replication confirm")
+		w.west.do("replication confirm --yes", "delete nothing yet")
 		ann.do("GET docs", "")
-		w.west.do("replication confirm --plan", "delete nothing yet")
 		w.west.restore(w.west.backUp())
 		ann.rejects("GET docs", "", "cairn replication confirm")
+	})
+}
+
+func TestRestoredRuleLowersNoProtection(t *testing.T) {
+	tier.Integration(t)
+	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+		const day = 10 * time.Second
+		s.cluster = func(cfg *config.Config) { cfg.LifecycleDay = day }
+		s.restart()
+		s.root.do("PUT docs", "")
+		s.root.do("PUT docs/k", strings.Repeat("x", 200_000))
+		s.root.do("PUT docs?lifecycle", lifecycleRule("<Transition><Days>30</Days><StorageClass>ONEZONE_IA</StorageClass></Transition>"))
+		saved := s.backUp()
+		s.root.do("DELETE docs?lifecycle", "")
+		time.Sleep(32 * day)
+		s.restore(saved)
+		time.Sleep(time.Minute)
+		s.do("replication confirm --plan", "Bucket docs has lifecycle rules")
+		if strings.Contains(s.root.do("GET docs", ""), "ONEZONE_IA") {
+			s.Error("the object has moved to ONEZONE_IA, want it to wait for the confirmation")
+		}
+		s.do("replication confirm --yes")
+		time.Sleep(3 * day)
+		testkit.Must(s.T, says(s.root.do("GET docs", ""), "ONEZONE_IA"))
+	})
+}
+
+func TestTwoRestoredStoresDoNotReleaseEachOthersPermissions(t *testing.T) {
+	tier.Integration(t)
+	twoSites(t, func(w *world) {
+		w.mirrored("docs")
+		key := w.west.addUser("ann", "docs")
+		w.west.drain()
+		west, east := w.west.backUp(), w.east.backUp()
+		w.west.do("user remove ann --yes")
+		w.west.drain()
+		w.east.halt()
+		w.west.restore(west)
+		w.east.restore(east)
+		time.Sleep(2 * time.Minute)
+		for _, s := range []*store{w.west, w.east} {
+			s.do("replication confirm --plan", key.AccessKey)
+			s.as(key.AccessKey, key.SecretKey).rejects("GET docs", "", "cairn replication confirm")
+		}
 	})
 }

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -27,6 +28,14 @@ func goingBack(t *testing.T, test func(w *world, save func(*store) func())) {
 			})
 		})
 	})
+}
+
+// confirmBackup confirms the permissions after the restore of a backup. Those of a snapshot must need no confirmation.
+func (s *store) confirmBackup() {
+	s.Helper()
+	if strings.HasSuffix(s.Name(), "/backup") {
+		s.do("replication confirm --yes", "revoked after the backup")
+	}
 }
 
 func (c client) lock(holder string) error {
@@ -71,6 +80,7 @@ func TestRestoredPrimaryYieldsToItsSecondary(t *testing.T) {
 			}
 		}
 		w.east.do("replication status --wait --timeout 2m", "This store is the primary")
+		w.west.confirmBackup()
 		for _, s := range []*store{w.east, w.west} {
 			s.as(ann.AccessKey, ann.SecretKey).rejects("GET docs/k", "", "InvalidAccessKeyId")
 			testkit.Must(w.T, says(s.as(bob.AccessKey, bob.SecretKey).reads("docs/lock"), "first holder"))
@@ -113,6 +123,8 @@ func TestRestoredStoreDoesNotResumeALaterRole(t *testing.T) {
 		goBack()
 		testkit.Must(w.T, says(w.east.root.lock("second holder"), "InvalidBucketState"))
 		w.west.shows("replication status", "This store is the primary")
+		w.west.drain()
+		w.east.confirmBackup()
 		w.east.as(bob.AccessKey, bob.SecretKey).accepts("GET docs/lock")
 	})
 }
