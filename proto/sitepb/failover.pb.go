@@ -420,6 +420,7 @@ type RoleResponse struct {
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Role          *Role                  `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
 	Hash          []byte                 `protobuf:"bytes,3,opt,name=hash,proto3" json:"hash,omitempty"`
+	Held          bool                   `protobuf:"varint,4,opt,name=held,proto3" json:"held,omitempty"` // the store serves no users until an operator confirms its restored permissions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,6 +474,13 @@ func (x *RoleResponse) GetHash() []byte {
 		return x.Hash
 	}
 	return nil
+}
+
+func (x *RoleResponse) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
 }
 
 // The call "join" makes the called store the secondary of the caller. Without a role, it only checks that.
@@ -1118,11 +1126,12 @@ const file_proto_sitepb_failover_proto_rawDesc = "" +
 	"\x04role\x18\x02 \x01(\v2\x13.cairn.site.v1.RoleR\x04role\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x16\n" +
 	"\x06config\x18\x04 \x01(\x04R\x06config\x12\x16\n" +
-	"\x06ticket\x18\x05 \x01(\x04R\x06ticket\"a\n" +
+	"\x06ticket\x18\x05 \x01(\x04R\x06ticket\"u\n" +
 	"\fRoleResponse\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12'\n" +
 	"\x04role\x18\x02 \x01(\v2\x13.cairn.site.v1.RoleR\x04role\x12\x12\n" +
-	"\x04hash\x18\x03 \x01(\fR\x04hash\"\xac\x01\n" +
+	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x12\n" +
+	"\x04held\x18\x04 \x01(\bR\x04held\"\xac\x01\n" +
 	"\vJoinRequest\x12\x14\n" +
 	"\x05store\x18\x01 \x01(\tR\x05store\x12\x1d\n" +
 	"\n" +

@@ -403,8 +403,11 @@ func (s *Service) takeOver(ctx context.Context, role *roleRow) (*roleRow, error)
 // store's doubts. It accepts the loss of another site's changes only if the store knows of them, and the plan says so.
 func (c *command) overrule(ctx context.Context) error {
 	st, err := c.freshAuthority(ctx)
-	if err == nil && st.fromBackup && !st.role.active() && c.Action == status.FailoverMirror {
-		return refuse("this store was restored, and its permissions may be outdated: first run 'cairn replication confirm'")
+	if err == nil && st.marked && (c.Action == status.FailoverMirror || c.Action == status.FailoverMove) { // the other site would act on them
+		return refuse("this store was restored or recovered, so its permissions and rules may be outdated: first run 'cairn replication confirm'")
+	}
+	if err == nil && st.fromBackup && c.Action == status.FailoverForce {
+		c.warn("This store was restored from a backup, so its users also wait for 'cairn replication confirm'.")
 	}
 	if err == nil && len(st.hold.Dropped) > 0 && c.Bucket == "" && (c.Action == status.FailoverForce || c.Action == status.FailoverStop) {
 		c.warn("This store then serves all its objects, although site %s has replaced its last changes of permissions: see 'cairn replication confirm'.", st.role.Site)

@@ -227,8 +227,12 @@ func (c *command) moveStore(ctx context.Context) error {
 	if role.Peer != c.sites.store(c.Site) {
 		return refuse("this store replicates as a whole with site %s: specify that site", role.Site)
 	}
-	if role, _, err = c.contact(ctx, role); err != nil {
+	met, err := c.contactAfterPush(ctx, role, push{})
+	if err != nil {
 		return refuse("nothing was changed, because the other site must respond: %v", err)
+	}
+	if role = met.role; met.held {
+		return refuse("site %s was restored, and serves no users yet: first run 'cairn replication confirm' there", c.Site)
 	}
 	here := c.homedHere(buckets)
 	if err := c.checkSites(ctx, here, role.Peer); err != nil {
@@ -328,7 +332,7 @@ func (c *command) forceStore(ctx context.Context) error {
 			since = "are as they were at " + state.Equal.Format(time.RFC3339)
 		}
 		c.warn("Users, permissions and bucket settings %s. Later changes at site %s may be lost permanently: delete again any access key that you deleted since. "+
-			"When that site returns, it lists these changes, and its unsent objects wait until you have confirmed the list there.", since, role.Site)
+			"If that site returns with such changes, it lists them, and its unsent objects wait until you have confirmed the list there.", since, role.Site)
 	}
 	c.plan.Result = "this store is the primary"
 	c.run = func(ctx context.Context) error {

@@ -39,6 +39,15 @@ func (s *Service) removeNeedlessMark(ctx context.Context) error {
 	return rows.Change(ctx, s.cfg.Meta, operation, func(t *rows.Tx) error { return t.Remove(sysstate.RestoreMarkKey) })
 }
 
+// holdsAccess reports whether any user or public access waits for the confirmation of a backup.
+func (s *Service) holdsAccess(ctx context.Context) (bool, error) {
+	if st, err := s.authority(ctx); err != nil || !st.fromBackup {
+		return false, err
+	}
+	access, err := s.describeAccess(ctx, 1)
+	return len(access) > 0, err
+}
+
 // describeAccess returns sentences about all that gives access to others than the accounts of the configuration. Each
 // list ends after limit entries.
 func (s *Service) describeAccess(ctx context.Context, limit int) (lines []string, err error) {

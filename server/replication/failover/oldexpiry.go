@@ -12,13 +12,16 @@ import (
 // deletions that were canceled since, and are overdue now.
 func (s *Service) MayExpire(ctx context.Context) error {
 	st, err := s.authority(ctx)
+	if err == nil && st.era < s.cfg.Meta.Era() { // a node without a lease has kept it from before a recovery
+		st, err = s.freshAuthority(ctx)
+	}
 	if err == nil && st.marked {
 		return errs.New(errs.Unavailable, "", "", "the metadata was restored or recovered, so nothing expires or moves yet: see 'cairn replication confirm --plan'")
 	}
 	return err
 }
 
-// describeExpiry returns a sentence for each setting that deletes data by itself, up to limit.
+// describeExpiry returns a sentence for each setting that deletes or moves data automatically, up to limit.
 func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string, err error) {
 	keys, err := s.cfg.Keys.PendingKeys(ctx)
 	if err != nil {
@@ -31,6 +34,9 @@ func (s *Service) describeExpiry(ctx context.Context, limit int) (lines []string
 	for _, b := range buckets {
 		if len(b.Lifecycle.GetRules()) > 0 {
 			lines = append(lines, fmt.Sprintf("Bucket %s has lifecycle rules.", b.Name))
+		}
+		if len(b.Tiering) > 0 {
+			lines = append(lines, fmt.Sprintf("Bucket %s archives objects with Intelligent-Tiering.", b.Name))
 		}
 		if h := b.History; h.GetNextMs() != 0 {
 			lines = append(lines, fmt.Sprintf("The history of bucket %s is scheduled to shrink from %d to %d days on %s. To keep it, run 'cairn bucket history %s --days %d'.",

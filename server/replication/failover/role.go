@@ -157,6 +157,7 @@ type push struct{ ticket, config uint64 }
 type contactResult struct {
 	role             *roleRow
 	equal, remembers bool // see sitepb.Fence for the second one
+	held             bool // see sitepb.RoleResponse
 }
 
 // contactAfterPush is contact after a push, which may be empty. If the other store has gone back in time, this one
@@ -190,7 +191,7 @@ func (s *Service) contactAfterPush(ctx context.Context, role *roleRow, sent push
 	if err != nil {
 		return contactResult{}, err
 	}
-	return contactResult{now, equal, reply.GetRemembers()}, nil
+	return contactResult{now, equal, reply.GetRemembers(), out.Held}, nil
 }
 
 // replacedPeerError returns the error for a site whose endpoint leads to another store than the peer.
@@ -209,6 +210,9 @@ func (s *Service) serveRole(ctx context.Context, in *sitepb.RoleRequest) (*sitep
 	out := &sitepb.RoleResponse{Store: s.self()}
 	role, err := s.adoptRole(ctx, in.Store, in.Role)
 	if err != nil || role.Peer != in.Store || in.Store == "" {
+		return out, err
+	}
+	if out.Held, err = s.holdsAccess(ctx); err != nil {
 		return out, err
 	}
 	sum, err := s.summary(ctx)

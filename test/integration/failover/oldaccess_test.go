@@ -205,3 +205,15 @@ func TestTwoRestoredStoresDoNotReleaseEachOthersPermissions(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredArchiveTierWaitsForTheConfirmation(t *testing.T) {
+	tier.Integration(t)
+	storeAt(t, 1, 1, 0, func(s *store, _ *netsim.Network) {
+		s.root.do("PUT docs", "")
+		s.root.do("PUT docs?intelligent-tiering&id=a", `<IntelligentTieringConfiguration><Id>a</Id><Status>Enabled</Status>
+			<Tiering><AccessTier>ARCHIVE_ACCESS</AccessTier><Days>90</Days></Tiering></IntelligentTieringConfiguration>`)
+		s.restore(s.backUp())
+		time.Sleep(time.Minute)
+		s.do("replication confirm --plan", "Bucket docs archives objects")
+	})
+}
