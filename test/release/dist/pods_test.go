@@ -83,8 +83,10 @@ func (p *pod) arguments(c container) []string {
 			value = p.name
 		case from.FieldRef.FieldPath == "metadata.labels['topology.kubernetes.io/zone']":
 			value = p.zone
+		case from.FieldRef.FieldPath == "spec.nodeName":
+			value = "machine-of-" + p.name
 		case from.FieldRef.FieldPath != "":
-			p.t.Fatalf("%s: what is %s?", e.Name, from.FieldRef.FieldPath)
+			p.t.Errorf("%s comes from %s, want a field that this test simulates", e.Name, from.FieldRef.FieldPath)
 		}
 		known[e.Name] = value
 		args = append(args, "--env", e.Name+"="+value)
