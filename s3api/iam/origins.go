@@ -135,5 +135,16 @@ func (s *Service) OriginRevoked(ctx context.Context, origin string) (bool, error
 	return row != nil && row.Revoked, err
 }
 
+// HadAccountKeys reports whether the account itself has ever had a stored key in format 5. The sessions of such a key
+// outlive its deletion.
+func (d *Directory) HadAccountKeys(ctx context.Context) (had bool, err error) {
+	err = d.s.view(ctx, func(t *rows.Tx) error {
+		page, _, err := t.Reader.IdentityPage(originsPrefix+d.number+"/", "", 1)
+		had = len(page) > 0
+		return err
+	})
+	return had, err
+}
+
 // Mark returns a number that stays the same while no user, permission or revocation changes. It counts only if leased.
 func (s *Service) Mark() (mark uint64, leased bool) { return s.cfg.Meta.ConfigMark() }

@@ -252,7 +252,7 @@ func (s *Service) holdReasons(ctx context.Context, st *authority, join func([]st
 		}
 	}
 	if st.hasOldPermissions() {
-		reasons = append(reasons, fmt.Sprintf("This store was restored, so only the keys in its configuration work. If you confirm before site %s responds, access that was revoked since works again here.", st.role.Site))
+		reasons = append(reasons, fmt.Sprintf("This store was restored, and site %s may have later permissions. If you confirm before it responds, access that was revoked since works again here. If it is lost, first run 'cairn replication failover --force'.", st.role.Site))
 		if st.fromBackup {
 			reasons = append(reasons, fmt.Sprintf("If site %s uses another key for this store, it waits too. Confirm, or register this store there with its root credentials.", st.role.Site))
 		}
