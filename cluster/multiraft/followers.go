@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -84,13 +85,13 @@ func (r *replica) catchingUp(id cluster.ReplicaID) bool {
 }
 
 // mustRejoin is catchingUp for the member's own health check, which ends once this is false. So a member that was
-// away for only a moment must first get all that it has missed.
+// away for only a moment must first get all that it has missed. A leader that has just stepped down cannot tell.
 func (r *replica) mustRejoin(id cluster.ReplicaID) bool {
 	f := r.follower(id)
 	if f.missing.Load() {
 		raise(&f.missed, r.raft.CommitIndex())
 	}
-	return r.catchingUp(id) || f.match.Load() < f.missed.Load()
+	return r.lead.Load() == nil || r.catchingUp(id) || f.match.Load() < f.missed.Load()
 }
 
 // Rejoining returns a group whose local replica has not caught up with its leader since the start. Call it when the
@@ -108,8 +109,8 @@ func (h *Host) Rejoining() (group cluster.GroupID, found bool) {
 			group, found = 0, false
 			return false
 		}
-		// A replica that its group has removed hears from no leader.
-		if _, leader := r.raft.LeaderWithID(); leader != "" && r.rejoining.Load() {
+		// A replica that its group has removed hears from no leader. A member can lose it for a moment on a full link.
+		if _, leader := r.raft.LeaderWithID(); r.rejoining.Load() && (leader != "" || r.isRecordedMember()) {
 			group, found = r.g.id, true
 		}
 		return true
@@ -118,4 +119,11 @@ func (h *Host) Rejoining() (group cluster.GroupID, found bool) {
 		h.rejoined.Store(true)
 	}
 	return group, found
+}
+
+// isRecordedMember reports whether the replica runs, and the topology counts on it.
+func (r *replica) isRecordedMember() bool {
+	return !r.isCut.Load() && slices.ContainsFunc(r.h.topology.Load().Groups[r.g.id].Replicas, func(m cluster.Replica) bool {
+		return m.ID == r.id && !m.Lost
+	})
 }

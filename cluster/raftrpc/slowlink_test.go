@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"cairn/cluster"
 	"cairn/cluster/multiraft"
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
@@ -98,6 +99,22 @@ func TestVoterCatchesUpUnderLoadWithOneSnapshot(t *testing.T) {
 		_, rejoining := w.nodes[2].host.Rejoining()
 		if n := w.nodes[2].snapshots.Load(); n != 1 || rejoining || w.catchingUp(2) {
 			t.Errorf("%d snapshots, rejoining %v, catching up %v; want a current voter after one", n, rejoining, w.catchingUp(2))
+		}
+	})
+}
+
+func TestVoterThatLosesItsLeaderStillRejoinsUnlessItWasRemoved(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := leaveBehind(t, nil)
+		defer w.close()
+		w.hole(2)
+		time.Sleep(10 * time.Second)
+		host := w.nodes[2].host
+		for _, recorded := range [][]cluster.Replica{{w.replicaOn(1, 2)}, nil} {
+			host.SetTopology(&cluster.Topology{Groups: map[cluster.GroupID]cluster.Group{1: {Replicas: recorded}}})
+			if _, rejoining := host.Rejoining(); rejoining != (recorded != nil) {
+				t.Errorf("with the replicas %v, rejoining is %t, want %t", recorded, rejoining, !rejoining)
+			}
 		}
 	})
 }

@@ -67,12 +67,13 @@ func returnSlowly(c *call) error {
 	const objects, size, bytesPerSecond = 200, 1000, 100_000
 	m.stop()
 	time.Sleep(takeoverTime)
-	send := func(method string, body []byte) {
+	bodies := content(objects * size) // all different, so that a snapshot cannot compress them
+	send := func(method string, length int) {
 		for i := 0; i < objects && err == nil; i++ {
-			_, err = c.site.send(request{method: method, via: leader, bucket: bucket, key: fmt.Sprint(i, probeSuffix), body: body})
+			_, err = c.site.send(request{method: method, via: leader, bucket: bucket, key: fmt.Sprint(i, probeSuffix), body: bodies[i*size:][:length]})
 		}
 	}
-	send(http.MethodPut, content(size))
+	send(http.MethodPut, size)
 	time.Sleep(takeoverTime)
 	c.setRules([]netsim.Rule{{To: "node:" + m.host, OneWay: true, Bandwidth: bytesPerSecond}})
 	started := time.Now()
@@ -83,6 +84,6 @@ func returnSlowly(c *call) error {
 		c.refute(FalseReady, "%s needs at least %v to catch up, and is ready after %v: %v", m.name, least, took, ready)
 	}
 	c.setRules(nil)
-	send(http.MethodDelete, nil)
+	send(http.MethodDelete, 0)
 	return err
 }
