@@ -166,5 +166,6 @@ func TestDeletedKeyOfRootKeepsTheHold(t *testing.T) {
 		s.restore(s.backUp())
 		time.Sleep(time.Minute)
 		s.do("replication confirm --plan", "has inactive or deleted keys")
+		s.do("user revoke " + id + " --yes")
 	})
 }
