@@ -187,7 +187,7 @@ func (b *bucketRestore) unmetExpectation(key string) string {
 	deleted := filter(then, func(e entry) bool { return !e.in(before) && !e.in(got) })
 	notReissued := func(e entry) bool { return missing(e) && !slices.ContainsFunc(got, e.sameWrite) }
 	invented := func(e entry) bool {
-		return !e.IsLatest && !e.in(then) && !e.in(before) && !slices.ContainsFunc(deleted, e.sameWrite)
+		return !e.IsLatest && !e.in(then) && !e.in(before) && !slices.ContainsFunc(deleted, e.sameWrite) && !b.isReturnedMarker(e)
 	}
 	mayMove := b.complete() || strings.Contains(b.plan.Warnings[0], "Other keys are not affected") || !b.ref.rolledBackAt[b.site.name].IsZero()
 	canceled := b.job.State == status.RestoreCanceled
@@ -216,6 +216,13 @@ func (b *bucketRestore) unmetExpectation(key string) string {
 	return unless(canceled || sameContent(got, then), "the content of that time")
 }
 
+// isReturnedMarker reports whether a new entry is a noncurrent delete marker from before the restore, which a rule may
+// have removed. The other site sends that back when it gets the restored versions below it.
+func (b *bucketRestore) isReturnedMarker(e entry) bool {
+	return e.marker() && !e.IsLatest && e.LastModified.After(b.at) && e.LastModified.Before(b.before.from.Add(-time.Second)) &&
+		b.replicated() && b.ref.hasRule(b.Bucket, func(r *lifecycleRule) bool { return r.current > 0 || r.markers })
+}
+
 // recordKey records the versions of a key that the restore has shown, hidden and written.
 func (b *bucketRestore) recordKey(key string) {
 	r, here, got := b.ref, b.site.name, b.after[key]
@@ -237,6 +244,9 @@ func (b *bucketRestore) recordKey(key string) {
 	for _, e := range b.newEntries(key) {
 		if e.marker() && slices.ContainsFunc(b.target.state[key], e.reissues) && !slices.ContainsFunc(known, e.reissues) {
 			continue // the reference does not have the markers of lifecycle rules
+		}
+		if b.isReturnedMarker(e) {
+			continue
 		}
 		copied := &version{bucket: b.Bucket, key: key, origin: here, at: b.before.until, marker: e.marker(), size: e.Size}
 		r.recordWrite(copied, e.VersionID)
