@@ -25,7 +25,7 @@ func destroyers() map[string]proof {
 		// The hold of restored permissions.
 		"server/replication/failover.ConfirmHold": {"the mark of a restore", "an operator has confirmed the plan of this era",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
-		"server/replication/failover.endNeedlessAccessHold": {"the mark of a restore", "the permissions grant nothing, or a pair has settled them",
+		"server/replication/failover.removeNeedlessMark": {"the mark of a restore or recovery", "no old setting grants or deletes anything",
 			"test/integration/failover TestRestoredStoreWithoutSitesHoldsItsPermissions"},
 
 		// Usage reports.

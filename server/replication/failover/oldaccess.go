@@ -89,7 +89,7 @@ func (s *Service) describeAccount(ctx context.Context, a iam.Account, limit int)
 	} else if had, err := d.HadAccountKeys(ctx); err != nil {
 		return nil, err
 	} else if had {
-		lines = append(lines, fmt.Sprintf("Account %s has inactive or deleted keys, whose sessions work unless 'cairn user revoke' has ended them.", a.Name))
+		lines = append(lines, fmt.Sprintf("Account %s has inactive or deleted keys, whose sessions work unless 'cairn user revoke KEY' has ended them.", a.Name))
 	}
 	for _, kind := range []iam.Kind{iam.KindUser, iam.KindRole} {
 		list, next, err := d.List(ctx, kind, iam.Page{Max: limit})
