@@ -473,7 +473,12 @@ func (w *wire) Write(b []byte) (int, error) {
 		w.owed.CompareAndSwap(0, w.co.c.clock())
 	}
 	w.co.bytes.Add(int64(len(b)))
-	return w.Conn.Write(b)
+	n, err := w.Conn.Write(b)
+	if err != nil { // until its reader fails too, gRPC retries new calls on this connection without a pause
+		w.co.noteReset(err)
+		_ = w.Conn.Close()
+	}
+	return n, err
 }
 
 func (w *wire) Close() error {
