@@ -47,8 +47,12 @@ func (c *Client) routes() *routes {
 	if r != nil && r.version == t.Version && r.learned == n {
 		return r
 	}
+	recovered := r != nil && cluster.EraOf(r.version) < cluster.EraOf(t.Version)
 	r = &routes{version: t.Version, learned: n}
 	c.learned.mu.Lock()
+	if recovered { // that may have undone splits
+		clear(c.learned.ranges)
+	}
 	maps.DeleteFunc(c.learned.ranges, func(id cluster.GroupID, g cluster.Group) bool {
 		known, ok := t.Groups[id]
 		return ok && known.Generation >= g.Generation || t.Merged(id)
