@@ -24,6 +24,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/worker"
@@ -319,7 +321,7 @@ func (s *Splitter) publish(ctx context.Context, g cluster.GroupID) error {
 		children, err := v.Children()
 		for _, c := range children {
 			if _, known := t.Groups[cluster.GroupID(c.Id)]; !known && !t.Merged(cluster.GroupID(c.Id)) {
-				news = append(news, c)
+				news = append(news, withoutForgottenDrives(c, t))
 			}
 		}
 		return err
@@ -329,6 +331,20 @@ func (s *Splitter) publish(ctx context.Context, g cluster.GroupID) error {
 	}
 	_, err = s.cfg.Meta.Sys(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_PutRanges{PutRanges: &metapb.PutRangesOp{Ranges: news}}})
 	return err
+}
+
+// withoutForgottenDrives removes the replicas of a child whose drives a later recovery of the system group has missed.
+// That group would refuse the child with them, and lost nodes cannot rejoin safely while a range is unrecorded.
+func withoutForgottenDrives(child *metapb.SysGroup, t *cluster.Topology) *metapb.SysGroup {
+	if cluster.EraOf(child.Id) < cluster.EraOf(t.Version) {
+		child.Replicas = slices.DeleteFunc(child.Replicas, func(r *metapb.SysReplica) bool {
+			var id storage.DriveID
+			copy(id[:], r.Drive)
+			_, known := t.Drives[id]
+			return !known
+		})
+	}
+	return child
 }
 
 // Split splits a range, whose leader must be in this process, at a position, and returns the child's group. The zero
