@@ -58,6 +58,8 @@ type Groups interface {
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy
 	Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
+	LostNodes() lineage.LostNodes
+	Yield(ctx context.Context, groups func(cluster.GroupID) bool) error
 	SetTopology(t *cluster.Topology)
 	HoldWrites(why string)
 	WritesHeld() string

@@ -21,6 +21,7 @@ type Controller struct {
 	*linkWatcher
 	*excluder
 	*histories
+	*quarantine
 	*sessions
 	*placer
 	*replicaManager
@@ -59,9 +60,9 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, restManager: newRestManager(drives), hardwareReporter: hardware, sessions: sessions,
-		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories,
+		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
 		placer:         &placer{env: e, view: view, drives: drives},
-		replicaManager: newReplicaManager(e, view, lease, drives),
+		replicaManager: newReplicaManager(e, view, lease, drives, sessions.quarantine),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
 		watcher:        &slotWatcher{env: e, view: view, lease: lease, drives: drives},
 		reconciler:     &reconciler{env: e, view: view, lease: lease, drives: drives, hardware: hardware, refreshed: make(chan struct{}, 1)},
@@ -107,7 +108,10 @@ func (c *Controller) Start(ctx context.Context) error {
 		c.lease.markReady()
 		return nil
 	}
-	c.loops.Go(func() { c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.sessions.announceToAll) })
+	c.loops.Go(func() {
+		c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.quarantine, c.sessions.announceToAll)
+	})
+	c.loops.Go(func() { c.quarantine.quarantineLoop(c.cfg.Runner.Service(run, "lost nodes"), c.sessions.announce) })
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })
 	c.loops.Go(func() { c.sessions.livenessLoop(c.cfg.Runner.Service(run, "silent nodes")) })
 	if c.cfg.Cluster.Network != nil {

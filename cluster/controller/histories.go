@@ -56,12 +56,18 @@ type refusal struct {
 }
 
 // historyLoop looks for nodes that have continued without this one.
-func (h *histories) historyLoop(ctx context.Context, announce func(context.Context, []cluster.NodeID, time.Duration)) {
+func (h *histories) historyLoop(ctx context.Context, q *quarantine, announce func(context.Context, []cluster.NodeID, time.Duration)) {
 	announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
 	h.updateHold(func() { h.announced = ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
-		if down := slices.DeleteFunc(h.view.OtherNodes(), h.view.isNodeUp); len(down) > 0 && h.view.LeadsSystem() {
-			announce(ctx, down, callTimeout)
+		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
+			if h.view.isNodeUp(id) {
+				return q.missedEra(id) == 0 // otherwise, this node may have missed its return
+			}
+			return !h.view.LeadsSystem()
+		})
+		if len(ask) > 0 {
+			announce(ctx, ask, callTimeout)
 		}
 		h.updateHold(func() {
 			maps.DeleteFunc(h.refusals, func(_ cluster.NodeID, r refusal) bool { return time.Since(r.at) > refusalLifetime })

@@ -53,6 +53,8 @@ type Cluster struct {
 	// Store is a drive of any node, nil if there is no way to it. Optional: without it no placement group is known to hold
 	// nothing.
 	Store func(storage.DriveID) storage.ShardStore
+	// ReadBounds reads the bounds of a range from its leader, wherever that is. It is needed after a recovery.
+	ReadBounds func(context.Context, cluster.GroupID) (cluster.Bounds, error)
 	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
 	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()

@@ -40,7 +40,7 @@ func (ss *sessions) announce(ctx context.Context) {
 func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))}
+	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Era: ss.quarantine.ownEra(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))}
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
@@ -83,7 +83,10 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
 	// Both nodes must decide on the same facts, even if this one has become ready since.
-	if ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes)) {
+	follows := ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes))
+	ss.quarantine.noteEra(h.Node, resp.Era, follows)
+	if follows && ss.quarantine.missedEra(to) == 0 {
+		ss.quarantine.acceptTerms(resp.Quarantine)
 		ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
 	}
 }

@@ -59,7 +59,9 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	resp.InSession = s.lease.isEstablished()
 	serves := s.sessions.histories.serves()
 	resp.Copies = copiesToWire(s.cfg.Groups.Copies(serves))
-	s.sessions.histories.meet(req.Hello.Node, req.Copies, serves)
+	q := s.sessions.quarantine
+	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req.Hello.Node, req.Copies, serves))
+	resp.Era, resp.Quarantine = q.ownEra(), q.termsFor(cluster.NodeID(req.Hello.Node))
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})

@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/storage/errs"
 )
 
@@ -31,7 +33,15 @@ type outRow struct {
 type outs struct {
 	mu     sync.Mutex
 	groups map[cluster.GroupID][]cluster.ReplicaID
-	all    sync.Map // cluster.ReplicaID -> true, for banned replicas
+	all    sync.Map                          // cluster.ReplicaID -> true, for banned replicas
+	nodes  atomic.Pointer[lineage.LostNodes] // among the bans of the system group
+}
+
+// indexNodes follows a change of the bans of a group. The caller holds mu.
+func (o *outs) indexNodes(g cluster.GroupID) {
+	if g == cluster.SystemGroup {
+		o.nodes.Store(new(lineage.LostNodesOf(o.groups[g])))
+	}
 }
 
 // add bans replicas, and returns all bans of their group.
@@ -46,6 +56,7 @@ func (o *outs) add(g cluster.GroupID, ids []cluster.ReplicaID) outRow {
 			o.groups[g] = append(o.groups[g], id)
 		}
 	}
+	o.indexNodes(g)
 	return outRow{Format: rowFormat, Group: g, Out: slices.Clone(o.groups[g])}
 }
 
@@ -56,6 +67,7 @@ func (o *outs) keepOnly(g cluster.GroupID, ids []cluster.ReplicaID) {
 	o.groups[g] = slices.DeleteFunc(o.groups[g], func(id cluster.ReplicaID) bool {
 		return !slices.Contains(ids, id) && o.all.CompareAndDelete(id, true)
 	})
+	o.indexNodes(g)
 }
 
 func (o *outs) has(id cluster.ReplicaID) bool {

@@ -261,20 +261,26 @@ func (r *replica) destroyAbsorbed() {
 }
 
 // DropMerged destroys the local replicas of ranges that were merged into others, except those whose rows a replica here
-// has yet to take over. It may be repeated. Errors as in DestroyReplica.
+// has yet to take over, and the banned replicas of splits that a recovery has undone. It may be repeated.
+// Errors as in DestroyReplica.
 func (h *Host) DropMerged(t *cluster.Topology) error {
 	var failed []error
 	h.groups.Range(func(k, _ any) bool {
 		g := k.(cluster.GroupID)
-		if !t.Merged(g) {
+		if _, recorded := t.Groups[g]; recorded {
 			return true
 		}
 		for _, ds := range h.openDrives() {
+			if !t.Merged(g) && !ds.isAbandoned(g, t) {
+				continue
+			}
 			if err := h.dropGroup(ds, g); !errs.Is(err, errs.Busy) {
 				failed = append(failed, err)
 			}
 		}
-		h.releaseGroup(g)
+		if t.Merged(g) {
+			h.releaseGroup(g)
+		}
 		return true
 	})
 	return errors.Join(failed...)

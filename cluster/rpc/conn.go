@@ -278,9 +278,12 @@ func (co *conn) ready(ctx context.Context) error {
 }
 
 // begin admits a call and counts it. The caller must decrement co.calls when the call ends.
-func (co *conn) begin(ctx context.Context) error {
+func (co *conn) begin(ctx context.Context, method string) error {
 	if err := co.ready(ctx); err != nil {
 		return err
+	}
+	if err := co.c.cfg.Quarantine.check(co.key.node, method); err != nil {
+		return &errs.Error{Kind: errs.Unavailable, Op: "rpc.call", Subject: string(co.key.node), Err: &transportError{text: err.Error()}}
 	}
 	if co.calls.Add(1) > int64(co.c.cfg.CallsMax) {
 		co.calls.Add(-1)
@@ -291,7 +294,7 @@ func (co *conn) begin(ctx context.Context) error {
 
 // Invoke makes one unary call. Its errors are those of package errs; see FromStatus.
 func (co *conn) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if err := co.begin(ctx); err != nil {
+	if err := co.begin(ctx, method); err != nil {
 		return err
 	}
 	defer co.calls.Add(-1)
@@ -316,7 +319,7 @@ func (co *conn) invoke(ctx context.Context, method string, args, reply any, opts
 
 // NewStream opens a stream, which counts as a call until it has ended.
 func (co *conn) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	if err := co.begin(ctx); err != nil {
+	if err := co.begin(ctx, method); err != nil {
 		return nil, err
 	}
 	var once sync.Once

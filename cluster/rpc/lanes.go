@@ -185,9 +185,7 @@ func (s *Server) dispatch(raw, conn net.Conn, p Peer) error {
 		return err
 	}
 	l.Peer, l.buffers = p, &s.lanes.buffers
-	if s.cfg.Admit != nil {
-		l.admit = func() error { return s.cfg.Admit(p.Node) }
-	}
+	l.admit = func() error { return s.admit(p.Node, "") }
 	l.done = func() {
 		s.lanes.mu.Lock()
 		defer s.lanes.mu.Unlock()

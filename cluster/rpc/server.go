@@ -56,12 +56,13 @@ type ServerConfig struct {
 	Identity func() *pki.Identity
 	// Admit returns why a node may not call, or nil. Foreign: it is not a member (any more). Admit is called for every
 	// connection and every call, so it must be quick. nil: all nodes of the store are admitted.
-	Admit    func(cluster.NodeID) error
-	Era      func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
-	Software string             // for display only
-	Logger   *slog.Logger
-	Now      func() time.Time // used to check certificates; default time.Now
-	WideGCM  *widegcm.Guard   // encrypts lanes; nil: the standard library does
+	Admit      func(cluster.NodeID) error
+	Era        func() cluster.Era // of the metadata here, for a Refusal; needs Admit; may be nil
+	Quarantine Quarantine
+	Software   string // for display only
+	Logger     *slog.Logger
+	Now        func() time.Time // used to check certificates; default time.Now
+	WideGCM    *widegcm.Guard   // encrypts lanes; nil: the standard library does
 
 	ConnsMax int // of members; default 4096; further ones are rejected with Busy
 	CallsMax int // in flight, including streams; default 16384; further ones are rejected with Busy
@@ -116,7 +117,8 @@ func NewServer(cfg ServerConfig) *Server {
 				return err
 			}
 			defer s.calls.Add(-1)
-			return h(srv, ss)
+			p, _ := PeerOf(ss.Context())
+			return h(srv, checkedStream{ss, func() error { return s.cfg.Quarantine.checkCaller(p.Node, info.FullMethod) }})
 		}),
 	)
 	s.grpc = grpc.NewServer(opts...)
@@ -181,8 +183,8 @@ func (s *Server) enter(ctx context.Context, method string) error {
 			return errs.New(errs.AccessDenied, "rpc.enter", method, "the caller's certificate has expired: it may only renew it")
 		}
 	}
-	if !p.Joining && s.cfg.Admit != nil {
-		if err := s.cfg.Admit(p.Node); err != nil {
+	if !p.Joining {
+		if err := s.admit(p.Node, method); err != nil {
 			return err
 		}
 	}
@@ -191,6 +193,16 @@ func (s *Server) enter(ctx context.Context, method string) error {
 		return errs.Newf(errs.Busy, "rpc.enter", method, "%d calls are in flight", s.cfg.CallsMax)
 	}
 	return nil
+}
+
+// admit returns why a node may not make a call, or nil.
+func (s *Server) admit(node cluster.NodeID, method string) error {
+	if s.cfg.Admit != nil {
+		if err := s.cfg.Admit(node); err != nil {
+			return err
+		}
+	}
+	return s.cfg.Quarantine.checkCaller(node, method)
 }
 
 // Caller returns the authenticated node that made the call, or AccessDenied if there is none.

@@ -47,7 +47,13 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	for node, addresses := range c.Controller.Clones() {
 		add("node-cloned", string(node), fmt.Sprintf("cairn has rejected the clone at %s, which stays out of the cluster. Shut it down. If that machine is the original, its log says how to bring it back", strings.Join(addresses, ", ")))
 	}
-	for _, node := range c.Controller.SecondHistories() {
+	second := c.Controller.SecondHistories()
+	for _, node := range c.Controller.Quarantined() {
+		if !slices.Contains(second, node) {
+			add("node-away", string(node), "It is running, but the store was recovered without it. It rejoins once it runs this version of cairn, and the recovered metadata is available")
+		}
+	}
+	for _, node := range second {
 		add("node-away", string(node), "It has stopped, because it has a second history of the store: its drives keep changes that the store lacks, and clients may have relied on them. Do not empty or remove it before you have copied them: see \"Two histories\" in docs/recovery.md")
 	}
 	for _, s := range c.Keys.ServiceStates() {

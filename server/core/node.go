@@ -24,6 +24,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/cluster/pki"
 	"cairn/cluster/raftrpc"
+	"cairn/cluster/rangestate"
 	"cairn/cluster/rpc"
 	"cairn/cluster/seal"
 	"cairn/proto/metapb"
@@ -99,7 +100,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg.Cluster = &controller.Cluster{
 		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
-		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, SessionEnded: c.Pins.Abort,
+		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, ReadBounds: n.readBounds, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
 		RemovalWaits:   c.undeliveredAudit,
 		ChooseLeader:   c.chooseLeader,
@@ -551,16 +552,19 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	}
 	store := func() string { return n.storeID }
 	format := func() cluster.Format { return c.Controller.Topology().Format }
+	quarantine := func(id cluster.NodeID) error { return c.Controller.CheckQuarantine(id) }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Addresses:       func(id cluster.NodeID) []string { return c.Controller.Addresses(id) },
 		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
+		Quarantine:      quarantine,
 	})
 	cfg.Cluster.Network = n.client
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
-		Admit: func(id cluster.NodeID) error { return c.Controller.Member(id) },
-		Era:   func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
+		Admit:      func(id cluster.NodeID) error { return c.Controller.Member(id) },
+		Quarantine: quarantine,
+		Era:        func() cluster.Era { return cluster.EraOf(c.Controller.Topology().Version) },
 	})
 	resolve := func(g cluster.GroupID, r cluster.ReplicaID) (cluster.NodeID, bool) { return c.Controller.Resolve(g, r) }
 	n.raft, err = raftrpc.New(raftrpc.Config{
@@ -597,6 +601,16 @@ func (n *node) CreateReplica(ctx context.Context, at cluster.NodeID, g cluster.G
 // LeaderStatus returns a group as the node that leads it sees it.
 func (n *node) LeaderStatus(ctx context.Context, g cluster.GroupID) (multiraft.GroupStatus, error) {
 	return n.router.LeaderStatus(ctx, g)
+}
+
+// readBounds implements controller.Cluster.ReadBounds.
+func (n *node) readBounds(ctx context.Context, g cluster.GroupID) (cluster.Bounds, error) {
+	var info rangestate.Info
+	err := n.c.Meta.ReadGroup(ctx, g, func(r rangestate.Reader) (err error) {
+		info, err = r.Info()
+		return err
+	})
+	return info.Bounds, err
 }
 
 // setGroups creates the router. It needs the Raft groups, which need the results of connect.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -420,7 +421,8 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 	return nil
 }
 
-// chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
+// chooseSurvivor returns the replica with which a group continues, which is the newest, and the bans: all other known
+// replicas and, in the system group, the lost nodes.
 func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
 	left, voters, _, _ := r.examineGroup(id)
 	out = slices.Clone(voters)
@@ -429,6 +431,11 @@ func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, 
 	}
 	for _, rep := range r.t.Groups[id].Replicas {
 		out = append(out, rep.ID)
+	}
+	for node, n := range r.nodes {
+		if n.Err != nil && id == cluster.SystemGroup && r.t.Format >= cluster.Format3 { // earlier formats have no eras
+			out = append(out, lineage.NodeBan(node, r.evidence.Era+1))
+		}
 	}
 	slices.Sort(out)
 	return left[0], slices.DeleteFunc(slices.Compact(out), func(o cluster.ReplicaID) bool { return o == left[0].ID })

@@ -32,6 +32,7 @@ func WorkerPurposes() map[string]string {
 		"disks":                 "detects failing disks",
 		"drive speed":           "detects slow drives",
 		"data directory":        "checks the data directory's free space",
+		"lost nodes":            "takes nodes back after a recovery",
 		"recoveries":            "detects recoveries without this node",
 		"checkpoints":           "detects drives that were rolled back",
 		"clock":                 "records the proven time",

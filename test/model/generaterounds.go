@@ -34,7 +34,7 @@ func roundsHistory(seed uint64) Script {
 	}
 	add("exact-rules exact-audit")
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
-		add("give-up-primary exact-requests")
+		add("give-up-primary exact-requests recover-snapshot")
 	}
 	return g.script
 }

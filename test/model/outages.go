@@ -69,22 +69,31 @@ func failZone(c *call) error {
 	return nil
 }
 
+// prepareTwoMachines is prepareOutage for a site with a primary and a secondary.
+func (c *call) prepareTwoMachines() (primary, other *machine, bucket string, err error) {
+	if len(c.site.machines) != 2 {
+		return nil, nil, "", errSkip
+	}
+	st, bucket, err := c.prepareOutage()
+	if err != nil {
+		return nil, nil, "", err
+	}
+	machines := c.site.machines
+	i := slices.IndexFunc(machines, func(m *machine) bool { return m.leadsAll(st) })
+	if i < 0 {
+		return nil, nil, "", errors.New("no machine is the primary")
+	}
+	return machines[i], machines[1-i], bucket, nil
+}
+
 // giveUpPrimary recovers two machines without their primary, which then returns anyway. docs/recovery.md promises
 // that cairn replaces its metadata, and docs/guarantees.md that no write is lost.
 func giveUpPrimary(c *call) error {
 	s := c.site
-	if len(s.machines) != 2 {
-		return errSkip
-	}
-	st, bucket, err := c.prepareOutage()
+	primary, other, bucket, err := c.prepareTwoMachines()
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.leadsAll(st) })
-	if i < 0 {
-		return errors.New("no machine is the primary")
-	}
-	primary, other := s.machines[i], s.machines[1-i]
 	const lastKey = "before-the-failure"
 	endDelay := s.delayNode(other)
 	defer endDelay()
@@ -94,8 +103,60 @@ func giveUpPrimary(c *call) error {
 	primary.kill((*vfsx.Mem).KillClone)
 	endDelay()
 	time.Sleep(takeoverTime)
+	if err := c.recoverWithout(primary, other, bucket); err != nil {
+		return err
+	}
+	if err := other.readAndDelete(bucket, lastKey, 100); err != nil {
+		c.violate(Forked, "%s has acknowledged a write while %s was healthy, but after the recovery %v", primary.name, other.name, err)
+	}
+	// Only then could the store survive the next failure.
+	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && other.leadsAll(st) }) {
+		return fmt.Errorf("%s has not become the primary", other.name)
+	}
+	return s.confirmAccess()
+}
+
+// recoverSnapshot recovers two machines on a snapshot of the secondary that has missed a split. The primary then
+// returns anyway, with a range that the recovery does not know, and remembers a later start of the secondary.
+func recoverSnapshot(c *call) error {
+	s := c.site
+	primary, other, bucket, err := c.prepareTwoMachines()
+	if err != nil {
+		return err
+	}
+	for _, key := range []string{"a", "z"} { // a range needs two keys to split
+		if _, err := s.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: key, body: content(100)}); err != nil {
+			return err
+		}
+	}
+	time.Sleep(takeoverTime)
+	if err := s.takeSnapshot(); err != nil {
+		return err
+	}
+	if err := split(c); err != nil {
+		return err
+	}
+	other.stop()
+	s.startAndWait()
+	time.Sleep(takeoverTime)
+	primary.kill((*vfsx.Mem).KillClone)
+	other.revert(other.disks()...)
+	other.start()
+	time.Sleep(takeoverTime)
+	if err := c.recoverWithout(primary, other, bucket); err != nil {
+		return err
+	}
+	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && other.leadsAll(st) }) {
+		c.violate(Forked, "%s has returned after a recovery on a snapshot, but gets no new copies of the metadata", primary.name)
+	}
+	return errors.Join(other.readAndDelete(bucket, "a", 100), other.readAndDelete(bucket, "z", 100), s.confirmAccess())
+}
+
+// recoverWithout recovers two machines without their primary, starts that again, and checks that it follows the other.
+func (c *call) recoverWithout(primary, other *machine, bucket string) error {
+	s := c.site
 	primary.lost, s.snapshot = true, savepoint{}
-	err = s.recoverMetadata()
+	err := s.recoverMetadata()
 	eventually(startTimeout, other.ready)
 	primary.lost = false
 	s.startAndWait()
@@ -106,14 +167,7 @@ func giveUpPrimary(c *call) error {
 	if c.count(Forked); !eventually(startTimeout, func() bool { err = primary.seesWriteOf(other, bucket); return err == nil }) {
 		c.violate(Forked, "%s has returned after recovery %d, but %v", primary.name, s.primariesGivenUp, err)
 	}
-	if err := other.readAndDelete(bucket, lastKey, 100); err != nil {
-		c.violate(Forked, "%s has acknowledged a write while %s was healthy, but after the recovery %v", primary.name, other.name, err)
-	}
-	// Only then could the store survive the next failure.
-	if !eventually(repairTimeout, func() bool { st, err = s.status(); return err == nil && other.leadsAll(st) }) {
-		return fmt.Errorf("%s has not become the primary", other.name)
-	}
-	return s.confirmAccess()
+	return nil
 }
 
 // leadsAll reports whether a machine leads every metadata group, and another one follows it.

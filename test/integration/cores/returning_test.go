@@ -1,8 +1,11 @@
 package cores
 
 import (
-	"bytes"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,14 +14,159 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/server/core"
+	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/errs"
+	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
+
+// inBothFormats runs a test before and after the upgrade from 0.4.0 is final, on machines with one drive each.
+func inBothFormats(t *testing.T, machines int, test func(t *testing.T, c *netcluster.Cluster)) {
+	inBothFormatsWith(t, slices.Repeat([]int{1}, machines), func(t *testing.T, c *netcluster.Cluster) {
+		awaitCopies(t, c)
+		test(t, c)
+	})
+}
+
+// inBothFormatsWith takes the drives of each machine, and does not wait for their replicas.
+func inBothFormatsWith(t *testing.T, drives []int, test func(t *testing.T, c *netcluster.Cluster)) {
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startInFormat(t, format, drives...)
+				defer end(t, c)
+				test(t, c)
+				if got := coreAt(c.Nodes[0]).Controller.Topology().Format; got != format {
+					t.Errorf("the store has format %d, want %d", got, format)
+				}
+			})
+		})
+	}
+}
+
+// awaitCopies waits until every node has a working replica of each group, and no other replica.
+func awaitCopies(t *testing.T, c *netcluster.Cluster) {
+	t.Helper()
+	wait.NoError(t, 3*time.Minute, func() error {
+		time.Sleep(2 * time.Second)
+		for _, n := range c.Nodes {
+			s := coreAt(n).Status(t.Context())
+			if !s.Ready || len(s.Groups) != len(coreAt(n).Groups.Status()) || slices.ContainsFunc(s.Groups, func(g status.Group) bool {
+				return len(g.Replicas) != len(c.Nodes) || slices.ContainsFunc(g.Replicas, func(r status.Replica) bool { return r.State != "leader" && r.State != "follower" })
+			}) {
+				return fmt.Errorf("%s has %+v and reports %+v, want a copy of each group on each node", n.Name, coreAt(n).Groups.Status(), s.Groups)
+			}
+		}
+		return nil
+	})
+}
+
+// wantOneHistory checks that all nodes have the writes, and see those of each other.
+func wantOneHistory(t *testing.T, c *netcluster.Cluster, w written) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		w.add(t, n)
+	}
+	awaitCopies(t, c)
+	for _, n := range c.Nodes {
+		w.check(t, n)
+	}
+}
+
+func splitAt(t *testing.T, n *netcluster.Node, g cluster.GroupID, key storage.Key) (child cluster.GroupID) {
+	t.Helper()
+	wait.NoError(t, time.Minute, func() (err error) {
+		child, err = coreAt(n).Splits.Split(t.Context(), g, cluster.Pos{Bucket: 1, Key: key})
+		return err
+	})
+	return child
+}
+
+func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
+	tier.Integration(t)
+	for name, again := range map[string]bool{"whole": false, "split again": true} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
+				a, b := c.Nodes[0], c.Nodes[1]
+				var w written
+				w.add(t, a)
+				time.Sleep(time.Second) // for the snapshot to have the last write
+				putBack := snapshotOf(t, b, func(string) bool { return true })
+				awaitSecondary(t, b)
+				splitAt(t, a, splitAt(t, a, cluster.FirstRange, "m"), "zz")
+				testkit.Must(t, errors.Join(b.Stop(), b.Start(t.Context())))
+				awaitSecondary(t, b)
+				a.Kill()
+				putBack()
+				testkit.Must(t, b.Start(t.Context()))
+				recoverAt(t, b)
+				if w.add(t, b); again {
+					splitAt(t, b, cluster.FirstRange, "m")
+				}
+				testkit.Must(t, a.Start(t.Context()))
+				wantOneHistory(t, c, w)
+				b.Kill()
+				recoverAt(t, a)
+				w.check(t, a)
+			})
+		})
+	}
+}
+
+// replaceReplicas gives nodes new replicas of all groups, one node after the other.
+func replaceReplicas(t *testing.T, c *netcluster.Cluster, nodes ...*netcluster.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		for id := range coreAt(n).Groups.Ends() {
+			coreAt(n).Groups.Distrust(id, errors.New("stopped by the test"))
+		}
+		time.Sleep(time.Minute)
+		awaitCopies(t, c)
+	}
+}
+
+// The lost nodes have a majority of their own, and later terms than the recovery.
+func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
+	tier.Integration(t)
+	for name, cutOff := range map[string]bool{"restarted": false, "cut off": true} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+				lost, survivor := c.Nodes[:2], c.Nodes[2]
+				var w written
+				w.add(t, survivor)
+				time.Sleep(time.Second) // for the snapshot to have the last write
+				putBack := snapshotOf(t, survivor, func(string) bool { return true })
+				awaitCopies(t, c)
+				replaceReplicas(t, c, lost...)
+				for range 3 {
+					testkit.Must(t, errors.Join(lost[0].Stop(), lost[1].Stop(), lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+					awaitCopies(t, c)
+				}
+				if cutOff {
+					c.CutNode(survivor, false)
+				} else {
+					lost[0].Kill()
+					lost[1].Kill()
+				}
+				putBack()
+				testkit.Must(t, survivor.Start(t.Context()))
+				recoverAt(t, survivor)
+				if w.add(t, survivor); cutOff {
+					c.Heal()
+					time.Sleep(10 * time.Second)
+				} else {
+					testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+				}
+				wantOneHistory(t, c, w)
+			})
+		})
+	}
+}
 
 // votersOf returns the nodes that vote in a group, as the first node has recorded them.
 func votersOf(c *netcluster.Cluster, g cluster.GroupID) []*netcluster.Node {
@@ -30,6 +178,12 @@ func votersOf(c *netcluster.Cluster, g cluster.GroupID) []*netcluster.Node {
 
 func nodesExcept(all []*netcluster.Node, except ...*netcluster.Node) []*netcluster.Node {
 	return slices.DeleteFunc(slices.Clone(all), func(n *netcluster.Node) bool { return slices.Contains(except, n) })
+}
+
+func stopSystemReplica(n *netcluster.Node) {
+	for _, r := range coreAt(n).Controller.Topology().Groups[cluster.SystemGroup].Replicas {
+		coreAt(n).Groups.Distrust(r.ID, errors.New("stopped by the test"))
+	}
 }
 
 // moveVoter moves a voter of the first range between nodes with one drive each.
@@ -64,7 +218,7 @@ func separateVoters(t *testing.T, c *netcluster.Cluster) []*netcluster.Node {
 }
 
 // Only the system group is recovered, so the range has no bans against the lost node with its later term.
-func TestRangeWithAMajorityOfSnapshotsIsNeverOverwrittenSilently(t *testing.T) {
+func TestRangeWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		o := machines(t, false, 1, 1, 1, 1)
@@ -115,14 +269,190 @@ func TestRangeWithAMajorityOfSnapshotsIsNeverOverwrittenSilently(t *testing.T) {
 		w.check(t, kept[1])
 		start(lost)
 		time.Sleep(time.Minute)
-		rejected := slices.ContainsFunc(kept, func(n *netcluster.Node) bool {
-			return slices.ContainsFunc(coreAt(n).Status(t.Context()).Drives, func(d status.Drive) bool { return d.OldImage })
+		for _, n := range c.Nodes {
+			w.check(t, n)
+		}
+	})
+}
+
+// Neither history bans the replicas of the other.
+func TestFollowersOfARestoredStoreOutlastAnAbandonedRecovery(t *testing.T) {
+	tier.Integration(t)
+	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
+		t.Run(fmt.Sprint("format", format), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := startInFormat(t, format, 1, 1, 1, 1)
+				defer end(t, c)
+				a := c.Nodes[0]
+				time.Sleep(time.Minute)
+				var w written
+				w.add(t, a)
+				from := backedUp(t, a)
+				voters := votersOf(c, cluster.FirstRange)
+				x := voters[len(voters)-1]
+				for id := range coreAt(x).Groups.Ends() {
+					coreAt(x).Groups.Distrust(id, errors.New("stopped by the test"))
+				}
+				time.Sleep(2 * time.Minute)
+				if added := nodesExcept(votersOf(c, cluster.FirstRange), voters...); len(added) > 0 {
+					x = added[0]
+				}
+				stopSystemReplica(x)
+				time.Sleep(2 * time.Minute)
+				if !slices.Contains(votersOf(c, cluster.FirstRange), x) {
+					t.Fatalf("%s has %+v, want a new voter of the range", x.Name, coreAt(x).Groups.Status())
+				}
+				rest := nodesExcept(c.Nodes, x)
+				for _, n := range rest {
+					n.Kill()
+				}
+				recoverAt(t, x)
+				x.Kill()
+				for _, n := range rest[1:] {
+					loseMetadata(t, n, n.Dir+"/disk0")
+				}
+				testkit.Must(t, errors.Join(rest[1].Start(t.Context()), rest[2].Start(t.Context())))
+				time.Sleep(10 * time.Second)
+				testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(x.Name)}}))
+				testkit.Must(t, a.Start(t.Context()))
+				time.Sleep(2 * time.Minute)
+				w.add(t, a)
+				testkit.Must(t, x.Start(t.Context()))
+				time.Sleep(2 * time.Minute)
+				if err := putInline(t, a); err != nil {
+					t.Fatalf("the restored store returns %v, want it to keep serving", err)
+				}
+				w.check(t, a)
+			})
 		})
-		for _, key := range w {
-			got, err := kept[1].Process().Gateway().Get(t.Context(), key)
-			if refuses := rejected && errs.Is(err, errs.Unavailable); !refuses && (err != nil || !bytes.Equal(got, bodyOf(key))) {
-				t.Errorf("%s has %d bytes and %v (drives rejected: %t), want the object, or an outage with rejected drives", key, len(got), err, rejected)
+	}
+}
+
+// The survivor's copy of the system group has missed both a new node and a split, but its ranges have not.
+func TestRangeThatWasBornOnADriveThatTheRecoveryNeverKnewServes(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		o := machines(t, false, 1, 1, 1, 1)
+		o.Tune = func(tune *core.Tuning) { tune.Controller.HangAfter = time.Hour } // keeps the stopped replica
+		c := newMachines(t, o)
+		defer end(t, c)
+		all := c.Nodes
+		a, survivor, late := all[0], all[2], all[3]
+		c.Nodes = all[:3]
+		testkit.Must(t, cores.Start(t.Context(), c))
+		awaitCopies(t, c)
+		var w written
+		w.add(t, a)
+		time.Sleep(time.Minute)
+		stopSystemReplica(survivor)
+		c.Nodes = all
+		testkit.Must(t, late.Start(t.Context()))
+		wait.NoError(t, 5*time.Minute, func() error {
+			moveVoter(c, all[1], late)
+			if voters := votersOf(c, cluster.FirstRange); !slices.Equal(voters, nodesExcept(all, all[1])) {
+				return fmt.Errorf("%s has %+v, want the vote of %s", late.Name, coreAt(late).Groups.Status(), all[1].Name)
 			}
+			return nil
+		})
+		var child cluster.GroupID
+		atLeader(t, c, func(n *core.Core) (err error) {
+			child, err = n.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+			return err
+		})
+		time.Sleep(time.Second)
+		for _, n := range all {
+			n.Kill()
+		}
+		testkit.Must(t, survivor.Start(t.Context()))
+		recoverAt(t, survivor)
+		time.Sleep(time.Minute)
+		top := coreAt(survivor).Controller.Topology()
+		if _, known := top.Nodes[late.Name]; known {
+			t.Fatalf("the recovered store knows %s, want a copy from before it has joined", late.Name)
+		}
+		if _, recorded := top.Groups[child]; !recorded {
+			t.Errorf("the recovered store has the groups %+v, want range %d among them", top.Groups, child)
+		}
+		written{w[0], w[2]}.check(t, survivor) // one of each range; the others need shards on the lost nodes
+	})
+}
+
+func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		lost := votersOf(c, cluster.FirstRange)
+		survivor := nodesExcept(c.Nodes, lost...)[0]
+		var w written
+		w.add(t, survivor)
+		for _, n := range lost {
+			n.Kill()
+		}
+		time.Sleep(5 * time.Second)
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		testkit.Must(t, err)
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || len(coreAt(survivor).Groups.LostNodes()) != len(lost) {
+			t.Fatalf("the recovery returns %v, want it to continue the system group, but not the range", err)
+		}
+		for _, n := range lost {
+			testkit.Must(t, n.Start(t.Context()))
+		}
+		time.Sleep(10 * time.Second)
+		if all := coreAt(survivor).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool {
+			return c.Subject == string(lost[0].Name) && strings.Contains(c.Text, "recovered without it")
+		}) {
+			t.Errorf("status has the conditions %+v, want the quarantine of %s", all, lost[0].Name)
+		}
+		time.Sleep(time.Minute)
+		for _, n := range c.Nodes {
+			w.check(t, n)
+		}
+	})
+}
+
+func TestDriveThatIsMountedAfterItsNodeHasRejoinedYields(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
+		a, b := c.Nodes[0], c.Nodes[1]
+		var w written
+		w.add(t, a)
+		time.Sleep(time.Second) // for the snapshot to have the last write
+		putBack := snapshotOf(t, b, func(string) bool { return true })
+		awaitSecondary(t, b)
+		splitAt(t, a, cluster.FirstRange, "m")
+		testkit.Must(t, errors.Join(b.Stop(), b.Start(t.Context())))
+		awaitSecondary(t, b)
+		a.Kill()
+		putBack()
+		testkit.Must(t, b.Start(t.Context()))
+		recoverAt(t, b)
+		w.add(t, b)
+		testkit.Must(t, errors.Join(a.FS().Rename(a.Dir+"/disk0", "/away"), a.Start(t.Context())))
+		time.Sleep(30 * time.Second)
+		testkit.Must(t, errors.Join(a.FS().RemoveTree(a.Dir+"/disk0"), a.FS().Rename("/away", a.Dir+"/disk0")))
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestNodeThatHasRejoinedKeepsItsNewReplicas(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		lost[0].Kill()
+		lost[1].Kill()
+		recoverAt(t, survivor)
+		testkit.Must(t, errors.Join(lost[0].Start(t.Context()), lost[1].Start(t.Context())))
+		awaitCopies(t, c)
+		before := slices.Sorted(maps.Keys(coreAt(lost[0]).Groups.Ends()))
+		for _, n := range c.Nodes {
+			n.Kill()
+		}
+		for _, n := range c.Nodes {
+			testkit.Must(t, n.Start(t.Context()))
+		}
+		time.Sleep(time.Minute)
+		if after := slices.Sorted(maps.Keys(coreAt(lost[0]).Groups.Ends())); !slices.Equal(before, after) {
+			t.Errorf("after a restart, the node has the replicas %v, want %v", after, before)
 		}
 	})
 }
