@@ -19,6 +19,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/service/sqs"
+
 	"cairn/server/events/target"
 	"cairn/server/netutil/dialtls"
 	"cairn/test/testkit/ports"
@@ -275,7 +277,9 @@ func TestQueueHost(t *testing.T) {
 	for _, c := range []Config{{Resource: s.URL + "/1/q"}, {Resource: "http://" + ports.Reserve(t) + "/1/q", Endpoint: s.URL}} {
 		c.Service = SQS
 		to := openTarget(t, c)
-		if to.(*remote).service.(*queue).client.Options().BaseEndpoint == nil {
+		var endpoint *string // the SDK rejects a call without a queue before it sends anything
+		_, err := to.(*remote).service.(*queue).attributes(t.Context(), nil, func(o *sqs.Options) { endpoint = o.BaseEndpoint })
+		if err == nil || endpoint == nil {
 			t.Fatal("AWS would be asked") // a test must not do this
 		}
 		if err := to.Check(t.Context()); err != nil {

@@ -13,14 +13,14 @@ import (
 )
 
 type function struct {
-	client *lambda.Client
-	name   string
+	call operation[lambda.InvokeInput, lambda.InvokeOutput, lambda.Options]
+	name string
 }
 
 func newFunction(c Config, client *http.Client, keys awssdk.CredentialsProvider, endpoint *string) *function {
-	return &function{name: c.Resource, client: lambda.New(lambda.Options{
+	return &function{name: c.Resource, call: lambda.New(lambda.Options{
 		Region: c.Region, Credentials: keys, HTTPClient: client, BaseEndpoint: endpoint, Retryer: awssdk.NopRetryer{},
-	})}
+	}).Invoke}
 }
 
 func (f *function) send(ctx context.Context, batch []target.Message) (acked int, err error) {
@@ -36,7 +36,7 @@ func (f *function) check(ctx context.Context) error {
 }
 
 func (f *function) invoke(ctx context.Context, how types.InvocationType, payload []byte, want int32) error {
-	out, err := f.client.Invoke(ctx, &lambda.InvokeInput{FunctionName: &f.name, InvocationType: how, Payload: payload})
+	out, err := f.call(ctx, &lambda.InvokeInput{FunctionName: &f.name, InvocationType: how, Payload: payload})
 	if err != nil {
 		return err
 	}

@@ -15,15 +15,17 @@ import (
 const subject = "Amazon S3 Notification"
 
 type topic struct {
-	client *sns.Client
-	arn    string
-	fifo   bool
+	publish    operation[sns.PublishInput, sns.PublishOutput, sns.Options]
+	attributes operation[sns.GetTopicAttributesInput, sns.GetTopicAttributesOutput, sns.Options]
+	arn        string
+	fifo       bool
 }
 
 func newTopic(c Config, client *http.Client, keys awssdk.CredentialsProvider, endpoint *string) *topic {
-	return &topic{arn: c.Resource, fifo: c.fifo(), client: sns.New(sns.Options{
+	api := sns.New(sns.Options{
 		Region: c.Region, Credentials: keys, HTTPClient: client, BaseEndpoint: endpoint, Retryer: awssdk.NopRetryer{},
-	})}
+	})
+	return &topic{arn: c.Resource, fifo: c.fifo(), publish: api.Publish, attributes: api.GetTopicAttributes}
 }
 
 func (t *topic) send(ctx context.Context, batch []target.Message) (acked int, err error) {
@@ -32,7 +34,7 @@ func (t *topic) send(ctx context.Context, batch []target.Message) (acked int, er
 	if t.fifo {
 		in.MessageGroupId, in.MessageDeduplicationId = awssdk.String(group(m)), awssdk.String(deduplication(m))
 	}
-	out, err := t.client.Publish(ctx, in)
+	out, err := t.publish(ctx, in)
 	if err != nil {
 		return 0, err
 	}
@@ -43,7 +45,7 @@ func (t *topic) send(ctx context.Context, batch []target.Message) (acked int, er
 }
 
 func (t *topic) check(ctx context.Context) error {
-	_, err := t.client.GetTopicAttributes(ctx, &sns.GetTopicAttributesInput{TopicArn: &t.arn})
+	_, err := t.attributes(ctx, &sns.GetTopicAttributesInput{TopicArn: &t.arn})
 	return err
 }
 

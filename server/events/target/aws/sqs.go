@@ -18,18 +18,20 @@ import (
 const batchMax = 10 // messages in one request to SQS
 
 type queue struct {
-	client *sqs.Client
-	url    string
-	fifo   bool
+	sendBatch  operation[sqs.SendMessageBatchInput, sqs.SendMessageBatchOutput, sqs.Options]
+	attributes operation[sqs.GetQueueAttributesInput, sqs.GetQueueAttributesOutput, sqs.Options]
+	url        string
+	fifo       bool
 }
 
 func newQueue(c Config, client *http.Client, keys awssdk.CredentialsProvider, endpoint *string) *queue {
 	if u, err := url.Parse(c.Resource); err == nil && endpoint == nil {
 		endpoint = awssdk.String(u.Scheme + "://" + u.Host) // otherwise, the library would send requests to AWS, wherever the queue is
 	}
-	return &queue{url: c.Resource, fifo: c.fifo(), client: sqs.New(sqs.Options{
+	api := sqs.New(sqs.Options{
 		Region: c.Region, Credentials: keys, HTTPClient: client, BaseEndpoint: endpoint, Retryer: awssdk.NopRetryer{},
-	})}
+	})
+	return &queue{url: c.Resource, fifo: c.fifo(), sendBatch: api.SendMessageBatch, attributes: api.GetQueueAttributes}
 }
 
 // wave returns the number of messages for one request: those that may be in progress together and fit.
@@ -62,7 +64,7 @@ func (q *queue) request(ctx context.Context, batch []target.Message) (acked int,
 			entries[i].MessageGroupId, entries[i].MessageDeduplicationId = awssdk.String(group(m)), awssdk.String(deduplication(m))
 		}
 	}
-	out, err := q.client.SendMessageBatch(ctx, &sqs.SendMessageBatchInput{QueueUrl: &q.url, Entries: entries})
+	out, err := q.sendBatch(ctx, &sqs.SendMessageBatchInput{QueueUrl: &q.url, Entries: entries})
 	if err != nil {
 		return 0, true, err
 	}
@@ -85,7 +87,7 @@ func (q *queue) request(ctx context.Context, batch []target.Message) (acked int,
 }
 
 func (q *queue) check(ctx context.Context) error {
-	_, err := q.client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{
+	_, err := q.attributes(ctx, &sqs.GetQueueAttributesInput{
 		QueueUrl: &q.url, AttributeNames: []types.QueueAttributeName{types.QueueAttributeNameQueueArn},
 	})
 	return err
@@ -94,7 +96,7 @@ func (q *queue) check(ctx context.Context) error {
 // limit returns the queue's own limit, if it can be determined.
 func (q *queue) limit(ctx context.Context) int {
 	name := types.QueueAttributeNameMaximumMessageSize
-	out, err := q.client.GetQueueAttributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: &q.url, AttributeNames: []types.QueueAttributeName{name}})
+	out, err := q.attributes(ctx, &sqs.GetQueueAttributesInput{QueueUrl: &q.url, AttributeNames: []types.QueueAttributeName{name}})
 	if err != nil {
 		return smallMax
 	}
