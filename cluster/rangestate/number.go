@@ -44,6 +44,9 @@ func (m *Machine) observe(row *metapb.ObjectRow) bool {
 		return false
 	}
 	n := highestNumber(row)
+	if m.format >= cluster.Format5 { // a counter may become the number of its date at any time
+		n = max(n, rank(row))
+	}
 	if n <= m.clock.Version {
 		return true
 	}

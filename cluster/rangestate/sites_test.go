@@ -566,3 +566,16 @@ func TestSitesConverge(t *testing.T) {
 		}
 	}
 }
+
+func TestNewVersionIsAboveACountedOneWithALaterDate(t *testing.T) {
+	s := newSite(t, 1)
+	s.configure(nil)
+	s.write("k")
+	if res := s.receive("k", &metapb.ObjectRow{Seq: 22, Nonce: 7, Size: 10, ModifiedMs: s.now + minuteMS}); !res.Ok || !res.ByDate {
+		t.Fatalf("the counted version gets %v, want it to be ordered by its date", res)
+	}
+	written := s.write("k").VersionSeq
+	if first := s.live()[0].Row.Seq; first != written || s.live()[1].Row.Seq > written {
+		t.Errorf("the versions are %v, want %d to be the newest", s.live(), written)
+	}
+}
