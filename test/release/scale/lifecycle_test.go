@@ -277,7 +277,7 @@ func (l *lifecycleRun) act() {
 	run(want / 4)
 	took, cost := time.Since(began), cpu(l.T)-used
 
-	l.putRules(60)
+	l.putRules(60_000) // days are so short that a slow run would reach a near one
 	left := l.keys("logs/")
 	began, used = time.Now(), cpu(l.T)
 	n := done
