@@ -109,7 +109,7 @@ func (c *Controller) Start(ctx context.Context) error {
 		return nil
 	}
 	c.loops.Go(func() {
-		c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.quarantine, c.sessions.announceToAll)
+		c.histories.historyLoop(c.cfg.Runner.Service(run, "recoveries"), c.CheckQuarantine, c.sessions.announceToAll)
 	})
 	c.loops.Go(func() { c.quarantine.quarantineLoop(c.cfg.Runner.Service(run, "lost nodes"), c.sessions.announce) })
 	c.loops.Go(func() { c.sessions.sessionLoop(c.cfg.Runner.Service(run, "session")) })

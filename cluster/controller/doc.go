@@ -22,6 +22,7 @@
 //	  linkWatcher     links.go             watches and probes the links to other nodes
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
 //	  histories       histories.go         holds writes or stops the node if others have continued without it
+//	  quarantine      quarantine*.go       keeps lost nodes out until they have given up their metadata
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions

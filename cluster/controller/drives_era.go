@@ -23,11 +23,6 @@ import (
 // later epochs and would reject writes. Therefore each drive that is opened is compared with the table once per era,
 // and the placement groups advance beyond its epochs (advanceEpochs).
 
-// Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
-func (ld *localDrives) Memory() cluster.Memory {
-	return ld.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(ld.view.Topology().Version), ld.cfg.Groups.LostNodes().LastEra())})
-}
-
 // storedMemory returns the state of the store in which this node's drives have taken part.
 func (ld *localDrives) storedMemory() (m cluster.Memory) {
 	for _, d := range ld.Drives() {

@@ -56,13 +56,13 @@ type refusal struct {
 }
 
 // historyLoop looks for nodes that have continued without this one.
-func (h *histories) historyLoop(ctx context.Context, q *quarantine, announce func(context.Context, []cluster.NodeID, time.Duration)) {
+func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.NodeID) error, announce func(context.Context, []cluster.NodeID, time.Duration)) {
 	announce(ctx, h.view.OtherNodes(), firstAnnounceTimeout)
 	h.updateHold(func() { h.announced = ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
 		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
 			if h.view.isNodeUp(id) {
-				return q.missedEra(id) == 0 // otherwise, this node may have missed its return
+				return quarantined(id) == nil // otherwise, this node may have missed its return
 			}
 			return !h.view.LeadsSystem()
 		})
@@ -154,6 +154,17 @@ func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool
 		h.updateHold(func() { h.stop = twoHistoriesReason })
 	}
 	return verdict == lineage.Same || verdict == lineage.Ancestor
+}
+
+// rejectForgotten returns why a node that the recovered metadata lacks must stop, or "" if this node cannot be sure.
+func (h *histories) rejectForgotten(node cluster.NodeID) string {
+	if !h.view.LeadsSystem() || !h.serves() {
+		return ""
+	}
+	h.holdMu.Lock()
+	defer h.holdMu.Unlock()
+	h.losers[node] = true
+	return twoHistoriesReason
 }
 
 // SecondHistories returns the nodes that have stopped because they have a second history of the store.

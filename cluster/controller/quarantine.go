@@ -9,9 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"cairn/cluster"
+	"cairn/cluster/lineage"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
@@ -21,13 +22,7 @@ import (
 // others exchange only announcements with it until it announces the recovery's era. It may do that once it has banned
 // its own replicas, for which it needs the proof of the system group's leader that the store serves without them.
 
-const (
-	proofLifetime = 5 * time.Second
-	proofReadsMax = 64 // ranges that are read at the same time
-	yieldTimeout  = 30 * time.Second
-	// stalledAfter is how long ranges may elect leaders or be recovered before they count as dependent on lost nodes.
-	stalledAfter = 15 * time.Second
-)
+const yieldTimeout = 30 * time.Second
 
 // quarantine keeps lost nodes out, and takes this node back in if it is one of them.
 type quarantine struct {
@@ -40,7 +35,7 @@ type quarantine struct {
 	proved  chan *nodepb.Quarantine // the leader lets this node yield
 	yielded atomic.Uint64           // the last cluster.Era to which this process has yielded
 	proof   atomic.Pointer[proof]   // at the leader
-	members atomic.Pointer[systemMembers]
+	record  atomic.Pointer[systemRecord]
 
 	peersMu sync.Mutex
 	peers   map[cluster.NodeID]announcedEra // at most peersMax
@@ -51,18 +46,11 @@ type announcedEra struct {
 	at  time.Time
 }
 
-// proof says which groups have served without the nodes in quarantine.
-type proof struct {
-	served    []uint64 // sorted
-	complete  bool     // they have all keys
-	needsLost bool     // each other range may have its last copies on lost nodes
-	since, at time.Time
-}
-
-// systemMembers caches the nodes with a replica of the system group. A recovery removes all but one from the record.
-type systemMembers struct {
+// systemRecord caches what a topology says about the system group.
+type systemRecord struct {
 	of    *cluster.Topology
-	nodes map[cluster.NodeID]bool
+	era   cluster.Era
+	nodes map[cluster.NodeID]bool // with a replica that is not banned; a lost node gets one only after its quarantine
 }
 
 func newQuarantine(e *env, view *clusterView, drives *localDrives, h *histories) *quarantine {
@@ -86,48 +74,92 @@ func (q *quarantine) missedEra(id cluster.NodeID) cluster.Era {
 	if len(lost) == 0 || id == q.cfg.Node {
 		return 0
 	}
-	t, era := q.view.Topology(), lost[id]
-	own := cluster.EraOf(t.Version)
-	if _, known := t.Nodes[id]; !known && own >= lost.LastEra() { // it may have joined after the recovered copy ends
-		era = lost.LastEra()
+	rec, missed := q.recorded(), lost[id]
+	if _, known := rec.of.Nodes[id]; !known && rec.era >= lost.Last() { // it may have joined after the recovered copy ends
+		missed = lost.Last()
 	}
-	if era == 0 || own >= era && q.hasSystemReplica(t, id) {
+	if missed == 0 || rec.era >= missed && rec.nodes[id] {
 		return 0
 	}
 	q.peersMu.Lock()
 	defer q.peersMu.Unlock()
-	if q.peers[id].era >= era {
+	if q.peers[id].era >= missed {
 		return 0
 	}
-	return era
+	return missed
 }
 
-func (q *quarantine) hasSystemReplica(t *cluster.Topology, id cluster.NodeID) bool {
-	m := q.members.Load()
-	if m == nil || m.of != t {
-		m = &systemMembers{t, map[cluster.NodeID]bool{}}
-		for _, r := range t.Groups[cluster.SystemGroup].Replicas {
-			m.nodes[t.Drives[r.Drive].Node] = true
+func (q *quarantine) recorded() *systemRecord {
+	t, rec := q.view.Topology(), q.record.Load()
+	if rec == nil || rec.of != t {
+		rec = &systemRecord{t, cluster.EraOf(t.Version), map[cluster.NodeID]bool{}}
+		system := t.Groups[cluster.SystemGroup]
+		for _, r := range system.Replicas {
+			if !slices.Contains(system.Out, r.ID) {
+				rec.nodes[t.Drives[r.Drive].Node] = true
+			}
 		}
-		q.members.Store(m)
+		q.record.Store(rec)
 	}
-	return m.nodes[id]
+	return rec
 }
 
-// Quarantined returns the nodes in quarantine that are running.
+// isForgotten reports whether a node in quarantine is missing from the recovered metadata. It could not rejoin, so it
+// must learn nothing that would make it yield.
+func (q *quarantine) isForgotten(id cluster.NodeID) bool {
+	t, missed := q.view.Topology(), q.missedEra(id)
+	_, known := t.Nodes[id]
+	return !known && missed != 0 && cluster.EraOf(t.Version) >= missed
+}
+
+// BanNodes puts nodes in quarantine for a recovery that does not include the system group, unless they are already.
+// That group begins an era all the same, because its majority may consist of snapshots. Errors: Unavailable.
+func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era cluster.Era, nonce uint64) error {
+	if !slices.ContainsFunc(nodes, func(id cluster.NodeID) bool { return q.missedEra(id) == 0 }) {
+		return nil
+	}
+	t, err := q.view.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	system := t.Groups[cluster.SystemGroup]
+	op := &metapb.SetReplicasOp{Group: uint64(system.ID), Recovered: true, Era: uint64(era), Replicas: sysstate.ReplicasToRow(system.Replicas)}
+	for _, r := range system.Replicas {
+		if slices.Contains(nodes, t.Drives[r.Drive].Node) {
+			op.Out = append(op.Out, string(r.ID))
+		}
+	}
+	for _, id := range nodes {
+		op.Out = append(op.Out, string(lineage.NodeBan{Era: era, Nonce: nonce, Node: id}.ID()))
+	}
+	if _, err := q.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}); err != nil {
+		return err
+	}
+	return q.drives.Renew(ctx)
+}
+
+// Quarantined returns the nodes in quarantine that are running, and can rejoin.
 func (q *quarantine) Quarantined() []cluster.NodeID {
 	q.peersMu.Lock()
 	peers := maps.Clone(q.peers)
 	q.peersMu.Unlock()
 	maps.DeleteFunc(peers, func(id cluster.NodeID, a announcedEra) bool {
-		return time.Since(a.at) > refusalLifetime || q.missedEra(id) == 0
+		return time.Since(a.at) > refusalLifetime || q.missedEra(id) == 0 || q.isForgotten(id)
 	})
 	return slices.Sorted(maps.Keys(peers))
 }
 
 // ownEra returns the era for the announcements of this node.
 func (q *quarantine) ownEra() uint64 {
-	return max(q.yielded.Load(), uint64(cluster.EraOf(q.view.Topology().Version)))
+	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history
+		return 0
+	}
+	return max(q.yielded.Load(), uint64(q.recorded().era))
+}
+
+// Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
+func (q *quarantine) Memory() cluster.Memory {
+	return q.drives.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(q.view.Topology().Version), q.cfg.Groups.LostNodes().Last())})
 }
 
 // noteEra takes the era that a node has announced. That of another history means nothing here.
@@ -140,23 +172,6 @@ func (q *quarantine) noteEra(node string, era uint64, sameHistory bool) {
 	if _, known := q.peers[cluster.NodeID(node)]; known || len(q.peers) < peersMax {
 		q.peers[cluster.NodeID(node)] = announcedEra{cluster.Era(era), time.Now()}
 	}
-}
-
-// termsFor returns what a node in quarantine must give up, or nil if this node cannot tell yet.
-func (q *quarantine) termsFor(id cluster.NodeID) *nodepb.Quarantine {
-	era := q.missedEra(id)
-	if era == 0 || !q.view.LeadsSystem() || cluster.EraOf(q.view.Topology().Version) < era {
-		return nil
-	}
-	poke(q.asked)
-	switch p := q.proof.Load(); {
-	case p == nil || time.Since(p.at) > proofLifetime:
-	case p.complete:
-		return &nodepb.Quarantine{Era: uint64(era), All: true}
-	case p.needsLost && p.at.Sub(p.since) >= stalledAfter:
-		return &nodepb.Quarantine{Era: uint64(era), Groups: p.served}
-	}
-	return nil
 }
 
 // acceptTerms takes the result of the leader's termsFor. It does not wait.
@@ -185,51 +200,6 @@ func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.C
 			}
 		}
 	}
-}
-
-// prove reads from each range. The record alone may be older than a split whose child only lost nodes have.
-func (q *quarantine) prove(ctx context.Context) {
-	began := time.Now()
-	t, err := q.view.readTopology(ctx)
-	if err != nil { // the node asks again
-		return
-	}
-	p := &proof{served: []uint64{uint64(cluster.SystemGroup)}, complete: true, needsLost: true, since: began}
-	var mu sync.Mutex
-	var reads errgroup.Group
-	reads.SetLimit(proofReadsMax)
-	for id, g := range t.Groups {
-		if id == cluster.SystemGroup {
-			continue
-		}
-		reads.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
-			defer cancel()
-			bounds, err := q.cfg.Cluster.ReadBounds(ctx, id)
-			mu.Lock()
-			defer mu.Unlock()
-			if p.complete = p.complete && err == nil && bounds == g.Bounds; err == nil {
-				p.served = append(p.served, uint64(id))
-			} else if len(g.Out) > 0 && !q.hasLostVoter(t, g) { // it was recovered, and waits for another node
-				p.needsLost = false
-			}
-			return nil
-		})
-	}
-	_ = reads.Wait() // no read returns an error
-	slices.Sort(p.served)
-	if last := q.proof.Load(); last != nil && !last.complete && began.Sub(last.at) < proofLifetime && slices.Equal(last.served, p.served) {
-		p.since = last.since
-	}
-	p.at = time.Now()
-	q.proof.Store(p)
-}
-
-// hasLostVoter reports whether a node that was given up has a voter of a group that may still act.
-func (q *quarantine) hasLostVoter(t *cluster.Topology, g cluster.Group) bool {
-	return slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool {
-		return r.Voter && !slices.Contains(g.Out, r.ID) && q.missedEra(t.Drives[r.Drive].Node) != 0
-	})
 }
 
 // yield gives up the metadata that this node had before a recovery.

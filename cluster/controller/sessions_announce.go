@@ -44,6 +44,10 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
+			req := req
+			if ss.quarantine.isForgotten(id) {
+				req = &nodepb.AnnounceRequest{Hello: req.Hello, Replicas: req.Replicas, Era: req.Era}
+			}
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
 			}

@@ -2,41 +2,73 @@ package lineage
 
 import (
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 
 	"cairn/cluster"
 )
 
-// nodeBanPrefix begins no ID of a replica.
-const nodeBanPrefix = "node/"
-
-// NodeBan returns the entry for the bans of the system group that gives up all metadata which a node had before an era.
-// As a ban, it is stored in one step with the recovery, and every release passes it on.
-func NodeBan(node cluster.NodeID, era cluster.Era) cluster.ReplicaID {
-	return cluster.ReplicaID(fmt.Sprintf("%s%d/%s", nodeBanPrefix, era, node))
+// NodeBan gives up all metadata that a node had before a recovery. It is kept among the bans of the system group, so it
+// is stored in one step with the recovery, and every release passes it on.
+type NodeBan struct {
+	Era   cluster.Era // that the recovery begins
+	Nonce uint64      // of the recovery; one on a snapshot may repeat an era
+	Node  cluster.NodeID
 }
 
-// LostNodes has, for each node that a recovery has given up, the era that began with the last such recovery.
+const (
+	nodeBanPrefix = "node/" // begins no ID of a replica
+	nodeBanFormat = nodeBanPrefix + "%d/%x/%s"
+)
+
+// ID returns the entry for a list of bans.
+func (b NodeBan) ID() cluster.ReplicaID {
+	return cluster.ReplicaID(fmt.Sprintf(nodeBanFormat, b.Era, b.Nonce, b.Node))
+}
+
+func nodeBans(bans []cluster.ReplicaID) (all []NodeBan) {
+	for _, id := range bans {
+		if !strings.HasPrefix(string(id), nodeBanPrefix) {
+			continue
+		}
+		var b NodeBan
+		if _, err := fmt.Sscanf(string(id), nodeBanFormat, &b.Era, &b.Nonce, &b.Node); err == nil {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// repeatsEraOf reports whether each copy knows a recovery that the other one lacks, and these began the same era.
+// That shows two histories even without a lineage.
+func (c Copy) repeatsEraOf(o Copy) bool {
+	own, other := nodeBans(c.Bans), nodeBans(o.Bans)
+	lacks := func(all []NodeBan, b NodeBan) bool {
+		return !slices.ContainsFunc(all, func(a NodeBan) bool { return a.Nonce == b.Nonce })
+	}
+	onlyOwn := map[cluster.Era]bool{}
+	for _, b := range own {
+		onlyOwn[b.Era] = onlyOwn[b.Era] || lacks(other, b)
+	}
+	return slices.ContainsFunc(other, func(b NodeBan) bool { return onlyOwn[b.Era] && lacks(own, b) })
+}
+
+// LostNodes has the era of the last recovery that has given up each node.
 type LostNodes map[cluster.NodeID]cluster.Era
 
-// LostNodesOf finds the results of NodeBan among bans.
+// LostNodesOf finds the nodes among the bans of the system group.
 func LostNodesOf(bans []cluster.ReplicaID) LostNodes {
 	lost := LostNodes{}
-	for _, ban := range bans {
-		rest, isNode := strings.CutPrefix(string(ban), nodeBanPrefix)
-		number, name, _ := strings.Cut(rest, "/")
-		if era, err := strconv.ParseUint(number, 10, 64); isNode && err == nil {
-			lost[cluster.NodeID(name)] = max(lost[cluster.NodeID(name)], cluster.Era(era))
-		}
+	for _, b := range nodeBans(bans) {
+		lost[b.Node] = max(lost[b.Node], b.Era)
 	}
 	return lost
 }
 
-// LastEra returns the era of the last recovery that has given up a node, or 0.
-func (l LostNodes) LastEra() (last cluster.Era) {
-	for _, era := range l {
-		last = max(last, era)
+// Last returns the era of the last recovery that has given up a node, or 0.
+func (l LostNodes) Last() (last cluster.Era) {
+	for _, n := range l {
+		last = max(last, n)
 	}
 	return last
 }

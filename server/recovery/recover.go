@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	mathrand "math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -94,6 +95,12 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	return c.withRejected(ctx, r, r.plan()), nil
 }
 
+// CanContinue reports whether a recovery on a node would let a group continue.
+func CanContinue(ctx context.Context, n checker.Node) bool {
+	plan := (&Coordinator{Node: n}).survivors().assess(ctx, &cluster.Memory{}).plan()
+	return plan.Next() != nil
+}
+
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
 const oldImageFault = "an old image"
 
@@ -128,6 +135,7 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 			return first, err
 		}
 		plan := r.plan()
+		r.quarantined = c.Controller.Quarantined()
 		if round == 0 {
 			first = c.withRejected(ctx, r, plan)
 		}
@@ -143,6 +151,12 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
 			return first, err
+		}
+		if round == 0 && cluster.GroupID(plan.Groups[0].ID) != cluster.SystemGroup {
+			if err := c.Controller.BanNodes(ctx, r.nodesToBan(), evidence.Era+1, mathrand.Uint64()); err != nil {
+				return first, errs.Newf(errs.Unavailable, "recover", "", "the lost nodes cannot be recorded (%v). Repeat the command to continue", err)
+			}
+			evidence.Era = max(evidence.Era, cluster.EraOf(from.topology().Version)) // ranges leap into it
 		}
 		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
 			return first, err
@@ -163,6 +177,8 @@ type assessment struct {
 	blocked map[cluster.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
+	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
+	quarantined []cluster.NodeID
 }
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
@@ -350,7 +366,11 @@ func (r *assessment) driveName(id storage.DriveID) string {
 // names are superfluous. Later, names may concern a group that has already continued.
 func (r *assessment) checkLostNames(gone, named []string, first bool) (why []string) {
 	for _, name := range gone {
-		if !slices.Contains(named, name) {
+		switch {
+		case slices.Contains(named, name):
+		case slices.Contains(r.quarantined, cluster.NodeID(name)):
+			why = append(why, fmt.Sprintf("%s is running, but an earlier recovery has given up its metadata. Name it again (--lost %s), and it rejoins afterwards", name, strings.Join(gone, ",")))
+		default:
 			why = append(why, fmt.Sprintf("%s is unreachable and is not named as lost: bring it back or, if it is permanently lost, name it too (--lost %s)", name, strings.Join(gone, ",")))
 		}
 	}
@@ -432,13 +452,24 @@ func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, 
 	for _, rep := range r.t.Groups[id].Replicas {
 		out = append(out, rep.ID)
 	}
-	for node, n := range r.nodes {
-		if n.Err != nil && id == cluster.SystemGroup && r.t.Format >= cluster.Format3 { // earlier formats have no eras
-			out = append(out, lineage.NodeBan(node, r.evidence.Era+1))
+	if id == cluster.SystemGroup {
+		nonce := mathrand.Uint64()
+		for _, node := range r.nodesToBan() {
+			out = append(out, lineage.NodeBan{Era: r.evidence.Era + 1, Nonce: nonce, Node: node}.ID())
 		}
 	}
 	slices.Sort(out)
 	return left[0], slices.DeleteFunc(slices.Compact(out), func(o cluster.ReplicaID) bool { return o == left[0].ID })
+}
+
+// nodesToBan returns the nodes that the recovery gives up. Formats before 3 have no eras.
+func (r *assessment) nodesToBan() (lost []cluster.NodeID) {
+	for id, n := range r.nodes {
+		if n.Err != nil && r.t.Format >= cluster.Format3 {
+			lost = append(lost, id)
+		}
+	}
+	return lost
 }
 
 // nodeOf returns the node that has a replica.

@@ -24,7 +24,7 @@ var controllerParts = []controllerPart{
 	{"env", 5}, {"clusterView", 35}, {"lease", 20},
 	{"speedMonitor", 10}, {"localDrives", 62}, {"restManager", 15}, {"slotWatcher", 20}, {"hardwareReporter", 5}, {"reconciler", 15},
 	{"linkWatcher", 10}, {"excluder", 10},
-	{"histories", 10}, {"sessions", 45}, {"witnesses", 10},
+	{"histories", 10}, {"quarantine", 20}, {"sessions", 45}, {"witnesses", 10},
 	{"placer", 40}, {"replicaManager", 30}, {"membership", 20},
 	{"Controller", 20},
 }

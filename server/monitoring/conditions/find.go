@@ -183,6 +183,11 @@ func nodesAway(v *View) (all []found) {
 		}
 		all = append(all, f)
 	}
+	for _, f := range reported("node-away")(v) { // a recovery may have forgotten it
+		if !slices.ContainsFunc(v.Status.Nodes, func(n status.Node) bool { return n.Name == f.subject }) {
+			all = append(all, f)
+		}
+	}
 	return all
 }
 

@@ -217,61 +217,143 @@ func separateVoters(t *testing.T, c *netcluster.Cluster) []*netcluster.Node {
 	return append(pair, nodesExcept(voters, pair...)[0])
 }
 
-// Only the system group is recovered, so the range has no bans against the lost node with its later term.
-func TestRangeWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
-	tier.Integration(t)
+func startNodes(t *testing.T, nodes []*netcluster.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		testkit.Must(t, n.Start(t.Context()))
+	}
+}
+
+func stopNodes(t *testing.T, nodes []*netcluster.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		testkit.Must(t, n.Stop())
+	}
+}
+
+// withShortLogs runs a test on machines whose leaders send snapshots after few writes.
+func withShortLogs(t *testing.T, count int, test func(t *testing.T, c *netcluster.Cluster)) {
 	bubble.Test(t, func(t *testing.T) {
-		o := machines(t, false, 1, 1, 1, 1)
+		o := machines(t, false, slices.Repeat([]int{1}, count)...)
 		o.Tune = func(tune *core.Tuning) {
 			tune.Raft.SnapshotEntries, tune.Raft.TrailingLogs, tune.Raft.ProposalsMax = 32, 32, 32
 		}
 		c := startMachines(t, o)
 		defer end(t, c)
-		start := func(nodes []*netcluster.Node) {
-			for _, n := range nodes {
-				testkit.Must(t, n.Start(t.Context()))
-			}
-		}
-		stop := func(nodes []*netcluster.Node) {
-			for _, n := range nodes {
-				testkit.Must(t, n.Stop())
-			}
-		}
 		time.Sleep(time.Minute)
-		kept := separateVoters(t, c)
-		lost, voters := nodesExcept(c.Nodes, kept...), votersOf(c, cluster.FirstRange)
-		var w written
-		w.add(t, c.Nodes[0])
-		stop(kept) // both snapshots are of the same moment
-		images := []vfs.FS{kept[0].FS().KillClone(), kept[1].FS().KillClone()}
-		start(kept)
+		test(t, c)
+	})
+}
+
+// recoverOnSnapshots recovers the store on snapshots of some nodes. These are a majority of g, which therefore gets no
+// bans against the lost nodes with their later terms. It returns writes from before the snapshots and after the
+// recovery.
+func recoverOnSnapshots(t *testing.T, c *netcluster.Cluster, kept []*netcluster.Node, g cluster.GroupID) (w written) {
+	t.Helper()
+	voters := votersOf(c, g)
+	w.add(t, c.Nodes[0])
+	stopNodes(t, kept) // all snapshots are of the same moment
+	var images []vfs.FS
+	for _, n := range kept {
+		images = append(images, n.FS().KillClone())
+	}
+	startNodes(t, kept)
+	time.Sleep(10 * time.Second)
+	for range 4 {
+		stopNodes(t, voters)
+		startNodes(t, voters)
 		time.Sleep(10 * time.Second)
-		for range 4 {
-			stop(voters)
-			start(voters)
-			time.Sleep(10 * time.Second)
+	}
+	for range 200 {
+		wait.NoError(t, time.Minute, func() error { return putInline(t, c.Nodes[0]) })
+	}
+	time.Sleep(5 * time.Second)
+	for _, n := range nodesExcept(c.Nodes, kept...) {
+		n.Kill()
+	}
+	stopNodes(t, kept)
+	for i, n := range kept {
+		testkit.Must(t, n.FS().RemoveTree(n.Dir))
+		_, err := vfs.Clone(images[i], n.FS(), n.Dir, n.Dir, vfs.CloneSync)
+		testkit.Must(t, err)
+	}
+	startNodes(t, kept)
+	recoverAt(t, kept[1])
+	w.add(t, kept[1])
+	return w
+}
+
+func TestGroupWithAMajorityOfSnapshotsOutlastsTheLostNodes(t *testing.T) {
+	tier.Integration(t)
+	for name, g := range map[string]cluster.GroupID{"range": cluster.FirstRange, "system group": cluster.SystemGroup} {
+		t.Run(name, func(t *testing.T) {
+			withShortLogs(t, 4, func(t *testing.T, c *netcluster.Cluster) {
+				kept := separateVoters(t, c)
+				if g == cluster.SystemGroup {
+					kept = nodesExcept(c.Nodes, kept...)
+				}
+				w := recoverOnSnapshots(t, c, kept, g)
+				w.check(t, kept[1])
+				startNodes(t, nodesExcept(c.Nodes, kept...))
+				time.Sleep(time.Minute)
+				for _, n := range c.Nodes {
+					w.check(t, n)
+				}
+			})
+		})
+	}
+}
+
+func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
+	tier.Integration(t)
+	withShortLogs(t, 6, func(t *testing.T, c *netcluster.Cluster) {
+		spare := nodesExcept(c.Nodes, votersOf(c, cluster.SystemGroup)...)[0]
+		if voters := votersOf(c, cluster.FirstRange); !slices.Contains(voters, spare) {
+			moveVoter(c, voters[4], spare)
 		}
-		for range 200 {
-			wait.NoError(t, time.Minute, func() error { return putInline(t, c.Nodes[0]) })
-		}
+		kept := append(nodesExcept(votersOf(c, cluster.FirstRange), spare)[:2], spare)
+		w := recoverOnSnapshots(t, c, kept, cluster.FirstRange)
+		time.Sleep(10 * time.Second)
+		stopNodes(t, kept[2:])
 		time.Sleep(5 * time.Second)
-		lost[0].Kill()
-		lost[1].Kill()
-		stop(kept)
-		for i, n := range kept {
-			testkit.Must(t, n.FS().RemoveTree(n.Dir))
-			_, err := vfs.Clone(images[i], n.FS(), n.Dir, n.Dir, vfs.CloneSync)
-			testkit.Must(t, err)
+		startNodes(t, nodesExcept(c.Nodes, kept...))
+		time.Sleep(40 * time.Second)
+		_, err := coreAt(kept[0]).Recovery.Recover(t.Context(), []string{string(spare.Name)})
+		if err == nil || !strings.Contains(err.Error(), "is running, but an earlier recovery") {
+			t.Errorf("a second recovery returns %v, want it to explain why the lost nodes do not count", err)
 		}
-		start(kept)
-		recoverAt(t, kept[1])
-		w.add(t, kept[1])
-		w.check(t, kept[1])
-		start(lost)
+		startNodes(t, kept[2:])
 		time.Sleep(time.Minute)
 		for _, n := range c.Nodes {
 			w.check(t, n)
 		}
+	})
+}
+
+// The snapshot is older than an earlier recovery, so the second one begins the same era again.
+func TestLostNodesOfAnEarlierRecoveryAreASecondHistory(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		putBack := snapshotOf(t, survivor, func(string) bool { return true })
+		awaitCopies(t, c)
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		startNodes(t, lost)
+		awaitCopies(t, c)
+		time.Sleep(time.Minute)
+		stopNodes(t, lost)
+		putBack()
+		testkit.Must(t, survivor.Start(t.Context()))
+		recoverAt(t, survivor)
+		var w written
+		w.add(t, survivor)
+		startNodes(t, lost)
+		for _, n := range lost {
+			wait.Until(t, time.Minute, "the second history stops", func() bool { return len(coreAt(n).Controller.Rejected()) > 0 })
+		}
+		time.Sleep(30 * time.Second)
+		w.check(t, survivor)
 	})
 }
 
@@ -453,6 +535,40 @@ func TestNodeThatHasRejoinedKeepsItsNewReplicas(t *testing.T) {
 		time.Sleep(time.Minute)
 		if after := slices.Sorted(maps.Keys(coreAt(lost[0]).Groups.Ends())); !slices.Equal(before, after) {
 			t.Errorf("after a restart, the node has the replicas %v, want %v", after, before)
+		}
+	})
+}
+
+func TestNodeThatJoinedAfterTheSnapshotStopsWithItsMetadata(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := newMachines(t, machines(t, false, 1, 1, 1, 1))
+		defer end(t, c)
+		all := c.Nodes
+		survivor, late := all[0], all[3]
+		c.Nodes = all[:3]
+		testkit.Must(t, cores.Start(t.Context(), c))
+		awaitCopies(t, c)
+		putBack := snapshotOf(t, survivor, func(string) bool { return true })
+		awaitCopies(t, c)
+		c.Nodes = all
+		testkit.Must(t, late.Start(t.Context()))
+		time.Sleep(time.Minute)
+		stopNodes(t, all[1:])
+		putBack()
+		testkit.Must(t, survivor.Start(t.Context()))
+		recoverAt(t, survivor)
+		awaitReady(t, survivor)
+		testkit.Must(t, late.Start(t.Context()))
+		wait.Until(t, time.Minute, "the unknown node stops", func() bool { return len(coreAt(late).Controller.Rejected()) > 0 })
+		late.Kill()
+		if all := coreAt(survivor).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool { return c.Subject == string(late.Name) }) {
+			t.Errorf("status has the conditions %+v, want the second history of %s", all, late.Name)
+		}
+		survivor.Kill()
+		testkit.Must(t, errors.Join(late.FS().Remove(late.Dir+"/rejected.txt"), late.Start(t.Context())))
+		if len(coreAt(late).Groups.Ends()) == 0 {
+			t.Errorf("the unknown node has %+v, want its replicas to run", coreAt(late).Groups.Status())
 		}
 	})
 }
