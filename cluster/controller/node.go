@@ -55,8 +55,6 @@ type Cluster struct {
 	Store func(storage.DriveID) storage.ShardStore
 	// ReadBounds reads the bounds of a range from its leader, wherever that is. It is needed after a recovery.
 	ReadBounds func(context.Context, cluster.GroupID) (cluster.Bounds, error)
-	// CanRecover reports whether a recovery would let a group continue. It is needed after one.
-	CanRecover func(context.Context) bool
 	// SessionEnded is called when this node's session is over, before other nodes rely on that (see Readers): reads in
 	// progress must end (design rule 17). It must be fast, and may be nil.
 	SessionEnded func()

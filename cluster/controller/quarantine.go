@@ -10,10 +10,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
-	"cairn/cluster/sysstate"
-	"cairn/proto/metapb"
-	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
 )
@@ -31,10 +27,10 @@ type quarantine struct {
 	drives    *localDrives
 	histories *histories
 
-	asked   chan struct{}           // a node in quarantine has announced itself
-	proved  chan *nodepb.Quarantine // the leader lets this node yield
-	yielded atomic.Uint64           // the last cluster.Era to which this process has yielded
-	proof   atomic.Pointer[proof]   // at the leader
+	asked   chan struct{}         // a node in quarantine has announced itself
+	proved  chan uint64           // the era to which the leader lets this node yield
+	entered atomic.Uint64         // the last cluster.Era to which this process has yielded, or that its drives know
+	proof   atomic.Pointer[proof] // the latest
 	record  atomic.Pointer[systemRecord]
 
 	peersMu sync.Mutex
@@ -56,7 +52,7 @@ type systemRecord struct {
 func newQuarantine(e *env, view *clusterView, drives *localDrives, h *histories) *quarantine {
 	return &quarantine{
 		env: e, view: view, drives: drives, histories: h,
-		asked: make(chan struct{}, 1), proved: make(chan *nodepb.Quarantine, 1), peers: map[cluster.NodeID]announcedEra{},
+		asked: make(chan struct{}, 1), proved: make(chan uint64, 1), peers: map[cluster.NodeID]announcedEra{},
 	}
 }
 
@@ -112,32 +108,6 @@ func (q *quarantine) isForgotten(id cluster.NodeID) bool {
 	return !known && missed != 0 && cluster.EraOf(t.Version) >= missed
 }
 
-// BanNodes puts nodes in quarantine for a recovery that does not include the system group, unless they are already.
-// That group begins an era all the same, because its majority may consist of snapshots. Errors: Unavailable.
-func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era cluster.Era, nonce uint64) error {
-	if !slices.ContainsFunc(nodes, func(id cluster.NodeID) bool { return q.missedEra(id) == 0 }) {
-		return nil
-	}
-	t, err := q.view.readTopology(ctx)
-	if err != nil {
-		return err
-	}
-	system := t.Groups[cluster.SystemGroup]
-	op := &metapb.SetReplicasOp{Group: uint64(system.ID), Recovered: true, Era: uint64(era), Replicas: sysstate.ReplicasToRow(system.Replicas)}
-	for _, r := range system.Replicas {
-		if slices.Contains(nodes, t.Drives[r.Drive].Node) {
-			op.Out = append(op.Out, string(r.ID))
-		}
-	}
-	for _, id := range nodes {
-		op.Out = append(op.Out, string(lineage.NodeBan{Era: era, Nonce: nonce, Node: id}.ID()))
-	}
-	if _, err := q.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}); err != nil {
-		return err
-	}
-	return q.drives.Renew(ctx)
-}
-
 // Quarantined returns the nodes in quarantine that are running, and can rejoin.
 func (q *quarantine) Quarantined() []cluster.NodeID {
 	q.peersMu.Lock()
@@ -154,7 +124,7 @@ func (q *quarantine) ownEra() uint64 {
 	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history
 		return 0
 	}
-	return max(q.yielded.Load(), uint64(q.recorded().era))
+	return max(q.entered.Load(), uint64(q.recorded().era))
 }
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
@@ -174,11 +144,11 @@ func (q *quarantine) noteEra(node string, era uint64, sameHistory bool) {
 	}
 }
 
-// acceptTerms takes the result of the leader's termsFor. It does not wait.
-func (q *quarantine) acceptTerms(terms *nodepb.Quarantine) {
-	if terms.GetEra() > q.ownEra() {
+// requestYield takes the result of the leader's eraToYieldTo. It does not wait.
+func (q *quarantine) requestYield(era uint64) {
+	if era > q.ownEra() {
 		select {
-		case q.proved <- terms:
+		case q.proved <- era:
 		default:
 		}
 	}
@@ -186,42 +156,40 @@ func (q *quarantine) acceptTerms(terms *nodepb.Quarantine) {
 
 // quarantineLoop does the work that takes too long for an announcement.
 func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.Context)) {
-	for err := error(nil); ; {
-		worker.Report(ctx, err)
+	q.readDriveEras()
+	for worker.Report(ctx, nil); ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-q.asked:
-			q.prove(ctx)
-			err = nil
-		case terms := <-q.proved:
-			if err = q.yield(ctx, terms); err == nil {
-				announce(ctx)
-			}
+			_ = q.prove(ctx) // the node asks again, and status names the ranges that are unavailable
+		case era := <-q.proved:
+			worker.Fail(ctx, q.yield(ctx, era))
+			announce(ctx)
 		}
 	}
 }
 
-// yield gives up the metadata that this node had before a recovery.
-func (q *quarantine) yield(ctx context.Context, terms *nodepb.Quarantine) error {
-	if terms.Era <= q.ownEra() || q.histories.stopReason() != "" {
+// readDriveEras lets a node that has rejoined before show that without its replica of the system group.
+func (q *quarantine) readDriveEras() {
+	q.entered.Store(max(q.entered.Load(), uint64(q.drives.storedMemory().Era)))
+}
+
+// yield gives up the metadata that this node had before an era.
+func (q *quarantine) yield(ctx context.Context, era uint64) error {
+	if q.readDriveEras(); era <= q.ownEra() || q.histories.stopReason() != "" {
 		return nil
 	}
-	if uint64(q.drives.storedMemory().Era) < terms.Era { // otherwise, it has returned before, and only lacks a topology
-		ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
-		defer cancel()
-		err := q.cfg.Groups.Yield(ctx, func(g cluster.GroupID) bool {
-			_, served := slices.BinarySearch(terms.Groups, uint64(g))
-			return terms.All || served
-		})
-		if errs.Is(err, errs.Conflict) {
-			q.histories.updateHold(func() { q.histories.stop = twoHistoriesReason })
-		}
-		if err != nil {
-			return fmt.Errorf("cannot give up the metadata from before the recovery: %w", err)
-		}
-		q.log.Warn("gave up the metadata from before the recovery, rejoining the store", "all", terms.All)
+	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
+	defer cancel()
+	err := q.cfg.Groups.Yield(ctx)
+	if errs.Is(err, errs.Conflict) {
+		q.histories.updateHold(func() { q.histories.stop = twoHistoriesReason })
 	}
-	q.yielded.Store(terms.Era)
+	if err != nil {
+		return fmt.Errorf("cannot give up the metadata from before the recovery: %w", err)
+	}
+	q.log.Warn("gave up the metadata from before the recovery, rejoining the store")
+	q.entered.Store(era)
 	return nil
 }

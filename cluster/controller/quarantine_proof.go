@@ -3,57 +3,35 @@ package controller
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster"
-	"cairn/proto/nodepb"
+	"cairn/cluster/lineage"
+	"cairn/cluster/sysstate"
+	"cairn/proto/metapb"
+	"cairn/storage/errs"
 )
 
 const (
 	proofLifetime = 5 * time.Second
 	proofReadsMax = 64 // ranges that are read at the same time
-	// stalledAfter is how long ranges may elect leaders or be recovered before they count as dependent on lost nodes.
-	stalledAfter = 15 * time.Second
 )
 
-// proof says which groups have served without the nodes in quarantine.
+// proof says that the store has served all keys.
 type proof struct {
-	served    []uint64 // sorted
-	complete  bool     // they have all keys
-	needsLost bool     // neither waiting nor a recovery can bring back the other ranges
-	since, at time.Time
-}
-
-// termsFor returns what a node in quarantine must give up, or nil if this node cannot tell yet.
-func (q *quarantine) termsFor(id cluster.NodeID) *nodepb.Quarantine {
-	missed := q.missedEra(id)
-	if missed == 0 || q.isForgotten(id) || !q.view.LeadsSystem() || q.recorded().era < missed {
-		return nil
-	}
-	poke(q.asked)
-	switch p := q.proof.Load(); {
-	case p == nil || time.Since(p.at) > proofLifetime:
-	case p.complete:
-		return &nodepb.Quarantine{Era: uint64(missed), All: true}
-	case p.needsLost && p.at.Sub(p.since) >= stalledAfter:
-		return &nodepb.Quarantine{Era: uint64(missed), Groups: p.served}
-	}
-	return nil
+	era cluster.Era
+	at  time.Time
 }
 
 // prove reads from each range. The record alone may be older than a split whose child only lost nodes have.
-func (q *quarantine) prove(ctx context.Context) {
-	began := time.Now()
+func (q *quarantine) prove(ctx context.Context) error {
 	t, err := q.view.readTopology(ctx)
-	if err != nil { // the node asks again
-		return
+	if err != nil {
+		return err
 	}
-	p := &proof{served: []uint64{uint64(cluster.SystemGroup)}, complete: true, needsLost: true, since: began}
-	var mu sync.Mutex
-	var reads errgroup.Group
+	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(proofReadsMax)
 	for id, g := range t.Groups {
 		if id == cluster.SystemGroup {
@@ -63,36 +41,57 @@ func (q *quarantine) prove(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
 			defer cancel()
 			bounds, err := q.cfg.Cluster.ReadBounds(ctx, id)
-			mu.Lock()
-			defer mu.Unlock()
-			if p.complete = p.complete && err == nil && bounds == g.Bounds; err == nil {
-				p.served = append(p.served, uint64(id))
-			} else if len(g.Out) > 0 && !q.hasLostVoter(t, g) { // it was recovered, and waits for another node
-				p.needsLost = false
+			if err == nil && bounds != g.Bounds {
+				err = errs.Newf(errs.Unavailable, "recover", "", "the bounds of range %d are not recorded yet", id)
 			}
-			return nil
+			return err
 		})
 	}
-	_ = reads.Wait() // no read returns an error
-	slices.Sort(p.served)
-	p.needsLost = p.needsLost && !p.complete && !q.awaitsNode(t) && !q.cfg.Cluster.CanRecover(ctx)
-	if last := q.proof.Load(); last != nil && last.needsLost && began.Sub(last.at) < proofLifetime && slices.Equal(last.served, p.served) {
-		p.since = last.since
+	if err = reads.Wait(); err == nil {
+		q.proof.Store(&proof{cluster.EraOf(t.Version), time.Now()})
 	}
-	p.at = time.Now()
-	q.proof.Store(p)
+	return err
 }
 
-// awaitsNode reports whether a node is down that the operator has not given up.
-func (q *quarantine) awaitsNode(t *cluster.Topology) bool {
-	return slices.ContainsFunc(t.SortedNodes(), func(n cluster.Node) bool {
-		return n.State == cluster.NodeDown && !n.Leaving && q.missedEra(n.ID) == 0
-	})
+// BanNodes puts unreachable nodes in quarantine, provided that the store serves all keys. It begins era, unless the
+// recovery has done so: even a system group that has kept its majority may consist of snapshots. It may be repeated.
+// Errors: Conflict (the group has just changed), Unavailable, Timeout.
+func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era cluster.Era, nonce uint64) error {
+	if err := q.prove(ctx); err != nil {
+		return err
+	}
+	t, err := q.view.readTopology(ctx)
+	if err != nil {
+		return err
+	}
+	system, current := t.Groups[cluster.SystemGroup], cluster.EraOf(t.Version)
+	op := &metapb.SetReplicasOp{
+		Group: uint64(system.ID), IfMembers: system.Members, Replicas: sysstate.ReplicasToRow(system.Replicas),
+		Recovered: current < era, Era: uint64(era),
+	}
+	for _, r := range system.Replicas {
+		if slices.Contains(nodes, t.Drives[r.Drive].Node) {
+			op.Out = append(op.Out, string(r.ID))
+		}
+	}
+	for _, id := range nodes {
+		op.Out = append(op.Out, string(lineage.NodeBan{Era: max(era, current), Nonce: nonce, Node: id}.ID()))
+	}
+	if _, err := q.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}); err != nil {
+		return err
+	}
+	return q.drives.Renew(ctx)
 }
 
-// hasLostVoter reports whether a node that was given up has a voter of a group that may still act.
-func (q *quarantine) hasLostVoter(t *cluster.Topology, g cluster.Group) bool {
-	return slices.ContainsFunc(g.Replicas, func(r cluster.Replica) bool {
-		return r.Voter && !slices.Contains(g.Out, r.ID) && q.missedEra(t.Drives[r.Drive].Node) != 0
-	})
+// eraToYieldTo returns the era that a node in quarantine may enter by giving up its replicas, or 0 if it must wait.
+func (q *quarantine) eraToYieldTo(id cluster.NodeID) cluster.Era {
+	missed := q.missedEra(id)
+	if missed == 0 || q.isForgotten(id) || !q.view.LeadsSystem() {
+		return 0
+	}
+	if p := q.proof.Load(); p != nil && p.era >= missed && time.Since(p.at) < proofLifetime {
+		return missed
+	}
+	poke(q.asked)
+	return 0
 }

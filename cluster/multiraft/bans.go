@@ -85,10 +85,14 @@ func (h *Host) Out(g cluster.GroupID) []cluster.ReplicaID {
 // PutOut bans replicas of a group that was recovered without them: they never act again. Local ones stop immediately
 // and are shown as lost. PutOut does not wait.
 func (h *Host) PutOut(g cluster.GroupID, ids []cluster.ReplicaID) {
+	known := h.LostNodes()
 	h.ban(g, ids, slices.ContainsFunc(ids, func(id cluster.ReplicaID) bool {
 		r := h.replica(id)
 		return r != nil && len(r.configuration().Servers) == 1 // it may be from a recovery that the store never heard of
 	}))
+	if g == cluster.SystemGroup && !maps.Equal(known, h.LostNodes()) {
+		h.saveLostNodes()
+	}
 }
 
 // ban is PutOut. If the history of this process has lost, its bans of replicas elsewhere end: they name the winner.

@@ -15,12 +15,6 @@ import (
 
 // A recovery can ban only the replicas that it knows. So a node that it has given up bans its own when it returns.
 
-// yielding is a call of Yield, which also applies to drives that are opened later.
-type yielding struct {
-	groups func(cluster.GroupID) bool
-	done   sync.Map // storage.DriveID -> true
-}
-
 // LostNodes returns the nodes that recoveries have given up, as far as this process knows. The result is shared.
 func (h *Host) LostNodes() lineage.LostNodes {
 	if lost := h.outs.nodes.Load(); lost != nil {
@@ -29,20 +23,32 @@ func (h *Host) LostNodes() lineage.LostNodes {
 	return nil
 }
 
-// Yield bans the local replicas of the groups that have continued without this node. It returns once they have stopped,
+// saveLostNodes stores the bans of the system group beside all replicas, so that they apply before any of them starts.
+// It does not wait.
+func (h *Host) saveLostNodes() {
+	for _, ds := range h.openDrives() {
+		h.spawn(func() {
+			if ds.hasReplicas() && ds.users.Enter() {
+				defer ds.users.Leave()
+				_ = ds.saveOut(h.outs.add(cluster.SystemGroup, nil)) // an error fails the drive
+			}
+		})
+	}
+}
+
+// Yield bans all local replicas, also on drives that are opened later. It returns once they have stopped,
 // and may be repeated. Errors: Conflict (only this node has some acknowledged writes, so nothing is banned),
 // DriveFailed, Unavailable.
-func (h *Host) Yield(ctx context.Context, groups func(cluster.GroupID) bool) error {
+func (h *Host) Yield(ctx context.Context) error {
 	if h.hasUnshared() {
 		return errs.New(errs.Conflict, "multiraft.yield", "", "this node has acknowledged writes that the recovery lacks")
 	}
-	y := &yielding{groups: groups}
-	h.admin.Lock() // a drive that is being opened either sees y, or is among these
-	h.yielding.Store(y)
+	h.admin.Lock() // a drive that is being opened either yields by itself, or is among these
+	h.yielded.Store(&sync.Map{})
 	drives := h.openDrives()
 	h.admin.Unlock()
 	for _, ds := range drives {
-		for ds.banRunning(groups) { // until it has stopped, a range may still split
+		for ds.banRunning() { // until it has stopped, a range may still split
 			if !retry.Sleep(ctx, 20*time.Millisecond) {
 				return errs.New(errs.Unavailable, "multiraft.yield", ds.d.Dir, "a replica has not stopped yet")
 			}
@@ -59,15 +65,12 @@ func (h *Host) Yield(ctx context.Context, groups func(cluster.GroupID) bool) err
 	return nil
 }
 
-// banRunning bans the drive's replicas of some groups, and reports whether any of them has yet to stop.
-func (ds *driveStore) banRunning(groups func(cluster.GroupID) bool) (found bool) {
+// banRunning bans the drive's replicas, and reports whether any of them has yet to stop.
+func (ds *driveStore) banRunning() (found bool) {
 	ds.mu.Lock()
 	replicas := slices.Collect(maps.Values(ds.mu.replicas))
 	ds.mu.Unlock()
 	for _, r := range replicas {
-		if !groups(r.g.id) {
-			continue
-		}
 		if !ds.h.outs.has(r.id) || !r.isCut.Load() {
 			ds.h.outs.add(r.g.id, []cluster.ReplicaID{r.id})
 			r.putOut()
@@ -82,33 +85,28 @@ func (ds *driveStore) banRunning(groups func(cluster.GroupID) bool) (found bool)
 	return found
 }
 
-// yieldStored makes the last Yield durable on the drive, once. The replicas that yield must not run.
+// yieldStored makes the last Yield durable on the drive, once. Its replicas must not run.
 func (ds *driveStore) yieldStored() error {
-	y := ds.h.yielding.Load()
-	if y == nil {
+	yielded := ds.h.yielded.Load()
+	if yielded == nil {
 		return nil
 	}
-	if _, done := y.done.Load(ds.d.ID); done {
+	if _, done := yielded.Load(ds.d.ID); done {
 		return nil
 	}
 	records, err := ds.stateRecords()
 	if err != nil {
 		return err
 	}
-	spared := false
 	for g, rec := range records {
-		if !y.groups(g) && !ds.h.outs.has(rec.Replica) {
-			spared = true
-		} else if err := ds.saveOut(ds.h.outs.add(g, []cluster.ReplicaID{rec.Replica})); err != nil {
+		if err := ds.saveOut(ds.h.outs.add(g, []cluster.ReplicaID{rec.Replica})); err != nil {
 			return err
 		}
 	}
-	if !spared {
-		if err := ds.forgetIfAllBanned(); err != nil {
-			return err
-		}
+	if err := ds.forgetIfAllBanned(); err != nil {
+		return err
 	}
-	y.done.Store(ds.d.ID, true)
+	yielded.Store(ds.d.ID, true)
 	return nil
 }
 

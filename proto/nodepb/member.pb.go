@@ -279,67 +279,6 @@ func (x *MetadataCopy) GetUnshared() bool {
 	return false
 }
 
-// Quarantine says which replicas a node must ban before it rejoins a store that was recovered without it.
-type Quarantine struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Era           uint64                 `protobuf:"varint,1,opt,name=era,proto3" json:"era,omitempty"`              // that began with the recovery
-	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`              // the store serves all keys without the node
-	Groups        []uint64               `protobuf:"varint,3,rep,packed,name=groups,proto3" json:"groups,omitempty"` // otherwise, those that serve without it; sorted
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Quarantine) Reset() {
-	*x = Quarantine{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Quarantine) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Quarantine) ProtoMessage() {}
-
-func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[3]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
-func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
-}
-
-func (x *Quarantine) GetEra() uint64 {
-	if x != nil {
-		return x.Era
-	}
-	return 0
-}
-
-func (x *Quarantine) GetAll() bool {
-	if x != nil {
-		return x.All
-	}
-	return false
-}
-
-func (x *Quarantine) GetGroups() []uint64 {
-	if x != nil {
-		return x.Groups
-	}
-	return nil
-}
-
 type AnnounceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -352,7 +291,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +303,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[4]
+	mi := &file_proto_nodepb_member_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +316,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *AnnounceRequest) GetHello() *Hello {
@@ -419,14 +358,14 @@ type AnnounceResponse struct {
 	InSession     bool                   `protobuf:"varint,70,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`        // the responding node has had a session for a while
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`                                // from 0.5.0 on; they replace out
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                                     // as in the request
-	Quarantine    *Quarantine            `protobuf:"bytes,62,opt,name=quarantine,proto3" json:"quarantine,omitempty"`                        // only from the leader of the system group
+	YieldTo       uint64                 `protobuf:"varint,62,opt,name=yield_to,json=yieldTo,proto3" json:"yield_to,omitempty"`              // the era of a recovery without the caller, which must now ban all its replicas
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AnnounceResponse) Reset() {
 	*x = AnnounceResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -438,7 +377,7 @@ func (x *AnnounceResponse) String() string {
 func (*AnnounceResponse) ProtoMessage() {}
 
 func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -451,7 +390,7 @@ func (x *AnnounceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceResponse.ProtoReflect.Descriptor instead.
 func (*AnnounceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AnnounceResponse) GetHello() *Hello {
@@ -517,11 +456,11 @@ func (x *AnnounceResponse) GetEra() uint64 {
 	return 0
 }
 
-func (x *AnnounceResponse) GetQuarantine() *Quarantine {
+func (x *AnnounceResponse) GetYieldTo() uint64 {
 	if x != nil {
-		return x.Quarantine
+		return x.YieldTo
 	}
-	return nil
+	return 0
 }
 
 type SessionRequest struct {
@@ -542,7 +481,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +493,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +506,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SessionRequest) GetHello() *Hello {
@@ -654,7 +593,7 @@ type LinkFinding struct {
 
 func (x *LinkFinding) Reset() {
 	*x = LinkFinding{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +605,7 @@ func (x *LinkFinding) String() string {
 func (*LinkFinding) ProtoMessage() {}
 
 func (x *LinkFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +618,7 @@ func (x *LinkFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkFinding.ProtoReflect.Descriptor instead.
 func (*LinkFinding) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LinkFinding) GetPeer() string {
@@ -742,7 +681,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -754,7 +693,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -767,7 +706,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionResponse) GetGranted() bool {
@@ -906,7 +845,7 @@ type DriveSpace struct {
 
 func (x *DriveSpace) Reset() {
 	*x = DriveSpace{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +857,7 @@ func (x *DriveSpace) String() string {
 func (*DriveSpace) ProtoMessage() {}
 
 func (x *DriveSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +870,7 @@ func (x *DriveSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveSpace.ProtoReflect.Descriptor instead.
 func (*DriveSpace) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DriveSpace) GetId() []byte {
@@ -1000,7 +939,7 @@ type TopologyRequest struct {
 
 func (x *TopologyRequest) Reset() {
 	*x = TopologyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1012,7 +951,7 @@ func (x *TopologyRequest) String() string {
 func (*TopologyRequest) ProtoMessage() {}
 
 func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1025,7 +964,7 @@ func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequest.ProtoReflect.Descriptor instead.
 func (*TopologyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopologyRequest) GetLocal() bool {
@@ -1054,7 +993,7 @@ type TopologyResponse struct {
 
 func (x *TopologyResponse) Reset() {
 	*x = TopologyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1005,7 @@ func (x *TopologyResponse) String() string {
 func (*TopologyResponse) ProtoMessage() {}
 
 func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1018,7 @@ func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyResponse.ProtoReflect.Descriptor instead.
 func (*TopologyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TopologyResponse) GetTopology() []byte {
@@ -1112,7 +1051,7 @@ type AwaitConfigRequest struct {
 
 func (x *AwaitConfigRequest) Reset() {
 	*x = AwaitConfigRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1063,7 @@ func (x *AwaitConfigRequest) String() string {
 func (*AwaitConfigRequest) ProtoMessage() {}
 
 func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1076,7 @@ func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigRequest.ProtoReflect.Descriptor instead.
 func (*AwaitConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AwaitConfigRequest) GetConfig() uint64 {
@@ -1155,7 +1094,7 @@ type AwaitConfigResponse struct {
 
 func (x *AwaitConfigResponse) Reset() {
 	*x = AwaitConfigResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1106,7 @@ func (x *AwaitConfigResponse) String() string {
 func (*AwaitConfigResponse) ProtoMessage() {}
 
 func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1119,7 @@ func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigResponse.ProtoReflect.Descriptor instead.
 func (*AwaitConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
 }
 
 type NotifyRequest struct {
@@ -1193,7 +1132,7 @@ type NotifyRequest struct {
 
 func (x *NotifyRequest) Reset() {
 	*x = NotifyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1144,7 @@ func (x *NotifyRequest) String() string {
 func (*NotifyRequest) ProtoMessage() {}
 
 func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1157,7 @@ func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRequest.ProtoReflect.Descriptor instead.
 func (*NotifyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NotifyRequest) GetConfig() uint64 {
@@ -1243,7 +1182,7 @@ type NotifyResponse struct {
 
 func (x *NotifyResponse) Reset() {
 	*x = NotifyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1194,7 @@ func (x *NotifyResponse) String() string {
 func (*NotifyResponse) ProtoMessage() {}
 
 func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1207,7 @@ func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyResponse.ProtoReflect.Descriptor instead.
 func (*NotifyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
 }
 
 type ReplaceDriveRequest struct {
@@ -1283,7 +1222,7 @@ type ReplaceDriveRequest struct {
 
 func (x *ReplaceDriveRequest) Reset() {
 	*x = ReplaceDriveRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1295,7 +1234,7 @@ func (x *ReplaceDriveRequest) String() string {
 func (*ReplaceDriveRequest) ProtoMessage() {}
 
 func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1308,7 +1247,7 @@ func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplaceDriveRequest) GetHello() *Hello {
@@ -1348,7 +1287,7 @@ type ReplaceDriveResponse struct {
 
 func (x *ReplaceDriveResponse) Reset() {
 	*x = ReplaceDriveResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1299,7 @@ func (x *ReplaceDriveResponse) String() string {
 func (*ReplaceDriveResponse) ProtoMessage() {}
 
 func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1312,7 @@ func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReplaceDriveResponse) GetTold() string {
@@ -1397,7 +1336,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1348,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1361,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Checkpoint) GetDrive() []byte {
@@ -1472,7 +1411,7 @@ type WitnessRequest struct {
 
 func (x *WitnessRequest) Reset() {
 	*x = WitnessRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1423,7 @@ func (x *WitnessRequest) String() string {
 func (*WitnessRequest) ProtoMessage() {}
 
 func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1436,7 @@ func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
 func (*WitnessRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WitnessRequest) GetHello() *Hello {
@@ -1537,7 +1476,7 @@ type WitnessResponse struct {
 
 func (x *WitnessResponse) Reset() {
 	*x = WitnessResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[20]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1488,7 @@ func (x *WitnessResponse) String() string {
 func (*WitnessResponse) ProtoMessage() {}
 
 func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[20]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1501,7 @@ func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
 func (*WitnessResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{20}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WitnessResponse) GetEarlier() []*Checkpoint {
@@ -1600,17 +1539,12 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
 	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\"H\n" +
-	"\n" +
-	"Quarantine\x12\x10\n" +
-	"\x03era\x18\x01 \x01(\x04R\x03era\x12\x10\n" +
-	"\x03all\x18\x02 \x01(\bR\x03all\x12\x16\n" +
-	"\x06groups\x18\x03 \x03(\x04R\x06groups\"\xb4\x01\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\xb4\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\"\xa2\x03\n" +
+	"\x03era\x18= \x01(\x04R\x03era\"\x85\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
@@ -1621,10 +1555,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\n" +
 	"in_session\x18F \x01(\bR\tinSession\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\x126\n" +
-	"\n" +
-	"quarantine\x18> \x01(\v2\x16.cairn.node.QuarantineR\n" +
-	"quarantine\"\xd4\x02\n" +
+	"\x03era\x18= \x01(\x04R\x03era\x12\x19\n" +
+	"\byield_to\x18> \x01(\x04R\ayieldTo\"\xd4\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1730,30 +1662,29 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Hello)(nil),                // 0: cairn.node.Hello
 	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
 	(*MetadataCopy)(nil),         // 2: cairn.node.MetadataCopy
-	(*Quarantine)(nil),           // 3: cairn.node.Quarantine
-	(*AnnounceRequest)(nil),      // 4: cairn.node.AnnounceRequest
-	(*AnnounceResponse)(nil),     // 5: cairn.node.AnnounceResponse
-	(*SessionRequest)(nil),       // 6: cairn.node.SessionRequest
-	(*LinkFinding)(nil),          // 7: cairn.node.LinkFinding
-	(*SessionResponse)(nil),      // 8: cairn.node.SessionResponse
-	(*DriveSpace)(nil),           // 9: cairn.node.DriveSpace
-	(*TopologyRequest)(nil),      // 10: cairn.node.TopologyRequest
-	(*TopologyResponse)(nil),     // 11: cairn.node.TopologyResponse
-	(*AwaitConfigRequest)(nil),   // 12: cairn.node.AwaitConfigRequest
-	(*AwaitConfigResponse)(nil),  // 13: cairn.node.AwaitConfigResponse
-	(*NotifyRequest)(nil),        // 14: cairn.node.NotifyRequest
-	(*NotifyResponse)(nil),       // 15: cairn.node.NotifyResponse
-	(*ReplaceDriveRequest)(nil),  // 16: cairn.node.ReplaceDriveRequest
-	(*ReplaceDriveResponse)(nil), // 17: cairn.node.ReplaceDriveResponse
-	(*Checkpoint)(nil),           // 18: cairn.node.Checkpoint
-	(*WitnessRequest)(nil),       // 19: cairn.node.WitnessRequest
-	(*WitnessResponse)(nil),      // 20: cairn.node.WitnessResponse
-	nil,                          // 21: cairn.node.SessionResponse.ClocksMsEntry
+	(*AnnounceRequest)(nil),      // 3: cairn.node.AnnounceRequest
+	(*AnnounceResponse)(nil),     // 4: cairn.node.AnnounceResponse
+	(*SessionRequest)(nil),       // 5: cairn.node.SessionRequest
+	(*LinkFinding)(nil),          // 6: cairn.node.LinkFinding
+	(*SessionResponse)(nil),      // 7: cairn.node.SessionResponse
+	(*DriveSpace)(nil),           // 8: cairn.node.DriveSpace
+	(*TopologyRequest)(nil),      // 9: cairn.node.TopologyRequest
+	(*TopologyResponse)(nil),     // 10: cairn.node.TopologyResponse
+	(*AwaitConfigRequest)(nil),   // 11: cairn.node.AwaitConfigRequest
+	(*AwaitConfigResponse)(nil),  // 12: cairn.node.AwaitConfigResponse
+	(*NotifyRequest)(nil),        // 13: cairn.node.NotifyRequest
+	(*NotifyResponse)(nil),       // 14: cairn.node.NotifyResponse
+	(*ReplaceDriveRequest)(nil),  // 15: cairn.node.ReplaceDriveRequest
+	(*ReplaceDriveResponse)(nil), // 16: cairn.node.ReplaceDriveResponse
+	(*Checkpoint)(nil),           // 17: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),       // 18: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),      // 19: cairn.node.WitnessResponse
+	nil,                          // 20: cairn.node.SessionResponse.ClocksMsEntry
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
@@ -1764,36 +1695,35 @@ var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 5: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
 	1,  // 6: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
 	2,  // 7: cairn.node.AnnounceResponse.copies:type_name -> cairn.node.MetadataCopy
-	3,  // 8: cairn.node.AnnounceResponse.quarantine:type_name -> cairn.node.Quarantine
-	0,  // 9: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	9,  // 10: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	7,  // 11: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
-	9,  // 12: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	21, // 13: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 14: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 15: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	18, // 16: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	18, // 17: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	18, // 18: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	4,  // 19: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	6,  // 20: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	10, // 21: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	12, // 22: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	14, // 23: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	16, // 24: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	19, // 25: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	5,  // 26: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	8,  // 27: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	11, // 28: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	13, // 29: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	15, // 30: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	17, // 31: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	20, // 32: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	26, // [26:33] is the sub-list for method output_type
-	19, // [19:26] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	0,  // 8: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
+	8,  // 9: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	6,  // 10: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	8,  // 11: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	20, // 12: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 13: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 14: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	17, // 15: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	17, // 16: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	17, // 17: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	3,  // 18: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	5,  // 19: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	9,  // 20: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	11, // 21: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	13, // 22: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	15, // 23: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	18, // 24: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	4,  // 25: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	7,  // 26: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	10, // 27: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	12, // 28: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	14, // 29: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	16, // 30: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	19, // 31: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	25, // [25:32] is the sub-list for method output_type
+	18, // [18:25] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1807,7 +1737,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

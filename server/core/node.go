@@ -32,8 +32,6 @@ import (
 	"cairn/s3api/policy"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
-	"cairn/server/recovery"
-	"cairn/server/recovery/checker"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pinrpc"
@@ -102,7 +100,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 	cfg.Cluster = &controller.Cluster{
 		Zone: c.startZone(), Advertise: []string{advertise}, Peers: c.cfg.Join, Version: c.env.Version, Init: c.cfg.ClusterInit,
 		Conn:   func(id cluster.NodeID) (grpc.ClientConnInterface, error) { return n.client.Conn(id, rpc.Meta) },
-		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, ReadBounds: n.readBounds, CanRecover: n.canRecover, SessionEnded: c.Pins.Abort,
+		Caller: rpc.Caller, Proposer: n, Replicas: n, Store: n.store, ReadBounds: n.readBounds, SessionEnded: c.Pins.Abort,
 		LeaderCooldown: tune.LeadersRest,
 		RemovalWaits:   c.undeliveredAudit,
 		ChooseLeader:   c.chooseLeader,
@@ -613,11 +611,6 @@ func (n *node) readBounds(ctx context.Context, g cluster.GroupID) (cluster.Bound
 		return err
 	})
 	return info.Bounds, err
-}
-
-// canRecover implements controller.Cluster.CanRecover. The controller starts before Core.Recovery exists.
-func (n *node) canRecover(ctx context.Context) bool {
-	return recovery.CanContinue(ctx, checker.Node{Self: n.self, Controller: n.c.Controller, Peers: n.client, Router: n.router})
 }
 
 // setGroups creates the router. It needs the Raft groups, which need the results of connect.

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -95,12 +94,6 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	return c.withRejected(ctx, r, r.plan()), nil
 }
 
-// CanContinue reports whether a recovery on a node would let a group continue.
-func CanContinue(ctx context.Context, n checker.Node) bool {
-	plan := (&Coordinator{Node: n}).survivors().assess(ctx, &cluster.Memory{}).plan()
-	return plan.Next() != nil
-}
-
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
 const oldImageFault = "an old image"
 
@@ -129,6 +122,7 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
+	var era cluster.Era // that this recovery begins
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &evidence)
 		if err := from.catchUp(ctx, r); err != nil {
@@ -137,7 +131,7 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 		plan := r.plan()
 		r.quarantined = c.Controller.Quarantined()
 		if round == 0 {
-			first = c.withRejected(ctx, r, plan)
+			first, era = c.withRejected(ctx, r, plan), evidence.Era+1
 		}
 		if len(plan.Groups) == 0 {
 			if waits := r.leaderless(); waits != 0 && round > 0 {
@@ -146,23 +140,39 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 				}
 				continue
 			}
-			return first, nil
+			if round == 0 {
+				return first, nil
+			}
+			if err := c.banLostNodes(ctx, r, lost, era); err == nil {
+				return first, nil
+			} else if !retry.Sleep(ctx, 200*time.Millisecond) {
+				return first, errs.Newf(errs.Unavailable, "recover", "", "the metadata continues, but the lost nodes could not be recorded (%v). Keep them shut down", err)
+			}
+			continue // a range that the system group has just learned of may need a recovery, too
 		}
 		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
 			return first, err
-		}
-		if round == 0 && cluster.GroupID(plan.Groups[0].ID) != cluster.SystemGroup {
-			if err := c.Controller.BanNodes(ctx, r.nodesToBan(), evidence.Era+1, mathrand.Uint64()); err != nil {
-				return first, errs.Newf(errs.Unavailable, "recover", "", "the lost nodes cannot be recorded (%v). Repeat the command to continue", err)
-			}
-			evidence.Era = max(evidence.Era, cluster.EraOf(from.topology().Version)) // ranges leap into it
 		}
 		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
 			return first, err
 		}
 		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
 	}
+}
+
+// banLostNodes ends a recovery. Any earlier, the bans could hide the last copies of a range that cannot be recovered.
+func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []string, era cluster.Era) error {
+	var nodes []cluster.NodeID
+	for _, name := range lost {
+		if id := cluster.NodeID(name); r.nodes[id].Err != nil {
+			nodes = append(nodes, id)
+		}
+	}
+	if len(nodes) == 0 || r.t.Format < cluster.Format3 { // earlier formats have no eras
+		return nil
+	}
+	return c.Controller.BanNodes(ctx, nodes, era, mathrand.Uint64())
 }
 
 // assessment is what is known about the groups at one moment.
@@ -441,8 +451,7 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 	return nil
 }
 
-// chooseSurvivor returns the replica with which a group continues, which is the newest, and the bans: all other known
-// replicas and, in the system group, the lost nodes.
+// chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
 func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
 	left, voters, _, _ := r.examineGroup(id)
 	out = slices.Clone(voters)
@@ -452,24 +461,8 @@ func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, 
 	for _, rep := range r.t.Groups[id].Replicas {
 		out = append(out, rep.ID)
 	}
-	if id == cluster.SystemGroup {
-		nonce := mathrand.Uint64()
-		for _, node := range r.nodesToBan() {
-			out = append(out, lineage.NodeBan{Era: r.evidence.Era + 1, Nonce: nonce, Node: node}.ID())
-		}
-	}
 	slices.Sort(out)
 	return left[0], slices.DeleteFunc(slices.Compact(out), func(o cluster.ReplicaID) bool { return o == left[0].ID })
-}
-
-// nodesToBan returns the nodes that the recovery gives up. Formats before 3 have no eras.
-func (r *assessment) nodesToBan() (lost []cluster.NodeID) {
-	for id, n := range r.nodes {
-		if n.Err != nil && r.t.Format >= cluster.Format3 {
-			lost = append(lost, id)
-		}
-	}
-	return lost
 }
 
 // nodeOf returns the node that has a replica.

@@ -318,6 +318,9 @@ func TestLostNodesWaitForASurvivorThatRestarts(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		startNodes(t, nodesExcept(c.Nodes, kept...))
 		time.Sleep(40 * time.Second)
+		if all := coreAt(kept[0]).Controller.Quarantined(); len(all) != 3 {
+			t.Errorf("%v are in quarantine, want the three lost nodes", all)
+		}
 		_, err := coreAt(kept[0]).Recovery.Recover(t.Context(), []string{string(spare.Name)})
 		if err == nil || !strings.Contains(err.Error(), "is running, but an earlier recovery") {
 			t.Errorf("a second recovery returns %v, want it to explain why the lost nodes do not count", err)
@@ -467,25 +470,21 @@ func TestLostNodesKeepTheLastCopiesOfARange(t *testing.T) {
 		survivor := nodesExcept(c.Nodes, lost...)[0]
 		var w written
 		w.add(t, survivor)
-		for _, n := range lost {
+		lost[0].Kill()
+		w.add(t, survivor) // the first node that returns lacks these
+		for _, n := range lost[1:] {
 			n.Kill()
 		}
 		time.Sleep(5 * time.Second)
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
 		testkit.Must(t, err)
-		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || len(coreAt(survivor).Groups.LostNodes()) != len(lost) {
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || len(coreAt(survivor).Groups.Out(cluster.SystemGroup)) == 0 {
 			t.Fatalf("the recovery returns %v, want it to continue the system group, but not the range", err)
 		}
 		for _, n := range lost {
 			testkit.Must(t, n.Start(t.Context()))
+			time.Sleep(30 * time.Second)
 		}
-		time.Sleep(10 * time.Second)
-		if all := coreAt(survivor).Status(t.Context()).Conditions; !slices.ContainsFunc(all, func(c status.Condition) bool {
-			return c.Subject == string(lost[0].Name) && strings.Contains(c.Text, "recovered without it")
-		}) {
-			t.Errorf("status has the conditions %+v, want the quarantine of %s", all, lost[0].Name)
-		}
-		time.Sleep(time.Minute)
 		for _, n := range c.Nodes {
 			w.check(t, n)
 		}
@@ -570,5 +569,54 @@ func TestNodeThatJoinedAfterTheSnapshotStopsWithItsMetadata(t *testing.T) {
 		if len(coreAt(late).Groups.Ends()) == 0 {
 			t.Errorf("the unknown node has %+v, want its replicas to run", coreAt(late).Groups.Status())
 		}
+	})
+}
+
+// driveOf returns the drive of a node that has a replica of a group.
+func driveOf(n *netcluster.Node, g cluster.GroupID) cluster.Drive {
+	top := coreAt(n).Controller.Topology()
+	for _, r := range top.Groups[g].Replicas {
+		if d := top.Drives[r.Drive]; d.Node == n.Name {
+			return d
+		}
+	}
+	return cluster.Drive{}
+}
+
+func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := startMachines(t, machines(t, false, 2, 1, 1))
+		defer end(t, c)
+		time.Sleep(time.Minute)
+		a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		stopNodes(t, c.Nodes[:2])
+		recoverAt(t, survivor)
+		startNodes(t, c.Nodes[:2])
+		time.Sleep(3 * time.Minute)
+		new(written).add(t, a) // creates the key of the bucket while the survivor runs
+		system := driveOf(a, cluster.SystemGroup)
+		wait.Until(t, 5*time.Minute, "the range is on the other drive", func() bool {
+			for id, d := range coreAt(a).Controller.Topology().Drives {
+				for _, n := range c.Nodes {
+					if d.Node == a.Name && id != system.ID {
+						coreAt(n).Controller.MoveVoter(cluster.FirstRange, plan.Swap{From: system.ID, To: id})
+					}
+				}
+			}
+			time.Sleep(30 * time.Second)
+			return driveOf(a, cluster.FirstRange).ID != system.ID
+		})
+		survivor.Kill()
+		time.Sleep(10 * time.Second)
+		var w written
+		w.add(t, a)
+		a.Kill()
+		b.Kill()
+		loseMetadata(t, a, a.Dir+"/"+system.Path)
+		startNodes(t, []*netcluster.Node{a, survivor})
+		recoverAt(t, survivor)
+		time.Sleep(time.Minute)
+		w[:1].check(t, survivor) // larger objects need shards on the lost node
 	})
 }
