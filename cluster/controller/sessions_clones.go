@@ -147,7 +147,7 @@ func rejectedText(cfg *Config, why string) string {
 		return fmt.Sprintf("%s. The other one continues, and these drives keep the writes that it lacks. To continue with them instead, shut the other machine down permanently, delete %s, and restart this one. Otherwise, see \"Two histories\" in docs/recovery.md", why, filepath.Join(cfg.DataDir, rejectedName))
 	}
 	if why == forkedReason {
-		return why + ". The other machines have all later changes. Keep its drives until 'cairn status' there says that the data is healthy. You can then empty them and the data directory, and let it join again"
+		return why + ". Its drives may have acknowledged writes that the others lack. Copy these as \"Two histories\" in docs/recovery.md describes, and wait until 'cairn status' in the cluster says that the data is healthy. You can then empty the drives and the data directory, and let it join again"
 	}
 	return fmt.Sprintf("%s. If this is the original, or a clone that should replace the other machine, shut that one down permanently, delete %s, and restart this one. Otherwise, keep its drives until 'cairn status' says that the data is healthy. You can then empty them and the data directory, and let it join under another name",
 		why, filepath.Join(cfg.DataDir, rejectedName))

@@ -172,6 +172,12 @@ func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []st
 	if len(nodes) == 0 || r.t.Format < cluster.Format3 { // earlier formats have no eras
 		return nil
 	}
+	for id, n := range r.nodes {
+		if _, known := r.t.Nodes[id]; !known && len(n.Ends) > 0 { // the quarantine would include it, but ranges may need it
+			c.Logger.Warn("a node is missing from the recovered metadata, so lost nodes cannot be kept out and must stay shut down", "node", id)
+			return nil
+		}
+	}
 	return c.Controller.BanNodes(ctx, nodes, era, mathrand.Uint64())
 }
 

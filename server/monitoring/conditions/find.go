@@ -183,8 +183,8 @@ func nodesAway(v *View) (all []found) {
 		}
 		all = append(all, f)
 	}
-	for _, f := range reported("node-away")(v) { // a recovery may have forgotten it
-		if !slices.ContainsFunc(v.Status.Nodes, func(n status.Node) bool { return n.Name == f.subject }) {
+	for _, f := range reported("node-away")(v) { // also if it is being removed, or a recovery has forgotten it
+		if !slices.ContainsFunc(v.Status.Nodes, func(n status.Node) bool { return n.Name == f.subject && !n.Leaving }) {
 			all = append(all, f)
 		}
 	}
