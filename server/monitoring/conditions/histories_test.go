@@ -15,3 +15,13 @@ func TestRolledBackNodeReportsItsDriveInsteadOfItsAbsence(t *testing.T) {
 		t.Errorf("found %+v and %+v, want only the drive", nodes, drives)
 	}
 }
+
+func TestSecondHistoryIsReportedWhileItsNodeIsBeingRemoved(t *testing.T) {
+	all := nodesAway(&View{Status: &status.Status{
+		Nodes:    []status.Node{{Name: "a", State: "down", Leaving: true}},
+		Troubles: []status.Trouble{{Name: "node-away", Subject: "a", Text: "It has a second history"}},
+	}})
+	if len(all) != 1 || all[0].subject != "a" {
+		t.Errorf("the conditions are %+v, want one for node a", all)
+	}
+}

@@ -203,7 +203,7 @@ func TestRemovedPrimaryStopsInsteadOfServingASecondStore(t *testing.T) {
 			}
 			select {
 			case err := <-coreAt(primary).Controller.Rejected():
-				if !strings.Contains(err.Error(), "have all later changes") {
+				if !strings.Contains(err.Error(), "writes that the others lack") {
 					t.Errorf("got %q, want no advice to replace the other machine", err)
 				}
 			default:
