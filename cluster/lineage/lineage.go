@@ -85,7 +85,8 @@ func Decide(own, other Copy) (Verdict, []cluster.ReplicaID) {
 		banned = own.Replicas // a recovery cannot name the replicas that were created without its survivor
 		older = older || !own.Lineage.DescendsFrom(other.Lineage)
 		newer = newer || !other.Lineage.DescendsFrom(own.Lineage)
-	} else if len(own.Replicas) > 0 && len(other.Replicas) > 0 && own.repeatsEraOf(other) {
+	}
+	if len(own.Replicas) > 0 && len(other.Replicas) > 0 && own.repeatsEraOf(other) {
 		older, newer = true, true
 	}
 	switch {

@@ -8,8 +8,8 @@ import (
 	"cairn/cluster"
 )
 
-// NodeBan gives up all metadata that a node had before a recovery. It is kept among the bans of the system group, so that
-// every release stores it and passes it on.
+// NodeBan gives up all metadata that a node had before a recovery. It is kept among the bans of the system group, so
+// that every release stores it and passes it on.
 type NodeBan struct {
 	Era   cluster.Era // that the recovery begins
 	Nonce uint64      // of the recovery; one on a snapshot may repeat an era

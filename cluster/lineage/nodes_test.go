@@ -30,4 +30,8 @@ func TestRecoveriesWithOneEraAreTwoHistories(t *testing.T) {
 			t.Errorf("the verdict against %v is %s, want %s", c.bans, got, c.want)
 		}
 	}
+	own.Lineage = Lineage{}.After(1, "x", 0) // the other one has recovered only ranges
+	if got, _ := Decide(own, Copy{Replicas: []cluster.ReplicaID{"y"}, Bans: []cluster.ReplicaID{repeated}}); got != Wins {
+		t.Errorf("the verdict against a copy without a lineage is %s, want %s", got, Wins)
+	}
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -97,5 +98,23 @@ func TestRepeatedSplitNamesTheDrivesThatItGivesUp(t *testing.T) {
 	}}
 	if lost := strings.Join(r.plan().Lost, ","); lost != "a:/2,a:/3" {
 		t.Errorf("the plan gives up %s, want a:/2, and a:/3 with the only copy of the new range", lost)
+	}
+}
+
+func TestRecoveryThatHasBegunNeedsNoNameForADriveThatMissedASplit(t *testing.T) {
+	newest, stale := storage.DriveID{1}, storage.DriveID{2}
+	r := &assessment{begun: true, t: &cluster.Topology{
+		Drives: map[storage.DriveID]cluster.Drive{newest: {Node: "a", Path: "/1"}, stale: {Node: "b", Path: "/1"}},
+		Groups: map[cluster.GroupID]cluster.Group{3: {Replicas: []cluster.Replica{{ID: "unborn", Drive: stale, Voter: true}}}},
+	}}
+	r.nodes = map[cluster.NodeID]metarpc.Standing{
+		"a": {Ends: map[cluster.ReplicaID]multiraft.End{"left": {}}, Groups: []multiraft.GroupStatus{{Group: 3, Replicas: []multiraft.ReplicaStatus{
+			{ID: "left", Drive: newest, Member: true, Voter: true, State: multiraft.ReplicaRunning}, {ID: "unborn", Member: true, Voter: true},
+		}}}},
+		"b": {Groups: []multiraft.GroupStatus{{Group: 1, Local: true, Replicas: []multiraft.ReplicaStatus{{ID: "system", Drive: stale}}}}},
+		"c": {Err: context.DeadlineExceeded},
+	}
+	if lost := strings.Join(r.plan().Lost, ","); lost != "c" {
+		t.Errorf("the plan gives up %s, want only c", lost)
 	}
 }

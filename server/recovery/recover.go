@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/lineage"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -128,8 +129,8 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
+		r.begun, r.quarantined = round > 0, c.Controller.Quarantined()
 		plan := r.plan()
-		r.quarantined = c.Controller.Quarantined()
 		if round == 0 {
 			first, era = c.withRejected(ctx, r, plan), evidence.Era+1
 		}
@@ -140,13 +141,13 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 				}
 				continue
 			}
-			if round == 0 {
-				return first, nil
+			if round == 0 { // an earlier call may have ended just before the bans
+				era, lost = cluster.EraOf(r.t.Version), awaitingBans(r.t, lost)
 			}
 			if err := c.banLostNodes(ctx, r, lost, era); err == nil {
 				return first, nil
 			} else if !retry.Sleep(ctx, 200*time.Millisecond) {
-				return first, errs.Newf(errs.Unavailable, "recover", "", "the metadata continues, but the lost nodes could not be recorded (%v). Keep them shut down", err)
+				return first, errs.Newf(errs.Unavailable, "recover", "", "the metadata continues, but the lost nodes could not be recorded (%v). Keep them shut down, and repeat the command", err)
 			}
 			continue // a range that the system group has just learned of may need a recovery, too
 		}
@@ -181,6 +182,16 @@ func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []st
 	return c.Controller.BanNodes(ctx, nodes, era, mathrand.Uint64())
 }
 
+// awaitingBans returns those of the lost nodes that a recovery has taken out of the system group, but not banned.
+func awaitingBans(t *cluster.Topology, lost []string) []string {
+	system := t.Groups[cluster.SystemGroup]
+	banned := lineage.LostNodesOf(system.Out)
+	return slices.DeleteFunc(slices.Clone(lost), func(name string) bool {
+		id := cluster.NodeID(name)
+		return banned[id] >= cluster.EraOf(t.Version) || slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == id })
+	})
+}
+
 // assessment is what is known about the groups at one moment.
 type assessment struct {
 	t        *cluster.Topology
@@ -193,6 +204,7 @@ type assessment struct {
 	blocked map[cluster.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
+	begun    bool // this call has recovered a group
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
 }
@@ -326,6 +338,9 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		g.VotersLeft = available
 		g.Refused = r.obstacle(id, left)
 		for _, rep := range r.t.Groups[id].Replicas {
+			if r.begun && r.isUnborn(rep) { // the first plan could not name its drive, and nothing on it is given up
+				continue
+			}
 			node := r.t.Drives[rep.Drive].Node
 			if s, known := r.nodes[node]; known && s.Err == nil && slices.Contains(voters, rep.ID) && !slices.ContainsFunc(left, func(l replicaState) bool { return l.ID == rep.ID }) {
 				gone[r.driveName(rep.Drive)] = true // a drive of a node that responds
@@ -345,6 +360,19 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		p.Lost = missing
 	}
 	return p
+}
+
+// isUnborn reports whether the drive of a replica is in use, but has not created it yet.
+func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
+	for _, g := range r.nodes[r.t.Drives[rep.Drive].Node].Groups {
+		for _, s := range g.Replicas {
+			if s.Drive == rep.Drive && s.ID == rep.ID {
+				return false
+			}
+			inUse = inUse || s.Drive == rep.Drive
+		}
+	}
+	return inUse
 }
 
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.

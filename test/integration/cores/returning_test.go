@@ -12,7 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
+	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
@@ -618,5 +620,31 @@ func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
 		recoverAt(t, survivor)
 		time.Sleep(time.Minute)
 		w[:1].check(t, survivor) // larger objects need shards on the lost node
+	})
+}
+
+func TestRepeatedRecoveryBansTheLostNodes(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		time.Sleep(5 * time.Second)
+		survivor := coreAt(b)
+		// This is what a call leaves behind if it is interrupted after the last group.
+		for _, g := range survivor.Groups.Status() {
+			r := g.Replicas[slices.IndexFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return !r.Drive.IsZero() })]
+			var command []byte
+			if g.Group == cluster.SystemGroup {
+				op := &metapb.SetReplicasOp{Group: uint64(g.Group), Recovered: true, Replicas: []*metapb.SysReplica{{Id: string(r.ID), Drive: r.Drive[:], Voter: true}}}
+				var err error
+				command, err = (&metapb.SysCommand{Version: survivor.Meta.CommandVersion(), Id: r.Drive[:], Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}).MarshalVT()
+				testkit.Must(t, err)
+			}
+			testkit.Must(t, survivor.Groups.Recover(t.Context(), g.Group, r.ID, nil, command))
+		}
+		time.Sleep(10 * time.Second)
+		plan, err := survivor.Recovery.Recover(t.Context(), []string{string(a.Name)})
+		if err != nil || len(plan.Groups) > 0 || survivor.Controller.CheckQuarantine(a.Name) == nil {
+			t.Errorf("the repetition returns %+v and %v, want no more groups, and %s in quarantine", plan, err, a.Name)
+		}
 	})
 }
