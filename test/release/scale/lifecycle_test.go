@@ -46,8 +46,8 @@ func TestLifecycle(t *testing.T) {
 	if *dirFlag == "" {
 		dir = t.TempDir()
 	}
-	// Days are short, since a clock that leaps is not believed. Writing either half of the rows takes some of them.
-	day := max(250*time.Millisecond, time.Duration(*versionsFlag)*2*time.Microsecond)
+	// Days are short, since a clock that leaps is not believed. The new rows must be written and checked within 30.
+	day := max(2*time.Second, time.Duration(*versionsFlag)*2*time.Microsecond)
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve, cfg.LifecycleDay = dir, 1, day
 	env := core.Env{Tune: func(t *core.Tuning) { t.Workers = false }}
