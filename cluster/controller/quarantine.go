@@ -165,7 +165,9 @@ func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.C
 			_ = q.prove(ctx) // the node asks again, and status names the ranges that are unavailable
 		case era := <-q.proved:
 			worker.Fail(ctx, q.yield(ctx, era))
-			announce(ctx)
+			if q.ownEra() >= era { // otherwise, the response would repeat the request without a pause
+				announce(ctx)
+			}
 		}
 	}
 }
