@@ -50,7 +50,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	second := c.Controller.SecondHistories()
 	for _, node := range c.Controller.Quarantined() {
 		if !slices.Contains(second, node) {
-			add("node-away", string(node), "It is running, but the store was recovered without it. It rejoins once it runs this version of cairn, and all metadata is available. Start the other nodes, or continue with 'cairn recover'")
+			add("node-away", string(node), "It is running, but the store was recovered without it. It rejoins once it runs this version of cairn, and all metadata is available")
 		}
 	}
 	for _, node := range second {
