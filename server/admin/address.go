@@ -68,13 +68,28 @@ type AddressError struct{ Text string }
 
 func (e *AddressError) Error() string { return e.Text }
 
+// NoResponseError reports that a server has accepted the connection, and closed it without a response.
+type NoResponseError struct {
+	base    string
+	changes bool // the request can have an effect
+}
+
+func (e *NoResponseError) Error() string {
+	if e.changes {
+		return fmt.Sprintf("%s closed the connection without a response, so the command may be partly or completely done. Run 'cairn status' to check the server and its address, and look at the result before you repeat the command", e.base)
+	}
+	return fmt.Sprintf("%s closed the connection without a response. The server has just stopped, or this is not the admin API. %s", e.base, adminAddressAdvice)
+}
+
 // explainTransportError explains an error after which there is no usable response.
-func explainTransportError(base string, err error) error {
+func explainTransportError(base, method string, err error) error {
 	text := err.Error()
 	switch {
 	case strings.Contains(text, "server gave HTTP response to HTTPS client"):
 		return &AddressError{fmt.Sprintf("%s does not use TLS. Use http:// instead of https://", base)}
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "malformed HTTP"), strings.Contains(text, "connection reset"):
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), strings.Contains(text, "connection reset"):
+		return &NoResponseError{base: base, changes: method != http.MethodGet}
+	case strings.Contains(text, "malformed HTTP"):
 		return &AddressError{fmt.Sprintf("the service at %s is not the admin API. %s", base, adminAddressAdvice)}
 	case strings.Contains(text, "x509:"), strings.Contains(text, "tls: "):
 		return &AddressError{fmt.Sprintf("the service at %s has an unknown certificate (%v). Name its authority with --admin-ca, or with --ca in a context. It may also be the cluster address. %s", base, err, adminAddressAdvice)}

@@ -63,6 +63,17 @@ func TestOtherAddresses(t *testing.T) {
 	}
 }
 
+func TestInterruptedCommandMayHaveHadAnEffect(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer server.Close()
+	for method, want := range map[string]bool{http.MethodGet: false, http.MethodPost: true, http.MethodPut: true, http.MethodDelete: true} {
+		err := Command[None]{pattern: method + " /v1/test"}.Call(t.Context(), &Client{Base: server.URL, AccessKey: "AK", SecretKey: "SK"}, None{})
+		if err == nil || strings.Contains(err.Error(), "may be partly or completely done") != want {
+			t.Errorf("%s returns %v, want a warning about its effect: %t", method, err, want)
+		}
+	}
+}
+
 // TestFace: an S3 client that connects to the admin address gets an error that it can parse. Before the store is open,
 // other clients are told to wait.
 func TestFace(t *testing.T) {

@@ -115,7 +115,7 @@ func (c *Client) do(ctx context.Context, r request, header http.Header) (respons
 	req.Header = header
 	resp, err := cmp.Or(c.HTTP, http.DefaultClient).Do(req)
 	if err != nil {
-		return response{}, explainTransportError(c.Base, err)
+		return response{}, explainTransportError(c.Base, r.method, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		defer resp.Body.Close()

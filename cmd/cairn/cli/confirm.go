@@ -135,7 +135,7 @@ func (r *recoverCmd) removal() string {
 	if r.Plan || len(r.Lost) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("This permanently gives up the metadata on %s. The newest changes may be lost. Never start these nodes or drives without the others.", strings.Join(r.Lost, ", "))
+	return fmt.Sprintf("This permanently gives up the metadata on %s. The newest changes may be lost. Keep lost drives disconnected, and never start lost nodes without the others.", strings.Join(r.Lost, ", "))
 }
 
 func (r *restoreMetadataCmd) removal() string {

@@ -82,7 +82,8 @@ func explain(c *admin.Client, err error) error {
 	}
 	_, inStream := errors.AsType[*admin.StreamError](err)
 	_, inOutput := errors.AsType[*outputError](err)
-	if _, wrongAddress := errors.AsType[*admin.AddressError](err); isRefused || wrongAddress || inStream || inOutput {
+	_, noResponse := errors.AsType[*admin.NoResponseError](err)
+	if _, wrongAddress := errors.AsType[*admin.AddressError](err); isRefused || wrongAddress || inStream || inOutput || noResponse {
 		return err
 	}
 	return fmt.Errorf("cannot reach the server at %s: %w; check that it is running, and that this is its --admin-listen", c.Base, err)
