@@ -112,7 +112,12 @@ func checkVariables(environ []string) error {
 
 // plain is a name without letter case and dashes.
 func plain(name string) string {
-	return strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(name))
+	return strings.Map(func(r rune) rune {
+		if r == '_' || r == '-' || r == ' ' {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, name)
 }
 
 // nearest is the known name that takes the fewest changes to get to, up to most; "" if there is none.

@@ -151,3 +151,11 @@ func TestFreeFollowsNoLink(t *testing.T) {
 		t.Errorf("%q are left, want only state with its file", names)
 	}
 }
+
+func TestOrdinaryNamesCostNoAllocations(t *testing.T) {
+	for _, name := range []string{"state", "raftlog", "extents", "drives.json"} {
+		if n := testing.AllocsPerRun(10, func() { ReasonOf(name) }); n > 0 {
+			t.Errorf("ReasonOf(%q) allocates %.0f times, want 0", name, n)
+		}
+	}
+}

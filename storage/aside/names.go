@@ -2,6 +2,7 @@ package aside
 
 import (
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -40,6 +41,10 @@ func UnusedName(storeID string) string { return "unused-" + storeID }
 // ReasonOf returns the reason that the name of an entry stands for, or "" for any other name. The patterns are strict,
 // because Free deletes what they match.
 func ReasonOf(name string) Reason {
+	// An idle node asks this for each name in its drives every few seconds, and the patterns are costly to compile.
+	if !strings.HasPrefix(name, Prefix) && !strings.HasPrefix(name, "unused-") && !strings.Contains(name, ".corrupt") {
+		return ""
+	}
 	const stamp = `\d{8}T\d{6}`
 	for reason, pattern := range map[Reason]string{
 		Corrupt:  Prefix + `corrupt-` + stamp + `|(state|raftlog)\.corrupt(-2)?`, // the latter are of earlier releases
