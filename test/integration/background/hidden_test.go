@@ -362,8 +362,10 @@ func TestPurgeFreesAStoreThatHistoryHasFilled(t *testing.T) {
 		s.keepHistory(30)
 		body := s.noise(1 << 20)
 		overwrite := func() error { return s.b.Put(s.Context(), "a", body) }
-		if !wait.Poll(5*time.Minute, time.Second, func() bool { return overwrite() != nil }) {
-			s.Fatal("the store does not get full")
+		for _, size := range []int{len(body), 32 << 10} { // a store that still has room for the latter is not full
+			if !wait.Poll(5*time.Minute, time.Second, func() bool { return s.b.Put(s.Context(), "a", body[:size]) != nil }) {
+				s.Fatalf("the store keeps accepting %d bytes, want it to get full", size)
+			}
 		}
 		s.wantAdvice("History takes")
 		s.del("a")

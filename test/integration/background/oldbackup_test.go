@@ -135,9 +135,19 @@ func (s *store) putParts(key string, sizes ...int) {
 	s.want[key] = data
 }
 
-// encryptAll encrypts everything in a bucket, in place.
+// encryptAll encrypts everything in a bucket, in place, and waits until the old chunks are gone.
 func (s *store) encryptAll() {
 	s.Helper()
+	s.encryptRows()
+	s.waitCollected()
+}
+
+// encryptRows is encryptAll, but does not wait for drives that are down.
+func (s *store) encryptRows() {
+	s.Helper()
+	if harness.Encrypted() {
+		s.Fatal("the objects are encrypted already, want a test that calls harness.Unencrypted")
+	}
 	if _, err := s.EncryptAll(s.Context(), "bucket", false); err != nil {
 		s.Fatal(err)
 	}
@@ -150,7 +160,6 @@ func (s *store) encryptAll() {
 		return true
 	})
 	time.Sleep(2 * time.Minute) // the old chunks are removed
-	s.waitCollected()
 }
 
 // restoreOf removes all metadata and restores a backup.
@@ -166,6 +175,7 @@ func (s *store) restoreOf(from backup.Folder) {
 // their chunks nor their keys.
 func TestBackupBeforeEncryption(t *testing.T) {
 	tier.Integration(t)
+	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := biggerStore(t, true)
 		s.fill()
@@ -194,6 +204,7 @@ func TestBackupBeforeEncryption(t *testing.T) {
 // in a copy of its drives, from which the backup comes.
 func TestBackupWithOtherDataKeys(t *testing.T) {
 	tier.Integration(t)
+	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := biggerStore(t, true)
 		s.fill()
@@ -294,6 +305,7 @@ func TestBackupBeforeMoves(t *testing.T) {
 // to an archive that compresses them.
 func TestBackupBeforeEverything(t *testing.T) {
 	tier.Integration(t)
+	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := smallStore(t, true)
 		s.fill()

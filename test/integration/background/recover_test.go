@@ -185,6 +185,7 @@ func TestRecoverForgets(t *testing.T) {
 // objects in place.
 func TestRecoverFindsEncryptedObjects(t *testing.T) {
 	tier.Integration(t)
+	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)

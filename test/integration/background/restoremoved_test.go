@@ -157,6 +157,7 @@ func TestBackupWithADriveThatComesLateIsRestored(t *testing.T) {
 // drive keeps its copies of the old chunks, and the others have tombstones.
 func TestBackupWithAHalfRemovedChunkIsRestored(t *testing.T) {
 	tier.Integration(t)
+	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := biggerStore(t, true)
 		s.reopen(3, 2, true)
@@ -167,7 +168,7 @@ func TestBackupWithAHalfRemovedChunkIsRestored(t *testing.T) {
 		const dir = "/data/zone-c/drive-2"
 		s.rename(dir, "/away")
 		time.Sleep(time.Minute)
-		s.encryptAll()
+		s.encryptRows()
 		s.close()
 		s.rename("/away", dir)
 		s.loseAndRestore(from)
