@@ -353,7 +353,7 @@ func TestClusterOfOneNodeSurvivesEitherOfTwoDrives(t *testing.T) {
 	tier.Integration(t)
 	for _, lost := range []string{"disk0", "disk1"} {
 		for _, running := range []bool{true, false} {
-			bubble.Test(t, func(t *testing.T) {
+			bubble.TestWithFailedDrive(t, func(t *testing.T) {
 				c := startMachines(t, machines(t, false, 2))
 				defer end(t, c)
 				n := c.Nodes[0]
@@ -361,7 +361,6 @@ func TestClusterOfOneNodeSurvivesEitherOfTwoDrives(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				w.add(t, n)
 				if running {
-					time.Sleep(20 * time.Second) // a drive that fails in a write leaves goroutines behind
 					testkit.Must(t, n.FS().Rename(path.Join(n.Dir, lost), "/away"))
 					time.Sleep(3 * time.Second)
 				} else {

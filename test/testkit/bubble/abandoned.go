@@ -22,10 +22,25 @@ func currentBubble() string {
 // and forever, if the drive fails during a change, because Pebble cannot handle the error.
 func hasAbandonedPebble(bubble string) bool {
 	const header = `\[select \(no cases\)[^\]]*, %s[\], ].*\n.*/(storage/drive|cluster/raftlog)\.`
+	return regexp.MustCompile(fmt.Sprintf(header, bubble)).MatchString(allStacks())
+}
+
+// hasOnlyPebble reports whether Pebble has started all goroutines of the bubble.
+func hasOnlyPebble(stacks, bubble string) bool {
+	inBubble := regexp.MustCompile(bubble + `\b`)
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
+		if inBubble.MatchString(stack) && !strings.Contains(stack, "\ncreated by github.com/cockroachdb/pebble/") {
+			return false
+		}
+	}
+	return true
+}
+
+func allStacks() string {
 	for size := 1 << 20; ; size *= 2 {
 		stacks := make([]byte, size)
 		if n := runtime.Stack(stacks, true); n < size {
-			return regexp.MustCompile(fmt.Sprintf(header, bubble)).Match(stacks[:n])
+			return string(stacks[:n])
 		}
 	}
 }

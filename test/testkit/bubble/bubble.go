@@ -24,13 +24,25 @@ import (
 // Whether that happens depends on what Pebble was doing at that moment, so no test that fails a drive can rule it out.
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
+	run(t, f, hasAbandonedPebble)
+}
+
+// TestWithFailedDrive is Test for a drive that fails while it is open. Its Pebbles are never closed, so their
+// goroutines may remain even if none was blocked in a change.
+func TestWithFailedDrive(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	run(t, f, func(bubble string) bool { return hasAbandonedPebble(bubble) || hasOnlyPebble(allStacks(), bubble) })
+}
+
+func run(t *testing.T, f func(*testing.T), mayLeak func(bubble string) bool) {
+	t.Helper()
 	if raceEnabled {
 		t.Cleanup(one.enter())
 	}
 	var name string
 	defer func() {
 		panicked := recover()
-		if err, ok := panicked.(error); panicked != nil && !(ok && leftGoroutines(err) && hasAbandonedPebble(name)) {
+		if err, ok := panicked.(error); panicked != nil && !(ok && leftGoroutines(err) && mayLeak(name)) {
 			panic(panicked)
 		}
 	}()
