@@ -47,3 +47,16 @@ func TestUnverifiedReadsNeedAClientThatAuthenticates(t *testing.T) {
 		}
 	}
 }
+
+func TestAuthenticatedReadsSkipTheChecksumsOfParity(t *testing.T) {
+	var reads atomic.Int64
+	c := newCluster(t, []int{2, 2, 2}, standard, withConfig(func(cfg *Config) {
+		store := cfg.Store
+		cfg.Store = func(id storage.DriveID) storage.ShardStore { return unverifying{store(id), &reads} }
+	}))
+	refs := c.mustWrite(randomBytes(rand.New(rand.NewPCG(5, 5)), 3<<20))
+	c.recordDown(c.holder(refs[0], 0).id)
+	if err := c.plane.Read(Authenticating(t.Context()), io.Discard, testOwner, refs, 0, 3<<20); err != nil || reads.Load() < 6 {
+		t.Errorf("the read returns %v after %d shards without checksums, want three for each later stripe", err, reads.Load())
+	}
+}

@@ -22,13 +22,25 @@ func TestEncryptedReadFindsRot(t *testing.T) {
 	for stripe := range 4 {
 		for _, indexes := range [][]int{{0}, {1}, {2}, {0, 2, 4}, {1, 2, 3, 4}} {
 			t.Run(fmt.Sprintf("stripe %d shards %v", stripe, indexes), func(t *testing.T) {
-				inBubble(t, true, func(s *store) { s.readsRot(stripe, indexes) })
+				inBubble(t, true, func(s *store) { s.readsRot(stripe, indexes, false) })
 			})
 		}
 	}
 }
 
-func (s *store) readsRot(stripe int, indexes []int) {
+func TestEncryptedReadFindsRotInParity(t *testing.T) {
+	tier.Integration(t)
+	for stripe := range 4 {
+		for _, indexes := range [][]int{{3}, {3, 4}, {0, 3, 4, 5}} {
+			t.Run(fmt.Sprintf("stripe %d shards %v", stripe, indexes), func(t *testing.T) {
+				inBubble(t, true, func(s *store) { s.readsRot(stripe, indexes, true) })
+			})
+		}
+	}
+}
+
+// readsRot corrupts shards of a stripe, and reads their object. If degraded is set, the drive of shard 0 is missing.
+func (s *store) readsRot(stripe int, indexes []int, degraded bool) {
 	if err := s.Objects.CreateBucket(s.Context(), harness.Account, "encrypted", objects.BucketOptions{Region: "us-east-1", Encrypted: true}); err != nil {
 		s.Fatal(err)
 	}
@@ -40,12 +52,21 @@ func (s *store) readsRot(stripe int, indexes []int) {
 	if err != nil {
 		s.Fatal(err)
 	}
+	var first string
 	for _, d := range s.Controller.Drives() {
 		for _, f := range s.frames(d) {
+			if f.Header.ID.Index == 0 {
+				first = d.Dir()
+			}
 			if int(f.Header.ID.Stripe) == stripe && slices.Contains(indexes, int(f.Header.ID.Index)) {
 				s.rot(d, f, false)
 			}
 		}
+	}
+	if degraded {
+		s.close()
+		s.rename(first, "/away")
+		s.open(true)
 	}
 	o, err := s.Objects.GetObject(s.Context(), harness.Account, &objects.GetInput{Bucket: "encrypted", Key: "large"})
 	if err != nil {
