@@ -24,6 +24,7 @@ func TestRemovalsFitTheCode(t *testing.T) {
 		return string(out)
 	}
 	check("test/integration/sites/rules.sh")
+	check("test/scripts/model-coverage.sh") // it also names lines of the code
 	found := check("test/scripts/safeguards.sh")
 
 	doc, err := os.ReadFile(filepath.Join(base, "docs", "design-rules.md"))
