@@ -16,7 +16,6 @@ const (
 	windowRestart   = 128 << 10 // after a pause, in which the link may have become slow
 	windowGrowthMax = 4         // factor per round trip
 
-	windowRefresh = 2 * time.Millisecond // between updates while there is room; each one costs two system calls
 	windowPollMin = 250 * time.Microsecond
 	windowPollMax = 16 * time.Millisecond
 )
@@ -70,7 +69,7 @@ func newSendWindow(queue SendQueue) sendWindow {
 // admit waits for room, and returns how many of n bytes may be written. It fails after laneStall without progress. It
 // polls, because the kernel wakes no writer for an acknowledgment.
 func (w *sendWindow) admit(n int) (int, error) {
-	if w.queue == nil || w.inFlight+n <= windowMin || w.inFlight+n <= w.size && time.Since(w.updated) < windowRefresh {
+	if w.queue == nil || w.inFlight+n <= windowMin {
 		w.inFlight += n
 		return n, nil
 	}

@@ -102,21 +102,3 @@ func TestBothEndsOfASocketShowTheirQueue(t *testing.T) {
 	_ = accepted.Close() // with unread data, so it resets the connection
 	wait.Until(t, time.Minute, "an empty queue", func() bool { return sendQueueOf(dialled).Unacknowledged() == 0 })
 }
-
-// countingQueue is a link that delivers everything immediately.
-type countingQueue struct{ calls int }
-
-func (q *countingQueue) Unacknowledged() int    { q.calls++; return 0 }
-func (*countingQueue) RoundTrip() time.Duration { return 0 }
-
-func TestBurstWithinTheWindowAsksTheKernelOnce(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		var queue countingQueue
-		w := newSendWindow(&queue)
-		for i, want := range []int{1, 1, 1, 2} {
-			if n, err := w.admit(windowRestart / 3); n != windowRestart/3 || err != nil || queue.calls != want {
-				t.Errorf("write %d gets %d bytes and %v after %d calls, want all bytes after %d", i, n, err, queue.calls, want)
-			}
-		}
-	})
-}
