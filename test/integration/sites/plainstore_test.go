@@ -286,6 +286,13 @@ func (m *mirror) exerciseDifferences() {
 	overwrite("d/ex tra+", "", "a/b", "theirs")
 	m.wantDifferences("missing d/gone", "content d/data", "content d/type", "content d/moved", "properties d/tags", "not-deleted d/back", "extra d/ex tra+")
 	m.resync()
+	if _, body, _ := m.try(&site.Request{Method: http.MethodGet, Query: "versioning="}); !strings.Contains(string(body), "<Status>Enabled<") {
+		m.settle("d/data", "d/moved") // nothing would keep the store's own data
+		m.wantCopy("d/data", []byte("wrong"))
+		m.must(m.core().Replication.AllowLoss(m.Context(), bucket, m.store.Name+"/"+bucket))
+		m.resync()
+		m.drain()
+	}
 	m.settle()
 	m.wantDifferences("extra d/ex tra+")
 	m.wantCopy("d/data", []byte("right"))
