@@ -48,16 +48,16 @@ func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 // Closed.
 func (h *Host) Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 	h.awaitNoLeader(ctx, id)
-	return h.recover(ctx, g, id, out, commands, false)
+	return h.recover(g, id, out, commands, false)
 }
 
 // Overrule is Recover for a group that may have a leader, because its replica is the only voter by a configuration that
 // may be outdated. It is for a store that does not serve. Each call applies the commands.
-func (h *Host) Overrule(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
-	return h.recover(ctx, g, id, out, commands, true)
+func (h *Host) Overrule(g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+	return h.recover(g, id, out, commands, true)
 }
 
-func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands [][]byte, always bool) error {
+func (h *Host) recover(g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands [][]byte, always bool) error {
 	h.admin.Lock()
 	defer h.admin.Unlock()
 	bad := func(kind errs.Kind, why string) error { return errs.New(kind, "multiraft.recover", string(id), why) }
@@ -106,7 +106,7 @@ func (h *Host) recover(ctx context.Context, g cluster.GroupID, id cluster.Replic
 	case <-r.stopped:
 	case <-ds.failed:
 		return bad(errs.DriveFailed, "")
-	case <-ctx.Done():
+	case <-time.After(closePatience): // whether or not the caller still waits, because nothing else starts the replica again
 		return bad(errs.Unavailable, "it has not stopped yet: restart the node to reopen its drive, and try again")
 	}
 	if err := ds.makeSole(r, commands); err != nil {

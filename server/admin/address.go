@@ -76,7 +76,7 @@ type NoResponseError struct {
 
 func (e *NoResponseError) Error() string {
 	if e.changes {
-		return fmt.Sprintf("%s closed the connection without a response, so the command may be partly or completely done. Run 'cairn status' to check the server and its address, and look at the result before you repeat the command", e.base)
+		return fmt.Sprintf("%s closed the connection without a response. If the command makes a change, that may be partly or completely done. Run 'cairn status' to check the server and its address", e.base)
 	}
 	return fmt.Sprintf("%s closed the connection without a response. The server has just stopped, or this is not the admin API. %s", e.base, adminAddressAdvice)
 }

@@ -26,6 +26,11 @@ func (s *survivors) catchUp(ctx context.Context, r *assessment) error {
 	if groups := r.plan().Groups; len(groups) == 0 || groups[0].ID == uint64(cluster.SystemGroup) {
 		return nil
 	}
+	return s.refresh(ctx, r)
+}
+
+// refresh gives r everything that the system group has recorded. It waits for that group's leader.
+func (s *survivors) refresh(ctx context.Context, r *assessment) error {
 	for s.renew(ctx) != nil {
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", cluster.SystemGroup)

@@ -36,6 +36,8 @@ const (
 type Coordinator struct {
 	checker.Node
 	Drives func(context.Context, *cluster.Topology) []status.Drive // as their nodes report them
+
+	running sync.Mutex // held by Recover
 }
 
 // survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
@@ -119,8 +121,17 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 // everything that the plan lists as gone: with it, the operator vouches that this never returns. Recover may be
 // repeated, after an error and when everything is done. Errors: Conflict (the plan has changed, with the reason;
 // nothing is changed), Unavailable (a group has no leader yet: the same command continues).
-func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.RecoverPlan, err error) {
-	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
+//
+// A recovery that has begun does not end with its caller: half of one would let the store serve without the bans. A
+// repetition waits for it.
+func (c *Coordinator) Recover(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
+	for !c.running.TryLock() {
+		if !retry.Sleep(caller, 200*time.Millisecond) {
+			return first, caller.Err()
+		}
+	}
+	defer c.running.Unlock()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(caller), recoverTimeout)
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
 	var era cluster.Era // that this recovery begins
@@ -133,6 +144,9 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 		plan := r.plan()
 		if round == 0 {
 			first, era = c.withRejected(ctx, r, plan), evidence.Era+1
+			if err := caller.Err(); err != nil {
+				return first, err
+			}
 		}
 		if len(plan.Groups) == 0 {
 			if waits := r.leaderless(); waits != 0 && round > 0 {
@@ -141,7 +155,10 @@ func (c *Coordinator) Recover(ctx context.Context, lost []string) (first status.
 				}
 				continue
 			}
-			if round == 0 { // an earlier call may have ended just before the bans
+			if round == 0 && c.Peers != nil { // an earlier call may have ended just before the bans
+				if err := from.refresh(ctx, r); err != nil {
+					return first, err
+				}
 				era, lost = cluster.EraOf(r.t.Version), awaitingBans(r.t, lost)
 			}
 			if err := c.banLostNodes(ctx, r, lost, era); err == nil {
@@ -185,10 +202,12 @@ func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []st
 // awaitingBans returns those of the lost nodes that a recovery has taken out of the system group, but not banned.
 func awaitingBans(t *cluster.Topology, lost []string) []string {
 	system := t.Groups[cluster.SystemGroup]
-	banned := lineage.LostNodesOf(system.Out)
+	if lineage.LostNodesOf(system.Out).Last() >= cluster.EraOf(t.Version) {
+		return nil
+	}
+	// A node that is not recorded as down yet can get a new replica, but no vote.
 	return slices.DeleteFunc(slices.Clone(lost), func(name string) bool {
-		id := cluster.NodeID(name)
-		return banned[id] >= cluster.EraOf(t.Version) || slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == id })
+		return slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return r.Voter && t.Drives[r.Drive].Node == cluster.NodeID(name) })
 	})
 }
 

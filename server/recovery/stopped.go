@@ -33,9 +33,9 @@ func RecoverStopped(
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
-	from.recover = func(ctx context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
+	from.recover = func(_ context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 		host.SetTopology(s.Topology)
-		return host.Overrule(ctx, g, id, out, commands...)
+		return host.Overrule(g, id, out, commands...)
 	}
 	from.renew = func(ctx context.Context) error {
 		if err := host.WaitLeader(ctx, cluster.SystemGroup); err != nil {

@@ -349,6 +349,11 @@ func (e *commandError) Error() string { return fmt.Sprintf("exit code %d: %s", e
 // run runs a command of cairn on the machine, and returns its standard output. command is its name, as in "drive
 // replace". The operator confirms every question.
 func (m *machine) run(command string, args ...string) (string, error) {
+	return m.runWithin(commandTimeout, command, args...)
+}
+
+// runWithin is run for an operator who ends the command after a time.
+func (m *machine) runWithin(timeout time.Duration, command string, args ...string) (string, error) {
 	p := m.process
 	if !m.running() {
 		m.configure()
@@ -356,7 +361,7 @@ func (m *machine) run(command string, args ...string) (string, error) {
 		p.cancel = func() {}
 		defer p.host.Kill()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	code, stdout, stderr := clitest.Run(ctx, m.deps(p, nil, nil), append(strings.Fields(command), args...)...)
 	if code != cli.ExitOK {

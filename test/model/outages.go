@@ -156,7 +156,7 @@ func recoverSnapshot(c *call) error {
 func (c *call) recoverWithout(primary, other *machine, bucket string) error {
 	s := c.site
 	primary.lost, s.snapshot = true, savepoint{}
-	err := s.recoverMetadata()
+	err := s.recoverMetadata(draw(c, false, true))
 	eventually(startTimeout, other.ready)
 	primary.lost = false
 	s.startAndWait()

@@ -246,7 +246,7 @@ func loseMajority(c *call) error {
 	if s.layout.cluster {
 		s.startAndWait()
 	}
-	err = s.recoverMetadata()
+	err = s.recoverMetadata(draw(c, false, true))
 	s.startAndWait()
 	if err == nil && lost == 2 && st.Format.Store >= uint32(cluster.Format5) && len(c.ref.flows) == 0 {
 		s.checkRulesHeld(c.Bucket)
@@ -254,8 +254,9 @@ func loseMajority(c *call) error {
 	return err
 }
 
-// recoverMetadata carries out the plan of 'cairn recover', or repeats a restore that was refused.
-func (s *site) recoverMetadata() error {
+// recoverMetadata carries out the plan of 'cairn recover', or repeats a restore that was refused. If
+// interrupted is set, the operator of a cluster ends the first attempt early, and repeats it.
+func (s *site) recoverMetadata(interrupted bool) error {
 	m := filter(s.machines, func(m *machine) bool { return !m.lost })[0]
 	if !s.layout.cluster || s.restorePending {
 		m.stop()
@@ -290,6 +291,9 @@ func (s *site) recoverMetadata() error {
 	// The plan shows the time of the last change that is left, and nothing older may be missing.
 	s.world.ref.rollBack(s.name, until, false)
 	s.damage.dataLost = true
+	if interrupted && s.layout.cluster {
+		_, _ = m.runWithin(150*time.Millisecond, "recover", "--lost", strings.Join(plan.Lost, ","))
+	}
 	_, err := m.run("recover", "--lost", strings.Join(plan.Lost, ","))
 	return err
 }

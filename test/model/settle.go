@@ -113,7 +113,7 @@ func (s *site) awaitService() {
 		d.full = false
 		d.mem.SetCapacity(-1)
 	}
-	err := s.recoverMetadata()
+	err := s.recoverMetadata(false)
 	if !eventually(2*startTimeout, serves) {
 		s.world.violate(NoService, "%s does not serve, and 'cairn recover' returns %v. %s", s.name, err, s.lastExit)
 	}

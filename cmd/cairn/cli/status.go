@@ -80,6 +80,9 @@ func explain(c *admin.Client, err error) error {
 	if replaced, ok := errors.AsType[*replacedError](err); ok {
 		return replaced
 	}
+	if _, cut := errors.AsType[*admin.StreamCutError](err); cut {
+		return fmt.Errorf("the response of the server at %s is incomplete (%w). If the command makes a change, that may be partly or completely done. Run 'cairn status' to check the server", c.Base, err)
+	}
 	_, inStream := errors.AsType[*admin.StreamError](err)
 	_, inOutput := errors.AsType[*outputError](err)
 	_, noResponse := errors.AsType[*admin.NoResponseError](err)

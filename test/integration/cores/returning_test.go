@@ -1,11 +1,13 @@
 package cores
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -623,13 +625,48 @@ func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
 	})
 }
 
+func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		time.Sleep(5 * time.Second)
+		survivor, lost := coreAt(b), []string{string(a.Name)}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := survivor.Recovery.Recover(ctx, lost); err == nil || len(survivor.Groups.Out(cluster.SystemGroup)) > 0 {
+			t.Fatalf("a canceled call returns %v and bans %v, want an error and no change", err, survivor.Groups.Out(cluster.SystemGroup))
+		}
+		ctx, cancel = context.WithCancel(t.Context())
+		var operator sync.WaitGroup
+		defer operator.Wait()
+		operator.Go(func() {
+			wait.Poll(time.Minute, time.Millisecond, func() bool { return len(survivor.Groups.Out(cluster.SystemGroup)) > 0 })
+			cancel()
+			if plan, err := survivor.Recovery.Recover(t.Context(), lost); err != nil || len(plan.Groups) > 0 {
+				t.Errorf("an immediate repetition returns %+v and %v, want it to wait until nothing is left to do", plan, err)
+			}
+		})
+		if _, err := survivor.Recovery.Recover(ctx, lost); err != nil || ctx.Err() == nil || survivor.Controller.CheckQuarantine(a.Name) == nil {
+			t.Errorf("the recovery returns %v, want it to outlast its caller (%v), and to put %s in quarantine", err, ctx.Err(), a.Name)
+		}
+	})
+}
+
 func TestRepeatedRecoveryBansTheLostNodes(t *testing.T) {
 	tier.Integration(t)
+	for _, pause := range []time.Duration{0, time.Second, 10 * time.Second} {
+		t.Run(pause.String(), func(t *testing.T) { repeatRecovery(t, pause) })
+	}
+}
+
+func repeatRecovery(t *testing.T, pause time.Duration) {
 	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
 		a.Kill()
 		time.Sleep(5 * time.Second)
 		survivor := coreAt(b)
 		// This is what a call leaves behind if it is interrupted after the last group.
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
 		for _, g := range survivor.Groups.Status() {
 			r := g.Replicas[slices.IndexFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return !r.Drive.IsZero() })]
 			var command []byte
@@ -639,9 +676,9 @@ func TestRepeatedRecoveryBansTheLostNodes(t *testing.T) {
 				command, err = (&metapb.SysCommand{Version: survivor.Meta.CommandVersion(), Id: r.Drive[:], Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}).MarshalVT()
 				testkit.Must(t, err)
 			}
-			testkit.Must(t, survivor.Groups.Recover(t.Context(), g.Group, r.ID, nil, command))
+			testkit.Must(t, survivor.Groups.Recover(gone, g.Group, r.ID, nil, command))
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(pause)
 		plan, err := survivor.Recovery.Recover(t.Context(), []string{string(a.Name)})
 		if err != nil || len(plan.Groups) > 0 || survivor.Controller.CheckQuarantine(a.Name) == nil {
 			t.Errorf("the repetition returns %+v and %v, want no more groups, and %s in quarantine", plan, err, a.Name)
