@@ -57,5 +57,5 @@ reaches 'a read decodes' $c/gather.go ') decode('
 reaches 'a read finds too few shards' $c/gather.go ') failed('
 reaches 'a drive replays its extents' storage/drive/recover.go ') replay('
 reaches 'a read reports a bad shard' storage/repair/heal.go ') Report('
-reaches 'an object gets a new layout' storage/repair/reencode.go ') rewrite('
+reaches 'an object gets a new layout' storage/repair/reencode.go '(rewritten, held bool, err error) {'
 exit $status
