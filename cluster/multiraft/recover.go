@@ -25,6 +25,9 @@ import (
 // leaderForgotten is how long a replica may need to notice that its leader is gone.
 const leaderForgotten = 5 * time.Second
 
+// recoveryStopTimeout is how long the chosen replica may take to stop.
+const recoveryStopTimeout = time.Minute
+
 // awaitNoLeader waits until a replica no longer knows a leader: for a moment, it still remembers one that is gone.
 func (h *Host) awaitNoLeader(ctx context.Context, id cluster.ReplicaID) {
 	for end := time.Now().Add(leaderForgotten); time.Now().Before(end) && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
@@ -106,7 +109,7 @@ func (h *Host) recover(g cluster.GroupID, id cluster.ReplicaID, out []cluster.Re
 	case <-r.stopped:
 	case <-ds.failed:
 		return bad(errs.DriveFailed, "")
-	case <-time.After(closePatience): // whether or not the caller still waits, because nothing else starts the replica again
+	case <-time.After(recoveryStopTimeout): // whether or not the caller still waits, because nothing else starts the replica again
 		return bad(errs.Unavailable, "it has not stopped yet: restart the node to reopen its drive, and try again")
 	}
 	if err := ds.makeSole(r, commands); err != nil {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -37,7 +38,7 @@ type Coordinator struct {
 	checker.Node
 	Drives func(context.Context, *cluster.Topology) []status.Drive // as their nodes report them
 
-	running sync.Mutex // held by Recover
+	running atomic.Bool // a call of Recover
 }
 
 // survivors are the processes that a recovery can ask: the nodes of a cluster, or the only process of a single-node
@@ -125,12 +126,19 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 // A recovery that has begun does not end with its caller: half of one would let the store serve without the bans. A
 // repetition waits for it.
 func (c *Coordinator) Recover(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
-	for !c.running.TryLock() {
+	for !c.running.CompareAndSwap(false, true) {
 		if !retry.Sleep(caller, 200*time.Millisecond) {
 			return first, caller.Err()
 		}
 	}
-	defer c.running.Unlock()
+	defer c.running.Store(false)
+	if first, err = c.recoverAll(caller, lost); err != nil && caller.Err() != nil {
+		c.Logger.Warn("recovery failed after its command had ended, repeat the command", "err", err)
+	}
+	return first, err
+}
+
+func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(caller), recoverTimeout)
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
@@ -156,9 +164,10 @@ func (c *Coordinator) Recover(caller context.Context, lost []string) (first stat
 				continue
 			}
 			if round == 0 && c.Peers != nil { // an earlier call may have ended just before the bans
-				if err := from.refresh(ctx, r); err != nil {
+				if err := cmp.Or(from.refresh(ctx, r), caller.Err()); err != nil {
 					return first, err
 				}
+				r.nodes = from.standings(ctx) // a node may have returned during the wait
 				era, lost = cluster.EraOf(r.t.Version), awaitingBans(r.t, lost)
 			}
 			if err := c.banLostNodes(ctx, r, lost, era); err == nil {
@@ -202,12 +211,11 @@ func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []st
 // awaitingBans returns those of the lost nodes that a recovery has taken out of the system group, but not banned.
 func awaitingBans(t *cluster.Topology, lost []string) []string {
 	system := t.Groups[cluster.SystemGroup]
-	if lineage.LostNodesOf(system.Out).Last() >= cluster.EraOf(t.Version) {
-		return nil
-	}
+	banned := lineage.LostNodesOf(system.Out)
 	// A node that is not recorded as down yet can get a new replica, but no vote.
 	return slices.DeleteFunc(slices.Clone(lost), func(name string) bool {
-		return slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return r.Voter && t.Drives[r.Drive].Node == cluster.NodeID(name) })
+		id := cluster.NodeID(name)
+		return banned[id] >= cluster.EraOf(t.Version) || slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return r.Voter && t.Drives[r.Drive].Node == id })
 	})
 }
 

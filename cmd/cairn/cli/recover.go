@@ -91,6 +91,8 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 		}
 	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(cluster.SystemGroup) && len(plan.Groups[0].Left) == 0:
 		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
+	case len(plan.Groups) == 0 && !planned:
+		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn replication confirm'."
 	case len(plan.Groups) == 0 || planned && plan.Next() == nil:
 		return nil
 	case !planned:
