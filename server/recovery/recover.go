@@ -29,8 +29,9 @@ import (
 )
 
 const (
-	replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
-	recoverTimeout      = 2 * time.Minute // for groups to elect their leaders afterwards
+	replicaStateTimeout = 3 * time.Second  // for nodes to report the state of their replicas
+	refreshTimeout      = 10 * time.Second // for the system group if the plan is empty; it may just have lost its majority
+	recoverTimeout      = 2 * time.Minute  // for groups to elect their leaders afterwards
 )
 
 // Coordinator recovers the metadata groups of a running store.
@@ -164,7 +165,9 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 				continue
 			}
 			if round == 0 && c.Peers != nil { // an earlier call may have ended just before the bans
-				if err := cmp.Or(from.refresh(ctx, r), caller.Err()); err != nil {
+				waiting, cancel := context.WithTimeout(caller, refreshTimeout)
+				err := from.refresh(waiting, r)
+				if cancel(); err != nil {
 					return first, err
 				}
 				r.nodes = from.standings(ctx) // a node may have returned during the wait

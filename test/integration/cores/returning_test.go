@@ -652,6 +652,26 @@ func TestRecoveryFinishesWithoutItsCaller(t *testing.T) {
 	})
 }
 
+func TestRecoveryRightAfterTheLossDoesNotBlockTheNextOne(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		survivor := c.Nodes[slices.IndexFunc(c.Nodes, func(n *netcluster.Node) bool { return coreAt(n).Controller.LeadsSystem() })]
+		var lost []string
+		for _, n := range nodesExcept(c.Nodes, survivor) {
+			n.Kill()
+			lost = append(lost, string(n.Name))
+		}
+		time.Sleep(300 * time.Millisecond) // the survivor still leads, so the plan is empty
+		began := time.Now()
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), lost); time.Since(began) > 30*time.Second {
+			t.Errorf("the first call returns %v after %v, want a result within 30s", err, time.Since(began))
+		}
+		_, err := coreAt(survivor).Recovery.Recover(t.Context(), lost)
+		testkit.Must(t, err)
+		awaitReady(t, survivor)
+	})
+}
+
 func TestRepeatedRecoveryBansTheLostNodes(t *testing.T) {
 	tier.Integration(t)
 	for _, pause := range []time.Duration{0, time.Second, 10 * time.Second} {
