@@ -17,8 +17,9 @@ for dir in "${packages[@]}"; do
   go test -c $guided -o "$scratch/fuzz" "$dir"
   for target in $(cd "$dir" && "$scratch/fuzz" -test.list '^Fuzz'); do
     echo "$dir $target"
-    # An input that fails is written to the package's testdata.
-    (cd "$dir" && "$scratch/fuzz" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "${FUZZTIME:-3000x}" -test.fuzzcachedir "$cache/cairn/${dir#./}") >"$scratch/log" 2>&1 || {
+    # An input that fails is written to the package's testdata. With goroutines, most inputs seem to reach new code,
+    # and by default each of them is minimized for a minute.
+    (cd "$dir" && "$scratch/fuzz" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "${FUZZTIME:-3000x}" -test.fuzzminimizetime 10x -test.fuzzcachedir "$cache/cairn/${dir#./}") >"$scratch/log" 2>&1 || {
       cat "$scratch/log"
       exit 1
     }
