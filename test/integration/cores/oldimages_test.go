@@ -22,10 +22,15 @@ import (
 	"cairn/test/testkit/tier"
 )
 
+// followerLag is the simulated time in which every replica gets an acknowledged write. The response needs only a
+// majority.
+const followerLag = time.Second
+
 // snapshotOf restarts a node and copies the entries of its directory that include selects. The returned function stops
 // the node and puts them back.
 func snapshotOf(t *testing.T, n *netcluster.Node, include func(name string) bool) (putBack func()) {
 	t.Helper()
+	time.Sleep(followerLag)
 	entries := func(fs vfs.FS) (paths []string) {
 		names, err := fs.List(n.Dir)
 		testkit.Must(t, err)

@@ -99,7 +99,6 @@ func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
 				a, b := c.Nodes[0], c.Nodes[1]
 				var w written
 				w.add(t, a)
-				time.Sleep(time.Second) // for the snapshot to have the last write
 				putBack := snapshotOf(t, b, func(string) bool { return true })
 				awaitSecondary(t, b)
 				splitAt(t, a, splitAt(t, a, cluster.FirstRange, "m"), "zz")
@@ -143,7 +142,6 @@ func TestReplicasThatARecoveryCouldNotNameYield(t *testing.T) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
-				time.Sleep(time.Second) // for the snapshot to have the last write
 				putBack := snapshotOf(t, survivor, func(string) bool { return true })
 				awaitCopies(t, c)
 				replaceReplicas(t, c, lost...)
@@ -256,6 +254,7 @@ func recoverOnSnapshots(t *testing.T, c *netcluster.Cluster, kept []*netcluster.
 	t.Helper()
 	voters := votersOf(c, g)
 	w.add(t, c.Nodes[0])
+	time.Sleep(followerLag)
 	stopNodes(t, kept) // all snapshots are of the same moment
 	var images []vfs.FS
 	for _, n := range kept {
@@ -501,7 +500,6 @@ func TestDriveThatIsMountedAfterItsNodeHasRejoinedYields(t *testing.T) {
 		a, b := c.Nodes[0], c.Nodes[1]
 		var w written
 		w.add(t, a)
-		time.Sleep(time.Second) // for the snapshot to have the last write
 		putBack := snapshotOf(t, b, func(string) bool { return true })
 		awaitSecondary(t, b)
 		splitAt(t, a, cluster.FirstRange, "m")
