@@ -50,7 +50,7 @@ func TestClusterSurvivesRandomDisasters(t *testing.T) {
 	}
 	for i := range n {
 		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
-			bubble.Test(t, func(t *testing.T) { newDoomed(t, first+uint64(i)).run() })
+			bubble.TestWithFailedDrive(t, func(t *testing.T) { newDoomed(t, first+uint64(i)).run() })
 		})
 	}
 }
