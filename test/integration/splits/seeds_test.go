@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -261,7 +262,19 @@ func moveLeader(w *world, rnd *rand.Rand) {
 	}
 }
 
-func refill(w *world, rnd *rand.Rand) { w.replace(w.anyGroup(rnd), rnd.IntN(hostCount)) }
+// refill replaces a replica. If that has not applied a split yet, it never creates the child's replica. A world has no
+// controller, so refill replaces that one too. CAIRN_SEED=4126058863 needs this in every second run.
+func refill(w *world, rnd *rand.Rand) {
+	g, i := w.anyGroup(rnd), rnd.IntN(hostCount)
+	w.replace(g, i)
+	var groups []cluster.GroupID
+	w.set(func() { groups = slices.Clone(w.groups) })
+	for _, child := range groups {
+		if child > g && !slices.ContainsFunc(w.process(i).h.Status(), func(s multiraft.GroupStatus) bool { return s.Group == child }) {
+			w.replace(child, i)
+		}
+	}
+}
 
 // replace puts another replica of a range in the place of that of process i, which is filled by a snapshot.
 func (w *world) replace(g cluster.GroupID, i int) {
