@@ -136,9 +136,14 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 	if err != nil {
 		return nil, err
 	}
+	recorded := v.c.Controller.Topology().Groups[g].Replicas
 	for _, c := range contents {
 		if !c.Member {
 			continue
+		}
+		// A host knows the drives of only those replicas that it has opened.
+		if i := slices.IndexFunc(recorded, func(r cluster.Replica) bool { return r.ID == c.ID }); i >= 0 && c.Drive.IsZero() {
+			c.Drive = recorded[i].Drive
 		}
 		r := verify.Replica{Group: g, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
 		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the checker notes that it was not compared
