@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Runs the suites with random input again and again, each time with new seeds, until MINUTES (30) are over or one fails.
-# Its log then names the seed. The last round is completed, which takes up to ten more minutes on two cores.
+# Its log then names the seed.
 #
 # Variables: PACKAGES, the suites; CAIRN_SEED, a seed for all of them (random); CAIRN_SEEDS, how many seeds from there on
-# TestSeeds and TestClusterSurvivesRandomDisasters run in each round (200).
+# TestSeeds of test/integration/splits runs in each round (200).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CAIRN_TIER=release
@@ -17,6 +17,6 @@ while [ $SECONDS -lt $((minutes * 60)) ]; do
   round=$((round + 1))
   echo "== round $round (after $SECONDS s)"
   # A test's log, with its seed, is shown if it fails.
-  go test -count=1 -timeout 40m "${packages[@]}"
+  go test -count=1 -timeout 20m "${packages[@]}"
 done
 echo "== $round rounds without a failure"

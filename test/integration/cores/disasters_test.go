@@ -7,10 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -35,20 +33,14 @@ const (
 	disasterBack = 10 * time.Minute // the time that a cluster has to return to work once a fault is over
 )
 
-// TestClusterSurvivesRandomDisasters runs CAIRN_SEEDS random lives of a cluster, 1 by default: clocks of single nodes
+// TestClusterSurvivesRandomDisasters runs as many random lives of a cluster as -cluster.rounds: clocks of single nodes
 // that jump, disks that are mounted late or filled, lost data directories, power cuts, and metadata that is restored
 // from any earlier backup. Acknowledged data stays, and no node is locked out. Package disasters does the same to a
 // store on one machine. A failure names the seed that repeats it.
 func TestClusterSurvivesRandomDisasters(t *testing.T) {
 	tier.Integration(t)
-	n, first := 1, seed.Of(t)
-	if s := os.Getenv("CAIRN_SEEDS"); s != "" {
-		var err error
-		if n, err = strconv.Atoi(s); err != nil {
-			t.Fatalf("CAIRN_SEEDS: %v", err)
-		}
-	}
-	for i := range n {
+	first := seed.Of(t)
+	for i := range *roundsFlag { // failed drives keep their memory, about 50 MB in an average round
 		t.Run(fmt.Sprint(first+uint64(i)), func(t *testing.T) {
 			bubble.TestWithFailedDrive(t, func(t *testing.T) { newDoomed(t, first+uint64(i)).run() })
 		})
