@@ -1,3 +1,7 @@
+// With the race detector, pools lose entries at random and Pebble allocates for its own checks, so no limit holds.
+
+//go:build !race
+
 package store
 
 import (
