@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -136,14 +137,10 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 	if err != nil {
 		return nil, err
 	}
-	recorded := v.c.Controller.Topology().Groups[g].Replicas
+	fillFromRecord(contents, v.c.Controller.Topology().Groups[g].Replicas)
 	for _, c := range contents {
 		if !c.Member {
 			continue
-		}
-		// A host knows the drives of only those replicas that it has opened.
-		if i := slices.IndexFunc(recorded, func(r cluster.Replica) bool { return r.ID == c.ID }); i >= 0 && c.Drive.IsZero() {
-			c.Drive = recorded[i].Drive
 		}
 		r := verify.Replica{Group: g, ID: c.ID, Drive: c.Drive, Voter: c.Voter, Applied: c.Applied, Hash: c.Hash, Err: c.Err}
 		catchingUp := c.State == multiraft.ReplicaRunning && !c.Voter // the checker notes that it was not compared
@@ -160,6 +157,23 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 		v.outage.Store(true)
 	}
 	return out, nil
+}
+
+// fillFromRecord adds what hosts cannot report. They know only the drives that they have opened, and the members of a
+// group only while one of its replicas runs.
+func fillFromRecord(contents []multiraft.Content, recorded []cluster.Replica) {
+	running := slices.ContainsFunc(contents, func(c multiraft.Content) bool { return c.State == multiraft.ReplicaRunning })
+	for _, r := range recorded {
+		i := slices.IndexFunc(contents, func(c multiraft.Content) bool { return c.ID == r.ID })
+		if i < 0 {
+			continue
+		}
+		c := &contents[i]
+		c.Drive = cmp.Or(c.Drive, r.Drive)
+		if !running && c.Err != nil {
+			c.Member, c.Voter = true, r.Voter
+		}
+	}
 }
 
 // hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them

@@ -1,10 +1,12 @@
 package background
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/recovery/verify"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
@@ -31,6 +33,35 @@ func TestVerifyNamesTheDriveOfAMissingReplica(t *testing.T) {
 		}
 		if groups := len(d.c.Controller.Topology().Groups); named != groups {
 			t.Errorf("verify reports %+v, want %d replicas on %s in zone b", report.Problems, groups, drive)
+		}
+	})
+}
+
+// A row that is damaged in all replicas can stop them all.
+func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		const cause = "stopped by the test"
+		d := &damaged{T: t, fs: vfsx.NewMem()}
+		d.must(d.open())
+		time.Sleep(time.Minute)
+		replicas := d.c.Controller.Topology().Groups[cluster.FirstRange].Replicas
+		for _, r := range replicas {
+			d.c.Groups.Distrust(r.ID, errors.New(cause))
+		}
+		report, err := d.c.Checker.Verify(t.Context(), true, nil)
+		d.must(err)
+		kept := 0
+		for _, p := range report.Problems {
+			if strings.Contains(p.Detail, cause) && strings.Contains(p.Detail, "it was not replaced") {
+				kept++
+			}
+		}
+		if kept != len(replicas) {
+			t.Errorf("a repair reports %v, want it to keep %d replicas and name their cause", report.Problems, len(replicas))
+		}
+		if len(d.c.Status(t.Context()).Redundancy.Faults) == 0 {
+			t.Error("status has no fault, want those of the stopped replicas")
 		}
 	})
 }

@@ -458,7 +458,7 @@ func TestDamagedRows(t *testing.T) {
 						return
 					}
 					if r := d.c.Status(t.Context()).Redundancy; r.Whole || len(r.Faults) == 0 {
-						t.Errorf("status calls the store healthy")
+						t.Errorf("status calls the store healthy, want a fault after verify has reported %v (%v)", rep.Problems, err)
 					}
 					if err == nil && rep.Found > 0 && (strings.Contains(text, want) || garble && strings.Contains(text, row)) {
 						return
