@@ -180,10 +180,13 @@ func (r *Router) ContentsAt(ctx context.Context, g cluster.GroupID, at uint64) [
 			failed[a.node] = a.err
 		}
 		for _, c := range a.all {
-			if old, ok := byID[c.ID]; !ok || old.State == multiraft.ReplicaAway {
-				c.Member, c.Voter = c.Member || old.Member, c.Voter || old.Voter
-				byID[c.ID] = c
+			// Only a replica's own node knows its state, but if it has stopped, only the others know that it is a member.
+			other, ok := byID[c.ID]
+			if ok && other.State != multiraft.ReplicaAway {
+				c, other = other, c
 			}
+			c.Member, c.Voter = c.Member || other.Member, c.Voter || other.Voter
+			byID[c.ID] = c
 		}
 	}
 	for _, rep := range t.Groups[g].Replicas {

@@ -137,8 +137,7 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 	if err != nil {
 		return nil, err
 	}
-	fillFromRecord(contents, v.c.Controller.Topology().Groups[g].Replicas)
-	for _, c := range contents {
+	for _, c := range fillFromRecord(contents, v.c.Controller.Topology().Groups[g].Replicas) {
 		if !c.Member {
 			continue
 		}
@@ -161,19 +160,24 @@ func (v *verifier) members(ctx context.Context, g cluster.GroupID) (out []verify
 
 // fillFromRecord adds what hosts cannot report. They know only the drives that they have opened, and the members of a
 // group only while one of its replicas runs.
-func fillFromRecord(contents []multiraft.Content, recorded []cluster.Replica) {
-	running := slices.ContainsFunc(contents, func(c multiraft.Content) bool { return c.State == multiraft.ReplicaRunning })
+func fillFromRecord(contents []multiraft.Content, recorded []cluster.Replica) []multiraft.Content {
+	has := func(state multiraft.ReplicaState) bool {
+		return slices.ContainsFunc(contents, func(c multiraft.Content) bool { return c.State == state })
+	}
+	stopped := !has(multiraft.ReplicaRunning) && (has(multiraft.ReplicaFailed) || has(multiraft.ReplicaLost))
 	for _, r := range recorded {
 		i := slices.IndexFunc(contents, func(c multiraft.Content) bool { return c.ID == r.ID })
 		if i < 0 {
-			continue
+			i = len(contents)
+			contents = append(contents, multiraft.Content{ReplicaStatus: multiraft.ReplicaStatus{ID: r.ID, State: multiraft.ReplicaAway}})
 		}
 		c := &contents[i]
 		c.Drive = cmp.Or(c.Drive, r.Drive)
-		if !running && c.Err != nil {
+		if stopped {
 			c.Member, c.Voter = true, r.Voter
 		}
 	}
+	return contents
 }
 
 // hashReplicas hashes the replicas of a group. If they differ and were read at different indexes, it compares them

@@ -78,7 +78,11 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 		}
 	}
 	if best == nil || votes[string(best.Hash)] <= voters/2 {
-		r.problem(status.Problem{Kind: KindReplica, Unchecked: absent > 0 && len(votes) <= 1, Detail: fmt.Sprintf("group %d: no majority of its %d voters can be read and holds the same; run the check again when less is written", g, voters)})
+		advice := "Run the check again when less is written"
+		if len(votes) <= 1 { // writes cannot be the cause
+			advice = "Run 'cairn recover' to see what is left"
+		}
+		r.problem(status.Problem{Kind: KindReplica, Unchecked: absent > 0 && len(votes) <= 1, Detail: fmt.Sprintf("group %d: no majority of its %d voters can be read and holds the same. %s", g, voters, advice)})
 		if r.faulty[g] = true; best == nil {
 			return nil
 		}
@@ -116,10 +120,10 @@ func (r *run) reportReplicas(ctx context.Context) error {
 		case r.absent(&x.Replica):
 			p.Unchecked = true
 			p.Detail = fmt.Sprintf("the replica of group %d was not checked (%s). Bring back its node or drive, and verify again", x.Group, x.why)
+		case !sound:
+			p.Detail += "; it was not replaced, because it may have rows that the others cannot provide"
 		case r.cfg.Mend == nil:
 			p.Detail += "; 'cairn verify --repair' replaces it with a copy of the others"
-		case !sound:
-			p.Detail += "; it was not replaced, because the others lack rows that it may still have"
 		default:
 			if err := r.cfg.Replace(ctx, x.Replica); err != nil {
 				p.Detail += "; it could not be replaced: " + err.Error()

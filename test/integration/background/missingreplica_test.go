@@ -2,6 +2,7 @@ package background
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -45,6 +46,9 @@ func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
 		d := &damaged{T: t, fs: vfsx.NewMem()}
 		d.must(d.open())
 		time.Sleep(time.Minute)
+		d.close()
+		d.must(d.fs.Rename("/data/zone-b/drive-1", "/unplugged"))
+		d.must(d.open())
 		replicas := d.c.Controller.Topology().Groups[cluster.FirstRange].Replicas
 		for _, r := range replicas {
 			d.c.Groups.Distrust(r.ID, errors.New(cause))
@@ -57,8 +61,13 @@ func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
 				kept++
 			}
 		}
-		if kept != len(replicas) {
-			t.Errorf("a repair reports %v, want it to keep %d replicas and name their cause", report.Problems, len(replicas))
+		if kept != 2 {
+			t.Errorf("a repair reports %v, want it to keep both stopped replicas and name their cause", report.Problems)
+		}
+		for _, want := range []string{"of its 3 voters", "the replica of group 2 was not checked", "'cairn recover'"} {
+			if !strings.Contains(fmt.Sprint(report.Problems), want) {
+				t.Errorf("a repair reports %v, want %q", report.Problems, want)
+			}
 		}
 		if len(d.c.Status(t.Context()).Redundancy.Faults) == 0 {
 			t.Error("status has no fault, want those of the stopped replicas")
