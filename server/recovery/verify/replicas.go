@@ -80,7 +80,7 @@ func (r *run) group(g cluster.GroupID, replicas []Replica) *Replica {
 	if best == nil || votes[string(best.Hash)] <= voters/2 {
 		advice := "Run the check again when less is written"
 		if len(votes) <= 1 { // writes cannot be the cause
-			advice = "Run 'cairn recover' to see what is left"
+			advice = "Bring back any missing drives or nodes, and see 'cairn status'"
 		}
 		r.problem(status.Problem{Kind: KindReplica, Unchecked: absent > 0 && len(votes) <= 1, Detail: fmt.Sprintf("group %d: no majority of its %d voters can be read and holds the same. %s", g, voters, advice)})
 		if r.faulty[g] = true; best == nil {

@@ -64,7 +64,7 @@ func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
 		if kept != 2 {
 			t.Errorf("a repair reports %v, want it to keep both stopped replicas and name their cause", report.Problems)
 		}
-		for _, want := range []string{"of its 3 voters", "the replica of group 2 was not checked", "'cairn recover'"} {
+		for _, want := range []string{"of its 3 voters", "the replica of group 2 was not checked", "Bring back any missing"} {
 			if !strings.Contains(fmt.Sprint(report.Problems), want) {
 				t.Errorf("a repair reports %v, want %q", report.Problems, want)
 			}
