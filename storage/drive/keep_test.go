@@ -659,6 +659,7 @@ func TestWorkPerShard(t *testing.T) {
 				m.SetCapacity(m.Used() + 4<<20) // no space for a compaction before everything is cleared: otherwise the order would depend on the scheduler
 				testkit.Must(t, d.Remove(ctx, removals))
 				time.Sleep(time.Minute) // in the time of the bubble
+				synctest.Wait()         // the keeper retries at this moment, and must not get the space in the middle of its round
 				m.SetCapacity(-1)
 				d.keeper.poke()
 				time.Sleep(time.Minute)
