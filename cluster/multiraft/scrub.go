@@ -11,7 +11,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// Damage is a store of a drive that has a corrupt block.
+// Damage is a store of a drive that has a corrupt file.
 type Damage struct {
 	Drive storage.DriveID
 	Err   error
@@ -19,8 +19,8 @@ type Damage struct {
 	store *raftlog.Engine
 }
 
-// Scrub reads all tables of the log and state of a drive from its disk. Damaged then returns the stores in which a
-// checksum is wrong. It changes nothing, so the replicas continue. It calls rest after each table. Error: ctx's.
+// Scrub reads all files of the log and state of a drive from its disk. Damaged then returns the stores in which a
+// checksum is wrong. It changes nothing, so the replicas continue. It calls rest after each file. Error: ctx's.
 func (h *Host) Scrub(ctx context.Context, drive storage.DriveID, rest func()) error {
 	for _, ds := range h.openDrives() {
 		if ds.d.ID == drive {
@@ -93,16 +93,16 @@ func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, res
 	if !ds.users.Enter() {
 		return closed
 	}
-	tables, err := store.Tables()
+	files, err := store.Files()
 	ds.users.Leave()
-	for _, table := range tables {
+	for _, file := range files {
 		if err != nil || ctx.Err() != nil {
 			break
 		}
 		if !ds.users.Enter() {
 			return closed
 		}
-		err = store.CheckTable(table)
+		err = store.CheckFile(file)
 		ds.users.Leave()
 		rest()
 	}

@@ -30,6 +30,8 @@ type guardFS struct {
 	until time.Time // until then, operations are retried while the store is being opened
 	armed atomic.Bool
 
+	appending appendFiles
+
 	mu struct {
 		sync.Mutex
 		locks []io.Closer
@@ -42,7 +44,7 @@ type guardFS struct {
 const openPatience = 5 * time.Second
 
 func newGuardFS(fs vfs.FS, e *Engine, log *slog.Logger) *guardFS {
-	return &guardFS{FS: fs, e: e, log: log, until: time.Now().Add(openPatience)}
+	return &guardFS{FS: fs, e: e, log: log, until: time.Now().Add(openPatience), appending: appendFiles{synced: map[string]prefixSum{}}}
 }
 
 // outlast runs fn, which must be repeatable, until it no longer fails for lack of file descriptors or memory.
@@ -152,7 +154,15 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err == nil && isTable(name) {
 		f = newTableWriter(f, g.e)
 	}
-	return f, err
+	return g.trackAppends(name, f), err
+}
+
+// trackAppends adds a new file to g.appending if it belongs there. The files of a checkpoint do not. f may be nil.
+func (g *guardFS) trackAppends(name string, f vfs.File) vfs.File {
+	if base := g.PathBase(name); f == nil || !isAppendFile(base) || name != g.PathJoin(g.e.dir, base) {
+		return f
+	}
+	return &appendFile{File: f, path: name, all: &g.appending}
 }
 
 // errAbandoned is the result of opening a file after the engine has failed.
@@ -204,7 +214,8 @@ func (g *guardFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 	if err := g.Rename(old, name); err != nil {
 		return nil, err
 	}
-	return g.OpenReadWrite(name, c)
+	f, err := g.OpenReadWrite(name, c)
+	return g.trackAppends(name, f), err
 }
 
 func (g *guardFS) List(dir string) (names []string, err error) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -41,6 +42,13 @@ func (f *osFile) readExactly() {
 
 func (f *osFile) Forget(off, n int64) {
 	_ = unix.Fadvise(int(f.fd), off, n, unix.FADV_DONTNEED) // this is only advice
+}
+
+// Apply implements vfs.OpenOption.
+func (u Uncached) Apply(f vfs.File) {
+	if fd := f.Fd(); fd != vfs.InvalidFd {
+		_ = unix.Fadvise(int(fd), 0, u.Bytes, unix.FADV_DONTNEED) // this is only advice
+	}
 }
 
 func (f *osFile) ID() (FileID, error) {

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Functions for which Linux has a single system call use several calls here, or are missing. This is sufficient for
@@ -39,6 +41,9 @@ func (osFS) StatID(name string) (FileID, error) {
 }
 
 func (f *osFile) Forget(off, n int64) {}
+
+// Apply implements vfs.OpenOption.
+func (Uncached) Apply(vfs.File) {}
 
 func (f *osFile) ID() (FileID, error) {
 	fi, err := f.File.Stat()

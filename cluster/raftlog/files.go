@@ -5,23 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 )
 
 // Engine returns the engine of the store.
 func (s *Store) Engine() *Engine { return s.e }
 
-// Tables returns the paths of the tables that the engine uses now.
-func (e *Engine) Tables() ([]string, error) {
+// Files returns the paths of the manifest, the WAL and the tables that the engine uses now.
+func (e *Engine) Files() ([]string, error) {
 	found := make(chan []string, 1)
-	err := e.Do("raftlog.tables", func(db *pebble.DB) error {
+	err := e.Do("raftlog.files", func(db *pebble.DB) error {
 		levels, err := db.SSTables()
-		var paths []string
+		paths := e.fs.appending.paths()
 		for _, level := range levels {
 			for _, t := range level {
 				paths = append(paths, e.fs.PathJoin(e.dir, fmt.Sprintf("%s.sst", t.BackingSSTNum)))
@@ -36,24 +38,28 @@ func (e *Engine) Tables() ([]string, error) {
 	return <-found, nil
 }
 
-// CheckTable reads all blocks of a table without the block cache, and checks them. Damage does not fail the engine. A
-// table that a compaction has removed in the meantime is no error. Errors: Corrupt, DriveFailed.
-func (e *Engine) CheckTable(path string) error {
-	err := e.Do("raftlog.checkTable", func(*pebble.DB) error { return e.checkBlocks(path) })
-	if err == nil || e.Err() != nil {
-		return errs.Wrap(errs.DriveFailed, "raftlog.checkTable", path, e.Err())
-	}
-	tables, terr := e.Tables()
-	for _, t := range tables {
-		if t == path && (errors.Is(err, os.ErrNotExist) || errs.Is(Classify(err), errs.Corrupt)) {
-			return errs.Wrap(errs.Corrupt, "raftlog.checkTable", path, err)
+// CheckFile reads one of Files from the disk, and checks it. Damage does not fail the engine. A file that the engine has
+// stopped using in the meantime is no error. Errors: Corrupt, DriveFailed.
+func (e *Engine) CheckFile(path string) error {
+	const op = "raftlog.checkFile"
+	err := e.Do(op, func(*pebble.DB) error {
+		if isTable(path) {
+			return e.checkBlocks(path)
 		}
+		return e.fs.appending.check(e.fs, path)
+	})
+	if err == nil || e.Err() != nil {
+		return errs.Wrap(errs.DriveFailed, op, path, e.Err())
 	}
-	return terr
+	files, listErr := e.Files()
+	if slices.Contains(files, path) && (errors.Is(err, os.ErrNotExist) || errs.Is(Classify(err), errs.Corrupt)) {
+		return errs.Wrap(errs.Corrupt, op, path, err)
+	}
+	return listErr
 }
 
 func (e *Engine) checkBlocks(path string) error {
-	f, err := e.fs.Open(path)
+	f, err := e.fs.Open(path, vfsx.Uncached{})
 	if err != nil {
 		return err
 	}
