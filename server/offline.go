@@ -3,11 +3,13 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/storage/aside"
 )
 
 // VerifyOffline opens a stopped store without network access and background workers, verifies it and closes it. It
@@ -19,7 +21,16 @@ func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.
 		return report, err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	return c.Checker.Verify(ctx, false, progress)
+	if report, err = c.Checker.Verify(ctx, false, progress); err != nil {
+		return report, err
+	}
+	_, _, err = c.Aside.Step(ctx)
+	for _, entry := range c.Aside.List() {
+		if entry.Reason == string(aside.Corrupt) {
+			report.Notes = append(report.Notes, fmt.Sprintf("cairn set corrupt metadata aside in %s when it opened that drive, now or earlier", entry.Path))
+		}
+	}
+	return report, err
 }
 
 // RecoverOffline plans or carries out the recovery of a stopped single-node store; see core.RecoverStopped.

@@ -16,8 +16,10 @@ import (
 	"cairn/server"
 	"cairn/server/config"
 	"cairn/server/core"
+	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/wait"
 )
 
 // cairn carries out a command line with all that is behind it but a server.
@@ -79,6 +81,24 @@ func TestVerifyMakesNothing(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestOfflineVerifyNamesTheMetadataThatItSetsAside(t *testing.T) {
+	cfg := config.Default()
+	cfg.DataDir, cfg.Zones = t.TempDir(), 3
+	c, err := core.Open(t.Context(), cfg, server.Env{})
+	testkit.Must(t, err)
+	drive := c.Controller.Drives()[2].Dir()
+	wait.Until(t, time.Minute, "the store is healthy", func() bool { return c.Status(t.Context()).Redundancy.Whole })
+	testkit.Must(t, c.Close())
+	manifests, _ := filepath.Glob(filepath.Join(drive, "state", "MANIFEST-*"))
+	for _, name := range manifests {
+		testkit.Must(t, os.Remove(name))
+	}
+	_, out, errOut := cairn(t, "verify", "--offline", "--data-dir", cfg.DataDir, "--zones", "3")
+	if want := filepath.Join(drive, "replaced-corrupt-"); !strings.Contains(out, want) {
+		t.Errorf("want the report to name %s, got\n%s%s", want, out, errOut)
 	}
 }
 

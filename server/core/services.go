@@ -57,7 +57,7 @@ func (c *Core) makeRecovery(m ranges) {
 	c.Checker = &checker.Checker{
 		Node: n, Meta: c.Meta, Chunks: c.Chunks, Objects: c.Objects, Damage: c.Repair.Damage, Findings: &c.found, Now: now,
 		Refers: m, Store: c.store, ReadSystem: lifecycleMeta{c: c}.system, RangeFrom: c.rangeFrom, EachRow: c.eachRow,
-		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status,
+		IsEmpty: c.holdsNothing, InHistory: c.inHistory, VerifyImport: c.Imports.Verify, Status: c.Status, NodeReports: c.looks,
 		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
@@ -90,7 +90,7 @@ func (c *Core) makeRelink(heldMax int) *repair.Relink {
 
 func (c *Core) makeMetadataCheck() *checker.MetadataCheck {
 	return checker.NewMetadataCheck(checker.MetadataCheckConfig{
-		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, NodeReports: c.looks, File: c.walkFile(metadataCheckName),
+		Checker: c.Checker, Keys: c.Keys, KeysMissing: c.keysMissing, LeadsSystem: c.leadsSystem, File: c.walkFile(metadataCheckName),
 	})
 }
 

@@ -28,7 +28,7 @@ type Progress struct {
 
 // String returns the progress in one line.
 func (p Progress) String() string {
-	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %d problems", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), p.Found)
+	text := fmt.Sprintf("%s: %d objects, %d shards, %s read, %s", p.Phase, p.Objects, p.Shards, Bytes(p.Bytes), count(int(p.Found), "problem"))
 	switch {
 	case p.SecondsLeft > 0:
 		return fmt.Sprintf("%s; %d%% done, about %s left", text, p.Percent, span(time.Duration(p.SecondsLeft)*time.Second))
@@ -134,8 +134,8 @@ func (r *Report) Print(w io.Writer) {
 	case r.Found == 0:
 		fmt.Fprintln(w, "verify   clean: all data, metadata and keys are complete, intact and in the right zones")
 	case r.Repaired > 0:
-		terminal.Fprintf(w, "verify   %d problems, %d of them repaired\n", r.Found, r.Repaired)
+		terminal.Fprintf(w, "verify   %s, %d of them repaired\n", count(int(r.Found), "problem"), r.Repaired)
 	default:
-		terminal.Fprintf(w, "verify   %d problems\n", r.Found)
+		terminal.Fprintf(w, "verify   %s\n", count(int(r.Found), "problem"))
 	}
 }

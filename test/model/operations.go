@@ -273,6 +273,7 @@ func roundOperations() []operation {
 		{name: "race-transition", feature: singleFaults, run: raceTransition},
 		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
+		{name: "rot-metadata", feature: singleFaults, run: rotMetadata},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 	}
 }

@@ -25,7 +25,7 @@ type verifyCmd struct {
 
 // Help is shown under the usage line.
 func (verifyCmd) Help() string {
-	return `Checks the whole store independently, from the drives and from the metadata. Every version of every object must have all its shards, in the right zones and with the right checksums. Every shard must belong to an object, and every metadata row must be readable from a quorum. The command changes nothing without --repair. 'cairn status' shows the damage that it found until it is repaired.
+	return `Checks the whole store independently, from the drives and from the metadata. Every version of every object must have all its shards, in the right zones and with the right checksums. Every shard must belong to an object, and every metadata row must be readable from a quorum. The command repairs nothing without --repair. 'cairn status' shows the damage that it found until it is repaired.
 
 Use the server's own flags or configuration file, so that the command finds the drives.
 

@@ -44,10 +44,10 @@ const FindingsBytes = 1 << 20
 const findingsMax = 50
 
 // isTracked reports whether status knows about a kind of problem without the checks: package repair remembers damaged
-// shards, and the state of drives and placement groups is in the topology.
+// shards, each node its damaged metadata files, and the state of drives and placement groups is in the topology.
 func isTracked(kind string) bool {
 	switch kind {
-	case verify.KindLost, verify.KindMissing, verify.KindCorrupt, verify.KindRepairing, verify.KindDrive, verify.KindZone, verify.KindUnreferenced, verify.KindWrongDrive:
+	case verify.KindLost, verify.KindMissing, verify.KindCorrupt, verify.KindRepairing, verify.KindDrive, verify.KindZone, verify.KindUnreferenced, verify.KindWrongDrive, verify.KindFile:
 		return true
 	}
 	return false

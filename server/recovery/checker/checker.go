@@ -54,6 +54,7 @@ type Checker struct {
 	InHistory    func(context.Context, storage.Owner) bool
 	IsEmpty      func(context.Context, *cluster.PG) bool
 	Status       func(context.Context) status.Status
+	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
 	VerifyImport func(context.Context, *status.Report)
 }
 
@@ -78,7 +79,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 		Topology: c.Controller.Topology, Renew: c.Controller.Renew, Meta: meta, Others: meta.checkSystem,
 		Now: c.Now, Progress: progress, BucketName: meta.bucketNames(ctx), Lead: meta.transferLeader,
 		Empty: func(pg *cluster.PG) bool { return c.IsEmpty(ctx, pg) }, Outgrown: plan.NeedReencoding, Keeps: c.Meta.Keeps,
-		Drives: c.drives(ctx), Checkpoint: c.Checkpoint,
+		Drives: c.drives(ctx), Checkpoint: c.Checkpoint, CheckFiles: c.checkFiles,
 	}
 	known, drives := c.Damage, repair.DrivesOf(c.Controller.Topology())
 	cfg.OnBad = func(owner storage.Owner, ref *metapb.ChunkRef, _, index int, drive storage.DriveID, err error) {

@@ -37,7 +37,6 @@ type MetadataCheckConfig struct {
 	Keys        *kms.Service
 	KeysMissing func() string // why this node cannot open the keys, or ""
 	LeadsSystem func() bool
-	NodeReports func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
 	File        walker.File
 }
 
@@ -158,7 +157,7 @@ func (s *throttledVerifier) Walk(ctx context.Context, at cluster.Pos, fn func(*r
 // latestFindings returns the findings of the latest check of any node.
 func (w *MetadataCheck) latestFindings(ctx context.Context) overview.FindingsReport {
 	var all []*overview.FindingsReport
-	for _, l := range w.NodeReports(ctx, w.Checker.Controller.Topology()) {
+	for _, l := range w.Checker.NodeReports(ctx, w.Checker.Controller.Topology()) {
 		all = append(all, l.Found)
 	}
 	return overview.MergeFindings(all)

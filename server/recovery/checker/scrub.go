@@ -48,7 +48,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	n, now := w.node, time.Now()
 	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
 	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early) && !n.Controller.MetadataRests()
-	// The scrubs of IntactReplicas find damage, too.
+	// The scrubs of IntactReplicas and Verify find damage, too.
 	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
 		if n.Controller.MetadataRests() { // a spin-up would count as work, and the pause after it would stop the disks again
 			n.Controller.WakeDrives(ctx, storage.WakeBackground)
@@ -86,7 +86,7 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 	if len(found) == 0 {
 		return nil
 	}
-	_ = n.recordDamage(nil) // now, because the other nodes may take an hour. Step reports a failure
+	_ = n.recordDamage(nil) // now, because the other nodes may take long. Step reports a failure
 	w.retryAt = time.Now().Add(recheckInterval)
 	// Another node may be about to discard its own store, so only replicas that were just read count.
 	intact, err := n.IntactReplicas(ctx)
@@ -106,28 +106,34 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 	return nil
 }
 
-// remoteScrubTimeout limits the time in which another node reads all of its metadata without a pause.
-const remoteScrubTimeout = time.Hour
-
 // IntactReplicas scrubs the metadata on all nodes now, and returns the replicas that run on undamaged drives. The
 // replicas of a node that does not respond are missing. Error: ctx's.
 func (n *Node) IntactReplicas(ctx context.Context) (map[cluster.ReplicaID]bool, error) {
+	intact, failed := n.scrubNodes(ctx)
+	for id, err := range failed {
+		n.Logger.Warn("cannot scrub metadata of another node", "peer", id, "err", err)
+	}
+	return intact, ctx.Err()
+}
+
+// scrubNodes has all nodes read their metadata without a pause.
+func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]bool, failed map[cluster.NodeID]error) {
 	var (
-		mu     sync.Mutex
-		wg     sync.WaitGroup
-		intact = map[cluster.ReplicaID]bool{}
+		mu sync.Mutex
+		wg sync.WaitGroup
 	)
+	intact, failed = map[cluster.ReplicaID]bool{}, map[cluster.NodeID]error{}
 	for id, peer := range n.Controller.Topology().Nodes {
 		if n.Peers == nil || id == n.Self || peer.State == cluster.NodeRemoved {
 			continue
 		}
 		wg.Go(func() {
 			ids, err := n.scrubMetadata(ctx, id)
-			if err != nil {
-				n.Logger.Warn("cannot scrub metadata of another node", "peer", id, "err", err)
-			}
 			mu.Lock()
 			defer mu.Unlock()
+			if err != nil {
+				failed[id] = err
+			}
 			for _, id := range ids {
 				intact[cluster.ReplicaID(id)] = true
 			}
@@ -138,8 +144,11 @@ func (n *Node) IntactReplicas(ctx context.Context) (map[cluster.ReplicaID]bool, 
 	for _, id := range here {
 		intact[id] = true
 	}
-	return intact, ctx.Err()
+	return intact, failed
 }
+
+// remoteScrubTimeout is long, because the time grows with the store. A connection notices a dead node much earlier.
+const remoteScrubTimeout = checkInterval
 
 func (n *Node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []string, err error) {
 	conn, err := n.Peers.Conn(id, rpc.Meta)
@@ -162,7 +171,7 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
 		problems = append(problems, status.Problem{
 			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
-			Detail: fmt.Sprintf("the scrub of node %s found a damaged table (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --output DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
+			Detail: fmt.Sprintf("the scrub of node %s found a damaged file (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --output DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
 		})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })

@@ -30,10 +30,13 @@ func Replicas(ctx context.Context, cfg Config) ([]status.Problem, error) {
 // identical, and every other replica that can be compared must match them. Problems are reported later, by
 // reportReplicas, because the contents of the other replicas determine whether a replica can be replaced.
 func (r *run) checkReplicas(ctx context.Context) error {
+	stop := r.repeatProgress(ctx)
 	all, err := r.cfg.Meta.Replicas(ctx)
+	stop()
 	if err != nil {
 		return err
 	}
+	r.reportUnreadFiles(all)
 	groups := map[cluster.GroupID][]Replica{}
 	for _, x := range all {
 		groups[x.Group] = append(groups[x.Group], x)

@@ -7,9 +7,10 @@
 //
 // # Steps
 //
-//  1. The replicas of every group are compared. Then every row of every range is read, from the
-//     first key to the last, in one consistent view each. The shards that rows require are added
-//     to a table of checksums (sums.go). Counters show how many rows there should be.
+//  1. The files of the metadata are checked, and the replicas of every group are compared. Then
+//     every row of every range is read, from the first key to the last, in one consistent view
+//     each. The shards that rows require are added to a table of checksums (sums.go). Counters
+//     show how many rows there should be.
 //  2. All drives are read at the same time, and all checksums of every live frame are verified. The
 //     intact frames are added to a second table. This step resumes (checkpoint.go).
 //  3. Where the tables differ, the chunks are suspect, and are examined one by one.
@@ -48,6 +49,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/retry"
 	"cairn/storage/walker"
 )
 
@@ -140,6 +142,9 @@ type Config struct {
 	Checkpoint walker.File                   // lets an interrupted verification resume; nil: it starts over
 	Progress   func(status.Progress)         // called at intervals, never concurrently; nil: not called
 
+	// CheckFiles has all nodes read their metadata files. It may be nil.
+	CheckFiles func(context.Context) FileCheck
+
 	// KnowsDamage reports whether the store knows of damaged shards. They may have been intact when an interrupted
 	// verification read them, so it then starts over. It may be nil.
 	KnowsDamage func() bool
@@ -182,6 +187,7 @@ const (
 	KindMetadata     = "metadata unreadable" // a row
 	KindRow          = "metadata wrong"      // a row contradicts itself or others
 	KindReplica      = "metadata replica"    // a replica cannot be read or differs
+	KindFile         = "metadata file"       // damaged on its drive, although its replicas may still work
 	KindDrive        = "drive not readable"  //
 	KindContent      = "content wrong"       // data does not match its ETag, or parity does not match its data
 	KindRowLost      = "metadata missing"    // a row, in all replicas
@@ -252,6 +258,7 @@ type run struct {
 	old     map[storage.PGID]bool
 	drives  map[storage.DriveID]int
 	scratch *scratch
+	files   FileCheck
 	away    error // why a range could not be read, unless it is damaged
 
 	newestMS       int64 // latest birth of a chunk that a row names
@@ -300,8 +307,8 @@ func (r *run) all(ctx context.Context) (err error) {
 		phase string
 		do    func(context.Context) error
 	}{
-		{"replicas", r.checkReplicas}, {"metadata", r.walk}, {"drives", r.scan}, {"comparing", r.compare},
-		{"placement groups", r.audit}, {"replicas", r.reportReplicas}, {"content", r.deep},
+		{"metadata files", r.checkFiles}, {"replicas", r.checkReplicas}, {"metadata", r.walk}, {"drives", r.scan},
+		{"comparing", r.compare}, {"placement groups", r.audit}, {"replicas", r.reportReplicas}, {"content", r.deep},
 	} {
 		r.setPhase(step.phase)
 		if err := step.do(ctx); err != nil {
@@ -316,6 +323,18 @@ func (r *run) setPhase(p string) {
 	r.phase, r.told = p, time.Time{}
 	r.mu.Unlock()
 	r.count(func(*counts) {})
+}
+
+// repeatProgress reports the progress every second until stop is called. It is for long calls that count nothing.
+func (r *run) repeatProgress(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for retry.Sleep(ctx, time.Second) {
+			r.count(func(*counts) {})
+		}
+	})
+	return func() { cancel(); wg.Wait() }
 }
 
 // progressEvery limits how often Progress is called.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"cairn/server/core"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
@@ -70,5 +71,28 @@ func TestKnownMetadataDamageIsCheckedAgainAtStart(t *testing.T) {
 		s.tune = func(t *core.Tuning) { t.ScrubMetadataAfter = time.Hour }
 		s.restart()
 		wait.Until(s.T, time.Minute, "an early scrub finds the drives intact", func() bool { return len(s.Checker.DamagedMetadata()) == 0 })
+	})
+}
+
+func TestVerifyFindsDamageBehindTheCache(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.fillTables()
+		s.wantClean() // from now on, the cache has the blocks
+		damage := func() {
+			s.damageTable(1, "state")
+			s.damageTable(2, "state")
+		}
+		damage()
+		for _, repair := range []bool{false, true} {
+			if r := s.verify(repair); r.Found != 2 || r.Repaired > 0 || r.Problems[0].Kind != verify.KindFile {
+				s.Errorf("verify finds %v, want a damaged file on each drive", r.Problems)
+			}
+		}
+		if faults := s.Status(s.Context()).Redundancy.Faults; len(faults) != 2 {
+			s.Errorf("status has the faults %v, want each of the two once", faults)
+		}
+		damage() // flips the bits back
+		s.wantClean()
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/server/core"
+	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
@@ -127,5 +128,33 @@ func TestMetadataScrubHealsANode(t *testing.T) {
 			return errors.Join(err, errors.New("the damaged store is not set aside"))
 		}
 		return coreAt(n).Aside.FreeDir(t.Context(), "", entries[0].Path)
+	})
+}
+
+// Reading the files takes longer than an ordinary call between nodes may.
+func TestVerifyFindsDamagedFileOfSlowNode(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := beginWithTables(t, time.Hour)
+		defer end(t, c)
+		damageLog(t, c.Nodes[1])
+		c.Nodes[1].FS().SetHook(func(op vfsx.Op, name string) error {
+			if (op == vfsx.OpRead || op == vfsx.OpOpen) && (strings.Contains(name, "MANIFEST") || strings.HasSuffix(name, ".log")) {
+				time.Sleep(4 * time.Second)
+			}
+			return nil
+		})
+		seconds := 0
+		r, err := coreAt(c.Nodes[0]).Verify(t.Context(), false, func(p status.Progress) {
+			if p.Phase == "metadata files" {
+				seconds++
+			}
+		})
+		if err != nil || r.Found != 1 || r.Problems[0].Kind != verify.KindFile || r.Problems[0].Unchecked {
+			t.Errorf("verify finds %v (%v), want the damaged file", r.Problems, err)
+		}
+		if seconds <= 30 {
+			t.Errorf("got %d reports of progress, want one in each of more than 30 seconds", seconds)
+		}
 	})
 }
