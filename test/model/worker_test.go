@@ -62,7 +62,7 @@ func work(t *testing.T, dir string) {
 			if reported.Swap(false) {
 				continue
 			}
-			if waits := stalledGoroutines(); waits != "" {
+			if waits := lastingStall(); waits != "" {
 				if serverLog != nil { // the holder of the mutex may be any of them
 					_ = pprof.Lookup("goroutine").WriteTo(serverLog, 2)
 				}
@@ -85,6 +85,18 @@ func work(t *testing.T, dir string) {
 		})
 		os.Exit(0)
 	})
+}
+
+// lastingStall returns stalledGoroutines if that stays the same. One sample can miss the holder of a mutex, because a
+// goroutine leaves its bubble while it helps the garbage collector.
+func lastingStall() string {
+	waits := stalledGoroutines()
+	if waits != "" {
+		if time.Sleep(2 * time.Second); stalledGoroutines() != waits {
+			return ""
+		}
+	}
+	return waits
 }
 
 // stalledGoroutines returns "" unless all goroutines of the bubble are blocked, and some of them by a mutex. Then it
