@@ -191,8 +191,8 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 			})
 		}
 		rotations := 0
+		own := rand.New(rand.NewPCG(rnd.Uint64(), 2))
 		running.Go(func() {
-			own := rand.New(rand.NewPCG(rnd.Uint64(), 2))
 			for ctx.Err() == nil {
 				ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 				if _, err := k.any(own).Keys.Rotate(ctx, ids[own.IntN(len(ids))]); err == nil {
