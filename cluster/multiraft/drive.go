@@ -35,6 +35,7 @@ type driveStore struct {
 
 	damage atomic.Pointer[[]Damage] // found by the latest complete scrub
 
+	opening  sync.Mutex // lets fail read log and state while they are being opened
 	noteOnce sync.Once
 	failOnce sync.Once
 	failed   chan struct{}
@@ -95,22 +96,28 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 	ds.mu.replicas = map[cluster.GroupID]*replica{}
 	ds.mu.lost = map[cluster.GroupID]lostReplica{}
 	ds.mu.held = map[cluster.GroupID]record{}
-	err := ds.openOrReplace("raftlog", func(dir string) (err error) {
-		ds.log, err = raftlog.Open(raftlog.Options{
+	err := ds.openOrReplace("raftlog", func(dir string) error {
+		log, err := raftlog.Open(raftlog.Options{
 			FS: d.FS, Dir: dir, MemTableBytes: h.cfg.LogMemTableBytes, Cache: h.cfg.Cache, FileCache: h.fileCache,
 			Compactions: h.compactions, Logger: h.driveLogger(d), Check: d.Check, Rotating: d.Rotating, Space: d.Space,
 			OnFail: func(err error) { ds.failStore("raftlog", err) },
 		})
+		ds.opening.Lock()
+		defer ds.opening.Unlock()
+		ds.log = log
 		return err
 	})
 	if err == nil {
-		err = ds.openOrReplace("state", func(dir string) (err error) {
-			ds.state, err = raftlog.OpenEngine(raftlog.EngineOptions{
+		err = ds.openOrReplace("state", func(dir string) error {
+			state, err := raftlog.OpenEngine(raftlog.EngineOptions{
 				FS: d.FS, Dir: dir, DisableWAL: true, MemTableBytes: h.cfg.StateMemTableBytes, BloomBits: 10, TableBounds: h.cfg.TableBounds,
 				Cache: h.cfg.Cache, FileCache: h.fileCache,
 				Compactions: h.compactions, Logger: h.driveLogger(d),
 				OnFail: func(err error) { ds.failStore("state", err) },
 			})
+			ds.opening.Lock()
+			defer ds.opening.Unlock()
+			ds.state = state
 			return err
 		})
 	}
@@ -297,12 +304,14 @@ func (ds *driveStore) fail(err error) {
 		close(ds.failed)
 		err = raftlog.Classify(err)
 		ds.h.driveLogger(ds.d).Error("drive failed, stopping its metadata replicas", "dir", ds.d.Dir, "err", err)
+		ds.opening.Lock()
 		if ds.log != nil {
 			ds.log.Fail(err)
 		}
 		if ds.state != nil {
 			ds.state.Fail(err)
 		}
+		ds.opening.Unlock()
 		groups := ds.cutAll(err)
 		if ds.d.Fail != nil {
 			go ds.d.Fail(err) // it may call the host, even while the host is closing
