@@ -20,7 +20,7 @@ type Damage struct {
 }
 
 // Scrub reads all files of the log and state of a drive from its disk. Damaged then returns the stores in which a
-// checksum is wrong. It changes nothing, so the replicas continue. It calls rest after each file. Error: ctx's.
+// file is wrong or unreadable. It changes nothing, so the replicas continue. It calls rest after each file. Error: ctx's.
 func (h *Host) Scrub(ctx context.Context, drive storage.DriveID, rest func()) error {
 	for _, ds := range h.openDrives() {
 		if ds.d.ID == drive {
@@ -73,6 +73,7 @@ func (h *Host) Scrubbed() map[storage.DriveID]bool {
 
 // scrub checks both stores of a drive, and records the result for Damaged. complete is false if it was interrupted.
 func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, complete bool) {
+	before := ds.damage.Load()
 	complete = true
 	for _, store := range []*raftlog.Engine{ds.state, ds.log.Engine()} {
 		if err := ds.scrubStore(ctx, store, rest); errs.Is(err, errs.Corrupt) {
@@ -81,13 +82,15 @@ func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, c
 			complete = false
 		}
 	}
-	if complete {
+	if complete && len(found) > 0 {
 		ds.damage.Store(&found)
+	} else if complete {
+		ds.damage.CompareAndSwap(before, &found) // a faster scrub may have found newer damage
 	}
 	return found, complete
 }
 
-// scrubStore checks one store. An error of the drive fails the store, as it does in any other read.
+// scrubStore checks one store.
 func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, rest func()) error {
 	closed := errs.New(errs.Closed, "multiraft.scrub", ds.d.Dir, "the drive was closed")
 	if !ds.users.Enter() {

@@ -45,13 +45,14 @@ func (a *appendFiles) check(fs vfs.FS, path string) error {
 	if want.bytes == 0 {
 		return nil
 	}
-	f, err := fs.Open(path, vfsx.Uncached{Bytes: want.bytes})
+	f, err := fs.Open(path, vfsx.Uncached{})
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	sum := crc32.New(castagnoli)
-	n, err := io.Copy(sum, io.NewSectionReader(f, 0, want.bytes))
+	n, err := io.Copy(sum, io.LimitReader(f, want.bytes))
+	_, _ = io.Copy(io.Discard, f) // caches the rest again, or appends to a prefilled WAL would wait for reads
 	if err == nil && want != (prefixSum{n, sum.Sum32()}) {
 		return errs.New(errs.Corrupt, "", "", "the file differs from what was written")
 	}

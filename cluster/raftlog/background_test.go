@@ -112,8 +112,8 @@ func TestOnlyALogThatWasNotClosedNeedsAReplay(t *testing.T) {
 	fs := vfsx.NewMem()
 	want := func(when string, fs *vfsx.Mem, replay bool) {
 		t.Helper()
-		if got, err := checkWAL(fs, "store"); got != replay || err != nil {
-			t.Errorf("%s, checkWAL returns %t, %v, want %t", when, got, err, replay)
+		if got, err := needsFlushWAL(fs, "store"); got != replay || err != nil {
+			t.Errorf("%s, needsFlushWAL returns %t, %v, want %t", when, got, err, replay)
 		}
 	}
 	want("for a new store", fs, false)

@@ -77,13 +77,13 @@ type Engine struct {
 	err    error         // why; valid once failed is closed
 }
 
-// flushWAL moves the records of a store's WAL into tables. It must precede OpenEngine after a crash.
+// flushWAL checks a store's WAL, and moves its records into tables. It must precede OpenEngine after a crash.
 //
 // If pebble.Open fails, it frees its caches without waiting for its goroutines, which then end the process. So none may
 // start before it has succeeded. Compactions wait for their scheduler, but only an option keeps Pebble from collecting
 // the statistics of the tables that it has just flushed.
 func flushWAL(o EngineOptions) error {
-	o.idle = true
+	o.idle, o.FS = true, walCheckFS{o.FS}
 	e, err := OpenEngine(o)
 	if err != nil {
 		return err
@@ -114,6 +114,9 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	e.sched = o.Compactions.forDB()
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)
+	}
+	if err := checkMarkers(e.fs, o.Dir); err != nil {
+		return nil, errs.Wrap(errs.KindOf(Classify(err)), "raftlog.open", o.Dir, err)
 	}
 	po := e.pebbleOptions(o)
 

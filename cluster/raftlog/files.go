@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -18,12 +19,13 @@ import (
 // Engine returns the engine of the store.
 func (s *Store) Engine() *Engine { return s.e }
 
-// Files returns the paths of the manifest, the WAL and the tables that the engine uses now.
+// Files returns the paths of the manifest, the WAL and the tables that the engine uses now. Its directory stands for
+// the markers, which are only names.
 func (e *Engine) Files() ([]string, error) {
 	found := make(chan []string, 1)
 	err := e.Do("raftlog.files", func(db *pebble.DB) error {
 		levels, err := db.SSTables()
-		paths := e.fs.appending.paths()
+		paths := append(e.fs.appending.paths(), e.dir)
 		for _, level := range levels {
 			for _, t := range level {
 				paths = append(paths, e.fs.PathJoin(e.dir, fmt.Sprintf("%s.sst", t.BackingSSTNum)))
@@ -38,28 +40,51 @@ func (e *Engine) Files() ([]string, error) {
 	return <-found, nil
 }
 
-// CheckFile reads one of Files from the disk, and checks it. Damage does not fail the engine. A file that the engine has
-// stopped using in the meantime is no error. Errors: Corrupt, DriveFailed.
+// CheckFile reads one of Files from the disk. A file that is wrong, missing or unreadable is Corrupt, unless the engine
+// has stopped using it in the meantime. The check bypasses guardFS, so that the engine continues: it may have the only
+// copy in memory. DriveFailed means that the engine has failed.
 func (e *Engine) CheckFile(path string) error {
 	const op = "raftlog.checkFile"
-	err := e.Do(op, func(*pebble.DB) error {
-		if isTable(path) {
-			return e.checkBlocks(path)
-		}
-		return e.fs.appending.check(e.fs, path)
-	})
+	err := e.Do(op, func(*pebble.DB) error { return e.fs.outlast(func() error { return e.checkFile(path) }) })
 	if err == nil || e.Err() != nil {
 		return errs.Wrap(errs.DriveFailed, op, path, e.Err())
 	}
 	files, listErr := e.Files()
-	if slices.Contains(files, path) && (errors.Is(err, os.ErrNotExist) || errs.Is(Classify(err), errs.Corrupt)) {
-		return errs.Wrap(errs.Corrupt, op, path, err)
+	if slices.Contains(files, path) {
+		return errs.Wrap(errs.Corrupt, "", path, err)
 	}
 	return listErr
 }
 
+func (e *Engine) checkFile(path string) error {
+	switch {
+	case isTable(path):
+		return e.checkBlocks(path)
+	case path != e.dir:
+		return e.fs.appending.check(e.fs.FS, path)
+	case checkMarkers(e.fs.FS, path) == nil:
+		return nil
+	}
+	return checkMarkers(e.fs.FS, path) // a listing can miss a marker that is just being replaced
+}
+
+// checkMarkers checks that a store with tables has the files that name its manifest and format. Otherwise, Pebble would
+// create a new store there, and delete the tables. Errors: Corrupt, or that of fs.
+func checkMarkers(fs vfs.FS, dir string) error {
+	names, err := fs.List(dir)
+	if err != nil || !slices.ContainsFunc(names, isTable) {
+		return err
+	}
+	for _, marker := range []string{"marker.manifest.", "marker.format-version."} {
+		if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, marker) }) {
+			return errs.Newf(errs.Corrupt, "", "", "the file %s* is missing", marker)
+		}
+	}
+	return nil
+}
+
 func (e *Engine) checkBlocks(path string) error {
-	f, err := e.fs.Open(path, vfsx.Uncached{})
+	f, err := e.fs.FS.Open(path, vfsx.Uncached{})
 	if err != nil {
 		return err
 	}

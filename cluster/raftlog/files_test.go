@@ -4,13 +4,17 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/hashicorp/raft"
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/wait"
 )
 
 func checkFiles(e *Engine) error {
@@ -64,5 +68,76 @@ func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
 	}
 	if err = errors.Join(err, <-written, checkFiles(e)); err != nil {
 		t.Errorf("got %v, want no damage", err)
+	}
+}
+
+func TestUnreadableFileIsDamageAndStopsNothing(t *testing.T) {
+	fs := vfsx.NewMem()
+	s := open(t, fs, Options{})
+	defer closeStore(t, s)
+	v := view(t, s, "a")
+	store(t, v, 1, 5, 1)
+	fs.SetHook(func(op vfsx.Op, path string) error {
+		if op == vfsx.OpRead && strings.HasSuffix(path, ".log") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if err := checkFiles(s.e); !errs.Is(err, errs.Corrupt) {
+		t.Errorf("got %v, want Corrupt", err)
+	}
+	store(t, v, 6, 10, 1)
+}
+
+// Each file of a running store is damaged in turn. Either the check finds that, or the store starts again with all its
+// entries. A start that fails must keep the tables.
+func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
+	for _, remove := range []bool{false, true} {
+		for i, more := 0, true; more; i++ {
+			fs := vfsx.NewMem()
+			s := open(t, fs, Options{})
+			v, dir := view(t, s, "a"), s.e.dir
+			for index := uint64(1); index <= 10; index++ {
+				if store(t, v, index, index, 1); index == 5 {
+					testkit.Must(t, s.e.DB().Flush())
+				}
+			}
+			s.e.DB().TestOnlyWaitForCleaning()
+			wait.Until(t, time.Minute, "Pebble has read the new table", func() bool {
+				m := s.e.DB().Metrics().Table
+				return m.InitialStatsCollectionComplete && m.PendingStatsCollectionCount == 0
+			})
+			names, err := fs.List(dir)
+			testkit.Must(t, err)
+			slices.Sort(names)
+			path := fs.PathJoin(dir, names[i])
+			if more = i+1 < len(names); remove {
+				testkit.Must(t, fs.Remove(path))
+			} else {
+				_ = fs.XorByte(path, 0, 1) // some files are empty
+			}
+			found, killed := checkFiles(s.e), fs.KillClone()
+			_ = s.Close() // the clone is what counts
+			if found != nil && !isMarker(names[i]) {
+				continue
+			}
+			s, err = Open(Options{FS: killed, Dir: dir})
+			if found != nil {
+				if left, _ := killed.List(dir); !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(left, isTable) {
+					t.Fatalf("without %s, the start returns %v and leaves %v, want Corrupt and the table", path, err, left)
+				}
+				continue
+			}
+			if err != nil {
+				t.Fatalf("the check accepts the damage of %s, but the start fails with %v", path, err)
+			}
+			v = view(t, s, "a")
+			for index := uint64(1); index <= 10; index++ {
+				if err := v.GetLog(index, new(raft.Log)); err != nil {
+					t.Errorf("after the damage of %s, want entry %d, got %v", path, index, err)
+				}
+			}
+			closeStore(t, s)
+		}
 	}
 }

@@ -171,6 +171,10 @@ var errAbandoned = errors.New("the store has failed")
 // Open fails once the engine has failed, because the name may then belong to a new store in the same directory. Pebble
 // would take that store's table for its own, and panic. The check comes last, because the call may take long.
 func (g *guardFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if !g.armed.Load() && strings.HasPrefix(g.PathBase(name), "OPTIONS-") {
+		// Pebble only compares options that cairn never changes, so damage of this file must not cost a replica.
+		return vfs.NewMemFile(nil), nil
+	}
 	f, err := g.open(g.look, func() (vfs.File, error) { return g.FS.Open(name, opts...) })
 	if err == nil && g.e.Err() != nil {
 		_ = f.Close() // nothing was written

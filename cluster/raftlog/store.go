@@ -79,7 +79,7 @@ func Open(o Options) (*Store, error) {
 		closing: make(chan struct{}),
 		stopped: make(chan struct{}),
 	}
-	unflushed, err := checkWAL(o.FS, o.Dir)
+	unflushed, err := needsFlushWAL(o.FS, o.Dir)
 	if err != nil {
 		return nil, err
 	}

@@ -37,9 +37,42 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// checkWAL checks the WALs of a store that is not open for damage. It also reports whether they may contain records
-// that no table has yet. Errors: Corrupt, DriveFailed.
-func checkWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
+// walCheckFS checks each WAL that Pebble opens to replay it. Damage of the others does no harm: their records are in
+// tables, and the files only wait to be recycled.
+type walCheckFS struct{ vfs.FS }
+
+func (fs walCheckFS) Unwrap() vfs.FS { return fs.FS }
+
+func (fs walCheckFS) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if num, ok := walNumber(fs.PathBase(path)); ok {
+		if _, err := checkWAL(fs.FS, path, num); err != nil {
+			return nil, err
+		}
+	}
+	return fs.FS.Open(path, opts...)
+}
+
+func walNumber(name string) (uint64, bool) {
+	base, ok := strings.CutSuffix(name, ".log")
+	num, err := strconv.ParseUint(base, 10, 64)
+	return num, ok && err == nil
+}
+
+// checkWAL checks a WAL that is not being written. For closedEmpty, see walClosedEmpty. Errors: Corrupt, or that of fs.
+func checkWAL(fs vfs.FS, path string, num uint64) (closedEmpty bool, err error) {
+	b, err := readFile(fs, path)
+	if err != nil {
+		return false, err
+	}
+	if end, next := walDamage(b, uint32(num)); next >= 0 {
+		return false, errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next))
+	}
+	return walClosedEmpty(b, uint32(num)), nil
+}
+
+// needsFlushWAL reports whether the WALs of a store that is not open may be damaged, or contain records that no table
+// has yet. Error: DriveFailed.
+func needsFlushWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil // a new store
@@ -49,24 +82,16 @@ func checkWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
 	}
 	var newest uint64
 	for _, n := range names {
-		base, ok := strings.CutSuffix(n, ".log")
+		num, ok := walNumber(n)
 		if !ok {
 			continue
 		}
-		num, err := strconv.ParseUint(base, 10, 64)
+		closedEmpty, err := checkWAL(fs, fs.PathJoin(dir, n), num)
 		if err != nil {
-			continue
-		}
-		path := fs.PathJoin(dir, n)
-		b, err := readFile(fs, path)
-		if err != nil {
-			return false, errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", path, err)
-		}
-		if end, next := walDamage(b, uint32(num)); next >= 0 {
-			return false, errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next))
+			return true, nil // walCheckFS returns the error if it matters
 		}
 		if num >= newest {
-			newest, unflushed = num, !walClosedEmpty(b, uint32(num))
+			newest, unflushed = num, !closedEmpty
 		}
 	}
 	return unflushed, nil

@@ -91,6 +91,4 @@ func retryInterrupted(fn func() error) error {
 }
 
 // Uncached is an option of Open that drops the file's pages from the page cache, so that a check reads the medium.
-type Uncached struct {
-	Bytes int64 // from the beginning; 0: all
-}
+type Uncached struct{}

@@ -45,9 +45,9 @@ func (f *osFile) Forget(off, n int64) {
 }
 
 // Apply implements vfs.OpenOption.
-func (u Uncached) Apply(f vfs.File) {
+func (Uncached) Apply(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
-		_ = unix.Fadvise(int(fd), 0, u.Bytes, unix.FADV_DONTNEED) // this is only advice
+		_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // this is only advice
 	}
 }
 
