@@ -54,6 +54,10 @@ type identityJSON struct {
 	Era     uint64 `json:"era,omitempty"`
 }
 
+func (id Identity) toJSON() identityJSON {
+	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era}
+}
+
 // State is the state of a directory, as found by Inspect.
 type State int
 
@@ -158,7 +162,7 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 // replaced, the Drive concludes that it was removed.
 func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
 	const op = "drive.identity"
-	b, err := json.MarshalIndent(identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era}, "", "  ")
+	b, err := json.MarshalIndent(id.toJSON(), "", "  ")
 	if err != nil {
 		return errs.Wrap(errs.Other, op, dir, err)
 	}
@@ -202,4 +206,15 @@ func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
 // extentPath returns the path of an extent.
 func (d *Drive) extentPath(number uint32) string {
 	return d.fs.PathJoin(d.dir, extentsName, extent.Name(number))
+}
+
+// CheckIdentity checks that drive.json still has what the drive was opened with. The error of a damaged file is Corrupt,
+// and has the right contents.
+func (d *Drive) CheckIdentity() error {
+	got, err := ReadIdentity(d.fs, d.dir)
+	if err == nil && got == d.Identity() || err != nil && !errs.Is(err, errs.Corrupt) {
+		return err
+	}
+	text, _ := json.Marshal(d.identity.toJSON()) // it has only strings and numbers
+	return errs.Newf(errs.Corrupt, "", "", "%s is damaged, so the drive may not open again. Stop the server, and replace the file's text with %s", identityName, text)
 }

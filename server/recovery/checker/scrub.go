@@ -87,7 +87,6 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 		return nil
 	}
 	_ = n.recordDamage(nil) // now, because the other nodes may take long. Step reports a failure
-	w.retryAt = time.Now().Add(recheckInterval)
 	// Another node may be about to discard its own store, so only replicas that were just read count.
 	intact, err := n.IntactReplicas(ctx)
 	if err != nil {
@@ -100,6 +99,7 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 			w.replaced = append(w.replaced, d.Drive)
 			continue
 		}
+		w.retryAt = time.Now().Add(recheckInterval)
 		// The rest of the store is still readable, and may be the only copy.
 		n.Logger.Error("metadata damaged, and too few intact replicas are available to replace it: back up the metadata, and bring back missing drives", "drive", d.Drive.Short(), "err", d.Err)
 	}
@@ -171,7 +171,7 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
 		problems = append(problems, status.Problem{
 			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
-			Detail: fmt.Sprintf("the scrub of node %s found a damaged file (%v). cairn replaces it when enough other replicas are intact. If this message stays, run 'cairn backup metadata --output DIRECTORY' before you restart a node, and bring back missing drives", n.Self, d.Err),
+			Detail: fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures.md", n.Self, d.Err),
 		})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })

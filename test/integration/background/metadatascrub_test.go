@@ -1,7 +1,11 @@
 package background
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,6 +14,8 @@ import (
 	"cairn/server/status"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -93,6 +99,45 @@ func TestVerifyFindsDamageBehindTheCache(t *testing.T) {
 			s.Errorf("status has the faults %v, want each of the two once", faults)
 		}
 		damage() // flips the bits back
+		s.wantClean()
+	})
+}
+
+func TestSlowScrubKeepsNewerFindings(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.fillTables()
+		var scrubs sync.WaitGroup
+		for id := range s.Groups.Scrubbed() {
+			scrubs.Go(func() { _ = s.Groups.Scrub(s.Context(), id, func() { time.Sleep(2 * time.Second) }) })
+		}
+		time.Sleep(time.Second) // they have read the manifest
+		names, err := s.fs.List(driveDir(1) + "/state")
+		testkit.Must(s.T, err)
+		manifest := slices.Max(slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "MANIFEST") }))
+		testkit.Must(s.T, s.fs.XorByte(driveDir(1)+"/state/"+manifest, 30, 1)) // in the header, if it is encrypted
+		r := s.verify(false)
+		scrubs.Wait()
+		if known := s.Checker.DamagedMetadata(); r.Found != 1 || len(known) != 1 {
+			s.Errorf("verify finds %v, and status has %v, want the manifest in both", r.Problems, known)
+		}
+	})
+}
+
+func TestVerifyFindsDamagedDriveIdentity(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		path := driveDir(1) + "/drive.json"
+		testkit.Must(s.T, s.fs.XorByte(path, 22, 1))
+		r := s.verify(false)
+		text := regexp.MustCompile(`\{".*"[^"]*?\}`).FindString(fmt.Sprint(r.Problems))
+		if r.Found != 1 || text == "" {
+			s.Fatalf("verify finds %v, want the file with its right text", r.Problems)
+		}
+		s.close()
+		testkit.Must(s.T, vfsx.ReplaceFile(s.fs, path, []byte(text)))
+		s.mustOpen()
+		s.waitHealthy(2)
 		s.wantClean()
 	})
 }
