@@ -31,10 +31,11 @@ func isAppendFile(base string) bool {
 	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-")
 }
 
+// paths returns the manifest first, because a damaged WAL is flushed into it.
 func (a *appendFiles) paths() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return slices.Sorted(maps.Keys(a.synced))
+	return slices.SortedFunc(maps.Keys(a.synced), func(x, y string) int { return strings.Compare(y, x) })
 }
 
 // check compares a file with the bytes that were synced. Errors: Corrupt, or that of fs.

@@ -1,7 +1,9 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"syscall"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/hashicorp/raft"
 
 	"cairn/storage/errs"
@@ -25,14 +28,14 @@ func checkFiles(e *Engine) error {
 	return err
 }
 
-func TestCheckFileFindsDamageOfEachKindOfFile(t *testing.T) {
-	for _, kind := range []string{".sst", ".log", "MANIFEST-"} {
+func TestCheckFileFindsDamagedTablesAndManifests(t *testing.T) {
+	for _, kind := range []string{".sst", "MANIFEST-"} {
 		t.Run(kind, func(t *testing.T) {
 			fs := vfsx.NewMem()
 			e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
 			testkit.Must(t, err)
 			defer e.Close()
-			for i := range byte(4) { // the last WAL is a recycled one
+			for i := range byte(4) {
 				testkit.Must(t, e.DB().Flush())
 				testkit.Must(t, e.DB().Set([]byte{i}, make([]byte, 100), pebble.Sync))
 			}
@@ -52,7 +55,8 @@ func TestCheckFileFindsDamageOfEachKindOfFile(t *testing.T) {
 
 // A false finding would make the scrub discard an intact store.
 func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
-	e, err := OpenEngine(EngineOptions{FS: prefillFS{FS: vfsx.OS()}, Dir: t.TempDir(), MemTableBytes: 256 << 10})
+	var log bytes.Buffer
+	e, err := OpenEngine(EngineOptions{Logger: slog.New(slog.NewTextHandler(&log, nil)), FS: prefillFS{FS: vfsx.OS()}, Dir: t.TempDir(), MemTableBytes: 256 << 10})
 	testkit.Must(t, err)
 	defer e.Close()
 	written := make(chan error, 1)
@@ -66,8 +70,8 @@ func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
 	for len(written) == 0 && err == nil {
 		err = checkFiles(e)
 	}
-	if err = errors.Join(err, <-written, checkFiles(e)); err != nil {
-		t.Errorf("got %v, want no damage", err)
+	if err = errors.Join(err, <-written, checkFiles(e)); err != nil || log.Len() > 0 {
+		t.Errorf("got %v and the log %q, want no damage", err, &log)
 	}
 }
 
@@ -78,7 +82,7 @@ func TestUnreadableFileIsDamageAndStopsNothing(t *testing.T) {
 	v := view(t, s, "a")
 	store(t, v, 1, 5, 1)
 	fs.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpRead && strings.HasSuffix(path, ".log") {
+		if op == vfsx.OpRead && strings.Contains(path, "MANIFEST") {
 			return syscall.EIO
 		}
 		return nil
@@ -98,7 +102,7 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 			s := open(t, fs, Options{})
 			v, dir := view(t, s, "a"), s.e.dir
 			for index := uint64(1); index <= 10; index++ {
-				if store(t, v, index, index, 1); index == 5 {
+				if store(t, v, index, index, 1); index == 3 || index == 6 { // the second flush recycles a WAL
 					testkit.Must(t, s.e.DB().Flush())
 				}
 			}
@@ -118,7 +122,7 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 			}
 			found, killed := checkFiles(s.e), fs.KillClone()
 			_ = s.Close() // the clone is what counts
-			if found != nil && !isMarker(names[i]) {
+			if found != nil && (isTable(path) || strings.Contains(path, "MANIFEST")) {
 				continue
 			}
 			s, err = Open(Options{FS: killed, Dir: dir})
@@ -138,6 +142,52 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 				}
 			}
 			closeStore(t, s)
+		}
+	}
+}
+
+func TestDamagedManifestNeverShortensTheLog(t *testing.T) {
+	const entries = 8
+	fs := vfsx.NewMem()
+	s := open(t, fs, Options{})
+	v, dir := view(t, s, "a"), s.e.dir
+	for index := range uint64(entries) {
+		store(t, v, index+1, index+1, 1)
+		testkit.Must(t, s.e.DB().Flush())
+	}
+	manifest := slices.Max(s.e.fs.appending.paths())
+	closeStore(t, s)
+	info, err := fs.Stat(manifest)
+	testkit.Must(t, err)
+	for offset := int64(0); offset < info.Size(); offset += 7 {
+		damaged := fs.KillClone()
+		testkit.Must(t, damaged.XorByte(manifest, offset, 1))
+		s, err := Open(Options{FS: damaged, Dir: dir})
+		if errs.Is(err, errs.Corrupt) {
+			continue
+		}
+		testkit.Must(t, err)
+		if last, err := view(t, s, "a").LastIndex(); last != entries {
+			t.Errorf("with damage at %d, the log ends at %d (%v), want %d or Corrupt", offset, last, err, entries)
+		}
+		closeStore(t, s)
+	}
+}
+
+func TestIntactOrTornManifestIsAccepted(t *testing.T) {
+	for left := range 2 * manifestHeader { // in the first block, after the first record
+		var text bytes.Buffer
+		w := record.NewWriter(&text)
+		for _, size := range []int{walBlock - manifestHeader - left, 10, 2 * walBlock} {
+			_, err := w.WriteRecord(make([]byte, size))
+			testkit.Must(t, err)
+		}
+		testkit.Must(t, w.Close())
+		b, fs := text.Bytes(), vfsx.NewMem()
+		for range 2 {
+			testkit.Must(t, vfsx.ReplaceFile(fs, "/MANIFEST-1", b))
+			testkit.Must(t, checkManifest(fs, "/MANIFEST-1"))
+			b[walBlock+1000]++ // in the last record
 		}
 	}
 }

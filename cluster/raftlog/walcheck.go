@@ -149,8 +149,15 @@ func walChunk(b []byte, off int, num uint32) int {
 	case t < walFull || t >= walChunkTypesEnd:
 		return 0
 	}
-	n := header + int(binary.LittleEndian.Uint16(b[off+4:]))
-	if off%walBlock+n > walBlock || off+n > len(b) || binary.LittleEndian.Uint32(b[off+7:]) != num {
+	if binary.LittleEndian.Uint32(b[off+7:]) != num {
+		return 0
+	}
+	return checkedChunk(b, off, header+int(binary.LittleEndian.Uint16(b[off+4:])))
+}
+
+// checkedChunk returns n if the n bytes at off are within a block and match their checksum, and otherwise 0.
+func checkedChunk(b []byte, off, n int) int {
+	if off%walBlock+n > walBlock || off+n > len(b) {
 		return 0
 	}
 	c := crc32.Checksum(b[off+6:off+n], castagnoli)

@@ -9,7 +9,6 @@ import (
 	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/errs"
 	"cairn/storage/walker"
 )
 
@@ -63,12 +62,8 @@ func (r *run) reportDrive(id storage.DriveID, err error) {
 	known := r.partial[id]
 	r.partial[id] = true
 	r.mu.Unlock()
-	detail := err.Error() + "; the rest of the drive was not checked. Bring it back and verify again"
-	if errs.Is(err, errs.Corrupt) { // the drive is present
-		detail = err.Error() + ". Verify again after the repair"
-	}
 	if !known {
-		r.problem(r.on(status.Problem{Kind: KindDrive, Detail: detail}, id))
+		r.problem(r.on(status.Problem{Kind: KindDrive, Detail: err.Error() + "; the rest of the drive was not checked. Bring it back and verify again"}, id))
 	}
 }
 
