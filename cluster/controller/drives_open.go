@@ -322,7 +322,7 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
-		Space: d.Space, Pair: ld.cfg.isPair(),
+		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.CheckIdentity,
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err

@@ -11,7 +11,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// Damage is a store of a drive that has a corrupt file.
+// Damage is a corrupt file in a store of a drive, or the error of Drive.CheckIdentity.
 type Damage struct {
 	Drive storage.DriveID
 	Err   error
@@ -20,7 +20,8 @@ type Damage struct {
 }
 
 // Scrub reads all files of the log and state of a drive from its disk. Damaged then returns the stores in which a
-// file is wrong or unreadable. It changes nothing, so the replicas continue. It calls rest after each file. Error: ctx's.
+// file is wrong or unreadable. It changes nothing, so the replicas continue. It calls rest after each file. Error:
+// ctx's.
 func (h *Host) Scrub(ctx context.Context, drive storage.DriveID, rest func()) error {
 	for _, ds := range h.openDrives() {
 		if ds.d.ID == drive {
@@ -82,6 +83,11 @@ func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, c
 			complete = false
 		}
 	}
+	if ds.d.CheckIdentity != nil {
+		if err := ds.call(ds.d.CheckIdentity); err != nil && ds.state.Err() == nil {
+			found = append(found, Damage{Drive: ds.d.ID, Err: err})
+		}
+	}
 	if complete && len(found) > 0 {
 		ds.damage.Store(&found)
 	} else if complete {
@@ -111,6 +117,9 @@ func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, res
 	}
 	return cmp.Or(err, ctx.Err())
 }
+
+// InStore reports whether the damage is in a store, so that Discard may be called.
+func (d Damage) InStore() bool { return d.store != nil }
 
 // Discard gives up the damaged store, as if a read had found the damage: its drive fails (Drive.Fail), and the next
 // AddDrive sets the store aside. Call it only if all groups of the drive can continue without it.

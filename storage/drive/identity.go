@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
 	"cairn/storage"
@@ -171,9 +174,9 @@ func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
 
 // ReadIdentity reads drive.json. Errors: NotFound, whose detail states whether the directory or only the file is
 // missing; Corrupt; InvalidArgument if a newer version formatted the drive.
-func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
+func ReadIdentity(fs vfsx.FS, dir string, opts ...vfs.OpenOption) (Identity, error) {
 	const op = "drive.identity"
-	f, err := fs.Open(fs.PathJoin(dir, identityName))
+	f, err := fs.Open(fs.PathJoin(dir, identityName), opts...)
 	if errors.Is(err, os.ErrNotExist) {
 		detail := "not a drive: no " + identityName
 		if _, err := fs.Stat(dir); err != nil {
@@ -208,13 +211,16 @@ func (d *Drive) extentPath(number uint32) string {
 	return d.fs.PathJoin(d.dir, extentsName, extent.Name(number))
 }
 
-// CheckIdentity checks that drive.json still has what the drive was opened with. The error of a damaged file is Corrupt,
-// and has the right contents.
+// CheckIdentity checks that drive.json on the disk still has what the drive was opened with. Its error has advice.
 func (d *Drive) CheckIdentity() error {
-	got, err := ReadIdentity(d.fs, d.dir)
-	if err == nil && got == d.Identity() || err != nil && !errs.Is(err, errs.Corrupt) {
+	var got Identity
+	err := d.outlast(func() (err error) {
+		got, err = ReadIdentity(d.fs, d.dir, vfsx.Uncached{})
 		return err
+	})
+	if err == nil && got == d.identity || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
+		return nil
 	}
 	text, _ := json.Marshal(d.identity.toJSON()) // it has only strings and numbers
-	return errs.Newf(errs.Corrupt, "", "", "%s is damaged, so the drive may not open again. Stop the server, and replace the file's text with %s", identityName, text)
+	return fmt.Errorf("%s is damaged, so the drive may not open again. Stop the server, and replace the file's text with %s", identityName, text)
 }

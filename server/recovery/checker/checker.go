@@ -142,14 +142,10 @@ func (c *Checker) setReplicaAside(ctx context.Context, r verify.Replica) error {
 // scanner returns a function that reads a drive's frames as the checker needs them.
 func scanner(d *drive.Drive) func(context.Context, uint64, func(verify.Frame) error) error {
 	return func(ctx context.Context, from uint64, fn func(verify.Frame) error) error {
-		err := d.ScanFrom(ctx, from, func(f drive.FrameInfo) error {
+		return d.ScanFrom(ctx, from, func(f drive.FrameInfo) error {
 			return fn(verify.Frame{
 				Header: f.Header, Bytes: f.Payload, Where: fmt.Sprintf("extent %d offset %d", f.Extent, f.Off), Next: f.Next(), Err: f.Err,
 			})
 		})
-		if err != nil {
-			return err
-		}
-		return d.CheckIdentity()
 	}
 }

@@ -82,8 +82,7 @@ func (w *MetadataScrub) walk(ctx context.Context, cursor *walker.Cursor[storage.
 // replaceDamaged discards the damaged stores that the other replicas can replace.
 func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage.DriveID) error {
 	n := w.node
-	found := n.Groups.Damaged()
-	if len(found) == 0 {
+	if len(n.Groups.Damaged()) == 0 {
 		return nil
 	}
 	_ = n.recordDamage(nil) // now, because the other nodes may take long. Step reports a failure
@@ -92,7 +91,12 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 	if err != nil {
 		return err
 	}
-	for _, d := range found {
+	for _, d := range n.Groups.Damaged() { // as read again just now
+		if !d.InStore() {
+			w.retryAt = time.Now().Add(recheckInterval)
+			n.Logger.Error("drive identity damaged", "drive", d.Drive.Short(), "err", d.Err)
+			continue
+		}
 		if hasQuorumWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
 			n.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
@@ -166,13 +170,14 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	t := n.Controller.Topology()
 	var earlier []multiraft.Damage
 	for _, id := range n.unconfirmedDamage() {
-		earlier = append(earlier, multiraft.Damage{Drive: id, Err: errors.New("before the drive was opened again")})
+		earlier = append(earlier, multiraft.Damage{Drive: id, Err: errors.New("the drive had a damaged file before it was opened again, and cairn is about to check it")})
 	}
 	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
-		problems = append(problems, status.Problem{
-			Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]),
-			Detail: fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures.md", n.Self, d.Err),
-		})
+		detail := fmt.Sprintf("on node %s, %v", n.Self, d.Err)
+		if d.InStore() {
+			detail = fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures.md", n.Self, d.Err)
+		}
+		problems = append(problems, status.Problem{Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]), Detail: detail})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })
 	return problems

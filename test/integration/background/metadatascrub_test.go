@@ -134,6 +134,9 @@ func TestVerifyFindsDamagedDriveIdentity(t *testing.T) {
 		if r.Found != 1 || text == "" {
 			s.Fatalf("verify finds %v, want the file with its right text", r.Problems)
 		}
+		if time.Sleep(6 * time.Minute); s.Status(s.Context()).Redundancy.Whole {
+			s.Error("status is healthy, want the damage until it is repaired")
+		}
 		s.close()
 		testkit.Must(s.T, vfsx.ReplaceFile(s.fs, path, []byte(text)))
 		s.mustOpen()
