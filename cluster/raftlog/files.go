@@ -42,7 +42,7 @@ func (e *Engine) Files() ([]string, error) {
 
 // CheckFile reads one of Files from the disk. A file that is wrong, missing or unreadable is Corrupt, unless the engine
 // has stopped using it in the meantime. The check bypasses guardFS, so that the engine continues: it may have the only
-// copy in memory. A damaged WAL is replaced from there. DriveFailed means that the engine has failed.
+// copy in memory. A damaged WAL is also replaced from there. DriveFailed means that the engine has failed.
 func (e *Engine) CheckFile(path string) error {
 	const op = "raftlog.checkFile"
 	err := e.Do(op, func(*pebble.DB) error { return e.fs.outlast(func() error { return e.checkFile(path) }) })
@@ -54,8 +54,11 @@ func (e *Engine) CheckFile(path string) error {
 		return listErr
 	}
 	if _, isWAL := walNumber(e.fs.PathBase(path)); isWAL {
-		e.fs.log.Warn("metadata WAL damaged, writing its records again from memory", "file", path, "err", err)
-		return e.DoUnpaced(op, (*pebble.DB).Flush)
+		e.fs.damagedWALs.Store(path, true)
+		if err := e.DoUnpaced(op, (*pebble.DB).Flush); err != nil {
+			return err
+		}
+		err = fmt.Errorf("%w; cairn has saved its records from memory, so verify again first", err)
 	}
 	return errs.Wrap(errs.Corrupt, "", path, err)
 }

@@ -3,7 +3,6 @@ package raftlog
 import (
 	"bytes"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"syscall"
@@ -28,8 +27,8 @@ func checkFiles(e *Engine) error {
 	return err
 }
 
-func TestCheckFileFindsDamagedTablesAndManifests(t *testing.T) {
-	for _, kind := range []string{".sst", "MANIFEST-"} {
+func TestCheckFileFindsDamageOfEachKindOfFile(t *testing.T) {
+	for _, kind := range []string{".sst", ".log", "MANIFEST-"} {
 		t.Run(kind, func(t *testing.T) {
 			fs := vfsx.NewMem()
 			e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
@@ -55,8 +54,7 @@ func TestCheckFileFindsDamagedTablesAndManifests(t *testing.T) {
 
 // A false finding would make the scrub discard an intact store.
 func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
-	var log bytes.Buffer
-	e, err := OpenEngine(EngineOptions{Logger: slog.New(slog.NewTextHandler(&log, nil)), FS: prefillFS{FS: vfsx.OS()}, Dir: t.TempDir(), MemTableBytes: 256 << 10})
+	e, err := OpenEngine(EngineOptions{FS: prefillFS{FS: vfsx.OS()}, Dir: t.TempDir(), MemTableBytes: 256 << 10})
 	testkit.Must(t, err)
 	defer e.Close()
 	written := make(chan error, 1)
@@ -70,8 +68,24 @@ func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
 	for len(written) == 0 && err == nil {
 		err = checkFiles(e)
 	}
-	if err = errors.Join(err, <-written, checkFiles(e)); err != nil || log.Len() > 0 {
-		t.Errorf("got %v and the log %q, want no damage", err, &log)
+	if err = errors.Join(err, <-written, checkFiles(e)); err != nil {
+		t.Errorf("got %v, want no damage", err)
+	}
+}
+
+func TestLogContinuesAfterTheLossOfItsWAL(t *testing.T) {
+	fs := vfsx.NewMem()
+	s := open(t, fs, Options{})
+	defer closeStore(t, s)
+	v := view(t, s, "a")
+	store(t, v, 1, 1, 1)
+	testkit.Must(t, fs.Remove(slices.Min(s.e.fs.appending.paths())))
+	if err := checkFiles(s.e); !errs.Is(err, errs.Corrupt) {
+		t.Errorf("got %v, want Corrupt", err)
+	}
+	for index := uint64(2); index < 8; index++ { // until Pebble would recycle the file
+		store(t, v, index, index, 1)
+		testkit.Must(t, errors.Join(checkFiles(s.e), s.e.Do("flush", (*pebble.DB).Flush)))
 	}
 }
 
@@ -126,14 +140,14 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 				continue
 			}
 			s, err = Open(Options{FS: killed, Dir: dir})
-			if found != nil {
+			if found != nil && isMarker(names[i]) {
 				if left, _ := killed.List(dir); !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(left, isTable) {
 					t.Fatalf("without %s, the start returns %v and leaves %v, want Corrupt and the table", path, err, left)
 				}
 				continue
 			}
 			if err != nil {
-				t.Fatalf("the check accepts the damage of %s, but the start fails with %v", path, err)
+				t.Fatalf("the check accepts or repairs %s, but the start fails with %v", path, err)
 			}
 			v = view(t, s, "a")
 			for index := uint64(1); index <= 10; index++ {

@@ -30,7 +30,8 @@ type guardFS struct {
 	until time.Time // until then, operations are retried while the store is being opened
 	armed atomic.Bool
 
-	appending appendFiles
+	appending   appendFiles
+	damagedWALs sync.Map // by path, until Pebble wants to recycle them
 
 	mu struct {
 		sync.Mutex
@@ -215,6 +216,9 @@ func (d guardDir) Sync() error {
 
 // ReuseForWrite consists of two changes, so that the second one can be repeated alone.
 func (g *guardFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if _, damaged := g.damagedWALs.LoadAndDelete(old); damaged {
+		return g.Create(name, c) // the old file keeps its bad blocks until the next start
+	}
 	if err := g.Rename(old, name); err != nil {
 		return nil, err
 	}

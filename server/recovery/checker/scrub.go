@@ -49,7 +49,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
 	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early) && !n.Controller.MetadataRests()
 	// The scrubs of IntactReplicas and Verify find damage, too.
-	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
+	if regular || !now.Before(w.retryAt) && len(n.discardable()) > 0 || len(n.unconfirmedDamage()) > 0 {
 		if n.Controller.MetadataRests() { // a spin-up would count as work, and the pause after it would stop the disks again
 			n.Controller.WakeDrives(ctx, storage.WakeBackground)
 		}
@@ -79,10 +79,18 @@ func (w *MetadataScrub) walk(ctx context.Context, cursor *walker.Cursor[storage.
 	})
 }
 
+// discardable returns the damaged stores, except on drives whose identity is damaged, which would not open again.
+func (n *Node) discardable() []multiraft.Damage {
+	all := n.Groups.Damaged()
+	return slices.DeleteFunc(slices.Clone(all), func(d multiraft.Damage) bool {
+		return slices.ContainsFunc(all, func(other multiraft.Damage) bool { return other.Drive == d.Drive && !other.InStore() })
+	})
+}
+
 // replaceDamaged discards the damaged stores that the other replicas can replace.
 func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage.DriveID) error {
 	n := w.node
-	if len(n.Groups.Damaged()) == 0 {
+	if len(n.discardable()) == 0 {
 		return nil
 	}
 	_ = n.recordDamage(nil) // now, because the other nodes may take long. Step reports a failure
@@ -91,12 +99,7 @@ func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage
 	if err != nil {
 		return err
 	}
-	for _, d := range n.Groups.Damaged() { // as read again just now
-		if !d.InStore() {
-			w.retryAt = time.Now().Add(recheckInterval)
-			n.Logger.Error("drive identity damaged", "drive", d.Drive.Short(), "err", d.Err)
-			continue
-		}
+	for _, d := range n.discardable() { // as read again just now
 		if hasQuorumWithout(n.Controller.Topology(), n.Groups.Status(), d.Drive, intact) {
 			n.Logger.Error("metadata damaged, replacing it from the other replicas", "drive", d.Drive.Short(), "err", d.Err)
 			d.Discard()
