@@ -83,7 +83,7 @@ func (r *FindingsReport) CarryOver(found []status.Problem) []status.Problem {
 func (f *Findings) Update(began time.Time, report *status.Report) {
 	found := findingsOf(began, report.Problems)
 	complete := report.Found <= int64(len(report.Problems)) && !slices.ContainsFunc(report.Problems, func(p status.Problem) bool {
-		return p.Unchecked || p.Kind == verify.KindDrive
+		return p.Unchecked || p.Kind == verify.KindDrive || p.Kind == verify.KindFile
 	})
 	f.change(func(r *FindingsReport) {
 		at := report.Finished

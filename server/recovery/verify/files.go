@@ -14,8 +14,8 @@ type FileCheck struct {
 	Unread  map[cluster.NodeID]error // nodes without a result
 }
 
-// checkFiles finds the damage that caches hide from the other steps. It comes first, so that the comparison of the
-// replicas reports those whose drives fail here.
+// checkFiles finds the damage that caches hide from the other steps. It comes first, because a replica stops if one
+// of them reads a damaged block, even if it is the last one.
 func (r *run) checkFiles(ctx context.Context) error {
 	if r.cfg.CheckFiles == nil {
 		return nil

@@ -99,7 +99,7 @@ func Unreachable(err error) bool {
 
 // LeavesShardsUnchecked reports whether a problem is a drive or metadata that the verification could not read.
 func LeavesShardsUnchecked(p status.Problem) bool {
-	return p.Kind == KindDrive || p.Kind == KindMetadata
+	return p.Kind == KindDrive || p.Kind == KindMetadata || p.Kind == KindFile
 }
 
 func (r *run) place(at cluster.Pos) string {

@@ -116,7 +116,7 @@ func (r *run) absent(x *Replica) bool {
 func (r *run) reportReplicas(ctx context.Context) error {
 	for _, x := range r.odd {
 		p := r.on(status.Problem{Kind: KindReplica, Detail: fmt.Sprintf("group %d: %s", x.Group, x.why)}, x.Drive)
-		switch sound := !r.faulty[x.Group] && len(r.short) == 0 && len(r.blind) == 0 && len(r.files.Damaged) == 0; {
+		switch sound := !r.faulty[x.Group] && len(r.short) == 0 && len(r.blind) == 0; {
 		case x.Err != nil && r.onDownNode(x.Drive):
 			p.Unchecked = true
 			p.Detail = fmt.Sprintf("node %s is down, so its replica of group %d was not checked. Start the node and verify again", r.topo.Drives[x.Drive].Node, x.Group)

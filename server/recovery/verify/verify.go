@@ -220,7 +220,7 @@ func Run(ctx context.Context, cfg Config) (*status.Report, error) {
 	err := r.all(ctx)
 	if err != nil {
 		_ = r.saveCheckpoint() // without it, the next verification repeats more
-	} else if r.saved {
+	} else if r.saved && len(r.files.Damaged) == 0 {
 		if err := cfg.Checkpoint.Save(nil); err != nil {
 			r.note("the saved position could not be removed, so the next verification may continue this one: %v", err)
 		}
@@ -313,6 +313,10 @@ func (r *run) all(ctx context.Context) (err error) {
 		r.setPhase(step.phase)
 		if err := step.do(ctx); err != nil {
 			return errs.Wrap(errs.KindOf(err), "verify", step.phase, err)
+		}
+		if len(r.files.Damaged) > 0 {
+			r.note("rows and shards were not checked, because reading damaged metadata can stop the store. Verify again after the repair")
+			break
 		}
 	}
 	return nil

@@ -144,3 +144,20 @@ func TestVerifyFindsDamagedDriveIdentity(t *testing.T) {
 		s.wantClean()
 	})
 }
+
+func TestVerifyDoesNotStopAStoreWithDamagedTables(t *testing.T) {
+	tier.Integration(t)
+	withPair(t, func(s *few) {
+		s.fillTables() // the cache is empty
+		damage := func() {
+			s.damageTable(1, "state")
+			s.damageTable(2, "state")
+		}
+		damage()
+		if r := s.verify(true); r.Found != 2 || count(r, "rows") > 0 {
+			s.Errorf("verify finds %v and counts %v, want two files and no rows", r.Problems, r.Counts)
+		}
+		damage() // flips the bits back
+		s.wantAll()
+	})
+}
