@@ -164,12 +164,15 @@ func TestLostReplicas(t *testing.T) {
 		}
 	}
 	cases := map[string]func(c *cell, before *vfsx.Mem, d int){
-		"no log":       func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
-		"no state":     func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
-		"old log":      oldImage("raftlog"),
-		"old state":    oldImage("state"),
-		"rotten log":   rot("raftlog/0", 100),
-		"rotten state": rot("state/MANIFEST", 20), // corrupt from its first record on; a crash can only leave one that ends early
+		"no log":     func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
+		"no state":   func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
+		"old log":    oldImage("raftlog"),
+		"old state":  oldImage("state"),
+		"rotten log": rot("raftlog/0", 100),
+		"rotten state": func(c *cell, before *vfsx.Mem, d int) {
+			rot("state/MANIFEST", 20)(c, before, d)  // corrupt from its first record on; a crash can only leave one that ends early
+			rot("state/temporary", 20)(c, before, d) // its mirror
+		},
 	}
 	for name, spoil := range cases {
 		t.Run(name, func(t *testing.T) {

@@ -27,11 +27,12 @@ type prefixSum struct {
 	crc   uint32
 }
 
-func isAppendFile(base string) bool {
-	return strings.HasSuffix(base, ".log") || strings.HasPrefix(base, "MANIFEST-")
+// track adds a file that is written from its beginning.
+func (a *appendFiles) track(path string, f vfs.File) vfs.File {
+	return &appendFile{File: f, path: path, all: a}
 }
 
-// paths returns the manifest first, because a damaged WAL is flushed into it.
+// paths returns the WAL last, because the repair of a damaged one writes to the manifest and its mirror.
 func (a *appendFiles) paths() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -85,7 +85,7 @@ func TestFailedOpenLeavesNoBackgroundWork(t *testing.T) {
 				if op == vfsx.OpOpen && isTable(path) {
 					tablesOpened.Add(1)
 				}
-				if op == vfsx.OpCreate && strings.HasSuffix(path, ".dbtmp") && !cured.Load() {
+				if op == vfsx.OpRename && strings.Contains(path, "OPTIONS-") && !cured.Load() {
 					return syscall.EIO // one of the last steps of Open
 				}
 				return nil

@@ -115,7 +115,11 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)
 	}
-	if err := checkMarkers(e.fs, o.Dir); err != nil {
+	err := checkMarkers(e.fs, o.Dir)
+	if err == nil {
+		err = e.fs.outlast(func() error { return prepareManifest(o) })
+	}
+	if err != nil {
 		return nil, errs.Wrap(errs.KindOf(Classify(err)), "raftlog.open", o.Dir, err)
 	}
 	po := e.pebbleOptions(o)

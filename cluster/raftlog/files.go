@@ -19,8 +19,8 @@ import (
 // Engine returns the engine of the store.
 func (s *Store) Engine() *Engine { return s.e }
 
-// Files returns the paths of the manifest, the WAL and the tables that the engine uses now. Its directory stands for
-// the markers, which are only names.
+// Files returns the paths of the manifest, its mirror, the WAL and the tables that the engine uses now. Its directory
+// stands for the markers, which are only names.
 func (e *Engine) Files() ([]string, error) {
 	found := make(chan []string, 1)
 	err := e.Do("raftlog.files", func(db *pebble.DB) error {

@@ -28,7 +28,7 @@ func checkFiles(e *Engine) error {
 }
 
 func TestCheckFileFindsDamageOfEachKindOfFile(t *testing.T) {
-	for _, kind := range []string{".sst", ".log", "MANIFEST-"} {
+	for _, kind := range []string{".sst", ".log", "MANIFEST-", ".dbtmp"} {
 		t.Run(kind, func(t *testing.T) {
 			fs := vfsx.NewMem()
 			e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
@@ -136,7 +136,7 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 			}
 			found, killed := checkFiles(s.e), fs.KillClone()
 			_ = s.Close() // the clone is what counts
-			if found != nil && (isTable(path) || strings.Contains(path, "MANIFEST")) {
+			if found != nil && isTable(path) {
 				continue
 			}
 			s, err = Open(Options{FS: killed, Dir: dir})
@@ -160,7 +160,7 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 	}
 }
 
-func TestDamagedManifestNeverShortensTheLog(t *testing.T) {
+func TestDamagedManifestWithoutMirrorNeverShortensTheLog(t *testing.T) {
 	const entries = 8
 	fs := vfsx.NewMem()
 	s := open(t, fs, Options{})
@@ -169,8 +169,9 @@ func TestDamagedManifestNeverShortensTheLog(t *testing.T) {
 		store(t, v, index+1, index+1, 1)
 		testkit.Must(t, s.e.DB().Flush())
 	}
-	manifest := slices.Max(s.e.fs.appending.paths())
 	closeStore(t, s)
+	manifest, mirror := currentManifest(t, fs, dir)
+	testkit.Must(t, fs.Remove(mirror))
 	info, err := fs.Stat(manifest)
 	testkit.Must(t, err)
 	for offset := int64(0); offset < info.Size(); offset += 7 {

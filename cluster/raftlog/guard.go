@@ -151,19 +151,28 @@ func (g *guardFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if err := g.syncForMarker(name); err != nil {
 		return nil, err
 	}
-	f, err := g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
-	if err == nil && isTable(name) {
-		f = newTableWriter(f, g.e)
+	f, err := g.create(name, c)
+	mirrorPath, isManifest := mirrorOf(g, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case isTable(name):
+		return newTableWriter(f, g.e), nil
+	case name != g.PathJoin(g.e.dir, g.PathBase(name)): // in a checkpoint
+	case strings.HasSuffix(name, ".log"):
+		return g.appending.track(name, f), nil
+	case isManifest:
+		mirror, err := g.create(mirrorPath, c)
+		if err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+		return &mirroredManifest{File: g.appending.track(name, f), mirror: g.appending.track(mirrorPath, mirror)}, nil
 	}
-	return g.trackAppends(name, f), err
+	return f, nil
 }
 
-// trackAppends adds a new file to g.appending if it belongs there. The files of a checkpoint do not. f may be nil.
-func (g *guardFS) trackAppends(name string, f vfs.File) vfs.File {
-	if base := g.PathBase(name); f == nil || !isAppendFile(base) || name != g.PathJoin(g.e.dir, base) {
-		return f
-	}
-	return &appendFile{File: f, path: name, all: &g.appending}
+func (g *guardFS) create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return g.open(g.change, func() (vfs.File, error) { return g.FS.Create(name, c) })
 }
 
 // errAbandoned is the result of opening a file after the engine has failed.
@@ -223,7 +232,10 @@ func (g *guardFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.
 		return nil, err
 	}
 	f, err := g.OpenReadWrite(name, c)
-	return g.trackAppends(name, f), err
+	if err != nil {
+		return nil, err
+	}
+	return g.appending.track(name, f), nil
 }
 
 func (g *guardFS) List(dir string) (names []string, err error) {
@@ -242,6 +254,9 @@ func (g *guardFS) List(dir string) (names []string, err error) {
 func (g *guardFS) Remove(name string) error {
 	if err := g.syncForMarker(name); err != nil {
 		return err
+	}
+	if mirrorPath, isManifest := mirrorOf(g, name); isManifest {
+		_ = g.Remove(mirrorPath) // a start has removed it, or the next one does
 	}
 	g.enter()
 	return g.outlast(func() error { return g.FS.Remove(name) })

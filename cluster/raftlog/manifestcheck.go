@@ -2,11 +2,8 @@ package raftlog
 
 import (
 	"encoding/binary"
-	"errors"
-	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"cairn/storage/errs"
 )
@@ -17,39 +14,31 @@ const (
 	manifestFull   = 1 // and 2 first, 3 middle, 4 last
 )
 
-// checkCurrentManifest runs checkManifest for a store that is not open. Errors: Corrupt, DriveFailed.
-func checkCurrentManifest(fs vfs.FS, dir string) error {
-	name, err := atomicfs.ReadMarker(fs, dir, "manifest")
-	if name != "" {
-		err = checkManifest(fs, fs.PathJoin(dir, name))
-	}
-	if errors.Is(err, os.ErrNotExist) {
-		return nil // OpenEngine tells a new store from a damaged one
-	}
-	return Classify(err)
-}
-
-// checkManifest checks a manifest that is not being written. Pebble takes a damaged record for the end, and deletes the
-// tables of all later ones, which would shorten a log. It syncs each record before the next, so the proof of checkWAL
-// holds here too. Errors: Corrupt, or that of fs.
+// checkManifest checks a manifest that is not being written, and that may have no mirror. Pebble syncs each record
+// before the next, so the proof of checkWAL holds here too. Errors: Corrupt, or that of fs.
 func checkManifest(fs vfs.FS, path string) error {
 	b, err := readFile(fs, path)
 	if err != nil {
 		return err
 	}
-	end := 0
-	for n := manifestChunk(b, end); n > 0; n = manifestChunk(b, end) {
-		end += n
-		if padding := walBlock - end%walBlock; padding < manifestHeader {
-			end += padding
-		}
-	}
+	end := manifestEnd(b)
 	for next := end + 1; next+manifestHeader <= len(b); next++ {
 		if b[next+6] <= manifestFull+1 && manifestChunk(b, next) > 0 {
 			return errs.Newf(errs.Corrupt, "raftlog.checkManifest", path, "the record at %d is damaged, and a later one begins at %d", end, next)
 		}
 	}
 	return nil
+}
+
+// manifestEnd returns where the valid chunks at the beginning of b end, including their padding.
+func manifestEnd(b []byte) (end int) {
+	for n := manifestChunk(b, end); n > 0; n = manifestChunk(b, end) {
+		end += n
+		if padding := walBlock - end%walBlock; padding < manifestHeader {
+			end += padding
+		}
+	}
+	return end
 }
 
 // manifestChunk returns the length of the valid chunk at off, or 0 if there is none.

@@ -79,9 +79,6 @@ func Open(o Options) (*Store, error) {
 		closing: make(chan struct{}),
 		stopped: make(chan struct{}),
 	}
-	if err := checkCurrentManifest(o.FS, o.Dir); err != nil {
-		return nil, err
-	}
 	unflushed, err := needsFlushWAL(o.FS, o.Dir)
 	if err != nil {
 		return nil, err

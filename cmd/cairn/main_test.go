@@ -92,8 +92,8 @@ func TestOfflineVerifyNamesTheMetadataThatItSetsAside(t *testing.T) {
 	drive := c.Controller.Drives()[2].Dir()
 	wait.Until(t, time.Minute, "the store is healthy", func() bool { return c.Status(t.Context()).Redundancy.Whole })
 	testkit.Must(t, c.Close())
-	manifests, _ := filepath.Glob(filepath.Join(drive, "state", "MANIFEST-*"))
-	for _, name := range manifests {
+	tables, _ := filepath.Glob(filepath.Join(drive, "state", "*.sst"))
+	for _, name := range tables {
 		testkit.Must(t, os.Remove(name))
 	}
 	_, out, errOut := cairn(t, "verify", "--offline", "--data-dir", cfg.DataDir, "--zones", "3")

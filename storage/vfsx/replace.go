@@ -14,7 +14,7 @@ const tmpSuffix = ".tmp"
 // (or none, if there was none) or the complete new file. The new file is first written to name.tmp. If ReplaceFile
 // fails, it removes this file immediately. After a crash, the next call for name removes it. Calls for the same name
 // must not run concurrently.
-func ReplaceFile(fs FS, name string, data []byte) error {
+func ReplaceFile(fs vfs.FS, name string, data []byte) error {
 	return replace(fs, name, data, func(tmp string) (vfs.File, error) { return fs.Create(tmp, vfs.WriteCategoryUnspecified) })
 }
 
@@ -23,7 +23,7 @@ func ReplacePrivateFile(fs FS, name string, data []byte) error {
 	return replace(fs, name, data, func(tmp string) (vfs.File, error) { return createPrivate(fs, tmp) })
 }
 
-func replace(fs FS, name string, data []byte, create func(tmp string) (vfs.File, error)) error {
+func replace(fs vfs.FS, name string, data []byte, create func(tmp string) (vfs.File, error)) error {
 	tmp := name + tmpSuffix
 	if err := fs.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
