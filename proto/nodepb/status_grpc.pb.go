@@ -40,7 +40,7 @@ type StatusClient interface {
 	Scan(ctx context.Context, in *ScanRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanPage], error)
 	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
 	FreeAside(ctx context.Context, in *FreeAsideRequest, opts ...grpc.CallOption) (*FreeAsideResponse, error)
-	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
+	// ScrubMetadata reads all metadata files of the node from its drives. The replicas of a release that does not know it
 	// do not count as intact.
 	ScrubMetadata(ctx context.Context, in *ScrubMetadataRequest, opts ...grpc.CallOption) (*ScrubMetadataResponse, error)
 	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.
@@ -168,7 +168,7 @@ type StatusServer interface {
 	Scan(*ScanRequest, grpc.ServerStreamingServer[ScanPage]) error
 	// FreeAside deletes a directory that the node has set aside. A release that does not know it lists no such directory.
 	FreeAside(context.Context, *FreeAsideRequest) (*FreeAsideResponse, error)
-	// ScrubMetadata reads all metadata tables of the node from its drives. The replicas of a release that does not know it
+	// ScrubMetadata reads all metadata files of the node from its drives. The replicas of a release that does not know it
 	// do not count as intact.
 	ScrubMetadata(context.Context, *ScrubMetadataRequest) (*ScrubMetadataResponse, error)
 	// SetAside sets a copy of a running metadata replica aside, before the checker has it replaced.

@@ -237,7 +237,7 @@ type Core struct {
 	clock          *clockKeeper
 	foreignKeys    objects.Keys                                    // see Tuning.Keys
 	openKeyService func(*kms.ExternalService) (kms.Wrapper, error) // see Tuning.OpenKeyService
-	keyFilesMu     sync.Mutex                                      // held while a key that seals secrets is read or created, see localSealKey
+	keysInUse      escrow.KeysInUse
 
 	metadataScrub *checker.MetadataScrub
 	metadataCheck *checker.MetadataCheck

@@ -589,7 +589,14 @@ func TestTargetSecrets(t *testing.T) {
 		to, err := s.openTarget(row())
 		s.must(err)
 		s.must(to.Close())
+		drives := s.Controller.Drives()
+		s.must(s.Close())
+
+		for _, d := range drives {
+			s.must(fs.Remove(d.Dir() + "/keys.share")) // or the start would restore the key
+		}
 		s.must(fs.Remove("/data/" + escrow.EventsKey().Name))
+		s = openEvents(t, fs, false)
 		if _, err := s.openTarget(row()); !errs.Is(err, errs.NotFound) || !strings.Contains(err.Error(), "--replace") {
 			t.Error("without the key:", err)
 		}

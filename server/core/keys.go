@@ -21,7 +21,8 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	c.Escrow = escrow.NewKeeper(escrow.Config{
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
-		LocalKey: c.localSealKey, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
+		CheckFileKeys: func() []error { return c.encrypted.CheckKeys(c.restsAt) },
+		InUse:         &c.keysInUse, IdentityKeys: c.identityKeys, ClusterKeys: c.node.sealKeys, Authority: c.node.authorityHere,
 		NodeReports: c.looks, Boot: doctor.Machine(c.env.FS), DisksOf: c.env.DisksOf,
 	})
 }
@@ -36,11 +37,9 @@ func (c *Core) keyCopied(id string, version uint32) bool {
 	return false
 }
 
-// localSealKey is escrow.LoadKey for this node's data directory.
+// localSealKey returns a key of this node's data directory.
 func (c *Core) localSealKey(of escrow.KeyFile, create bool) (seal.Key, error) {
-	c.keyFilesMu.Lock()
-	defer c.keyFilesMu.Unlock()
-	return escrow.LoadKey(c.env.FS, &c.cfg, c.env.Logger, of, create)
+	return c.keysInUse.Load(c.env.FS, &c.cfg, c.env.Logger, of, create)
 }
 
 // sayWhereKeysLie logs, once in the life of a store, what protects the keys and what must not be lost.

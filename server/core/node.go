@@ -199,14 +199,14 @@ func (n *node) loadIdentity() error {
 	if n.c.cfg.ClusterPlaintext {
 		return nil
 	}
-	b, err := escrow.ReadKeyFile(n.c.env.FS, n.path(escrow.IdentityFile))
+	b, err := n.c.keysInUse.ReadIdentity(n.c.env.FS, n.c.cfg.DataDir)
 	if err != nil {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile),
 			"this node's certificate can't be read (%v): restore the file with 'cairn restore keys' (docs/recovery.md), or, if the cluster runs without TLS, set --cluster-plaintext", err)
 	}
 	id, err := pki.Decode(b)
 	if err != nil {
-		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "this node's certificate is damaged (%v): restore the file", err)
+		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "this node's certificate is damaged (%v). Move the file away, and restore it with 'cairn restore keys' (docs/recovery.md)", err)
 	}
 	if id.StoreID != n.storeID || id.Node != n.self {
 		return errs.Newf(errs.InvalidArgument, "start", n.path(escrow.IdentityFile), "the certificate belongs to node %s of store %s; this is node %s of store %s: restore the right file", id.Node, id.StoreID, n.self, n.storeID)
@@ -228,7 +228,7 @@ func (n *node) writeIdentity(id *pki.Identity) error {
 	if err != nil {
 		return err
 	}
-	if err := vfsx.ReplacePrivateFile(n.c.env.FS, n.path(escrow.IdentityFile), b); err != nil {
+	if err := n.c.keysInUse.WriteIdentity(n.c.env.FS, n.c.cfg.DataDir, b); err != nil {
 		return err
 	}
 	n.setIdentity(id)
@@ -406,7 +406,7 @@ func (n *node) makeAuthority() error {
 // that was never completed.
 func (n *node) resumeAuthority() (resumed bool, err error) {
 	fs, path := n.c.env.FS, n.path(escrow.IdentityFile)
-	b, err := escrow.ReadKeyFile(fs, path)
+	b, err := n.c.keysInUse.ReadIdentity(fs, n.c.cfg.DataDir)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return false, nil
 	}

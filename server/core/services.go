@@ -48,7 +48,7 @@ const verifyName, relinkName = "verify.checkpoint", "relink.json"
 
 // makeRecovery creates the services that check the store and recover its metadata.
 func (c *Core) makeRecovery(m ranges) {
-	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, Logger: c.env.Logger}
+	n := checker.Node{Self: c.nodeID(), Controller: c.Controller, Groups: c.Groups, KeyFiles: c.Escrow, Logger: c.env.Logger}
 	n.Recorded = checker.LoadDamageRecord(progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, metadataDamageName), checker.DamageRecordBytesMax})
 	if c.node != nil {
 		n.Peers, n.Router = c.node.client, c.node.router

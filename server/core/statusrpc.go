@@ -19,7 +19,7 @@ func (s lookServer) ScrubMetadata(ctx context.Context, _ *nodepb.ScrubMetadataRe
 	if !s.c.made.Load() {
 		return nil, errs.New(errs.Unavailable, "scrub", "", "the node is still starting: try again")
 	}
-	ids, err := s.c.Groups.Intact(ctx)
+	ids, err := s.c.Checker.ScrubNow(ctx)
 	resp := &nodepb.ScrubMetadataResponse{}
 	for _, id := range ids {
 		resp.Intact = append(resp.Intact, string(id))

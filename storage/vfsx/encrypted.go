@@ -3,6 +3,7 @@ package vfsx
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -103,14 +104,14 @@ func (e *Encrypted) check() error {
 		wg.Go(func() { failed[i] = k.load() })
 	}
 	wg.Wait()
-	var sealed error
+	var sealed, outsideDrives error
 	opened := false
 	for i, k := range e.dirs {
 		switch err := failed[i]; {
 		case k.dir.Foreign:
 		case errors.As(err, new(*sealedError)):
 			if !k.dir.Drive {
-				return err
+				outsideDrives = fmt.Errorf("%s is damaged, or does not belong to these drives. They do not need it, so move it away and start again", k.path())
 			}
 			sealed = cmp.Or(sealed, err)
 		case k.dir.Drive && !k.none():
@@ -118,7 +119,7 @@ func (e *Encrypted) check() error {
 		}
 	}
 	if opened {
-		return nil
+		return outsideDrives
 	}
 	return sealed
 }

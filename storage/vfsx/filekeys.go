@@ -258,7 +258,7 @@ func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err erro
 			return newFileKey(fileKeyID(id), j.Made, (*seal.Key)(plain)), i, nil
 		}
 	}
-	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys: also give the seal key that was used when the directory was last in use")
+	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys: also give the seal key that was used when the directory was last in use. If you have none of your own, metadata.key may be damaged. Move it out of the data directory and start again, which restores it from the drives")
 }
 
 // writeLocked writes ring to the file, encrypted with the first seal key. beside is a file or directory that must exist

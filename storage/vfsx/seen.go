@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // Seen proves that a file was read, and what it contained. Files that may contain the only copy of a key are replaced
@@ -78,8 +80,8 @@ func ReadSeen(fs FS, name string, bytesMax int64) (data []byte, seen Seen, err e
 	return nil, Seen{}, fmt.Errorf("%s: %w: it is replaced again and again", name, ErrNotSeen)
 }
 
-func readAtMost(fs FS, name string, bytesMax int64) ([]byte, error) {
-	f, err := fs.Open(name)
+func readAtMost(fs FS, name string, bytesMax int64, opts ...vfs.OpenOption) ([]byte, error) {
+	f, err := fs.Open(name, opts...)
 	if err != nil {
 		return nil, err
 	}

@@ -32,11 +32,12 @@ type Config struct {
 	Boot    string                          // see cluster.Hardware
 	DisksOf func(path string) cluster.Disks // called only by NewKeeper; may be nil
 
-	MetadataEncrypted func() bool // whether this node has or had encrypted metadata files
+	MetadataEncrypted func() bool    // whether this node has or had encrypted metadata files
+	CheckFileKeys     func() []error // vfsx.Encrypted.CheckKeys
 
-	LocalKey     func(of KeyFile, create bool) (seal.Key, error) // LoadKey, one call at a time
-	IdentityKeys func() ([]seal.Key, error)                      // the keys that seal the store's keys
-	ClusterKeys  func() [][]byte                                 // the keys that seal the cluster CA; called only in a cluster
-	Authority    func() pki.Record                               // the cluster CA; called only in a cluster
+	InUse        *KeysInUse
+	IdentityKeys func() ([]seal.Key, error) // the keys that seal the store's keys
+	ClusterKeys  func() [][]byte            // the keys that seal the cluster CA; called only in a cluster
+	Authority    func() pki.Record          // the cluster CA; called only in a cluster
 	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
 }

@@ -122,7 +122,7 @@ func (k *Keeper) startKeys() (_ *StartKeys, err error) {
 		return nil, err
 	}
 	for _, file := range files {
-		if key, err := k.cfg.LocalKey(file, false); err == nil {
+		if key, err := k.localKey(file, false); err == nil {
 			s.Files[file.Name] = key
 		} else if !lost(err) {
 			return nil, err
@@ -225,7 +225,7 @@ func (k *Keeper) Import(ctx context.Context, export []byte) (kms.Imported, error
 // importUsersKey restores the key files of a single-node store that runs without them. An export of a release before
 // 0.5.0 lacks them, so its master keys get a new seal key. The drives keep their copies of the lost one.
 func (k *Keeper) importUsersKey(ctx context.Context, export []byte) (restored bool, err error) {
-	if _, err := k.cfg.LocalKey(UsersKey(), false); k.cfg.Settings.InCluster() || !errs.Is(err, errs.NotFound) {
+	if _, err := k.localKey(UsersKey(), false); k.cfg.Settings.InCluster() || !errs.Is(err, errs.NotFound) {
 		return false, nil
 	}
 	start, err := StartKeysOf(export)
@@ -239,7 +239,7 @@ func (k *Keeper) importUsersKey(ctx context.Context, export []byte) (restored bo
 	if own, err := k.cfg.Settings.SealKeys(); err != nil || len(own) > 0 {
 		return false, err
 	}
-	if _, err := k.cfg.LocalKey(UsersKey(), true); !errs.Is(err, errs.Corrupt) { // the drives may have returned
+	if _, err := k.localKey(UsersKey(), true); !errs.Is(err, errs.Corrupt) { // the drives may have returned
 		return false, err
 	}
 	if err := k.cfg.Keys.CheckOwnExport(ctx, export); err != nil {

@@ -22,6 +22,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
+	"cairn/storage/syncx"
 	"cairn/storage/vfsx"
 )
 
@@ -70,8 +71,8 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 	if p.secrets, err = k.copySecrets(); err != nil || len(p.secrets) == 0 {
 		return nil, err
 	}
-	if p.names = singleNodeSecrets(); k.cfg.Settings.InCluster() {
-		p.node, p.names = string(k.cfg.Self), nodeSecrets()
+	if p.names = k.secretNames(); k.cfg.Settings.InCluster() {
+		p.node = string(k.cfg.Self)
 	}
 	if !k.isolated() {
 		p.saved.Keys[sealsName] = slices.Clone(p.secrets)
@@ -79,7 +80,7 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 			p.saved.Keys[authorityName] = [][]byte{r.Sealed}
 		}
 	}
-	return p, p.readFiles(k.cfg.FS, k.cfg.Settings.DataDir)
+	return p, p.readFiles(k.cfg.InUse, k.cfg.FS, k.cfg.Settings.DataDir)
 }
 
 // isolated reports whether this node has no secret in common with others, and shares with its own drives only.
@@ -97,7 +98,7 @@ func (k *Keeper) copySecrets() ([][]byte, error) {
 	if !single {
 		file = MetadataKey()
 	}
-	key, err := k.cfg.LocalKey(file, single)
+	key, err := k.localKey(file, single)
 	if !single && errs.Is(err, errs.NotFound) {
 		return nil, nil
 	}
@@ -105,6 +106,10 @@ func (k *Keeper) copySecrets() ([][]byte, error) {
 		return nil, err
 	}
 	return [][]byte{key[:]}, nil
+}
+
+func (k *Keeper) localKey(of KeyFile, create bool) (seal.Key, error) {
+	return k.cfg.InUse.Load(k.cfg.FS, k.cfg.Settings, k.cfg.Logger, of, create)
 }
 
 // nodeFileName is the file of package controller that says which node a data directory belongs to.
@@ -120,18 +125,19 @@ func nodeSecrets() []string {
 	return []string{config.CredentialsFile, nodeFileName, IdentityFile, MetadataKey().Name}
 }
 
-// savedBytesMax limits the size of a secret file. node.json contains the addresses of all nodes.
-const savedBytesMax = 1 << 20
+func (k *Keeper) secretNames() []string {
+	if k.cfg.Settings.InCluster() {
+		return nodeSecrets()
+	}
+	return singleNodeSecrets()
+}
 
-// readFiles reads the files.
-func (p *sharePlan) readFiles(fs vfsx.FS, dataDir string) error {
+// readFiles reads the files. It skips damaged ones, so that the drives keep their copies.
+func (p *sharePlan) readFiles(inUse *KeysInUse, fs vfsx.FS, dataDir string) error {
 	for _, name := range slices.Concat(singleNodeSecrets(), nodeSecrets()) {
-		b, err := readLimited(fs, filepath.Join(dataDir, name), savedBytesMax+1) // it may be mounted read-only
-		if errors.Is(err, iofs.ErrNotExist) {
+		b, err := inUse.read(fs, dataDir, name)
+		if errors.Is(err, iofs.ErrNotExist) || errs.Is(err, errs.Corrupt) {
 			continue
-		}
-		if err == nil && len(b) > savedBytesMax {
-			err = errors.New("has more than 1 MiB")
 		}
 		if err != nil {
 			return errs.Wrap(errs.Other, "key shares", filepath.Join(dataDir, name), err)
@@ -320,6 +326,11 @@ type Keeper struct {
 	drives       []Drive                          // on which
 	polledAt     time.Time                        // when the other nodes were asked last
 	state        atomic.Pointer[shareState]
+
+	checking           syncx.KeyedMutex[struct{}] // held by CheckFiles, so that an older result never replaces a newer one
+	damaged            atomic.Pointer[[]error]    // see DamagedFiles
+	rewriteShares      atomic.Bool                // set by CheckFiles for the next step
+	rereadRecoveryKeys atomic.Bool                // the same for RecoveryKeyWorker
 }
 
 // shareState is the progress of the shares.
@@ -341,6 +352,7 @@ func NewKeeper(cfg Config) *Keeper {
 		k.sealKeyDisks = cfg.DisksOf(cfg.Settings.SealKeyFile)
 	}
 	k.lost.Store(new(string))
+	k.damaged.Store(new([]error))
 	k.state.Store(&shareState{})
 	k.use.Store(&keyUse{root: kms.Root{Made: true, Opens: true}})
 	return k
@@ -378,7 +390,7 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 		return 0, false, err
 	}
 	was, have := k.state.Load(), 0
-	same := sum == k.sum && slices.Equal(drives, k.drives)
+	same := !k.rewriteShares.Swap(false) && sum == k.sum && slices.Equal(drives, k.drives)
 	if same && was.hasOld {
 		have = was.localDrives
 		if was.split != "" && p.localDrives < len(p.drives) {

@@ -10,6 +10,8 @@ import (
 	"log/slog"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/storage/errs"
@@ -28,7 +30,7 @@ type KeyFile struct{ Name, damaged, missing string }
 func UsersKey() KeyFile {
 	return KeyFile{
 		Name:    "identities.key",
-		damaged: "the key of the users' secrets is damaged: restore the file in the data directory",
+		damaged: "the key of the users' secrets is damaged. Move the file out of the data directory and start again, which restores it from the drives",
 		missing: "the key of the users' secrets is not in the data directory: restore the file",
 	}
 }
@@ -41,7 +43,7 @@ const UsersKeyLabel = "cairn: secrets of identities, 1"
 func MetadataKey() KeyFile {
 	return KeyFile{
 		Name:    "metadata.key",
-		damaged: "the key of the encrypted metadata is damaged: restore the file in the data directory",
+		damaged: "the key of the encrypted metadata is damaged. Move the file out of the data directory and start again, which restores it from the drives",
 		missing: "the key of the encrypted metadata is not in the data directory: mount all drives, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt'. If you have your own seal key, configure it",
 	}
 }
@@ -50,14 +52,14 @@ func MetadataKey() KeyFile {
 func EventsKey() KeyFile {
 	return KeyFile{
 		Name:    "events.key",
-		damaged: "the key of the targets' secrets is damaged: restore the file in the data directory, or remove it and configure the targets again with --replace",
+		damaged: "the key of the targets' secrets is damaged. Move the file out of the data directory and start again, which restores it from the drives. If they have no copy, configure the targets again with --replace",
 		missing: "the key of the targets' secrets is not in the data directory: restore the file, or configure the targets again with --replace",
 	}
 }
 
-// LoadKey reads a key. If create is set and there is none, it comes from the copies on the drives, or is generated if
+// loadKey reads a key. If create is set and there is none, it comes from the copies on the drives, or is generated if
 // these prove that there never was one. Calls for one data directory must not overlap.
-func LoadKey(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
+func loadKey(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
 	k, err := ReadKey(fs, cfg, of)
 	if !create || !errs.Is(err, errs.NotFound) {
 		return k, err
@@ -108,8 +110,8 @@ func ReadKeyFile(fs vfsx.FS, path string) ([]byte, error) {
 }
 
 // readLimited reads a file, but not more than the given number of bytes.
-func readLimited(fs vfsx.FS, path string, bytesMax int64) ([]byte, error) {
-	f, err := fs.Open(path)
+func readLimited(fs vfsx.FS, path string, bytesMax int64, opts ...vfs.OpenOption) ([]byte, error) {
+	f, err := fs.Open(path, opts...)
 	if err != nil {
 		return nil, err
 	}

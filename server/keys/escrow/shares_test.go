@@ -107,7 +107,7 @@ func (m *shareModel) step() {
 		}
 	}
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
-	m.ok(p.readFiles(m.fs, "/data"))
+	m.ok(p.readFiles(new(KeysInUse), m.fs, "/data"))
 	for more := true; more; {
 		var err error
 		_, more, err = m.keeper.apply(m.fs, p, up, nil)

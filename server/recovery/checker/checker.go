@@ -65,8 +65,15 @@ type Node struct {
 	Groups     *multiraft.Host
 	Peers      *rpc.Client     // nil in a single-node store
 	Router     *metarpc.Router // nil in a single-node store
+	KeyFiles   KeyFiles
 	Recorded   *DamageRecord
 	Logger     *slog.Logger
+}
+
+// KeyFiles is the part of escrow.Keeper that checks this node's key files.
+type KeyFiles interface {
+	CheckFiles()
+	DamagedFiles() []error
 }
 
 // Verify runs the checker over the whole store, see package verify. Its findings are remembered until they are

@@ -54,6 +54,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 			n.Controller.WakeDrives(ctx, storage.WakeBackground)
 		}
 		w.first = time.Time{}
+		n.KeyFiles.CheckFiles()
 		w.Begin()
 	}
 	w.replaced = nil
@@ -146,12 +147,18 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 			}
 		})
 	}
-	here, _ := n.Groups.Intact(ctx) // its error is ctx's
+	here, _ := n.ScrubNow(ctx) // its error is ctx's
 	wg.Wait()
 	for _, id := range here {
 		intact[id] = true
 	}
 	return intact, failed
+}
+
+// ScrubNow reads this node's key files and metadata without a pause. For its results, see multiraft.Host.Intact.
+func (n *Node) ScrubNow(ctx context.Context) ([]cluster.ReplicaID, error) {
+	n.KeyFiles.CheckFiles()
+	return n.Groups.Intact(ctx)
 }
 
 // remoteScrubTimeout is long, because the time grows with the store. A connection notices a dead node much earlier.
@@ -168,7 +175,7 @@ func (n *Node) scrubMetadata(ctx context.Context, id cluster.NodeID) (intact []s
 	return resp.GetIntact(), err
 }
 
-// DamagedMetadata returns the damage that the latest scrub has found on this node's drives, for status.
+// DamagedMetadata returns the damage that the latest scrub has found on this node, for status.
 func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	t := n.Controller.Topology()
 	var earlier []multiraft.Damage
@@ -181,6 +188,9 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 			detail = fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures.md", n.Self, d.Err)
 		}
 		problems = append(problems, status.Problem{Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]), Detail: detail})
+	}
+	for _, err := range n.KeyFiles.DamagedFiles() {
+		problems = append(problems, status.Problem{Kind: verify.KindFile, Detail: fmt.Sprintf("on node %s, %v", n.Self, err)})
 	}
 	slices.SortStableFunc(problems, func(a, b status.Problem) int { return strings.Compare(a.Drive, b.Drive) })
 	return problems

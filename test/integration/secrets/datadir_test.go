@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -126,7 +127,7 @@ func TestDataDirectoryIsLost(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {
 					d := newDisks(t, n, encrypt)
 					c := d.open()
-					if err := vfsx.ReplacePrivateFile(d.fs, dataDir+"/credentials.json", []byte("root keys")); err != nil {
+					if err := vfsx.ReplacePrivateFile(d.fs, dataDir+"/credentials.json", []byte(`"root keys"`)); err != nil {
 						t.Fatal(err)
 					}
 					d.fill(c)
@@ -141,7 +142,7 @@ func TestDataDirectoryIsLost(t *testing.T) {
 					}
 					c = d.open()
 					d.check(c)
-					if got := d.read(dataDir + "/credentials.json"); string(got) != "root keys" {
+					if got := d.read(dataDir + "/credentials.json"); string(got) != `"root keys"` {
 						t.Errorf("credentials.json: %q", got)
 					}
 					time.Sleep(time.Minute)
@@ -165,7 +166,7 @@ func TestPackageIsInstalledAgain(t *testing.T) {
 				d := newDisks(t, 3, false)
 				keys := func(text string) {
 					t.Helper()
-					if err := vfsx.ReplacePrivateFile(d.fs, dataDir+"/credentials.json", []byte(text)); err != nil {
+					if err := vfsx.ReplacePrivateFile(d.fs, dataDir+"/credentials.json", []byte(strconv.Quote(text))); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -205,7 +206,7 @@ func TestPackageIsInstalledAgain(t *testing.T) {
 				} else {
 					d.check(c)
 				}
-				if got := d.read(dataDir + "/credentials.json"); string(got) != want {
+				if got := d.read(dataDir + "/credentials.json"); string(got) != strconv.Quote(want) {
 					t.Errorf("credentials.json is that %s", got)
 				}
 			})

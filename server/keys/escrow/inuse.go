@@ -1,0 +1,105 @@
+package escrow
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"log/slog"
+	"path/filepath"
+
+	"cairn/cluster/seal"
+	"cairn/server/config"
+	"cairn/storage/errs"
+	"cairn/storage/syncx"
+	"cairn/storage/vfsx"
+)
+
+// KeysInUse has the key files of one data directory as this process has first read or last written them. They have no
+// checksums, so a damaged file would otherwise become the new key, and replace its copies on the drives. The zero value
+// is ready to use.
+type KeysInUse struct {
+	mu    syncx.KeyedMutex[struct{}] // held during I/O
+	files map[string][]byte          // by name
+}
+
+func (u *KeysInUse) lock() (unlock func()) {
+	unlock = u.mu.Lock(struct{}{})
+	if u.files == nil {
+		u.files = map[string][]byte{}
+	}
+	return unlock
+}
+
+// Load returns a key, see loadKey. A file that has changed takes effect at the next start.
+func (u *KeysInUse) Load(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
+	defer u.lock()()
+	if b, ok := u.files[of.Name]; ok {
+		if create {
+			_ = CreateKeyFile(fs, cfg.DataDir, of.Name, b) // if it was deleted. check reports a failure
+		}
+		return seal.Key(b), nil
+	}
+	k, err := loadKey(fs, cfg, log, of, create)
+	if err == nil {
+		u.files[of.Name] = k[:]
+	}
+	return k, err
+}
+
+// ReadIdentity reads IdentityFile at a start.
+func (u *KeysInUse) ReadIdentity(fs vfsx.FS, dataDir string) ([]byte, error) {
+	defer u.lock()()
+	b, err := ReadKeyFile(fs, filepath.Join(dataDir, IdentityFile))
+	if err == nil {
+		u.files[IdentityFile] = b
+	}
+	return b, err
+}
+
+// WriteIdentity durably replaces IdentityFile.
+func (u *KeysInUse) WriteIdentity(fs vfsx.FS, dataDir string, b []byte) error {
+	defer u.lock()()
+	err := vfsx.ReplacePrivateFile(fs, filepath.Join(dataDir, IdentityFile), b)
+	if err == nil {
+		u.files[IdentityFile] = b
+	}
+	return err
+}
+
+// read returns a secret file for its copies on the drives: from memory if it is a key in use. A file that cannot be
+// valid is Corrupt.
+func (u *KeysInUse) read(fs vfsx.FS, dataDir, name string) ([]byte, error) {
+	defer u.lock()()
+	if b, ok := u.files[name]; ok {
+		return b, nil
+	}
+	b, err := readSecretFile(fs, filepath.Join(dataDir, name))
+	if err == nil && filepath.Ext(name) == ".key" {
+		u.files[name] = b
+	}
+	return b, err
+}
+
+// check reads a secret file from its disk, and writes a missing key again. It never replaces a file, which an operator
+// may have put there. Its error has advice.
+func (u *KeysInUse) check(fs vfsx.FS, dataDir, name string) error {
+	defer u.lock()()
+	path := filepath.Join(dataDir, name)
+	want, inUse := u.files[name]
+	got, err := readSecretFile(fs, path, vfsx.Uncached{})
+	switch missing := errors.Is(err, iofs.ErrNotExist); {
+	case missing && inUse:
+		if err := CreateKeyFile(fs, dataDir, name, want); err != nil {
+			return fmt.Errorf("%s is missing, and the server cannot write it (%w). Repair the data directory, and verify again before you stop the server", path, err)
+		}
+	case missing:
+	case err != nil && !errs.Is(err, errs.Corrupt):
+		return unreadableError(path, err)
+	case inUse && !bytes.Equal(got, want):
+		return fmt.Errorf("%s differs from the key in use, so the next start can fail. Keep the server running, move the file away, and verify again, which writes a new one. If you have replaced it on purpose, restart instead", path)
+	case err != nil:
+		return fmt.Errorf("%s is damaged, so the next start can fail. Move it away and restart the server, which restores it from the drives", path)
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package secrets
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/s3api/kms"
+	"cairn/server/core"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
+)
+
+// eachDamage runs a test for each file and each kind of damage, on a running store.
+func eachDamage(t *testing.T, paths []string, test func(d *disks, c *core.Core, path string, damage func())) {
+	tier.Integration(t)
+	for _, path := range paths {
+		for _, kind := range []string{"flipped", "cut"} {
+			t.Run(kind+path, func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) {
+					d := newDisks(t, 3, true)
+					c := d.open()
+					testkit.Must(t, vfsx.ReplacePrivateFile(d.fs, dataDir+"/credentials.json", []byte(`{"format": 1}`)))
+					d.fill(c)
+					d.problems(c) // its record is the first encrypted file in the data directory
+					test(d, c, path, func() {
+						if kind == "cut" {
+							testkit.Must(t, vfsx.ReplacePrivateFile(d.fs, path, d.read(path)[:5]))
+						} else {
+							testkit.Must(t, d.fs.XorByte(path, 0, 1))
+						}
+					})
+				})
+			})
+		}
+	}
+}
+
+// problems returns the findings of a verification, or "".
+func (d *disks) problems(c *core.Core) (text string) {
+	d.Helper()
+	r, err := c.Verify(d.Context(), false, nil)
+	testkit.Must(d.T, err)
+	for _, p := range r.Problems {
+		text += fmt.Sprintln(p.Detail)
+	}
+	return text
+}
+
+func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
+	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/metadata.keys", "/mnt/disk1/metadata.keys"}
+	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
+		damage()
+		if got := d.problems(c); !strings.Contains(got, path+" ") || len(c.Status(d.Context()).Redundancy.Faults) == 0 {
+			d.Errorf("verify finds %q, want the file there and in status", got)
+		}
+		d.remove(path)
+		if got := d.problems(c); got != "" || d.read(path) == nil {
+			d.Errorf("after the advised step, verify finds %q, want nothing and a new file", got)
+		}
+		closed(d.T, c)
+		c = d.open()
+		defer closed(d.T, c)
+		d.check(c)
+		if got := d.problems(c); got != "" {
+			d.Errorf("after a restart, verify finds %q, want nothing", got)
+		}
+	})
+}
+
+func TestScrubFindsDamagedSecretFileAndDrivesKeepTheirCopy(t *testing.T) {
+	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/credentials.json"}
+	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
+		want := d.read(path)
+		damage()
+		time.Sleep(25 * time.Minute)
+		if got := fmt.Sprint(c.Status(d.Context()).Redundancy.Faults); !strings.Contains(got, path) {
+			d.Errorf("status has %s, want the file", got)
+		}
+		closed(d.T, c)
+		d.remove(path)
+		c = d.open()
+		defer closed(d.T, c)
+		d.check(c)
+		if !bytes.Equal(d.read(path), want) {
+			d.Error("want the intact file back from the drives, got another one")
+		}
+	})
+}
+
+func TestVerifyRepairsDamagedCopyOfKeys(t *testing.T) {
+	eachDamage(t, []string{"/mnt/disk1/keys.share", "/mnt/disk1/" + kms.RecoveryFileName}, func(d *disks, c *core.Core, path string, damage func()) {
+		defer closed(d.T, c)
+		want := d.read(path)
+		damage()
+		got := d.problems(c)
+		time.Sleep(time.Minute)
+		if got != "" || !bytes.Equal(d.read(path), want) {
+			d.Errorf("verify finds %q, and the file is %q, want no problem and %q", got, d.read(path), want)
+		}
+	})
+}
+
+func TestStartSurvivesDamagedKeyFileOrNamesIt(t *testing.T) {
+	eachDamage(t, []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/metadata.keys"}, func(d *disks, c *core.Core, path string, damage func()) {
+		closed(d.T, c)
+		damage()
+		c, err := d.try()
+		advice := fmt.Sprint(err)
+		if err == nil {
+			time.Sleep(time.Minute)
+			advice = d.problems(c)
+			closed(d.T, c)
+		}
+		if strings.Contains(advice, d.fs.PathBase(path)) && strings.Contains(strings.ToLower(advice), "move ") {
+			d.remove(path)
+		}
+		c = d.open()
+		defer closed(d.T, c)
+		time.Sleep(time.Minute)
+		d.check(c)
+	})
+}
