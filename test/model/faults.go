@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
-	"cairn/server/status"
 	"cairn/storage/vfsx"
 )
 
@@ -321,30 +320,4 @@ func rotDrive(c *call) error {
 	}
 	defer time.Sleep(time.Minute) // until the drive rewrites the damaged files
 	return c.do("verify", "--repair")
-}
-
-// rotMetadata damages the manifest of a drive's metadata, which no request reads. A verification must notice that, and
-// the store must then heal.
-func rotMetadata(c *call) error {
-	s := c.site
-	d, ok := c.pickDrive()
-	if !ok || !s.calm() {
-		return errSkip
-	}
-	manifests := filter(d.files(path.Join(d.mountPoint, oneOf(c, "state", "raftlog"))), func(name string) bool {
-		return strings.HasPrefix(path.Base(name), "MANIFEST-")
-	})
-	if len(manifests) == 0 || !s.allowDamage(d) {
-		return errSkip
-	}
-	name := slices.Max(manifests)
-	info, err := d.mem.Stat(name)
-	if err == nil {
-		err = d.mem.XorByte(name, info.Size()-1, 1)
-	}
-	var report status.Report
-	if err = errors.Join(err, s.runJSON(&report, "verify")); err == nil && report.Found == 0 {
-		c.refute(FalseHealthy, "verify finds no problem at %s, but %s is corrupt", s.name, name)
-	}
-	return err
 }

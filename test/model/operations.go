@@ -274,6 +274,8 @@ func roundOperations() []operation {
 		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "rot-metadata", feature: singleFaults, run: rotMetadata},
+		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
+		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 	}
 }

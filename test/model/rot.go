@@ -1,0 +1,79 @@
+package model
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"cairn/server/status"
+)
+
+// manifests returns the manifests of one of a drive's metadata stores. The current one has the highest name.
+func (d *disk) manifests(store string) []string {
+	return filter(d.files(path.Join(d.mountPoint, store)), func(name string) bool { return strings.HasPrefix(path.Base(name), "MANIFEST-") })
+}
+
+func (d *disk) rotLastByte(name string) error {
+	info, err := d.mem.Stat(name)
+	if err != nil {
+		return err
+	}
+	return d.mem.XorByte(name, info.Size()-1, 1)
+}
+
+// rotAndVerify damages a file that no request reads. A verification must notice that.
+func (c *call) rotAndVerify(d *disk, name string) error {
+	var report status.Report
+	err := errors.Join(d.rotLastByte(name), c.site.runJSON(&report, "verify"))
+	if err == nil && report.Found == 0 {
+		c.refute(FalseHealthy, "verify finds no problem at %s, but %s is corrupt", c.site.name, name)
+	}
+	return err
+}
+
+// rotMetadata damages the manifest of a drive's metadata. The store must heal after a verification.
+func rotMetadata(c *call) error {
+	d, ok := c.pickDrive()
+	if !ok || !c.site.calm() {
+		return errSkip
+	}
+	manifests := d.manifests(oneOf(c, "state", "raftlog"))
+	if len(manifests) == 0 || !c.site.allowDamage(d) {
+		return errSkip
+	}
+	return c.rotAndVerify(d, slices.Max(manifests))
+}
+
+// rotStoppedManifests damages all manifests of a stopped machine. Their mirrors are intact, so this excuses no loss.
+func rotStoppedManifests(c *call) (err error) {
+	m, ok := pick(c, c.site.running())
+	if !ok || !c.site.calm() {
+		return errSkip
+	}
+	m.stop()
+	for _, d := range m.drives {
+		for _, name := range append(d.manifests("state"), d.manifests("raftlog")...) {
+			err = errors.Join(err, d.rotLastByte(name))
+		}
+	}
+	c.site.startAndWait()
+	return err
+}
+
+// rotKeyFile damages a key in a data directory, and follows the advice of the verification. This excuses no loss
+// either.
+func rotKeyFile(c *call) error {
+	m, ok := pick(c, c.site.running())
+	if !ok || !c.site.calm() {
+		return errSkip
+	}
+	name, ok := pick(c, filter(m.system.files(m.dataDir()), func(name string) bool { return path.Ext(name) == ".key" || path.Base(name) == "node.pem" }))
+	if !ok {
+		return errSkip
+	}
+	err := errors.Join(c.rotAndVerify(m.system, name), m.system.mem.Remove(name), c.do("verify"))
+	m.stop()
+	c.site.startAndWait()
+	return err
+}
