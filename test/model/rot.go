@@ -14,18 +14,19 @@ func (d *disk) manifests(store string) []string {
 	return filter(d.files(path.Join(d.mountPoint, store)), func(name string) bool { return strings.HasPrefix(path.Base(name), "MANIFEST-") })
 }
 
-func (d *disk) rotLastByte(name string) error {
+// rotFile changes a bit in the middle of a file, and one at its end.
+func (d *disk) rotFile(name string) error {
 	info, err := d.mem.Stat(name)
 	if err != nil {
 		return err
 	}
-	return d.mem.XorByte(name, info.Size()-1, 1)
+	return errors.Join(d.mem.XorByte(name, info.Size()/2, 1), d.mem.XorByte(name, info.Size()-1, 1))
 }
 
 // rotAndVerify damages a file that no request reads. A verification must notice that.
 func (c *call) rotAndVerify(d *disk, name string) error {
 	var report status.Report
-	err := errors.Join(d.rotLastByte(name), c.site.runJSON(&report, "verify"))
+	err := errors.Join(d.rotFile(name), c.site.runJSON(&report, "verify"))
 	if err == nil && report.Found == 0 {
 		c.refute(FalseHealthy, "verify finds no problem at %s, but %s is corrupt", c.site.name, name)
 	}
@@ -54,7 +55,7 @@ func rotStoppedManifests(c *call) (err error) {
 	m.stop()
 	for _, d := range m.drives {
 		for _, name := range append(d.manifests("state"), d.manifests("raftlog")...) {
-			err = errors.Join(err, d.rotLastByte(name))
+			err = errors.Join(err, d.rotFile(name))
 		}
 	}
 	c.site.startAndWait()
