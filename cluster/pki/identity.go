@@ -19,6 +19,7 @@ const (
 	pemCertificate = "CERTIFICATE"
 	pemKey         = "PRIVATE KEY"
 	pemSeal        = "CAIRN SEAL KEY"
+	pemSealSum     = "CAIRN SEAL KEY CHECKSUM" // since 0.5.0
 	pemSealed      = "CAIRN AUTHORITY"
 	pemBefore      = "CAIRN AUTHORITY BEFORE"
 	pemOver        = "CAIRN AUTHORITY ENDED" // the previous CA, when no node has a certificate from it any more
@@ -130,7 +131,7 @@ func (id *Identity) Encode() ([]byte, error) {
 	var out []byte
 	for _, b := range []pem.Block{
 		{Type: pemCertificate, Bytes: id.leaf.Raw}, {Type: pemCertificate, Bytes: id.ca.Raw},
-		{Type: pemKey, Bytes: der}, {Type: pemSeal, Bytes: id.Seal[:]},
+		{Type: pemKey, Bytes: der}, {Type: pemSealSum, Bytes: sealChecksum(id.Seal[:])}, {Type: pemSeal, Bytes: id.Seal[:]},
 		{Type: pemSealed, Bytes: r.Sealed}, {Type: before, Bytes: r.Before}, {Type: pemHandover, Bytes: r.Handover},
 		{Type: pemNextKey, Bytes: r.NextKey}, {Type: pemKeyBefore, Bytes: r.KeyBefore},
 	} {
@@ -141,6 +142,12 @@ func (id *Identity) Encode() ([]byte, error) {
 	return out, nil
 }
 
+// sealChecksum protects the seal key, which no signature covers.
+func sealChecksum(seal []byte) []byte {
+	sum := sha256.Sum256(append([]byte(pemSealSum), seal...))
+	return sum[:6]
+}
+
 // Decode is the inverse of Encode. Blocks of other types are ignored.
 func Decode(file []byte) (*Identity, error) {
 	const op = "pki.decode"
@@ -148,6 +155,7 @@ func Decode(file []byte) (*Identity, error) {
 	var key *ecdsa.PrivateKey
 	var seal SealKey
 	var record Record
+	var checksum []byte
 	sealed, over := false, false
 	for b, rest := pem.Decode(file); b != nil; b, rest = pem.Decode(rest) {
 		switch b.Type {
@@ -160,6 +168,8 @@ func Decode(file []byte) (*Identity, error) {
 			}
 		case pemSeal:
 			sealed = copy(seal[:], b.Bytes) == len(seal) && len(b.Bytes) == len(seal)
+		case pemSealSum:
+			checksum = b.Bytes
 		case pemSealed:
 			record.Sealed = b.Bytes
 		case pemBefore, pemOver:
@@ -174,6 +184,9 @@ func Decode(file []byte) (*Identity, error) {
 	}
 	if len(certs) != 2 || key == nil || !sealed {
 		return nil, errs.New(errs.Corrupt, op, "", "the node's identity is incomplete: restore the file, or let the node join again under another name")
+	}
+	if checksum != nil && !bytes.Equal(checksum, sealChecksum(seal[:])) {
+		return nil, errs.New(errs.Corrupt, op, "", "the cluster's secret does not match its checksum")
 	}
 	id, err := NewIdentity(certs[0], certs[1], key, seal)
 	if err == nil {

@@ -159,6 +159,25 @@ func TestVerify(t *testing.T) {
 	}
 }
 
+func TestDecodeNeverReturnsADamagedSealKey(t *testing.T) {
+	now := time.Now()
+	id := newNode(t, newCATest(t, store, now), "n1", now)
+	file, err := id.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range file {
+		file[i] ^= 1
+		if got, err := Decode(file); err == nil && got.Seal != id.Seal {
+			t.Fatalf("with damage at %d, got another seal key, want an error", i)
+		}
+		file[i] ^= 1
+	}
+	if _, err := Decode(bytes.ReplaceAll(file, []byte(pemSealSum), []byte("OTHER"))); err != nil {
+		t.Errorf("got %v, want to read a file without a checksum", err)
+	}
+}
+
 func TestIdentityFile(t *testing.T) {
 	now := time.Now()
 	ca := newCATest(t, store, now)
