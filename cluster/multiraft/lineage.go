@@ -89,7 +89,7 @@ func (h *Host) RecordRestore(era cluster.Era, found map[cluster.GroupID][]lineag
 // Lineages returns the lineages on the drive in dir, as far as they can be read. The drive must not be open. Lineages
 // changes nothing.
 func Lineages(fsys vfs.FS, dir string) map[cluster.GroupID]lineage.Lineage {
-	db, err := pebble.Open(fsys.PathJoin(dir, "raftlog"), &pebble.Options{FS: fsys, ReadOnly: true, Logger: quiet{}})
+	db, err := pebble.Open(fsys.PathJoin(dir, "raftlog"), &pebble.Options{FS: raftlog.RepairedView{FS: fsys}, ReadOnly: true, Logger: quiet{}})
 	if err != nil {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 )
 
@@ -67,20 +68,57 @@ func prepareManifest(o EngineOptions) error {
 	return err
 }
 
-// repairManifest makes a manifest begin with its mirror, if that is intact. It keeps the records that follow.
 func repairManifest(o EngineOptions, path string) error {
-	mirrorPath, _ := mirrorOf(o.FS, path)
-	mirror, mirrorErr := readFile(o.FS, mirrorPath)
-	manifest, readErr := readFile(o.FS, path)
-	if err := errors.Join(mirrorErr, readErr); vfsx.IsShortage(err) {
+	repaired, err := repairedManifest(o.FS, path)
+	if repaired == nil {
 		return err
 	}
-	if mirrorErr != nil || manifestEnd(mirror) < len(mirror) || bytes.HasPrefix(manifest, mirror) {
-		return nil
-	}
-	if err := vfsx.ReplaceFile(o.FS, path, append(mirror, manifest[min(len(mirror), len(manifest)):]...)); err != nil {
+	if err := vfsx.ReplaceFile(o.FS, path, repaired); err != nil {
 		return err
 	}
 	o.Logger.Warn("repaired damaged metadata manifest from its mirror", "file", path)
 	return nil
+}
+
+// repairedManifest returns the intact beginning of a manifest's mirror, followed by the rest of the manifest. It
+// returns nil if that would repair nothing.
+func repairedManifest(fs vfs.FS, path string) ([]byte, error) {
+	mirrorPath, _ := mirrorOf(fs, path)
+	mirror, mirrorErr := readFileRetrying(fs, mirrorPath)
+	manifest, readErr := readFileRetrying(fs, path)
+	end := min(manifestEnd(mirror), len(mirror))
+	switch err := errors.Join(mirrorErr, readErr); {
+	case errors.Is(mirrorErr, os.ErrNotExist):
+		return nil, nil
+	case vfsx.IsTransient(err), mirrorErr != nil && manifestEnd(manifest) < len(manifest):
+		return nil, err // Pebble would remove the mirror, which may be readable later
+	case mirrorErr != nil, bytes.HasPrefix(manifest, mirror[:end]):
+		return nil, nil
+	case end < len(mirror) && len(manifest) < len(mirror):
+		return nil, errs.New(errs.Corrupt, "", path, "the file and its mirror are both damaged")
+	}
+	return append(mirror[:end], manifest[min(end, len(manifest)):]...), nil
+}
+
+// readFileRetrying tries twice, so that a passing error does not count as damage.
+func readFileRetrying(fs vfs.FS, path string) ([]byte, error) {
+	if b, err := readFile(fs, path); err == nil {
+		return b, nil
+	}
+	return readFile(fs, path)
+}
+
+// RepairedView shows a read-only Pebble the manifest that OpenEngine would use. It changes nothing.
+type RepairedView struct{ vfs.FS }
+
+// Open implements vfs.FS.
+func (v RepairedView) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if _, isManifest := mirrorOf(v, path); isManifest {
+		if repaired, err := repairedManifest(v.FS, path); err != nil {
+			return nil, err
+		} else if repaired != nil {
+			return vfs.NewMemFile(repaired), nil
+		}
+	}
+	return v.FS.Open(path, opts...)
 }

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
+	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 )
@@ -37,21 +39,34 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 		check := func(what string, damage func(*vfsx.Mem) error) {
 			fs := intact.KillClone()
 			testkit.Must(t, damage(fs))
+			checkKeys := func(db *pebble.DB) {
+				for key := range byte(keys) {
+					_, closer, err := db.Get([]byte{key})
+					if err != nil {
+						t.Fatalf("with %s, want key %d, got %v", what, key, err)
+					}
+					testkit.Must(t, closer.Close())
+				}
+			}
+			db, err := pebble.Open(o.Dir, &pebble.Options{FS: RepairedView{fs}, ReadOnly: true, Logger: engineLogger{}})
+			if err != nil {
+				t.Fatalf("with %s, want to read the store, got %v", what, err)
+			}
+			checkKeys(db)
+			testkit.Must(t, db.Close())
 			o.FS = fs
 			e, err := OpenEngine(o)
 			if err != nil {
 				t.Fatalf("with %s, want the store to open, got %v", what, err)
 			}
 			defer e.Close()
-			for key := range byte(keys) {
-				_, closer, err := e.DB().Get([]byte{key})
-				if err != nil {
-					t.Fatalf("with %s, want key %d, got %v", what, key, err)
-				}
-				testkit.Must(t, closer.Close())
-			}
+			checkKeys(e.DB())
 		}
 		manifest, mirror := currentManifest(t, intact, o.Dir)
+		check("a damaged manifest and a torn mirror", func(fs *vfsx.Mem) error {
+			b, err := readFile(fs, mirror)
+			return errors.Join(err, vfsx.ReplaceFile(fs, mirror, b[:len(b)-3]), fs.XorByte(manifest, int64(len(b)/2), 1))
+		})
 		for _, path := range []string{manifest, mirror} {
 			b, err := readFile(intact, path)
 			testkit.Must(t, err)
@@ -61,6 +76,20 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 				check(fmt.Sprintf("%s cut at %d", path, at), func(fs *vfsx.Mem) error { return vfsx.ReplaceFile(fs, path, b[:at]) })
 			}
 		}
+	}
+}
+
+func TestDamagedManifestWaitsForItsUnreadableMirror(t *testing.T) {
+	fs := vfsx.NewMem()
+	o := EngineOptions{FS: fs, Dir: "store", DisableWAL: true}
+	e, err := OpenEngine(o)
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(e.DB().Set([]byte("key"), nil, pebble.NoSync), e.Close()))
+	manifest, mirror := currentManifest(t, fs, o.Dir)
+	testkit.Must(t, fs.XorByte(manifest, 60, 1))
+	fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: mirror, Err: syscall.EIO})
+	if _, err := OpenEngine(o); !errs.Is(err, errs.DriveFailed) {
+		t.Errorf("got %v, want DriveFailed", err)
 	}
 }
 
