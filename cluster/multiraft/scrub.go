@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"cairn/cluster"
 	"cairn/cluster/raftlog"
@@ -13,8 +14,9 @@ import (
 
 // Damage is a corrupt file in a store of a drive, or the error of Drive.CheckIdentity.
 type Damage struct {
-	Drive storage.DriveID
-	Err   error
+	Drive   storage.DriveID
+	Err     error
+	InTable bool // so a read of rows can stop the store. Other files matter only at a start
 
 	store *raftlog.Engine
 }
@@ -77,11 +79,11 @@ func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, c
 	before := ds.damage.Load()
 	complete = true
 	for _, store := range []*raftlog.Engine{ds.state, ds.log.Engine()} {
-		if err := ds.scrubStore(ctx, store, rest); errs.Is(err, errs.Corrupt) {
-			found = append(found, Damage{ds.d.ID, err, store})
-		} else if err != nil {
-			complete = false
+		damage, err := ds.scrubStore(ctx, store, rest)
+		if damage != nil {
+			found = append(found, *damage)
 		}
+		complete = complete && err == nil
 	}
 	if ds.d.CheckIdentity != nil {
 		if err := ds.call(ds.d.CheckIdentity); err != nil && ds.state.Err() == nil {
@@ -96,26 +98,36 @@ func (ds *driveStore) scrub(ctx context.Context, rest func()) (found []Damage, c
 	return found, complete
 }
 
-// scrubStore checks one store.
-func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, rest func()) error {
+// scrubStore returns the first damaged table of a store, or otherwise the first damaged file, or nil.
+func (ds *driveStore) scrubStore(ctx context.Context, store *raftlog.Engine, rest func()) (found *Damage, err error) {
 	closed := errs.New(errs.Closed, "multiraft.scrub", ds.d.Dir, "the drive was closed")
 	if !ds.users.Enter() {
-		return closed
+		return nil, closed
 	}
 	files, err := store.Files()
 	ds.users.Leave()
+	if errs.Is(err, errs.Corrupt) { // a read has found it
+		return &Damage{ds.d.ID, err, true, store}, nil
+	}
 	for _, file := range files {
 		if err != nil || ctx.Err() != nil {
 			break
 		}
 		if !ds.users.Enter() {
-			return closed
+			return nil, closed
 		}
 		err = store.CheckFile(file)
 		ds.users.Leave()
 		rest()
+		if errs.Is(err, errs.Corrupt) {
+			damage := &Damage{ds.d.ID, err, strings.HasSuffix(file, ".sst"), store}
+			if damage.InTable {
+				return damage, nil
+			}
+			found, err = cmp.Or(found, damage), nil
+		}
 	}
-	return cmp.Or(err, ctx.Err())
+	return found, cmp.Or(err, ctx.Err())
 }
 
 // InStore reports whether the damage is in a store, so that Discard may be called.

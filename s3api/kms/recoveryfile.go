@@ -108,6 +108,12 @@ func (n *RecoveryKeys) File(old []byte) ([]byte, error) {
 	return json.Marshal(&out)
 }
 
+// CheckRecoveryFile checks the form of a file named RecoveryFileName. Errors: Corrupt, NotImplemented.
+func CheckRecoveryFile(file []byte) error {
+	_, err := parseRecoveryFile(file)
+	return err
+}
+
 // parseRecoveryFile parses a file named RecoveryFileName. Errors: Corrupt, NotImplemented.
 func parseRecoveryFile(file []byte) (f recoveryFile, err error) {
 	if err := json.Unmarshal(file, &f); err != nil || f.Format < 1 {

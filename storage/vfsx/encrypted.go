@@ -111,7 +111,7 @@ func (e *Encrypted) check() error {
 		case k.dir.Foreign:
 		case errors.As(err, new(*sealedError)):
 			if !k.dir.Drive {
-				outsideDrives = fmt.Errorf("%s is damaged, or does not belong to these drives. They do not need it, so move it away and start again", k.path())
+				outsideDrives = fmt.Errorf("%s is damaged, or needs another seal key than the drives. They do not need it, so move it away and start again", k.path())
 			}
 			sealed = cmp.Or(sealed, err)
 		case k.dir.Drive && !k.none():

@@ -122,6 +122,8 @@ type fileKeys struct {
 	state ringState
 	by    seal.Key // the key that encrypted the keys in the file, if state is settled
 
+	loadedUnder *dirLock // since this lock was taken, no other process can have added a key to ring's disk; or nil
+
 	locking sync.Mutex // never held during I/O
 	locks   []*dirLock // locks on the directory that this process holds
 }
@@ -171,6 +173,11 @@ func (k *fileKeys) refreshLocked() error {
 	if id, err := k.at().StatID(k.path()); err == nil && k.seen.shows(id) {
 		return nil
 	}
+	return k.readLocked()
+}
+
+// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory.
+func (k *fileKeys) readLocked() error {
 	data, seen, err := ReadSeen(k.at(), k.path(), fileKeysBytesMax)
 	if err != nil {
 		return err
@@ -181,6 +188,10 @@ func (k *fileKeys) refreshLocked() error {
 	}
 	k.begun.Store(true)
 	ring, older, err := k.parse(data)
+	if err != nil && len(k.ring.keys) > 0 && k.loadedUnder != nil && k.holds(k.loadedUnder) {
+		k.seen, k.state = seen, outdated
+		return k.settleLocked()
+	}
 	if err != nil {
 		return &sealedError{fmt.Errorf("%s: %w", k.path(), err)}
 	}
@@ -258,7 +269,7 @@ func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err erro
 			return newFileKey(fileKeyID(id), j.Made, (*seal.Key)(plain)), i, nil
 		}
 	}
-	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys: also give the seal key that was used when the directory was last in use. If you have none of your own, metadata.key may be damaged. Move it out of the data directory and start again, which restores it from the drives")
+	return nil, 0, errors.New("the metadata in this directory is encrypted, and no seal key opens its keys: also give the seal key that was used when the directory was last in use. Otherwise, this file or metadata.key is damaged. See 'A key file is damaged' in docs/failures.md")
 }
 
 // writeLocked writes ring to the file, encrypted with the first seal key. beside is a file or directory that must exist
@@ -445,10 +456,12 @@ func (k *fileKeys) hold(fs FS, l io.Closer, path string) (io.Closer, error) {
 	k.locking.Unlock()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.loadedUnder = nil
 	if err := k.refreshLocked(); err != nil {
 		held.release()
 		return nil, err
 	}
+	k.loadedUnder = held
 	_ = k.settleLocked() // otherwise the first new file does it, or fails
 	return held, nil
 }
@@ -459,10 +472,20 @@ func (k *fileKeys) held() bool {
 	k.locking.Lock()
 	locks := slices.Clone(k.locks)
 	k.locking.Unlock()
-	return slices.ContainsFunc(locks, func(l *dirLock) bool {
-		id, err := l.fs.StatID(l.path)
-		return err == nil && id.Same(l.id)
-	})
+	return slices.ContainsFunc(locks, (*dirLock).inPlace)
+}
+
+// holds is held for the lock whose file system is in use.
+func (k *fileKeys) holds(l *dirLock) bool {
+	k.locking.Lock()
+	last := len(k.locks) > 0 && k.locks[len(k.locks)-1] == l
+	k.locking.Unlock()
+	return last && l.inPlace()
+}
+
+func (l *dirLock) inPlace() bool {
+	id, err := l.fs.StatID(l.path)
+	return err == nil && id.Same(l.id)
 }
 
 func (l *dirLock) release() {

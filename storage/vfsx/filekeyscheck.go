@@ -7,16 +7,16 @@ import (
 	"os"
 )
 
-// CheckKeys reads the key files from their disks, except in the directories that skip selects, and writes missing ones
-// again. It returns an error with advice for each file that the next start could not use. It skips drives that hang.
+// CheckKeys reads the key files from their disks, except in the directories that skip selects, and writes missing and
+// damaged ones again. It returns an error with advice for each file where that fails. It skips drives that hang.
 func (e *Encrypted) CheckKeys(skip func(dir string) bool) (damaged []error) {
 	found := make(chan error, len(e.dirs))
 	_, _ = e.onEach(func(k *fileKeys) error {
 		if skip(k.dir.Path) {
 			return nil
 		}
-		if err := k.check(); err != nil && k.held() { // a drive that is gone is reported as such
-			found <- err
+		if err := k.check(); err != nil && !IsTransient(err) && k.held() { // a drive that is gone is reported as such
+			found <- fmt.Errorf("%s is damaged, and the server cannot write it again (%w). Keep the server running, because it has the keys in memory. Correct the cause or move the file away, and verify again", k.path(), err)
 		}
 		return nil
 	})
@@ -34,16 +34,11 @@ func (k *fileKeys) check() error {
 	}
 	// refreshLocked trusts a file whose size and time are unchanged, so bit rot shows only in the checksum.
 	data, err := readAtMost(k.at(), k.path(), fileKeysBytesMax, Uncached{})
-	if err == nil || errors.Is(err, os.ErrNotExist) {
-		err = k.refreshLocked()
+	if errors.Is(err, os.ErrNotExist) || err == nil && sha256.Sum256(data) != k.seen.sum {
+		err = k.readLocked()
 	}
-	if err != nil || k.seen.There() && sha256.Sum256(data) != k.seen.sum {
-		return fmt.Errorf("%s is damaged or unreadable, so the next start cannot decrypt the metadata there. Keep the server running, move the file away, and verify again, which writes a new one", k.path())
+	if err == nil && (!k.seen.There() || k.state == outdated) {
+		err = k.writeLocked(k.ring, k.dir.Path)
 	}
-	if !k.seen.There() || k.state == outdated {
-		if err := k.writeLocked(k.ring, k.dir.Path); err != nil {
-			return fmt.Errorf("%s lacks keys, and the server cannot write it (%w). Correct that, and verify again before you stop the server", k.path(), err)
-		}
-	}
-	return nil
+	return err
 }

@@ -1,17 +1,22 @@
 package escrow
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	iofs "io/fs"
 	"path/filepath"
+	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
+	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/storage/retry"
 	"cairn/storage/textfile"
 	"cairn/storage/vfsx"
 )
@@ -40,9 +45,12 @@ func readSecretFile(fs vfsx.FS, path string, opts ...vfs.OpenOption) ([]byte, er
 	return b, nil
 }
 
+// repairTimeout is how long CheckFiles waits for the workers, which run at least every ten seconds.
+const repairTimeout = 25 * time.Second
+
 // CheckFiles reads the key files of this node from their disks, except on resting drives. It has the workers repair the
 // copies on the drives. DamagedFiles then returns the files that need an operator.
-func (k *Keeper) CheckFiles() {
+func (k *Keeper) CheckFiles(ctx context.Context) {
 	defer k.checking.Lock(struct{}{})()
 	var found []error
 	for _, name := range k.secretNames() {
@@ -51,35 +59,41 @@ func (k *Keeper) CheckFiles() {
 		}
 	}
 	found = append(found, k.cfg.CheckFileKeys()...)
-	for _, d := range k.cfg.Controller.Drives() {
-		if d.Failed() == nil && !d.Resting() {
-			found = append(found, k.checkCopies(d.Dir())...)
+	if _, err := k.cfg.Settings.SealKeys(); err != nil && !vfsx.IsTransient(err) {
+		found = append(found, fmt.Errorf("your seal key cannot be read (%w). Put it back before you stop the server", err))
+	}
+	copies := k.checkCopies()
+	k.rereadRecoveryKeys.Store(true) // their file has no checksum, so only the worker finds all damage
+	for began := time.Now(); len(copies) > 0 && time.Since(began) < repairTimeout; copies = k.checkCopies() {
+		k.rewriteShares.Store(true)
+		if !retry.Sleep(ctx, time.Second) {
+			break
 		}
 	}
-	k.rereadRecoveryKeys.Store(true)
-	k.damaged.Store(&found)
+	k.damaged.Store(new(append(found, copies...)))
 }
 
-// checkCopies reads the copies on a drive from its disk. It returns the errors of unreadable ones, which the workers
-// never replace.
-func (k *Keeper) checkCopies(dir string) (found []error) {
-	read := func(name string, bytesMax int64) []byte {
-		path := filepath.Join(dir, name)
-		b, err := readLimited(k.cfg.FS, path, bytesMax, vfsx.Uncached{})
-		if err != nil && !errors.Is(err, iofs.ErrNotExist) {
-			found = append(found, unreadableError(path, err))
+// checkCopies reads the copies on the drives from their disks, and returns an error for each unusable one.
+func (k *Keeper) checkCopies() (found []error) {
+	for _, d := range k.cfg.Controller.Drives() {
+		if d.Failed() != nil || d.Resting() {
+			continue
 		}
-		return b
-	}
-	read(kms.RecoveryFileName, kms.RecoveryFileBytesMax)
-	if _, err := decodeShares(read(sharesName, sharesBytesMax)); err != nil {
-		k.rewriteShares.Store(true)
+		check := func(name string, bytesMax int64, required bool, parse func([]byte) error) {
+			path := filepath.Join(d.Dir(), name)
+			b, err := readLimited(k.cfg.FS, path, bytesMax, vfsx.Uncached{})
+			if err == nil {
+				err = parse(b)
+			}
+			if err != nil && !vfsx.IsTransient(err) && (required || !errors.Is(err, iofs.ErrNotExist)) {
+				found = append(found, fmt.Errorf("the copy of the keys in %s is unusable (%w). Move it away, check that the drive is writable, and verify again with a running server", path, err))
+			}
+		}
+		hasShare := slices.ContainsFunc(k.state.Load().splits, func(s status.KeySplit) bool { return slices.Contains(s.Drives, d.ID().String()) })
+		check(sharesName, sharesBytesMax, hasShare, func(b []byte) error { _, err := decodeShares(b); return err })
+		check(kms.RecoveryFileName, kms.RecoveryFileBytesMax, false, kms.CheckRecoveryFile)
 	}
 	return found
-}
-
-func unreadableError(path string, err error) error {
-	return fmt.Errorf("%s cannot be read (%w). Correct that or move the file away, and verify again before you stop the server", path, err)
 }
 
 // DamagedFiles returns the findings of the latest CheckFiles, each with advice.

@@ -35,8 +35,8 @@ func (u *KeysInUse) lock() (unlock func()) {
 func (u *KeysInUse) Load(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of KeyFile, create bool) (seal.Key, error) {
 	defer u.lock()()
 	if b, ok := u.files[of.Name]; ok {
-		if create {
-			_ = CreateKeyFile(fs, cfg.DataDir, of.Name, b) // if it was deleted. check reports a failure
+		if _, err := fs.Stat(filepath.Join(cfg.DataDir, of.Name)); create && errors.Is(err, iofs.ErrNotExist) {
+			_ = CreateKeyFile(fs, cfg.DataDir, of.Name, b) // check reports a failure
 		}
 		return seal.Key(b), nil
 	}
@@ -93,9 +93,9 @@ func (u *KeysInUse) check(fs vfsx.FS, dataDir, name string) error {
 		if err := CreateKeyFile(fs, dataDir, name, want); err != nil {
 			return fmt.Errorf("%s is missing, and the server cannot write it (%w). Repair the data directory, and verify again before you stop the server", path, err)
 		}
-	case missing:
+	case missing || vfsx.IsTransient(err):
 	case err != nil && !errs.Is(err, errs.Corrupt):
-		return unreadableError(path, err)
+		return fmt.Errorf("%s cannot be read (%w). Correct that or move the file away, and verify again before you stop the server", path, err)
 	case inUse && !bytes.Equal(got, want):
 		return fmt.Errorf("%s differs from the key in use, so the next start can fail. Keep the server running, move the file away, and verify again, which writes a new one. If you have replaced it on purpose, restart instead", path)
 	case err != nil:

@@ -49,13 +49,15 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 	early := n.Controller.InWindow() && cluster.Ago(w.Status().Ended, now) >= windowInterval
 	regular := !now.Before(w.first) && (!w.first.IsZero() || w.Due() || early) && !n.Controller.MetadataRests()
 	// The scrubs of IntactReplicas and Verify find damage, too.
-	if regular || !now.Before(w.retryAt) && len(n.discardable()) > 0 || len(n.unconfirmedDamage()) > 0 {
+	if regular || !now.Before(w.retryAt) && len(n.Groups.Damaged()) > 0 || len(n.unconfirmedDamage()) > 0 {
 		if n.Controller.MetadataRests() { // a spin-up would count as work, and the pause after it would stop the disks again
 			n.Controller.WakeDrives(ctx, storage.WakeBackground)
 		}
 		w.first = time.Time{}
-		n.KeyFiles.CheckFiles()
 		w.Begin()
+	}
+	if regular || len(n.KeyFiles.DamagedFiles()) > 0 {
+		n.KeyFiles.CheckFiles(ctx)
 	}
 	w.replaced = nil
 	err := w.Run(ctx)
@@ -92,6 +94,9 @@ func (n *Node) discardable() []multiraft.Damage {
 func (w *MetadataScrub) replaceDamaged(ctx context.Context, _ map[string]storage.DriveID) error {
 	n := w.node
 	if len(n.discardable()) == 0 {
+		if len(n.Groups.Damaged()) > 0 {
+			w.retryAt = time.Now().Add(recheckInterval) // an operator may repair the identity
+		}
 		return nil
 	}
 	_ = n.recordDamage(nil) // now, because the other nodes may take long. Step reports a failure
@@ -157,7 +162,7 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 
 // ScrubNow reads this node's key files and metadata without a pause. For its results, see multiraft.Host.Intact.
 func (n *Node) ScrubNow(ctx context.Context) ([]cluster.ReplicaID, error) {
-	n.KeyFiles.CheckFiles()
+	n.KeyFiles.CheckFiles(ctx)
 	return n.Groups.Intact(ctx)
 }
 
@@ -180,14 +185,18 @@ func (n *Node) DamagedMetadata() (problems []status.Problem) {
 	t := n.Controller.Topology()
 	var earlier []multiraft.Damage
 	for _, id := range n.unconfirmedDamage() {
-		earlier = append(earlier, multiraft.Damage{Drive: id, Err: errors.New("the drive had a damaged file before it was opened again, and cairn is about to check it")})
+		earlier = append(earlier, multiraft.Damage{Drive: id, InTable: true, Err: errors.New("the drive had a damaged file before it was opened again, and cairn is about to check it")})
 	}
 	for _, d := range slices.Concat(earlier, n.Groups.Damaged()) {
 		detail := fmt.Sprintf("on node %s, %v", n.Self, d.Err)
 		if d.InStore() {
 			detail = fmt.Sprintf("node %s has a damaged file (%v). If enough other replicas are intact, cairn starts to replace it within five minutes. Otherwise, the next start can fail: stop the clients, run 'cairn backup metadata --output DIRECTORY', and see \"Data is damaged\" in docs/failures.md", n.Self, d.Err)
 		}
-		problems = append(problems, status.Problem{Kind: verify.KindReplica, Drive: n.Controller.DriveDir(t.Drives[d.Drive]), Detail: detail})
+		kind := verify.KindFile
+		if d.InTable {
+			kind = verify.KindReplica
+		}
+		problems = append(problems, status.Problem{Kind: kind, Drive: n.Controller.DriveDir(t.Drives[d.Drive]), Detail: detail})
 	}
 	for _, err := range n.KeyFiles.DamagedFiles() {
 		problems = append(problems, status.Problem{Kind: verify.KindFile, Detail: fmt.Sprintf("on node %s, %v", n.Self, err)})

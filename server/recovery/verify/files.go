@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/server/status"
@@ -10,8 +11,12 @@ import (
 
 // FileCheck is the result of reading the metadata files of all nodes from their drives.
 type FileCheck struct {
-	Damaged []status.Problem
+	Damaged []status.Problem         // tables have KindReplica
 	Unread  map[cluster.NodeID]error // nodes without a result
+}
+
+func (c *FileCheck) hasDamagedTable() bool {
+	return slices.ContainsFunc(c.Damaged, func(p status.Problem) bool { return p.Kind == KindReplica })
 }
 
 // checkFiles finds the damage that caches hide from the other steps. It comes first, because a replica stops if one

@@ -314,7 +314,7 @@ func (r *run) all(ctx context.Context) (err error) {
 		if err := step.do(ctx); err != nil {
 			return errs.Wrap(errs.KindOf(err), "verify", step.phase, err)
 		}
-		if len(r.files.Damaged) > 0 {
+		if r.files.hasDamagedTable() {
 			r.note("rows and shards were not checked, because reading damaged metadata can stop the store. Verify again after the repair")
 			break
 		}

@@ -3,12 +3,15 @@ package secrets
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"cairn/s3api/kms"
 	"cairn/server/core"
+	"cairn/server/status"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -52,7 +55,7 @@ func (d *disks) problems(c *core.Core) (text string) {
 }
 
 func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
-	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/metadata.keys", "/mnt/disk1/metadata.keys"}
+	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key"}
 	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
 		damage()
 		if got := d.problems(c); !strings.Contains(got, path+" ") || len(c.Status(d.Context()).Redundancy.Faults) == 0 {
@@ -98,9 +101,39 @@ func TestVerifyRepairsDamagedCopyOfKeys(t *testing.T) {
 		want := d.read(path)
 		damage()
 		got := d.problems(c)
-		time.Sleep(time.Minute)
 		if got != "" || !bytes.Equal(d.read(path), want) {
 			d.Errorf("verify finds %q, and the file is %q, want no problem and %q", got, d.read(path), want)
+		}
+	})
+}
+
+func TestServerRewritesDamagedKeysOfMetadataFiles(t *testing.T) {
+	eachDamage(t, []string{dataDir + "/metadata.keys", "/mnt/disk1/metadata.keys"}, func(d *disks, c *core.Core, _ string, damage func()) {
+		damage()
+		time.Sleep(25 * time.Minute)
+		closed(d.T, c)
+		c = d.open()
+		defer closed(d.T, c)
+		if got := d.problems(c); got != "" {
+			d.Errorf("after a restart, verify finds %q, want nothing", got)
+		}
+	})
+}
+
+func TestVerifyReportsKeysThatItCannotRewriteAndContinues(t *testing.T) {
+	paths := []string{"/mnt/disk1/keys.share", "/mnt/disk1/" + kms.RecoveryFileName, dataDir + "/metadata.keys"}
+	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
+		defer closed(d.T, c)
+		damage()
+		cure := d.fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate, Path: path, Err: syscall.ENOSPC})
+		r, err := c.Verify(d.Context(), false, nil)
+		if err != nil || !strings.Contains(fmt.Sprint(r.Problems), path) || !slices.Contains(r.Counts, status.Count{What: "objects", N: 2}) {
+			d.Errorf("verify finds %v in %v (%v), want the file and both objects", r.Problems, r.Counts, err)
+		}
+		cure()
+		time.Sleep(12 * time.Minute)
+		if got := c.Status(d.Context()).Redundancy.Faults; len(got) > 0 {
+			d.Errorf("status has %v, want the finding to end with its cause", got)
 		}
 	})
 }
@@ -116,7 +149,7 @@ func TestStartSurvivesDamagedKeyFileOrNamesIt(t *testing.T) {
 			advice = d.problems(c)
 			closed(d.T, c)
 		}
-		if strings.Contains(advice, d.fs.PathBase(path)) && strings.Contains(strings.ToLower(advice), "move ") {
+		if strings.Contains(advice, d.fs.PathBase(path)) && strings.Contains(advice, "is damaged") {
 			d.remove(path)
 		}
 		c = d.open()
