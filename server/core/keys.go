@@ -17,7 +17,7 @@ func (c *Core) makeKeys(open func(*kms.ExternalService) (kms.Wrapper, error)) {
 	c.openKeyService = open
 	kept := func() [][]byte { return c.Escrow.RecoveryKeyFiles() }
 	needed := func(ctx context.Context, key kms.PendingKey) (bool, error) { return c.KeyGuard.Needed(ctx, key) }
-	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.cfg.SealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept, Copied: c.keyCopied, Needed: needed})
+	c.Keys = kms.New(kms.Config{Meta: c.Meta, Root: c.operatorSealKeys, Seal: c.identityKeys, Open: open, Region: c.cfg.Region, Now: c.env.Now, Time: c.Groups.Time, Logger: c.env.Logger, Made: c.sayWhereKeysLie, Kept: kept, Copied: c.keyCopied, Needed: needed})
 	c.Escrow = escrow.NewKeeper(escrow.Config{
 		FS: c.env.FS, Settings: &c.cfg, Self: c.nodeID(), Controller: c.Controller, Meta: c.Meta, Keys: c.Keys,
 		Now: c.env.Now, Logger: c.env.Logger, MetadataEncrypted: c.encrypted.Begun,
@@ -37,6 +37,8 @@ func (c *Core) keyCopied(id string, version uint32) bool {
 	return false
 }
 
+func (c *Core) operatorSealKeys() ([]seal.Key, error) { return c.keysInUse.SealKeys(&c.cfg) }
+
 // localSealKey returns a key of this node's data directory.
 func (c *Core) localSealKey(of escrow.KeyFile, create bool) (seal.Key, error) {
 	return c.keysInUse.Load(c.env.FS, &c.cfg, c.env.Logger, of, create)
@@ -48,7 +50,7 @@ func (c *Core) sayWhereKeysLie() {
 		h.Wake()
 	}
 	log := c.env.Logger.With("read", "docs/keys.md")
-	keys, err := c.cfg.SealKeys()
+	keys, err := c.operatorSealKeys()
 	switch drives := len(c.Controller.Topology().SortedDrives()); {
 	case err == nil && len(keys) > 0:
 		log.Warn("generated encryption keys, encrypted with your seal key: without it, nothing encrypted can be read", "seal_key", kms.Fingerprint(keys[0]), "do", "save the keys now with 'cairn keys export keys.json', and keep the file apart from the drives")

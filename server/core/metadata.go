@@ -60,7 +60,7 @@ func (c *Core) encryptMetadata(dataDir string, drives []config.DriveSpec) error 
 // metadataSeals returns the operator's seal keys, followed by the node's own key, if it has one. That is generated only
 // if nothing is sealed yet, because a new key could not open anything.
 func (c *Core) metadataSeals() ([]seal.Key, error) {
-	keys, err := c.cfg.SealKeys()
+	keys, err := c.operatorSealKeys()
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ type metadataEncrypter struct {
 func (*metadataEncrypter) Name() string { return "metadata-encryption" }
 
 func (m *metadataEncrypter) Step(ctx context.Context) (int64, bool, error) {
-	seals, _ := m.c.cfg.SealKeys() // the rewrite reports an error if it needs them
+	seals, _ := m.c.operatorSealKeys() // the rewrite reports an error if it needs them
 	if m.c.keysRotated.Swap(false) || !m.settled || !slices.Equal(seals, m.seals) {
 		m.c.Controller.WakeDrives(ctx, storage.WakeKeys)
 	}

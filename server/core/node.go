@@ -92,7 +92,7 @@ func openNode(ctx context.Context, c *Core, tune *Tuning) (_ *node, err error) {
 		return nil, err
 	}
 	if c.cfg.ClusterPlaintext {
-		if n.operatorKeys, err = c.cfg.SealKeys(); err != nil {
+		if n.operatorKeys, err = c.operatorSealKeys(); err != nil {
 			return nil, err
 		}
 	}

@@ -61,7 +61,7 @@ func (c *Core) makeRecovery(m ranges) {
 		Checkpoint: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, verifyName), verify.CheckpointBytesMax},
 		Secrets: checker.Secrets{
 			IAM:    iam.Config{Region: region, Accounts: Accounts(&c.cfg), Seal: c.presentKeys, Now: now, Logger: quiet},
-			KMS:    kms.Config{Region: region, Root: c.cfg.SealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},
+			KMS:    kms.Config{Region: region, Root: c.operatorSealKeys, Seal: c.presentKeys, Open: c.openKeyService, Now: now, Logger: quiet},
 			Bodies: c.Bodies, ForeignKeys: c.foreignKeys, Plaintext: c.cfg.ClusterPlaintext,
 			ObjectKeys: func(s *kms.Service) objects.Keys { return objectKeys{s} },
 		},

@@ -84,11 +84,15 @@ func (r keyRing) with(k *fileKey) keyRing {
 	return r
 }
 
+func (r keyRing) isOfOtherDrive(o keyRing) bool {
+	return r.names != nil && o.names != nil && r.names.id != o.names.id
+}
+
 // joined returns the ring with additional keys that exist only in an older ring of the same drive. It reports whether
 // there are any.
 func (r keyRing) joined(old keyRing) (keyRing, bool) {
-	if r.names != nil && old.names != nil && r.names.id != old.names.id {
-		return r, false // another drive
+	if r.isOfOtherDrive(old) {
+		return r, false
 	}
 	var more []*fileKey
 	for _, k := range old.keys {
@@ -176,7 +180,8 @@ func (k *fileKeys) refreshLocked() error {
 	return k.readLocked()
 }
 
-// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory.
+// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory. It
+// never replaces an intact one of another drive, because disks may have been exchanged.
 func (k *fileKeys) readLocked() error {
 	data, seen, err := ReadSeen(k.at(), k.path(), fileKeysBytesMax)
 	if err != nil {
@@ -188,12 +193,15 @@ func (k *fileKeys) readLocked() error {
 	}
 	k.begun.Store(true)
 	ring, older, err := k.parse(data)
-	if err != nil && len(k.ring.keys) > 0 && k.loadedUnder != nil && k.holds(k.loadedUnder) {
+	if err != nil && len(k.ring.keys) > 0 && k.holds(k.loadedUnder) {
 		k.seen, k.state = seen, outdated
 		return k.settleLocked()
 	}
 	if err != nil {
 		return &sealedError{fmt.Errorf("%s: %w", k.path(), err)}
+	}
+	if ring.isOfOtherDrive(k.ring) {
+		k.loadedUnder = nil // the locked disk may return, but its keys are no longer in memory
 	}
 	ring, lacked := ring.joined(k.ring)
 	if older || lacked {
@@ -235,7 +243,7 @@ func (k *fileKeys) settleLocked() error {
 // first.
 func (k *fileKeys) parse(data []byte) (ring keyRing, older bool, err error) {
 	var j fileKeysJSON
-	if err := json.Unmarshal(data, &j); err != nil || j.Format != fileKeysFormat {
+	if err := json.Unmarshal(data, &j); err != nil || j.Format != fileKeysFormat || len(j.Keys) == 0 {
 		return ring, false, errors.New("the file is damaged, or a later release has written it: restore it from a backup, or replace the drive")
 	}
 	seals, err := k.seals()

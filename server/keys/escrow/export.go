@@ -128,7 +128,7 @@ func (k *Keeper) startKeys() (_ *StartKeys, err error) {
 			return nil, err
 		}
 	}
-	s.SealKeys, err = k.cfg.Settings.SealKeys()
+	s.SealKeys, err = k.sealKeys()
 	return s, err
 }
 
@@ -236,7 +236,7 @@ func (k *Keeper) importUsersKey(ctx context.Context, export []byte) (restored bo
 		out, err := start.Restore(k.cfg.FS, k.cfg.Settings)
 		return slices.Contains(out.Restored, UsersKey().Name), err
 	}
-	if own, err := k.cfg.Settings.SealKeys(); err != nil || len(own) > 0 {
+	if own, err := k.sealKeys(); err != nil || len(own) > 0 {
 		return false, err
 	}
 	if _, err := k.localKey(UsersKey(), true); !errs.Is(err, errs.Corrupt) { // the drives may have returned

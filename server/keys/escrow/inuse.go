@@ -7,6 +7,7 @@ import (
 	iofs "io/fs"
 	"log/slog"
 	"path/filepath"
+	"slices"
 
 	"cairn/cluster/seal"
 	"cairn/server/config"
@@ -21,6 +22,7 @@ import (
 type KeysInUse struct {
 	mu    syncx.KeyedMutex[struct{}] // held during I/O
 	files map[string][]byte          // by name
+	seals []seal.Key                 // the operator's
 }
 
 func (u *KeysInUse) lock() (unlock func()) {
@@ -45,6 +47,21 @@ func (u *KeysInUse) Load(fs vfsx.FS, cfg *config.Config, log *slog.Logger, of Ke
 		u.files[of.Name] = k[:]
 	}
 	return k, err
+}
+
+// SealKeys reads the operator's seal keys. A rotation keeps the key in use for a while, so a new key in its place is
+// rejected as damage before anything is sealed with it.
+func (u *KeysInUse) SealKeys(cfg *config.Config) ([]seal.Key, error) {
+	defer u.lock()()
+	keys, err := cfg.SealKeys()
+	if err != nil || len(keys) == 0 {
+		return nil, err
+	}
+	if len(u.seals) > 0 && !slices.Contains(keys, u.seals[0]) && !slices.Contains(u.seals, keys[0]) {
+		return nil, errs.New(errs.InvalidState, "", "", "the seal key file no longer contains the key in use. Put that key back, or into the second line if you are replacing it. If the server was started with a wrong key, restart it")
+	}
+	u.seals = slices.Clone(keys)
+	return keys, nil
 }
 
 // ReadIdentity reads IdentityFile at a start.
@@ -99,7 +116,7 @@ func (u *KeysInUse) check(fs vfsx.FS, dataDir, name string) error {
 	case inUse && !bytes.Equal(got, want):
 		return fmt.Errorf("%s differs from the key in use, so the next start can fail. Keep the server running, move the file away, and verify again, which writes a new one. If you have replaced it on purpose, restart instead", path)
 	case err != nil:
-		return fmt.Errorf("%s is damaged, so the next start can fail. Move it away and restart the server, which restores it from the drives", path)
+		return fmt.Errorf("%s is damaged, so the next start can fail. See 'A key file is damaged' in docs/failures.md", path)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func (k *Keeper) sharePlan() (*sharePlan, error) {
 	slices.SortFunc(p.drives, func(a, b storage.DriveID) int { return bytes.Compare(a[:], b[:]) })
 	p.drives = p.drives[:min(len(p.drives), sharesMax)]
 	var err error
-	if p.operatorKeys, err = k.cfg.Settings.SealKeys(); err != nil {
+	if p.operatorKeys, err = k.sealKeys(); err != nil {
 		return nil, err
 	}
 	if p.secrets, err = k.copySecrets(); err != nil || len(p.secrets) == 0 {
@@ -107,6 +107,8 @@ func (k *Keeper) copySecrets() ([][]byte, error) {
 	}
 	return [][]byte{key[:]}, nil
 }
+
+func (k *Keeper) sealKeys() ([]seal.Key, error) { return k.cfg.InUse.SealKeys(k.cfg.Settings) }
 
 func (k *Keeper) localKey(of KeyFile, create bool) (seal.Key, error) {
 	return k.cfg.InUse.Load(k.cfg.FS, k.cfg.Settings, k.cfg.Logger, of, create)
@@ -261,7 +263,7 @@ type writeResult struct {
 }
 
 // write updates the drives to the plan. have: see nextFile.
-func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult, err error) {
+func (p *sharePlan) write(fs vfsx.FS, copies *driveCopies, drives []Drive, have int) (out writeResult, err error) {
 	var dirs []string
 	var wakes sync.WaitGroup
 	for _, d := range drives {
@@ -288,7 +290,7 @@ func (p *sharePlan) write(fs vfsx.FS, drives []Drive, have int) (out writeResult
 			continue
 		}
 		var next *shareFile
-		werr := UpdateDriveFile(d, sharesName, sharesBytesMax, func(old []byte) ([]byte, error) {
+		werr := copies.update(d, sharesName, sharesBytesMax, func(old []byte) ([]byte, error) {
 			f, err := decodeShares(old)
 			if errs.Is(err, errs.NotImplemented) {
 				return nil, err
@@ -327,10 +329,9 @@ type Keeper struct {
 	polledAt     time.Time                        // when the other nodes were asked last
 	state        atomic.Pointer[shareState]
 
-	checking           syncx.KeyedMutex[struct{}] // held by CheckFiles, so that an older result never replaces a newer one
-	damaged            atomic.Pointer[[]error]    // see DamagedFiles
-	rewriteShares      atomic.Bool                // set by CheckFiles for the next step
-	rereadRecoveryKeys atomic.Bool                // the same for RecoveryKeyWorker
+	checking syncx.KeyedMutex[struct{}] // held by CheckFiles, so that an older result never replaces a newer one
+	damaged  atomic.Pointer[[]error]    // see DamagedFiles
+	copies   driveCopies
 }
 
 // shareState is the progress of the shares.
@@ -390,7 +391,7 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 		return 0, false, err
 	}
 	was, have := k.state.Load(), 0
-	same := !k.rewriteShares.Swap(false) && sum == k.sum && slices.Equal(drives, k.drives)
+	same := sum == k.sum && slices.Equal(drives, k.drives)
 	if same && was.hasOld {
 		have = was.localDrives
 		if was.split != "" && p.localDrives < len(p.drives) {
@@ -400,7 +401,7 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 	if same && have <= was.have {
 		return 0, false, nil
 	}
-	out, err := p.write(fs, drives, have)
+	out, err := p.write(fs, &k.copies, drives, have)
 	if k.sum, k.drives = sum, drives; err != nil {
 		k.drives = nil // the next step tries again
 	}

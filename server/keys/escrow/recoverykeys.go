@@ -28,12 +28,12 @@ type recoveryKeyWorker struct {
 	loaded  bool                              // the configuration was read
 	keys    *kms.RecoveryKeys
 	kept    map[*drive.Drive]*kms.RecoveryKeys // what each drive has, as far as this process wrote it
-	reread  *atomic.Bool                       // the drives may not have that any longer
+	copies  *driveCopies
 }
 
 // RecoveryKeyWorker returns a new worker that stores the recovery keys on the drives.
 func (k *Keeper) RecoveryKeyWorker() worker.Worker {
-	return &recoveryKeyWorker{cfg: &k.cfg, written: &k.recovery, reread: &k.rereadRecoveryKeys}
+	return &recoveryKeyWorker{cfg: &k.cfg, written: &k.recovery, copies: &k.copies}
 }
 
 // RecoveryKeyWorkerName is the name of that worker.
@@ -57,17 +57,17 @@ func (k *recoveryKeyWorker) Step(ctx context.Context) (done int64, more bool, er
 	if k.keys == nil {
 		return 0, false, nil
 	}
-	kept, reread := map[*drive.Drive]*kms.RecoveryKeys{}, k.reread.Swap(false)
+	kept := map[*drive.Drive]*kms.RecoveryKeys{}
 	for _, d := range k.cfg.Controller.Drives() {
 		if d.Failed() != nil {
 			continue
 		}
 		// Most changes of the configuration leave the keys as they are.
-		if (reread || k.kept[d] != k.keys) && !(d.Resting() && reflect.DeepEqual(k.kept[d], k.keys)) {
+		if k.kept[d] != k.keys && !(d.Resting() && reflect.DeepEqual(k.kept[d], k.keys)) {
 			if d.Resting() {
 				k.cfg.Controller.WakeDrives(ctx, storage.WakeKeys)
 			}
-			if werr := UpdateDriveFile(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.keys.File); werr != nil {
+			if werr := k.copies.update(d, kms.RecoveryFileName, kms.RecoveryFileBytesMax, k.keys.File); werr != nil {
 				err = errors.Join(err, werr)
 				continue
 			}

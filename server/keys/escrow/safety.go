@@ -61,7 +61,7 @@ func (k *Keeper) readUse(ctx context.Context) (_ *keyUse, err error) {
 	if use.root, err = k.cfg.Keys.Root(ctx); err != nil {
 		return nil, err
 	}
-	own, err := k.cfg.Settings.SealKeys()
+	own, err := k.sealKeys()
 	if err != nil {
 		return nil, err
 	}

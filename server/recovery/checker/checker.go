@@ -72,7 +72,7 @@ type Node struct {
 
 // KeyFiles is the part of escrow.Keeper that checks this node's key files.
 type KeyFiles interface {
-	CheckFiles(context.Context)
+	CheckFiles()
 	DamagedFiles() []error
 }
 

@@ -57,7 +57,7 @@ func (w *MetadataScrub) Step(ctx context.Context) (int64, bool, error) {
 		w.Begin()
 	}
 	if regular || len(n.KeyFiles.DamagedFiles()) > 0 {
-		n.KeyFiles.CheckFiles(ctx)
+		n.KeyFiles.CheckFiles()
 	}
 	w.replaced = nil
 	err := w.Run(ctx)
@@ -162,7 +162,7 @@ func (n *Node) scrubNodes(ctx context.Context) (intact map[cluster.ReplicaID]boo
 
 // ScrubNow reads this node's key files and metadata without a pause. For its results, see multiraft.Host.Intact.
 func (n *Node) ScrubNow(ctx context.Context) ([]cluster.ReplicaID, error) {
-	n.KeyFiles.CheckFiles(ctx)
+	n.KeyFiles.CheckFiles()
 	return n.Groups.Intact(ctx)
 }
 

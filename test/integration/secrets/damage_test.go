@@ -3,6 +3,8 @@ package secrets
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -135,6 +137,52 @@ func TestVerifyReportsKeysThatItCannotRewriteAndContinues(t *testing.T) {
 		if got := c.Status(d.Context()).Redundancy.Faults; len(got) > 0 {
 			d.Errorf("status has %v, want the finding to end with its cause", got)
 		}
+	})
+}
+
+func TestVerifyReplacesTheShareOfAnotherDrive(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		d := newDisks(t, 2, true)
+		c := d.open()
+		d.fill(c)
+		testkit.Must(t, vfsx.ReplacePrivateFile(d.fs, d.drive(1)+"/keys.share", d.read(d.drive(0)+"/keys.share")))
+		got := d.problems(c)
+		closed(t, c)
+		d.remove(dataDir)
+		c = d.open()
+		defer closed(t, c)
+		if got += d.problems(c); got != "" {
+			t.Errorf("verify finds %q, want nothing before and after the loss of the data directory", got)
+		}
+	})
+}
+
+func TestRunningServerAcceptsANewSealKeyOnlyWithTheOldOne(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		d, old, next := newDisks(t, 1, true), strings.Repeat("24", 32), strings.Repeat("42", 32)
+		d.sealKeyFile = filepath.Join(t.TempDir(), "seal.key")
+		write := func(text string) { testkit.Must(t, os.WriteFile(d.sealKeyFile, []byte(text), 0o600)) }
+		write(old)
+		c := d.open()
+		d.fill(c)
+		write("3" + old[1:])
+		time.Sleep(3 * time.Minute)
+		if got := d.problems(c); !strings.Contains(got, "no longer contains the key in use") {
+			t.Errorf("verify finds %q, want the damaged seal key", got)
+		}
+		closed(t, c)
+		write(old)
+		c = d.open()
+		write(next + "\n" + old)
+		testkit.Must(t, c.Keys.RotateSeal(t.Context()))
+		write(next)
+		time.Sleep(3 * time.Minute)
+		closed(t, c)
+		c = d.open()
+		defer closed(t, c)
+		d.check(c)
 	})
 }
 

@@ -35,6 +35,8 @@ type disks struct {
 	fs      *vfsx.Mem
 	n       int
 	encrypt bool // the metadata, too
+
+	sealKeyFile string
 }
 
 func newDisks(t *testing.T, n int, encrypt bool) *disks {
@@ -51,7 +53,7 @@ func (d *disks) drive(i int) string { return fmt.Sprintf("/mnt/disk%d", i) }
 
 func (d *disks) try() (*core.Core, error) {
 	return harness.Open(d.Context(), harness.Options{FS: d.fs, Dir: dataDir, Workers: true, Config: func(cfg *config.Config) {
-		cfg.EncryptMetadata = d.encrypt
+		cfg.EncryptMetadata, cfg.SealKeyFile = d.encrypt, d.sealKeyFile
 		for i := range d.n {
 			cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: d.drive(i), Zone: "a"})
 		}

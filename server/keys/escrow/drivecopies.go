@@ -1,0 +1,56 @@
+package escrow
+
+import (
+	"bytes"
+	"errors"
+	iofs "io/fs"
+	"path/filepath"
+	"sync"
+
+	"cairn/storage/syncx"
+	"cairn/storage/vfsx"
+)
+
+// driveCopies remembers the key files that this process has written to its drives. The zero value is ready to use.
+type driveCopies struct {
+	locks   syncx.KeyedMutex[string] // by path; held during I/O
+	written sync.Map                 // a writtenCopy for each path
+}
+
+type writtenCopy struct {
+	drive   Drive // one that is opened later at the same path may have other keys
+	content []byte
+}
+
+// update is UpdateDriveFile.
+func (c *driveCopies) update(d Drive, name string, bytesMax int64, next func(old []byte) ([]byte, error)) error {
+	path, content := filepath.Join(d.Dir(), name), []byte(nil)
+	defer c.locks.Lock(path)()
+	err := UpdateDriveFile(d, name, bytesMax, func(old []byte) (_ []byte, err error) {
+		content, err = next(old)
+		return content, err
+	})
+	if err == nil {
+		c.written.Store(path, writtenCopy{d, content})
+	}
+	return err
+}
+
+// repair reads a file from its disk, and writes it again if it has changed since update. Without an update, the file
+// must be missing or pass parse.
+func (c *driveCopies) repair(fs vfsx.FS, d Drive, name string, bytesMax int64, parse func([]byte) error) error {
+	path := filepath.Join(d.Dir(), name)
+	defer c.locks.Lock(path)()
+	got, err := readLimited(fs, path, bytesMax, vfsx.Uncached{})
+	missing := errors.Is(err, iofs.ErrNotExist)
+	stored, _ := c.written.Load(path)
+	switch want, _ := stored.(writtenCopy); {
+	case err != nil && !missing:
+		return err
+	case want.drive == d && !bytes.Equal(got, want.content):
+		return UpdateDriveFile(d, name, bytesMax, func([]byte) ([]byte, error) { return want.content, nil })
+	case missing:
+		return nil
+	}
+	return parse(got)
+}
