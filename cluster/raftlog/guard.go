@@ -255,11 +255,15 @@ func (g *guardFS) Remove(name string) error {
 	if err := g.syncForMarker(name); err != nil {
 		return err
 	}
-	if mirrorPath, isManifest := mirrorOf(g, name); isManifest {
-		_ = g.Remove(mirrorPath) // a start has removed it, or the next one does
+	if isNeededMirror(g.FS, name) {
+		return nil
 	}
 	g.enter()
-	return g.outlast(func() error { return g.FS.Remove(name) })
+	err := g.outlast(func() error { return g.FS.Remove(name) })
+	if mirrorPath, isManifest := mirrorOf(g, name); isManifest {
+		_ = g.Remove(mirrorPath) // otherwise the next start does it
+	}
+	return err
 }
 
 // syncForMarker syncs the directory before its marker changes.

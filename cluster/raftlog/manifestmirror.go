@@ -24,6 +24,16 @@ func mirrorOf(fs vfs.FS, path string) (string, bool) {
 	return fs.PathJoin(fs.PathDir(path), "temporary."+number+".dbtmp"), ok
 }
 
+// isNeededMirror reports whether path is the mirror of a manifest that still exists.
+func isNeededMirror(fs vfs.FS, path string) bool {
+	number, ok := strings.CutPrefix(strings.TrimSuffix(fs.PathBase(path), ".dbtmp"), "temporary.")
+	if !ok {
+		return false
+	}
+	_, err := fs.Stat(fs.PathJoin(fs.PathDir(path), "MANIFEST-"+number))
+	return !errors.Is(err, os.ErrNotExist)
+}
+
 // mirroredManifest is a manifest that is being written.
 type mirroredManifest struct {
 	vfs.File
@@ -87,13 +97,18 @@ func repairedManifest(fs vfs.FS, path string) ([]byte, error) {
 	mirror, mirrorErr := readFileRetrying(fs, mirrorPath)
 	manifest, readErr := readFileRetrying(fs, path)
 	end := min(manifestEnd(mirror), len(mirror))
+	shared := min(end, manifestEnd(manifest), len(manifest))
 	switch err := errors.Join(mirrorErr, readErr); {
 	case errors.Is(mirrorErr, os.ErrNotExist):
 		return nil, nil
-	case vfsx.IsTransient(err), mirrorErr != nil && manifestEnd(manifest) < len(manifest):
-		return nil, err // Pebble would remove the mirror, which may be readable later
+	case vfsx.IsShortage(err), errs.Is(err, errs.Timeout), mirrorErr != nil && manifestEnd(manifest) < len(manifest):
+		return nil, err // a later start may be able to read both
 	case mirrorErr != nil, bytes.HasPrefix(manifest, mirror[:end]):
 		return nil, nil
+	case !bytes.Equal(manifest[:shared], mirror[:shared]): // valid records differ, so it is another store's mirror
+		return nil, nil
+	case end < len(mirror) && readErr != nil && !errors.Is(readErr, os.ErrNotExist):
+		return nil, readErr
 	case end < len(mirror) && len(manifest) < len(mirror):
 		return nil, errs.New(errs.Corrupt, "", path, "the file and its mirror are both damaged")
 	}

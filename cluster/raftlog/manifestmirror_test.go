@@ -67,6 +67,11 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 			b, err := readFile(fs, mirror)
 			return errors.Join(err, vfsx.ReplaceFile(fs, mirror, b[:len(b)-3]), fs.XorByte(manifest, int64(len(b)/2), 1))
 		})
+		check("the mirror of another store", func(fs *vfsx.Mem) error {
+			other, err := OpenEngine(EngineOptions{FS: fs, Dir: "other"})
+			testkit.Must(t, err)
+			return errors.Join(other.DB().Set([]byte("other"), nil, nil), other.Close(), fs.Rename("other/"+fs.PathBase(mirror), mirror))
+		})
 		for _, path := range []string{manifest, mirror} {
 			b, err := readFile(intact, path)
 			testkit.Must(t, err)
@@ -79,22 +84,26 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 	}
 }
 
-func TestDamagedManifestWaitsForItsUnreadableMirror(t *testing.T) {
-	fs := vfsx.NewMem()
-	o := EngineOptions{FS: fs, Dir: "store", DisableWAL: true}
-	e, err := OpenEngine(o)
-	testkit.Must(t, err)
-	testkit.Must(t, errors.Join(e.DB().Set([]byte("key"), nil, pebble.NoSync), e.Close()))
-	manifest, mirror := currentManifest(t, fs, o.Dir)
-	testkit.Must(t, fs.XorByte(manifest, 60, 1))
-	fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: mirror, Err: syscall.EIO})
-	if _, err := OpenEngine(o); !errs.Is(err, errs.DriveFailed) {
-		t.Errorf("got %v, want DriveFailed", err)
+func TestDamagedCopyOfManifestWaitsForTheUnreadableOne(t *testing.T) {
+	for damaged := range 2 {
+		fs := vfsx.NewMem()
+		o := EngineOptions{FS: fs, Dir: "store", DisableWAL: true}
+		e, err := OpenEngine(o)
+		testkit.Must(t, err)
+		testkit.Must(t, errors.Join(e.DB().Set([]byte("key"), nil, pebble.NoSync), e.Close()))
+		var paths [2]string
+		paths[0], paths[1] = currentManifest(t, fs, o.Dir)
+		testkit.Must(t, fs.XorByte(paths[damaged], 60, 1))
+		fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: paths[1-damaged], Err: syscall.EIO})
+		if _, err := OpenEngine(o); !errs.Is(err, errs.DriveFailed) {
+			t.Errorf("with damage in %s, got %v, want DriveFailed", paths[damaged], err)
+		}
 	}
 }
 
 func TestIdleLogHasAMirrorAfterEachStart(t *testing.T) {
 	fs := vfsx.NewMem()
+	testkit.Must(t, errors.Join(vfsx.MakeDir(fs, "log"), vfsx.ReplaceFile(fs, "log/temporary.000001.dbtmp", nil))) // from an interrupted first start
 	for start := range 3 {
 		s := open(t, fs, Options{})
 		_, mirror := currentManifest(t, fs, s.e.dir)

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"cairn/storage/errs"
 )
 
 const (
@@ -28,9 +26,6 @@ func IsShortage(err error) bool {
 	}
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
-
-// IsTransient reports whether err says nothing about the file, because it is a shortage or a timeout.
-func IsTransient(err error) bool { return IsShortage(err) || errs.Is(err, errs.Timeout) }
 
 // Outlast runs fn, and repeats it while it fails because of a shortage and over returns false. So fn must be safe to
 // repeat and must not sync. Outlast waits between two attempts, and so do all goroutines that wait for the caller's
