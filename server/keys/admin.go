@@ -213,6 +213,7 @@ func (s *service) changeKey(ctx context.Context, in admin.KeyChange) (*admin.Key
 		if in.Change != admin.KeyRotate {
 			return nil, errs.New(errs.InvalidArgument, "", in.Name, "the seal key can be rotated and nothing else")
 		}
+		defer s.core.Escrow.CheckFiles() // seals the keys of metadata files again, before the operator deletes the old key
 		return out, s.core.Keys.RotateSeal(ctx)
 	}
 	id := storeKey // created at its first use

@@ -5,18 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"cairn/storage/errs"
 )
 
-// CheckKeys reads the key files from their disks, except in the directories that skip selects, and writes missing and
-// damaged ones again. It returns an error with advice for each file where that fails. It skips drives that hang.
+// CheckKeys reads the key files from their disks, except in the directories that skip selects, and rewrites missing,
+// damaged and outdated ones. It returns an error with advice for each file where that fails. It skips drives that hang.
 func (e *Encrypted) CheckKeys(skip func(dir string) bool) (damaged []error) {
 	found := make(chan error, len(e.dirs))
 	_, _ = e.onEach(func(k *fileKeys) error {
 		if skip(k.dir.Path) {
 			return nil
 		}
-		if err := k.check(); err != nil && !IsTransient(err) && k.held() { // a drive that is gone is reported as such
-			found <- fmt.Errorf("%s is damaged, and the server cannot write it again (%w). Keep the server running, because it has the keys in memory. Correct the cause or move the file away, and verify again", k.path(), err)
+		err := k.check()
+		if err == nil && k.held() {
+			err = k.reseal()
+		}
+		if err != nil && !errs.Is(err, errs.Timeout) && k.held() { // a drive that hangs or is gone is reported as such
+			found <- fmt.Errorf("%s cannot be checked or rewritten (%w). Keep the server running, because it has the keys in memory. Correct the cause, and verify again", k.path(), err)
 		}
 		return nil
 	})

@@ -211,7 +211,7 @@ func (r *keysRotateCmd) Run(ctx context.Context, d Deps) error {
 		return err
 	}
 	if r.Which.Key == admin.SealName {
-		_, err = fmt.Fprintln(d.Stdout, "all keys are encrypted with the first seal key: the others are no longer needed")
+		_, err = fmt.Fprintln(d.Stdout, "the store's keys are encrypted with the first seal key. Keep the others until all nodes and drives are up and 'cairn verify' passes")
 		return err
 	}
 	if r.Which.Key == admin.MetadataName {

@@ -49,7 +49,7 @@ func (k *Keeper) CheckFiles() {
 		}
 	}
 	found = append(found, k.cfg.CheckFileKeys()...)
-	if _, err := k.sealKeys(); err != nil && !vfsx.IsTransient(err) {
+	if _, err := k.sealKeys(); err != nil {
 		found = append(found, fmt.Errorf("your seal key is unusable, so the next start can fail (%w)", err))
 	}
 	for _, d := range k.cfg.Controller.Drives() {
@@ -57,8 +57,8 @@ func (k *Keeper) CheckFiles() {
 			continue
 		}
 		repair := func(name string, bytesMax int64, parse func([]byte) error) {
-			if err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); err != nil && !vfsx.IsTransient(err) && d.Check() == nil {
-				found = append(found, fmt.Errorf("%s is damaged, and was not rewritten (%w). Move it away, check that the drive is writable, and verify again with a running server", filepath.Join(d.Dir(), name), err))
+			if err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); err != nil && !errs.Is(err, errs.Timeout) && d.Check() == nil {
+				found = append(found, fmt.Errorf("%s cannot be checked or rewritten (%w). Correct the cause or move the file away, and verify again with a running server", filepath.Join(d.Dir(), name), err))
 			}
 		}
 		repair(sharesName, sharesBytesMax, func(b []byte) error { _, err := decodeShares(b); return err })

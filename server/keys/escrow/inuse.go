@@ -58,7 +58,7 @@ func (u *KeysInUse) SealKeys(cfg *config.Config) ([]seal.Key, error) {
 		return nil, err
 	}
 	if len(u.seals) > 0 && !slices.Contains(keys, u.seals[0]) && !slices.Contains(u.seals, keys[0]) {
-		return nil, errs.New(errs.InvalidState, "", "", "the seal key file no longer contains the key in use. Put that key back, or into the second line if you are replacing it. If the server was started with a wrong key, restart it")
+		return nil, errors.New("the seal key file no longer contains the key in use. Put that key back, or into the second line if you are replacing it. If the server was started with a wrong key, restart it")
 	}
 	u.seals = slices.Clone(keys)
 	return keys, nil
@@ -110,7 +110,7 @@ func (u *KeysInUse) check(fs vfsx.FS, dataDir, name string) error {
 		if err := CreateKeyFile(fs, dataDir, name, want); err != nil {
 			return fmt.Errorf("%s is missing, and the server cannot write it (%w). Repair the data directory, and verify again before you stop the server", path, err)
 		}
-	case missing || vfsx.IsTransient(err):
+	case missing:
 	case err != nil && !errs.Is(err, errs.Corrupt):
 		return fmt.Errorf("%s cannot be read (%w). Correct that or move the file away, and verify again before you stop the server", path, err)
 	case inUse && !bytes.Equal(got, want):

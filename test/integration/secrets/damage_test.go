@@ -63,6 +63,11 @@ func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
 		if got := d.problems(c); !strings.Contains(got, path+" ") || len(c.Status(d.Context()).Redundancy.Faults) == 0 {
 			d.Errorf("verify finds %q, want the file there and in status", got)
 		}
+		cure := d.fs.Inject(vfsx.Fault{Ops: vfsx.OpOpen, Path: path, Err: syscall.EMFILE})
+		if got := d.problems(c); !strings.Contains(got, path+" ") {
+			d.Errorf("verify finds %q while it cannot open the file, want the file", got)
+		}
+		cure()
 		d.remove(path)
 		if got := d.problems(c); got != "" || d.read(path) == nil {
 			d.Errorf("after the advised step, verify finds %q, want nothing and a new file", got)
@@ -178,7 +183,9 @@ func TestRunningServerAcceptsANewSealKeyOnlyWithTheOldOne(t *testing.T) {
 		write(next + "\n" + old)
 		testkit.Must(t, c.Keys.RotateSeal(t.Context()))
 		write(next)
-		time.Sleep(3 * time.Minute)
+		if got := d.problems(c); got != "" {
+			t.Errorf("after the rotation, verify finds %q, want nothing", got)
+		}
 		closed(t, c)
 		c = d.open()
 		defer closed(t, c)
