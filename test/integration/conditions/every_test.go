@@ -105,6 +105,7 @@ func untold() map[string]string {
 		"the upgrade is not final yet": upgrade, "; it begins when the upgrade is final": upgrade, "see 'cairn status', and 'cairn cluster finalize'": upgrade, "noncurrent versions are removed and moved once": upgrade,
 		"certificate authority can be replaced from format": upgrade, "becomes a cluster from format": upgrade, "users, groups and roles need format": upgrade, "the drive remembers later epochs": upgrade, "every node can roll back to the previous version": upgrade,
 		"save the keys now with": keys, "bring all drives back, so that they can save the keys": keys, "and keep the file apart from the drives, or add drives": keys, "bring them back with 'cairn keys import": keys, "the key is damaged: restore it": keys, ": restore the keys with": keys,
+		"this node's certificate is damaged":    restore,
 		"this node's certificate can't be read": restore, "but the data directory has no %s": restore, "a new cluster would overwrite this file": restore,
 		": add the key service again": service, "cannot be decrypted: add it again": service, " is missing: add it again": service,
 		"metadata group %d cannot start": "the command is that of the state 'majority of the metadata lost'", "has no majority: bring back its copies": "the command is that of the state 'majority of the nodes lost'",

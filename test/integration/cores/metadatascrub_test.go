@@ -144,6 +144,8 @@ func TestVerifyFindsDamagedFileOfSlowNode(t *testing.T) {
 			}
 			return nil
 		})
+		defer time.Sleep(5 * time.Second) // until the slow calls of other workers have ended
+		defer c.Nodes[1].FS().SetHook(func(vfsx.Op, string) error { return nil })
 		seconds := 0
 		r, err := coreAt(c.Nodes[0]).Verify(t.Context(), false, func(p status.Progress) {
 			if p.Phase == "metadata files" {
