@@ -130,8 +130,11 @@ func (e *Encrypted) Begun() bool { return e.begun.Load() }
 
 // HasFileKeys reports whether a directory has, or had, encrypted files.
 func HasFileKeys(fs FS, dir string) bool {
-	_, err := fs.Stat(fs.PathJoin(dir, FileKeysName))
-	return err == nil
+	if _, err := fs.Stat(fs.PathJoin(dir, FileKeysName)); err == nil {
+		return true
+	}
+	mirrors, _ := listMirrors(fs, dir) // none after an error
+	return len(mirrors) > 0
 }
 
 // dirOf returns the keys of the drive that a file or directory is on, and its path there; nil: it is on none.

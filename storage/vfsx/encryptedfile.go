@@ -64,7 +64,7 @@ const (
 var errHeaderDamaged = errors.New("the beginning of the encrypted file is damaged")
 
 func readFileHeader(f vfs.File, keys *fileKeys) (h fileHeader, kind fileKind, err error) {
-	b, kind, err := firstBytes(f, keys)
+	b, kind, err := firstBytes(f, keys.none)
 	if err != nil || kind != isEncrypted {
 		return h, kind, err
 	}
@@ -75,9 +75,9 @@ func readFileHeader(f vfs.File, keys *fileKeys) (h fileHeader, kind fileKind, er
 	return h, isEncrypted, nil
 }
 
-// firstBytes returns the first bytes of a metadata file, and the kind that they indicate. keys are the keys of its
-// drive.
-func firstBytes(f vfs.File, keys *fileKeys) ([]byte, fileKind, error) {
+// firstBytes returns the first bytes of a metadata file, and the kind that they indicate. noKeys reports whether its
+// drive has no keys.
+func firstBytes(f vfs.File, noKeys func() bool) ([]byte, fileKind, error) {
 	b := make([]byte, fileHeaderBytes)
 	n, err := f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -87,7 +87,7 @@ func firstBytes(f vfs.File, keys *fileKeys) ([]byte, fileKind, error) {
 	switch {
 	case n == 0:
 		return b, isPlain, nil
-	case bytes.Count(b, []byte{0}) == n && !keys.none():
+	case bytes.Count(b, []byte{0}) == n && !noKeys():
 		return b, isLost, nil
 	case n < fileHeaderBytes && bytes.HasPrefix([]byte(encryptedMagic), b[:min(n, 8)]):
 		return b, isLost, nil

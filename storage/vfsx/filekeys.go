@@ -180,24 +180,31 @@ func (k *fileKeys) refreshLocked() error {
 	return k.readLocked()
 }
 
-// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory. It
-// never replaces an intact one of another drive, because disks may have been exchanged.
+// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory. Only
+// a mirror replaces an intact one of another drive, because disks may have been exchanged.
 func (k *fileKeys) readLocked() error {
 	data, seen, err := ReadSeen(k.at(), k.path(), fileKeysBytesMax)
 	if err != nil {
 		return err
 	}
-	if !seen.There() { // the file was deleted, or the drive has none: keep the known keys, and write them again with the next new file
-		k.seen = seen
-		return nil
-	}
-	k.begun.Store(true)
 	ring, older, err := k.parse(data)
-	if err != nil && len(k.ring.keys) > 0 && k.holds(k.loadedUnder) {
+	if err != nil && seen.There() && len(k.ring.keys) > 0 && k.holds(k.loadedUnder) {
 		k.seen, k.state = seen, outdated
 		return k.settleLocked()
 	}
-	if err != nil {
+	mirrored, mirrorErr := k.ringFromMirror(ring)
+	if seen.There() || len(mirrored.keys) > 0 {
+		k.begun.Store(true)
+	}
+	switch {
+	case mirrorErr != nil:
+		return mirrorErr
+	case len(mirrored.keys) > 0:
+		ring, older = mirrored, true
+	case !seen.There(): // the file was deleted, or the drive has none: keep the known keys, and write them again with the next new file
+		k.seen = seen
+		return nil
+	case err != nil:
 		return &sealedError{fmt.Errorf("%s: %w", k.path(), err)}
 	}
 	if ring.isOfOtherDrive(k.ring) {
@@ -264,7 +271,10 @@ func (k *fileKeys) parse(data []byte) (ring keyRing, older bool, err error) {
 	if j.Names != nil {
 		ring.names = open(j.Names)
 	}
-	return ring, older, err
+	if err != nil {
+		return keyRing{}, false, err
+	}
+	return ring, older, nil
 }
 
 func openFileKey(j *fileKeyJSON, seals []seal.Key) (k *fileKey, by int, err error) {
@@ -325,6 +335,7 @@ func (k *fileKeys) writeLocked(ring keyRing, beside string) error {
 	}
 	k.begun.Store(true)
 	k.ring, k.seen, k.state, k.by = ring, seen, settled, seals[0]
+	_ = k.mirrorLocked() // check repeats it, and reports an error
 	return nil
 }
 
@@ -465,12 +476,13 @@ func (k *fileKeys) hold(fs FS, l io.Closer, path string) (io.Closer, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.loadedUnder = nil
-	if err := k.refreshLocked(); err != nil {
+	if err := k.readLocked(); err != nil { // without the lock, the file and its mirror may have been on different disks
 		held.release()
 		return nil, err
 	}
 	k.loadedUnder = held
 	_ = k.settleLocked() // otherwise the first new file does it, or fails
+	_ = k.mirrorLocked() // likewise, check
 	return held, nil
 }
 

@@ -46,5 +46,11 @@ func (k *fileKeys) check() error {
 	if err == nil && (!k.seen.There() || k.state == outdated) {
 		err = k.writeLocked(k.ring, k.dir.Path)
 	}
+	if err == nil {
+		err = k.settleLocked()
+	}
+	if err == nil {
+		err = k.mirrorLocked()
+	}
 	return err
 }

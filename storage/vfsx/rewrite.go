@@ -15,6 +15,7 @@ import (
 
 const (
 	rewriteMax    = 16 // tables per drive in one call of Rewrite
+	depthMax      = 6  // of directories with metadata below a drive
 	rewriteSuffix = ".rewritten"
 	hangPatience  = 30 * time.Second
 	extentsFolder = "extents" // subdirectory of a drive with many files, but no metadata
@@ -139,7 +140,7 @@ func (p *pass) folder(dir string, depth int) error {
 		switch {
 		case err != nil:
 		case fi.IsDir():
-			if k, _ := p.dirOf(name); k == p.keys && n != extentsFolder && depth < 6 && len(k.dir.DirPrefixes) > 0 {
+			if k, _ := p.dirOf(name); k == p.keys && n != extentsFolder && depth < depthMax && len(k.dir.DirPrefixes) > 0 {
 				err = p.folder(name, depth+1)
 			}
 		case strings.HasSuffix(n, rewriteSuffix):
@@ -172,7 +173,7 @@ func (p *pass) file(name string) error {
 	if err != nil {
 		return err
 	}
-	b, kind, err := firstBytes(f, p.keys)
+	b, kind, err := firstBytes(f, p.keys.none)
 	if err = errors.Join(err, f.Close()); errors.Is(err, errHeaderDamaged) {
 		p.quiet = false // the file may be repaired manually
 		return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"cairn/server/status"
+	"cairn/storage/vfsx"
 )
 
 // manifests returns the manifests of one of a drive's metadata stores. The current one has the highest name.
@@ -46,7 +47,8 @@ func rotMetadata(c *call) error {
 	return c.rotAndVerify(d, slices.Max(manifests))
 }
 
-// rotStoppedManifests damages all manifests of a stopped machine. Their mirrors are intact, so this excuses no loss.
+// rotStoppedManifests damages the manifests and the keys of the metadata files of a stopped machine. Their mirrors are
+// intact, so this excuses no loss.
 func rotStoppedManifests(c *call) (err error) {
 	m, ok := pick(c, c.site.running())
 	if !ok || !c.site.calm() {
@@ -54,7 +56,8 @@ func rotStoppedManifests(c *call) (err error) {
 	}
 	m.stop()
 	for _, d := range m.drives {
-		for _, name := range append(d.manifests("state"), d.manifests("raftlog")...) {
+		keys := filter(d.files(d.mountPoint), func(name string) bool { return name == path.Join(d.mountPoint, vfsx.FileKeysName) })
+		for _, name := range slices.Concat(keys, d.manifests("state"), d.manifests("raftlog")) {
 			err = errors.Join(err, d.rotFile(name))
 		}
 	}
