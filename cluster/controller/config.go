@@ -59,7 +59,7 @@ type Groups interface {
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy
 	Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
 	LostNodes() lineage.LostNodes
-	Yield(ctx context.Context) error
+	Yield(ctx context.Context, keep multiraft.KeepFunc) error
 	SetTopology(t *cluster.Topology)
 	HoldWrites(why string)
 	WritesHeld() string

@@ -100,6 +100,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	c.loops.Go(func() { c.placer.removalLoop(c.cfg.Runner.Service(run, "removals")) })
 	c.loops.Go(func() { c.localDrives.speed.speedLoop(c.cfg.Runner.Service(run, "drive speed")) })
 	c.loops.Go(func() { c.witnesses.checkpointLoop(c.cfg.Runner.Service(run, "checkpoints")) })
+	c.loops.Go(func() { c.localDrives.proofLoop(c.cfg.Runner.Service(run, "proof of recovery")) })
 	if !c.cfg.KeepFormat {
 		c.loops.Go(func() { c.sessions.formatLoop(c.cfg.Runner.Service(run, "format")) })
 		c.loops.Go(func() { c.placer.reencodeLoop(c.cfg.Runner.Service(run, "placement groups")) })

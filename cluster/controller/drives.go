@@ -39,6 +39,9 @@ type localDrives struct {
 	hasHardDisks atomic.Bool // one was opened since the start
 	rest         restPolicy
 
+	proof       atomic.Pointer[proof] // the latest
+	proofWanted chan struct{}         // wakes proofLoop
+
 	regMu          sync.Mutex    // held over writing the registry
 	regPoke        chan struct{} // wakes registryLoop
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
@@ -52,7 +55,7 @@ type localDrives struct {
 }
 
 func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
-	ld := &localDrives{env: e, view: view, lease: l, publishing: make(chan struct{}, 1), regPoke: make(chan struct{}, 1)}
+	ld := &localDrives{env: e, view: view, lease: l, publishing: make(chan struct{}, 1), regPoke: make(chan struct{}, 1), proofWanted: make(chan struct{}, 1)}
 	ld.stores.Store(&map[storage.DriveID]*drive.Drive{})
 	for i, s := range e.cfg.Slots {
 		ld.slots = append(ld.slots, &slot{

@@ -51,6 +51,11 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		ld.era = max(ld.era, f.Identity.Era)
 	}
 	ld.mu.Unlock()
+	return ld.openSlots(state)
+}
+
+// openSlots is the part of openFound that may be repeated with the same state.
+func (ld *localDrives) openSlots(state *StartupState) error {
 	var wg sync.WaitGroup
 	failed := make([]error, len(ld.slots))
 	for i, s := range ld.slots {
@@ -71,7 +76,10 @@ func (ld *localDrives) openFound(state *StartupState) error {
 			continue
 		}
 		wg.Go(func() {
-			if failed[i] = ld.openSlot(s, f.Identity); failed[i] != nil {
+			if err := ld.openSlot(s, f.Identity); errors.Is(err, errGivenUp) {
+				state.Slots[i].givenUp = true
+				ld.setProblem(s, nil, "%v", err)
+			} else if failed[i] = err; err != nil {
 				s.backoff.recordFailure(failed[i], false, ld.cfg.Tick)
 				ld.setProblem(s, failed[i], "%s", problemText(&ld.cfg, s.Path, "does not open", failed[i]))
 			}
@@ -110,6 +118,8 @@ func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 	ld.mu.Lock()
 	for i, s := range ld.slots {
 		switch {
+		case s.drv == nil && state.Slots[i].givenUp:
+			state.Slots[i].HoldReason = errGivenUp.Error()
 		case s.drv == nil:
 		case ld.cfg.Groups.Rejected(s.id) != nil:
 			state.Slots[i].HoldReason = "holds an old image, which lacks changes that another drive has seen"
@@ -138,7 +148,7 @@ func (ld *localDrives) prepareDir(s Slot) error {
 }
 
 // openBlocking opens the formatted drive in the slot and passes it to the planes. The data plane sees it once the
-// topology names it. Errors: Busy and AccessDenied (the lock), and the errors of drive.Open and AddDrive.
+// topology names it. Errors: Busy and AccessDenied (the lock), errGivenUp, and the errors of drive.Open and AddDrive.
 func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	fsys, err := vfsx.Hold(ld.cfg.FS, s.Path)
 	if err != nil {
@@ -154,6 +164,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		}
 	}()
 	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
+		return err
+	}
+	recovery := ld.lastRecovery()
+	yield, err := ld.termsForDrive(fsys, s.Path, ident, recovery)
+	if err != nil {
 		return err
 	}
 	if fsys, err = ld.fence(fsys, s.Path, ident.DriveID); err != nil {
@@ -184,16 +199,21 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := ld.addToGroups(s, ident, d); err != nil {
+	if err := ld.addToGroups(s, ident, d, yield); err != nil {
 		d.Close()
 		return err
 	}
+	err = recovery.stamp(fsys, s.Path)
 	ld.mu.Lock()
-	if ld.closed || s.openAbandoned { // Close, or the start, did not wait any longer
+	// Close or the start did not wait any longer, or a recovery has given the drive up in the meantime.
+	if ld.closed || s.openAbandoned || ld.reg.Recovery != recovery {
+		err = errs.New(errs.Closed, "open", s.Path, "")
+	}
+	if err != nil {
 		ld.mu.Unlock()
 		<-ld.cfg.Groups.DropDrive(ident.DriveID)
 		d.Close()
-		return errs.New(errs.Closed, "open", s.Path, "")
+		return err
 	}
 	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
 	s.epochs = map[storage.PGID]storage.Epoch{}
@@ -318,11 +338,11 @@ const firstEpochTimeout = 5 * time.Second
 
 // addToGroups passes the drive to the metadata plane, which sets damaged stores aside automatically. The group loop
 // replaces their replicas.
-func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive) error {
+func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive, yield multiraft.KeepFunc) error {
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
-		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.CheckIdentity,
+		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.CheckIdentity, Yield: yield,
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err

@@ -82,7 +82,7 @@ func (ld *localDrives) updateRegistry() {
 			recs = append(recs, r)
 		}
 	}
-	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups}
+	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups, Recovery: old.Recovery}
 	if t.Format < cluster.FormatNewest {
 		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.trialTimeLocked().Truncate(ld.cfg.trialSaveInterval()).Seconds())
 	}

@@ -3,6 +3,7 @@ package controller
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -339,6 +340,12 @@ func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Iden
 
 // failOpen notes that the drive in the slot could not be opened. It is tried again later.
 func (w *slotWatcher) failOpen(s *slot, what string, err error) {
+	if errors.Is(err, errGivenUp) {
+		w.drives.setProblem(s, nil, "%v", err)
+		poke(w.drives.proofWanted)
+		s.backoff.at = time.Now().Add(w.cfg.Tick / 2) // a longer pause would miss the proof
+		return
+	}
 	s.backoff.recordFailure(err, false, w.cfg.Tick)
 	w.drives.setProblem(s, nil, "%s", problemText(&w.cfg, s.Path, what, err))
 }

@@ -67,6 +67,8 @@ type registry struct {
 	// is final. A release that does not support these fields drops them, and the time then starts again.
 	Tried  int   `json:"tried,omitempty"`
 	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
+	// Recovery is nil unless the store was recovered. A release that would open given-up drives drops it.
+	Recovery *recoveryRecord `json:"recovery,omitempty"`
 }
 
 // find returns the record of a drive, or nil.

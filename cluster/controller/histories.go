@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -42,9 +43,12 @@ type histories struct {
 	view  *clusterView
 	lease *lease
 
+	entered atomic.Uint64 // the last cluster.Era to which this process has yielded, or that its drives know
+
 	holdMu    sync.Mutex                 // guards the rest
 	announced bool                       // the first announcement has ended
 	stop      string                     // why the process must stop
+	lostIn    cluster.Era                // of the last recovery that has given up this node, as far as others have said
 	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
 	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
 	losers    map[cluster.NodeID]bool    // nodes that had a second history at their last announcement
@@ -98,6 +102,8 @@ func (h *histories) updateHold(change func()) {
 	switch {
 	case h.stop != "":
 		why = h.stop
+	case h.lostIn > max(cluster.Era(h.entered.Load()), recordedEra(t)): // lost nodes may have a majority of their own
+		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn recover' there"
 	case !h.announced:
 		why = startHoldReason
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
@@ -153,7 +159,11 @@ func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool
 	case lineage.Loses:
 		h.updateHold(func() { h.stop = twoHistoriesReason })
 	}
-	return verdict == lineage.Same || verdict == lineage.Ancestor
+	follows := verdict == lineage.Same || verdict == lineage.Ancestor
+	if era := lineage.LostNodesOf(copies[cluster.SystemGroup].Bans)[h.cfg.Node]; follows && era != 0 {
+		h.updateHold(func() { h.lostIn = max(h.lostIn, era) })
+	}
+	return follows
 }
 
 // rejectForgotten returns why a node that the recovered metadata lacks must stop, or "" if this node cannot be sure.

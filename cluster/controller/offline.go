@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -80,7 +81,7 @@ func (s *OfflineStore) open() error {
 		return err
 	}
 	era = max(era, eraOf(state.Slots))
-	var open, held []SlotState
+	var open, held, givenUp []SlotState
 	for _, f := range state.Slots {
 		image := s.isHeldImage(f)
 		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
@@ -92,15 +93,23 @@ func (s *OfflineStore) open() error {
 		if !image {
 			open = append(open, f)
 		}
+		lost, err := s.lastRecovery().hasGivenUp(s.cfg.FS, f.Path, f.Identity)
 		switch {
+		case err != nil:
+			return err
 		case f.Identity.Era < era: // its metadata was replaced while it was down
 		case image:
 			held = append(held, f)
+		case lost:
+			givenUp = append(givenUp, f)
 		default:
-			if err := s.add(f, false); err != nil {
+			if err := s.add(f, multiraft.Drive{}); err != nil {
 				return err
 			}
 		}
+	}
+	if err := s.openGivenUp(givenUp); err != nil {
+		return err
 	}
 	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f SlotState) bool { return !s.isRejected(f) }))
 	if s.readTopology() != nil {
@@ -122,12 +131,56 @@ func (s *OfflineStore) open() error {
 	return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): %s", err, advice)
 }
 
-func (s *OfflineStore) add(f SlotState, ignoreRefusal bool) error {
+// add opens a drive with the options in d.
+func (s *OfflineStore) add(f SlotState, d multiraft.Drive) error {
 	fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 	}
-	return s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()})
+	d.ID, d.FS, d.Dir, d.Pair = f.Identity.DriveID, fsys, f.Path, s.cfg.isPair()
+	return s.Host.AddDrive(d)
+}
+
+func (s *OfflineStore) lastRecovery() *recoveryRecord {
+	if s.reg == nil {
+		return nil
+	}
+	return s.reg.Recovery
+}
+
+// openGivenUp opens drives that an earlier recovery has given up, for the groups of which no other copy is left.
+func (s *OfflineStore) openGivenUp(drives []SlotState) error {
+	var d multiraft.Drive
+	if len(drives) > 0 && s.readTopology() == nil {
+		var unserved []cluster.Bounds
+		for id, g := range s.Topology.Groups {
+			if s.Host.ReadLocal(id, func(pebble.Reader) error { return nil }) != nil {
+				unserved = append(unserved, g.Bounds)
+			}
+		}
+		if len(unserved) == 0 {
+			for _, f := range drives {
+				delete(s.usableDrives, f.Identity.DriveID.String())
+			}
+			return nil
+		}
+		d.Yield = keepWithin(unserved)
+	}
+	for _, f := range drives {
+		if err := s.add(f, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// GiveUpOthers gives up the drives that are not open. It must precede the changes that let the store start.
+func (s *OfflineStore) GiveUpOthers() error {
+	if s.reg == nil { // the next start adds the rest
+		s.reg = &registry{Format: int(s.Topology.Format), StoreID: s.Topology.StoreID}
+	}
+	s.reg.Recovery = s.reg.Recovery.next(s.cfg.Now(), slices.Collect(maps.Keys(s.usableDrives)))
+	return s.writeRegistry()
 }
 
 // isHeldImage reports whether only the start counter in drives.json speaks against a drive.
@@ -158,7 +211,7 @@ func (s *OfflineStore) openImages(open []SlotState) error {
 	}
 	all := s.rejected
 	for _, f := range all {
-		if err := s.add(f, true); err != nil {
+		if err := s.add(f, multiraft.Drive{IgnoreRefusal: true}); err != nil {
 			return err
 		}
 	}

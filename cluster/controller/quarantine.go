@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
 )
@@ -27,11 +28,8 @@ type quarantine struct {
 	drives    *localDrives
 	histories *histories
 
-	asked   chan struct{}         // a node in quarantine has announced itself
-	proved  chan uint64           // the era to which the leader lets this node yield
-	entered atomic.Uint64         // the last cluster.Era to which this process has yielded, or that its drives know
-	proof   atomic.Pointer[proof] // the latest
-	record  atomic.Pointer[systemRecord]
+	proved chan *nodepb.YieldTerms // the leader lets this node yield
+	record atomic.Pointer[systemRecord]
 
 	peersMu sync.Mutex
 	peers   map[cluster.NodeID]announcedEra // at most peersMax
@@ -52,7 +50,7 @@ type systemRecord struct {
 func newQuarantine(e *env, view *clusterView, drives *localDrives, h *histories) *quarantine {
 	return &quarantine{
 		env: e, view: view, drives: drives, histories: h,
-		asked: make(chan struct{}, 1), proved: make(chan uint64, 1), peers: map[cluster.NodeID]announcedEra{},
+		proved: make(chan *nodepb.YieldTerms, 1), peers: map[cluster.NodeID]announcedEra{},
 	}
 }
 
@@ -71,7 +69,8 @@ func (q *quarantine) missedEra(id cluster.NodeID) cluster.Era {
 		return 0
 	}
 	rec, missed := q.recorded(), lost[id]
-	if _, known := rec.of.Nodes[id]; !known && rec.era >= lost.Last() { // it may have joined after the recovered copy ends
+	// An unknown node may have joined after the recovered copy ends. If it took part in the recovery, ranges may need it.
+	if _, known := rec.of.Nodes[id]; !known && rec.era >= lost.Last() && !q.drives.lastRecovery().hasSurvivor(id) {
 		missed = lost.Last()
 	}
 	if missed == 0 || rec.era >= missed && rec.nodes[id] {
@@ -88,7 +87,7 @@ func (q *quarantine) missedEra(id cluster.NodeID) cluster.Era {
 func (q *quarantine) recorded() *systemRecord {
 	t, rec := q.view.Topology(), q.record.Load()
 	if rec == nil || rec.of != t {
-		rec = &systemRecord{t, cluster.EraOf(t.Version), map[cluster.NodeID]bool{}}
+		rec = &systemRecord{t, recordedEra(t), map[cluster.NodeID]bool{}}
 		system := t.Groups[cluster.SystemGroup]
 		for _, r := range system.Replicas {
 			if !slices.Contains(system.Out, r.ID) {
@@ -103,9 +102,9 @@ func (q *quarantine) recorded() *systemRecord {
 // isForgotten reports whether a node in quarantine is missing from the recovered metadata. It could not rejoin, so it
 // must learn nothing that would make it yield.
 func (q *quarantine) isForgotten(id cluster.NodeID) bool {
-	t, missed := q.view.Topology(), q.missedEra(id)
-	_, known := t.Nodes[id]
-	return !known && missed != 0 && cluster.EraOf(t.Version) >= missed
+	rec, missed := q.recorded(), q.missedEra(id)
+	_, known := rec.of.Nodes[id]
+	return !known && missed != 0 && rec.era >= missed
 }
 
 // Quarantined returns the nodes in quarantine that are running, and can rejoin.
@@ -124,7 +123,7 @@ func (q *quarantine) ownEra() uint64 {
 	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history
 		return 0
 	}
-	return max(q.entered.Load(), uint64(q.recorded().era))
+	return max(q.histories.entered.Load(), uint64(q.recorded().era))
 }
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
@@ -144,11 +143,11 @@ func (q *quarantine) noteEra(node string, era uint64, sameHistory bool) {
 	}
 }
 
-// requestYield takes the result of the leader's eraToYieldTo. It does not wait.
-func (q *quarantine) requestYield(era uint64) {
-	if era > q.ownEra() {
+// requestYield takes the result of the leader's termsForNode. It does not wait.
+func (q *quarantine) requestYield(terms *nodepb.YieldTerms) {
+	if terms.GetEra() > q.ownEra() {
 		select {
-		case q.proved <- era:
+		case q.proved <- terms:
 		default:
 		}
 	}
@@ -161,11 +160,9 @@ func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.C
 		select {
 		case <-ctx.Done():
 			return
-		case <-q.asked:
-			_ = q.prove(ctx) // the node asks again, and status names the ranges that are unavailable
-		case era := <-q.proved:
-			worker.Fail(ctx, q.yield(ctx, era))
-			if q.ownEra() >= era { // otherwise, the response would repeat the request without a pause
+		case terms := <-q.proved:
+			worker.Fail(ctx, q.yield(ctx, terms))
+			if q.ownEra() >= terms.Era { // otherwise, the response would repeat the request without a pause
 				announce(ctx)
 			}
 		}
@@ -174,17 +171,21 @@ func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.C
 
 // readDriveEras lets a node that has rejoined before show that without its replica of the system group.
 func (q *quarantine) readDriveEras() {
-	q.entered.Store(max(q.entered.Load(), uint64(q.drives.storedMemory().Era)))
+	q.histories.entered.Store(max(q.histories.entered.Load(), uint64(q.drives.storedMemory().Era)))
 }
 
 // yield gives up the metadata that this node had before an era.
-func (q *quarantine) yield(ctx context.Context, era uint64) error {
-	if q.readDriveEras(); era <= q.ownEra() || q.histories.stopReason() != "" {
+func (q *quarantine) yield(ctx context.Context, terms *nodepb.YieldTerms) error {
+	if q.readDriveEras(); terms.Era <= q.ownEra() || q.histories.stopReason() != "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)
 	defer cancel()
-	err := q.cfg.Groups.Yield(ctx)
+	open := q.drives.stores.Load()
+	err := q.cfg.Groups.Yield(ctx, keepWithin(boundsFromWire(terms.Unserved)))
+	if err == nil {
+		err = q.drives.giveUpOthers(open, terms.Recovery)
+	}
 	if errs.Is(err, errs.Conflict) {
 		q.histories.updateHold(func() { q.histories.stop = twoHistoriesReason })
 	}
@@ -192,6 +193,6 @@ func (q *quarantine) yield(ctx context.Context, era uint64) error {
 		return fmt.Errorf("cannot give up the metadata from before the recovery: %w", err)
 	}
 	q.log.Warn("gave up the metadata from before the recovery, rejoining the store")
-	q.entered.Store(era)
+	q.histories.updateHold(func() { q.histories.entered.Store(terms.Era) })
 	return nil
 }

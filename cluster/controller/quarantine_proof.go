@@ -3,34 +3,66 @@ package controller
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
-	"cairn/cluster/sysstate"
+	"cairn/cluster/multiraft"
+	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
+	"cairn/proto/nodepb"
 	"cairn/storage/errs"
+	"cairn/storage/worker"
 )
 
 const (
-	proofLifetime = 5 * time.Second
-	proofReadsMax = 64 // ranges that are read at the same time
+	proofLifetime    = 5 * time.Second
+	proofReadTimeout = 5 * time.Second // for each group
+	proofReadsMax    = 64              // ranges that are read at the same time
 )
 
-// proof says that the store has served all keys.
+// proof says that the store has served all keys that a recovery has continued. Lost nodes and drives need one to yield.
 type proof struct {
-	era cluster.Era
-	at  time.Time
+	recovery *recoveryRecord
+	era      cluster.Era
+	unserved []cluster.Bounds // of unrecovered ranges
+	at       time.Time
 }
 
-// prove reads from each range. The record alone may be older than a split whose child only lost nodes have.
-func (q *quarantine) prove(ctx context.Context) error {
-	t, err := q.view.readTopology(ctx)
+// proofLoop renews the proof while a lost node or drive waits for it.
+func (ld *localDrives) proofLoop(ctx context.Context) {
+	for worker.Report(ctx, nil); ; worker.Report(ctx, nil) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ld.proofWanted:
+			_ = ld.ProveRecovery(ctx) // they ask again, and status names the ranges that are unavailable
+		}
+	}
+}
+
+// freshProof returns the latest proof, or nil if that is too old.
+func (ld *localDrives) freshProof() *proof {
+	if p := ld.proof.Load(); p != nil && p.recovery == ld.lastRecovery() && time.Since(p.at) < proofLifetime {
+		return p
+	}
+	return nil
+}
+
+// ProveRecovery returns an error unless all ranges serve, except those that the last recovery could not continue. It
+// reads from each, because the record may be older than a split whose child only lost nodes have.
+func (ld *localDrives) ProveRecovery(ctx context.Context) error {
+	p := &proof{recovery: ld.lastRecovery()}
+	reading, cancel := context.WithTimeout(ctx, proofReadTimeout)
+	defer cancel()
+	t, err := ld.view.readTopology(reading)
 	if err != nil {
 		return err
 	}
+	var mu sync.Mutex
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(proofReadsMax)
 	for id, g := range t.Groups {
@@ -38,60 +70,90 @@ func (q *quarantine) prove(ctx context.Context) error {
 			continue
 		}
 		reads.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
-			defer cancel()
-			bounds, err := q.cfg.Cluster.ReadBounds(ctx, id)
-			if err == nil && bounds != g.Bounds {
-				err = errs.Newf(errs.Unavailable, "recover", "", "the bounds of range %d are not recorded yet", id)
+			err := ld.checkServes(ctx, g)
+			if err == nil || p.recovery == nil || !slices.Contains(p.recovery.Unrecovered, uint64(id)) {
+				return err
 			}
-			return err
+			mu.Lock()
+			defer mu.Unlock()
+			p.unserved = append(p.unserved, g.Bounds)
+			return nil
 		})
 	}
 	if err = reads.Wait(); err == nil {
-		q.proof.Store(&proof{cluster.EraOf(t.Version), time.Now()})
+		p.era, p.at = recordedEra(t), time.Now()
+		ld.proof.Store(p)
 	}
 	return err
 }
 
-// BanNodes puts unreachable nodes in quarantine, provided that the store serves all keys. It begins era, unless the
-// recovery has done so: even a system group that has kept its majority may consist of snapshots. It may be repeated.
-// Errors: Conflict (the group has just changed), Unavailable, Timeout.
-func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era cluster.Era, nonce uint64) error {
-	if err := q.prove(ctx); err != nil {
-		return err
+// checkServes returns an error unless the leader of a range has the recorded bounds.
+func (ld *localDrives) checkServes(ctx context.Context, g cluster.Group) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, proofReadTimeout)
+	defer cancel()
+	var bounds cluster.Bounds
+	if ld.cfg.Cluster != nil {
+		bounds, err = ld.cfg.Cluster.ReadBounds(ctx, g.ID)
+	} else {
+		err = ld.cfg.Groups.Read(ctx, g.ID, func(state pebble.Reader) (err error) {
+			bounds, err = storedBounds(state, g.ID)
+			return err
+		})
 	}
-	t, err := q.view.readTopology(ctx)
-	if err != nil {
-		return err
+	if err == nil && bounds != g.Bounds {
+		return errs.Newf(errs.Unavailable, "recover", "", "the bounds of range %d are not recorded yet", g.ID)
 	}
-	system, current := t.Groups[cluster.SystemGroup], cluster.EraOf(t.Version)
-	op := &metapb.SetReplicasOp{
-		Group: uint64(system.ID), IfMembers: system.Members, Replicas: sysstate.ReplicasToRow(system.Replicas),
-		Recovered: current < era, Era: uint64(era),
-	}
-	for _, r := range system.Replicas {
-		if slices.Contains(nodes, t.Drives[r.Drive].Node) {
-			op.Out = append(op.Out, string(r.ID))
-		}
-	}
-	for _, id := range nodes {
-		op.Out = append(op.Out, string(lineage.NodeBan{Era: max(era, current), Nonce: nonce, Node: id}.ID()))
-	}
-	if _, err := q.view.propose(ctx, &metapb.SysCommand{Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}); err != nil {
-		return err
-	}
-	return q.drives.Renew(ctx)
+	return err
 }
 
-// eraToYieldTo returns the era that a node in quarantine may enter by giving up its replicas, or 0 if it must wait.
-func (q *quarantine) eraToYieldTo(id cluster.NodeID) cluster.Era {
-	missed := q.missedEra(id)
-	if missed == 0 || q.isForgotten(id) || !q.view.LeadsSystem() {
-		return 0
+func storedBounds(state pebble.Reader, g cluster.GroupID) (cluster.Bounds, error) {
+	v, err := rangestate.NewView(state, g)
+	if err != nil {
+		return cluster.Bounds{}, err
 	}
-	if p := q.proof.Load(); p != nil && p.era >= missed && time.Since(p.at) < proofLifetime {
-		return missed
+	return rangestate.Bounds(v.Descriptor().Start, v.Descriptor().End), nil
+}
+
+// keepWithin selects the replicas of ranges that have only unserved keys. Their IDs prove nothing, because they may
+// have split or merged since the recovered copy of the system group ends.
+func keepWithin(unserved []cluster.Bounds) multiraft.KeepFunc {
+	return func(g cluster.GroupID, state pebble.Reader) (bool, error) {
+		if g == cluster.SystemGroup || len(unserved) == 0 {
+			return false, nil
+		}
+		b, err := storedBounds(state, g)
+		if errs.Is(err, errs.NotFound) { // it waits for its first snapshot
+			return false, nil
+		}
+		return err == nil && isCovered(b, unserved), err
 	}
-	poke(q.asked)
-	return 0
+}
+
+// isCovered reports whether each key of b is in one of the parts.
+func isCovered(b cluster.Bounds, parts []cluster.Bounds) bool {
+	for at := b.Start; b.Contains(at); {
+		i := slices.IndexFunc(parts, func(p cluster.Bounds) bool { return p.Contains(at) })
+		if i < 0 {
+			return false
+		}
+		if at = parts[i].End; at == (cluster.Pos{}) {
+			break
+		}
+	}
+	return true
+}
+
+func boundsToWire(all []cluster.Bounds) (out []*nodepb.KeyBounds) {
+	pos := func(p cluster.Pos) *metapb.PosPB { return &metapb.PosPB{Bucket: uint64(p.Bucket), Key: []byte(p.Key)} }
+	for _, b := range all {
+		out = append(out, &nodepb.KeyBounds{Start: pos(b.Start), End: pos(b.End)})
+	}
+	return out
+}
+
+func boundsFromWire(all []*nodepb.KeyBounds) (out []cluster.Bounds) {
+	for _, b := range all {
+		out = append(out, rangestate.Bounds(b.Start, b.End))
+	}
+	return out
 }

@@ -90,7 +90,7 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	follows := ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes))
 	ss.quarantine.noteEra(h.Node, resp.Era, follows)
 	if follows && ss.quarantine.missedEra(to) == 0 {
-		ss.quarantine.requestYield(resp.YieldTo)
+		ss.quarantine.requestYield(resp.Yield)
 		ss.view.peers.addIndirect(resp.Known, resp.SystemLeader)
 	}
 }

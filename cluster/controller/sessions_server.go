@@ -65,7 +65,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	serves := s.sessions.histories.serves()
 	resp.Copies = copiesToWire(s.cfg.Groups.Copies(serves))
 	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req.Hello.Node, req.Copies, serves))
-	resp.Era, resp.YieldTo = q.ownEra(), uint64(q.eraToYieldTo(caller))
+	resp.Era, resp.Yield = q.ownEra(), q.termsForNode(caller)
 	resp.Out = s.sessions.bannedAmong(req.Replicas)
 	for _, id := range s.view.OtherNodes() {
 		resp.Known = append(resp.Known, &nodepb.Hello{Node: string(id), Addresses: s.view.Addresses(id)})

@@ -194,6 +194,9 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 			if err := c.localDrives.openFound(state); err != nil {
 				return nil, err
 			}
+			if err := c.localDrives.openGivenUp(ctx, state); err != nil {
+				return nil, err
+			}
 			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
 				return state, nil
 			}

@@ -156,9 +156,7 @@ func (r *replica) putOut() {
 	})
 }
 
-// forgetIfAllBanned makes a drive of a cluster forget the starts and checkpoints of other drives, like an empty one, if
-// no replica relies on them any more. The recovery may have continued with an old image. To reject that now would leave
-// the group without any copy.
+// forgetIfAllBanned calls forgetOtherDrives for a drive of a cluster, if no replica relies on them any more.
 func (ds *driveStore) forgetIfAllBanned() error {
 	ds.mu.Lock()
 	relies := slices.ContainsFunc(slices.Collect(maps.Values(ds.mu.replicas)), func(r *replica) bool { return !ds.h.outs.has(r.id) })
@@ -166,6 +164,12 @@ func (ds *driveStore) forgetIfAllBanned() error {
 	if relies || ds.h.cfg.Remote == nil {
 		return nil
 	}
+	return ds.forgetOtherDrives()
+}
+
+// forgetOtherDrives makes a drive forget the starts and checkpoints of others, like an empty one. The recovery may have
+// continued with an old image. To reject that now would leave its groups without any copy.
+func (ds *driveStore) forgetOtherDrives() error {
 	ds.checkpoints.mu.Lock()
 	clear(ds.checkpoints.witnessed)
 	ds.checkpoints.unsaved = true

@@ -84,6 +84,8 @@ type Drive struct {
 	// IgnoreRefusal lets the drive act although an earlier start was rejected permanently. It is for the recovery of a
 	// stopped store. The refusal stays on the drive until AcceptRollback or Recover, and other drives can repeat it.
 	IgnoreRefusal bool
+	// Yield is set if a recovery has given the drive up. Only the replicas that it selects start; the others are banned.
+	Yield KeepFunc
 }
 
 // Config configures a Host; the zero value of a field is its default.

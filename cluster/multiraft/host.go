@@ -32,7 +32,6 @@ type Host struct {
 	peersChanged broadcast
 	clocks       clocks
 	outs         outs
-	yielded      atomic.Pointer[sync.Map] // storage.DriveID -> true, for drives that have followed the last Yield
 	spools       atomic.Uint64
 	inBytes      atomic.Int64 // of the proposals in flight
 	lowUntil     atomic.Int64 // unix ns: until then, the drive of a voter may be below its reserve

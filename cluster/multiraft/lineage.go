@@ -172,8 +172,10 @@ func (r *replica) yieldToBan() {
 
 // compareCopies compares the drive, none of whose replicas runs yet, with those that run, and bans the ones that yield.
 func (ds *driveStore) compareCopies() error {
-	if err := ds.yieldStored(); err != nil {
-		return err
+	if ds.d.Yield != nil {
+		if _, err := ds.yield(ds.d.Yield); err != nil {
+			return err
+		}
 	}
 	stored, err := ds.storedCopies()
 	if err != nil {

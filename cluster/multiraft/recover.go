@@ -96,6 +96,9 @@ func (h *Host) recover(g cluster.GroupID, id cluster.ReplicaID, out []cluster.Re
 	if err := ds.saveOut(h.outs.add(g, out)); err != nil {
 		return err
 	}
+	if g == cluster.SystemGroup {
+		h.saveLostNodes()
+	}
 	if err := r.recordRecovery(); err != nil {
 		return err
 	}

@@ -3,9 +3,9 @@ package multiraft
 import (
 	"context"
 	"maps"
-	"slices"
-	"sync"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
@@ -13,7 +13,8 @@ import (
 	"cairn/storage/retry"
 )
 
-// A recovery can ban only the replicas that it knows. So a node that it has given up bans its own when it returns.
+// A recovery can ban only the replicas that it knows. So a node or drive that it has given up bans its own when it
+// returns.
 
 // LostNodes returns the nodes that recoveries have given up, as far as this process knows. The result is shared.
 func (h *Host) LostNodes() lineage.LostNodes {
@@ -36,78 +37,64 @@ func (h *Host) saveLostNodes() {
 	}
 }
 
-// Yield bans all local replicas, also on drives that are opened later. It returns once they have stopped,
-// and may be repeated. Errors: Conflict (only this node has some acknowledged writes, so nothing is banned),
-// DriveFailed, Unavailable.
-func (h *Host) Yield(ctx context.Context) error {
+// KeepFunc reports whether a replica stays in use when its drive yields, given the state of that drive.
+type KeepFunc func(g cluster.GroupID, state pebble.Reader) (bool, error)
+
+// Yield bans the replicas on the open drives, except those that keep selects. It returns once they have stopped, and
+// may be repeated. Errors: Conflict (only this node has some acknowledged writes, so nothing is banned), DriveFailed,
+// Unavailable.
+func (h *Host) Yield(ctx context.Context, keep KeepFunc) error {
 	if h.hasUnshared() {
 		return errs.New(errs.Conflict, "multiraft.yield", "", "this node has acknowledged writes that the recovery lacks")
 	}
-	h.admin.Lock() // a drive that is being opened either yields by itself, or is among these
-	h.yielded.Store(&sync.Map{})
-	drives := h.openDrives()
-	h.admin.Unlock()
-	for _, ds := range drives {
-		for ds.banRunning() { // until it has stopped, a range may still split
+	for _, ds := range h.openDrives() {
+		for { // until it has stopped, a range may still split
+			running, err := ds.yield(keep)
+			if err != nil {
+				return errs.Wrap(errs.DriveFailed, "multiraft.yield", ds.d.Dir, err)
+			}
+			if !running {
+				break
+			}
 			if !retry.Sleep(ctx, 20*time.Millisecond) {
 				return errs.New(errs.Unavailable, "multiraft.yield", ds.d.Dir, "a replica has not stopped yet")
 			}
 		}
-		if !ds.users.Enter() {
-			continue // it yields when it is opened again
-		}
-		err := ds.yieldStored()
-		ds.users.Leave()
-		if err != nil {
-			return errs.Wrap(errs.DriveFailed, "multiraft.yield", ds.d.Dir, err)
-		}
 	}
 	return nil
 }
 
-// banRunning bans the drive's replicas, and reports whether any of them has yet to stop.
-func (ds *driveStore) banRunning() (found bool) {
+// yield durably bans the drive's replicas, except those that keep selects. It must be repeated if it reports that some
+// of them were still running.
+func (ds *driveStore) yield(keep KeepFunc) (running bool, err error) {
+	if !ds.users.Enter() {
+		return false, errs.New(errs.Closed, "multiraft.yield", ds.d.Dir, "")
+	}
+	defer ds.users.Leave()
 	ds.mu.Lock()
-	replicas := slices.Collect(maps.Values(ds.mu.replicas))
+	replicas := maps.Clone(ds.mu.replicas) // before the records, which then include the children of stopped ones
 	ds.mu.Unlock()
-	for _, r := range replicas {
-		if !ds.h.outs.has(r.id) || !r.isCut.Load() {
-			ds.h.outs.add(r.g.id, []cluster.ReplicaID{r.id})
-			r.putOut()
-			found = true
-		}
-		select {
-		case <-r.stopped:
-		default:
-			found = true
-		}
-	}
-	return found
-}
-
-// yieldStored makes the last Yield durable on the drive, once. Its replicas must not run.
-func (ds *driveStore) yieldStored() error {
-	yielded := ds.h.yielded.Load()
-	if yielded == nil {
-		return nil
-	}
-	if _, done := yielded.Load(ds.d.ID); done {
-		return nil
-	}
 	records, err := ds.stateRecords()
 	if err != nil {
-		return err
+		return false, err
 	}
 	for g, rec := range records {
+		kept, err := unlessFailed(ds, func(state *pebble.DB) (bool, error) { return keep(g, state) })
+		if err != nil {
+			return false, err
+		}
+		if kept {
+			continue
+		}
 		if err := ds.saveOut(ds.h.outs.add(g, []cluster.ReplicaID{rec.Replica})); err != nil {
-			return err
+			return false, err
+		}
+		if r := replicas[g]; r != nil {
+			r.putOut() // removes it from the drive's replicas once it has stopped
+			running = true
 		}
 	}
-	if err := ds.forgetIfAllBanned(); err != nil {
-		return err
-	}
-	yielded.Store(ds.d.ID, true)
-	return nil
+	return running, ds.forgetOtherDrives()
 }
 
 // isAbandoned reports whether the drive has a banned replica of a range that a recovery has undone. No group would ever

@@ -10,6 +10,7 @@
 package nodepb
 
 import (
+	metapb "cairn/proto/metapb"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -358,7 +359,7 @@ type AnnounceResponse struct {
 	InSession     bool                   `protobuf:"varint,70,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`        // the responding node has had a session for a while
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`                                // from 0.5.0 on; they replace out
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                                     // as in the request
-	YieldTo       uint64                 `protobuf:"varint,62,opt,name=yield_to,json=yieldTo,proto3" json:"yield_to,omitempty"`              // the era of a recovery without the caller, which must now ban all its replicas
+	Yield         *YieldTerms            `protobuf:"bytes,63,opt,name=yield,proto3" json:"yield,omitempty"`                                  // the store was recovered without the caller, which must now ban its replicas
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -456,11 +457,221 @@ func (x *AnnounceResponse) GetEra() uint64 {
 	return 0
 }
 
-func (x *AnnounceResponse) GetYieldTo() uint64 {
+func (x *AnnounceResponse) GetYield() *YieldTerms {
 	if x != nil {
-		return x.YieldTo
+		return x.Yield
+	}
+	return nil
+}
+
+// RecoveryStep changes nothing if it is empty.
+type RecoveryStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                    // the node gives up the drives that it does not use now
+	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`             // the nodes that take part; with begin
+	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // ranges of which they have no usable copy
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryStep) Reset() {
+	*x = RecoveryStep{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryStep) ProtoMessage() {}
+
+func (x *RecoveryStep) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryStep.ProtoReflect.Descriptor instead.
+func (*RecoveryStep) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RecoveryStep) GetBegin() bool {
+	if x != nil {
+		return x.Begin
+	}
+	return false
+}
+
+func (x *RecoveryStep) GetSurvivors() []string {
+	if x != nil {
+		return x.Survivors
+	}
+	return nil
+}
+
+func (x *RecoveryStep) GetUnrecovered() []uint64 {
+	if x != nil {
+		return x.Unrecovered
+	}
+	return nil
+}
+
+type RecordRecoveryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordRecoveryResponse) Reset() {
+	*x = RecordRecoveryResponse{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordRecoveryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordRecoveryResponse) ProtoMessage() {}
+
+func (x *RecordRecoveryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordRecoveryResponse.ProtoReflect.Descriptor instead.
+func (*RecordRecoveryResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
+}
+
+// KeyBounds is a cluster.Bounds.
+type KeyBounds struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         *metapb.PosPB          `protobuf:"bytes,1,opt,name=start,proto3" json:"start,omitempty"`
+	End           *metapb.PosPB          `protobuf:"bytes,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyBounds) Reset() {
+	*x = KeyBounds{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyBounds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyBounds) ProtoMessage() {}
+
+func (x *KeyBounds) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyBounds.ProtoReflect.Descriptor instead.
+func (*KeyBounds) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *KeyBounds) GetStart() *metapb.PosPB {
+	if x != nil {
+		return x.Start
+	}
+	return nil
+}
+
+func (x *KeyBounds) GetEnd() *metapb.PosPB {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+type YieldTerms struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Era           uint64                 `protobuf:"varint,1,opt,name=era,proto3" json:"era,omitempty"`          // that the recovery began
+	Recovery      *RecoveryStep          `protobuf:"bytes,2,opt,name=recovery,proto3" json:"recovery,omitempty"` // as the leader has recorded it
+	Unserved      []*KeyBounds           `protobuf:"bytes,3,rep,name=unserved,proto3" json:"unserved,omitempty"` // replicas that have no other keys stay
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *YieldTerms) Reset() {
+	*x = YieldTerms{}
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *YieldTerms) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*YieldTerms) ProtoMessage() {}
+
+func (x *YieldTerms) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use YieldTerms.ProtoReflect.Descriptor instead.
+func (*YieldTerms) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *YieldTerms) GetEra() uint64 {
+	if x != nil {
+		return x.Era
 	}
 	return 0
+}
+
+func (x *YieldTerms) GetRecovery() *RecoveryStep {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+func (x *YieldTerms) GetUnserved() []*KeyBounds {
+	if x != nil {
+		return x.Unserved
+	}
+	return nil
 }
 
 type SessionRequest struct {
@@ -481,7 +692,7 @@ type SessionRequest struct {
 
 func (x *SessionRequest) Reset() {
 	*x = SessionRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -493,7 +704,7 @@ func (x *SessionRequest) String() string {
 func (*SessionRequest) ProtoMessage() {}
 
 func (x *SessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[5]
+	mi := &file_proto_nodepb_member_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -506,7 +717,7 @@ func (x *SessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRequest.ProtoReflect.Descriptor instead.
 func (*SessionRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{5}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SessionRequest) GetHello() *Hello {
@@ -593,7 +804,7 @@ type LinkFinding struct {
 
 func (x *LinkFinding) Reset() {
 	*x = LinkFinding{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +816,7 @@ func (x *LinkFinding) String() string {
 func (*LinkFinding) ProtoMessage() {}
 
 func (x *LinkFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[6]
+	mi := &file_proto_nodepb_member_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +829,7 @@ func (x *LinkFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkFinding.ProtoReflect.Descriptor instead.
 func (*LinkFinding) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{6}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LinkFinding) GetPeer() string {
@@ -681,7 +892,7 @@ type SessionResponse struct {
 
 func (x *SessionResponse) Reset() {
 	*x = SessionResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +904,7 @@ func (x *SessionResponse) String() string {
 func (*SessionResponse) ProtoMessage() {}
 
 func (x *SessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[7]
+	mi := &file_proto_nodepb_member_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +917,7 @@ func (x *SessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionResponse.ProtoReflect.Descriptor instead.
 func (*SessionResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{7}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SessionResponse) GetGranted() bool {
@@ -845,7 +1056,7 @@ type DriveSpace struct {
 
 func (x *DriveSpace) Reset() {
 	*x = DriveSpace{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1068,7 @@ func (x *DriveSpace) String() string {
 func (*DriveSpace) ProtoMessage() {}
 
 func (x *DriveSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[8]
+	mi := &file_proto_nodepb_member_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1081,7 @@ func (x *DriveSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DriveSpace.ProtoReflect.Descriptor instead.
 func (*DriveSpace) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{8}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DriveSpace) GetId() []byte {
@@ -939,7 +1150,7 @@ type TopologyRequest struct {
 
 func (x *TopologyRequest) Reset() {
 	*x = TopologyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1162,7 @@ func (x *TopologyRequest) String() string {
 func (*TopologyRequest) ProtoMessage() {}
 
 func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[9]
+	mi := &file_proto_nodepb_member_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1175,7 @@ func (x *TopologyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyRequest.ProtoReflect.Descriptor instead.
 func (*TopologyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{9}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TopologyRequest) GetLocal() bool {
@@ -993,7 +1204,7 @@ type TopologyResponse struct {
 
 func (x *TopologyResponse) Reset() {
 	*x = TopologyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1216,7 @@ func (x *TopologyResponse) String() string {
 func (*TopologyResponse) ProtoMessage() {}
 
 func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[10]
+	mi := &file_proto_nodepb_member_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1229,7 @@ func (x *TopologyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopologyResponse.ProtoReflect.Descriptor instead.
 func (*TopologyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{10}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TopologyResponse) GetTopology() []byte {
@@ -1051,7 +1262,7 @@ type AwaitConfigRequest struct {
 
 func (x *AwaitConfigRequest) Reset() {
 	*x = AwaitConfigRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1274,7 @@ func (x *AwaitConfigRequest) String() string {
 func (*AwaitConfigRequest) ProtoMessage() {}
 
 func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[11]
+	mi := &file_proto_nodepb_member_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1287,7 @@ func (x *AwaitConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigRequest.ProtoReflect.Descriptor instead.
 func (*AwaitConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{11}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AwaitConfigRequest) GetConfig() uint64 {
@@ -1094,7 +1305,7 @@ type AwaitConfigResponse struct {
 
 func (x *AwaitConfigResponse) Reset() {
 	*x = AwaitConfigResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1317,7 @@ func (x *AwaitConfigResponse) String() string {
 func (*AwaitConfigResponse) ProtoMessage() {}
 
 func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[12]
+	mi := &file_proto_nodepb_member_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1330,7 @@ func (x *AwaitConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitConfigResponse.ProtoReflect.Descriptor instead.
 func (*AwaitConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{12}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
 }
 
 type NotifyRequest struct {
@@ -1132,7 +1343,7 @@ type NotifyRequest struct {
 
 func (x *NotifyRequest) Reset() {
 	*x = NotifyRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1355,7 @@ func (x *NotifyRequest) String() string {
 func (*NotifyRequest) ProtoMessage() {}
 
 func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[13]
+	mi := &file_proto_nodepb_member_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1368,7 @@ func (x *NotifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyRequest.ProtoReflect.Descriptor instead.
 func (*NotifyRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{13}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NotifyRequest) GetConfig() uint64 {
@@ -1182,7 +1393,7 @@ type NotifyResponse struct {
 
 func (x *NotifyResponse) Reset() {
 	*x = NotifyResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1405,7 @@ func (x *NotifyResponse) String() string {
 func (*NotifyResponse) ProtoMessage() {}
 
 func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[14]
+	mi := &file_proto_nodepb_member_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1418,7 @@ func (x *NotifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotifyResponse.ProtoReflect.Descriptor instead.
 func (*NotifyResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{14}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
 }
 
 type ReplaceDriveRequest struct {
@@ -1222,7 +1433,7 @@ type ReplaceDriveRequest struct {
 
 func (x *ReplaceDriveRequest) Reset() {
 	*x = ReplaceDriveRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1234,7 +1445,7 @@ func (x *ReplaceDriveRequest) String() string {
 func (*ReplaceDriveRequest) ProtoMessage() {}
 
 func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[15]
+	mi := &file_proto_nodepb_member_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1247,7 +1458,7 @@ func (x *ReplaceDriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{15}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplaceDriveRequest) GetHello() *Hello {
@@ -1287,7 +1498,7 @@ type ReplaceDriveResponse struct {
 
 func (x *ReplaceDriveResponse) Reset() {
 	*x = ReplaceDriveResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1510,7 @@ func (x *ReplaceDriveResponse) String() string {
 func (*ReplaceDriveResponse) ProtoMessage() {}
 
 func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[16]
+	mi := &file_proto_nodepb_member_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1523,7 @@ func (x *ReplaceDriveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDriveResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceDriveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{16}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplaceDriveResponse) GetTold() string {
@@ -1336,7 +1547,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1559,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[17]
+	mi := &file_proto_nodepb_member_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1572,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{17}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Checkpoint) GetDrive() []byte {
@@ -1411,7 +1622,7 @@ type WitnessRequest struct {
 
 func (x *WitnessRequest) Reset() {
 	*x = WitnessRequest{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1634,7 @@ func (x *WitnessRequest) String() string {
 func (*WitnessRequest) ProtoMessage() {}
 
 func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[18]
+	mi := &file_proto_nodepb_member_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1647,7 @@ func (x *WitnessRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessRequest.ProtoReflect.Descriptor instead.
 func (*WitnessRequest) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{18}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WitnessRequest) GetHello() *Hello {
@@ -1476,7 +1687,7 @@ type WitnessResponse struct {
 
 func (x *WitnessResponse) Reset() {
 	*x = WitnessResponse{}
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1699,7 @@ func (x *WitnessResponse) String() string {
 func (*WitnessResponse) ProtoMessage() {}
 
 func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_nodepb_member_proto_msgTypes[19]
+	mi := &file_proto_nodepb_member_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1712,7 @@ func (x *WitnessResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessResponse.ProtoReflect.Descriptor instead.
 func (*WitnessResponse) Descriptor() ([]byte, []int) {
-	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{19}
+	return file_proto_nodepb_member_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WitnessResponse) GetEarlier() []*Checkpoint {
@@ -1516,7 +1727,7 @@ var File_proto_nodepb_member_proto protoreflect.FileDescriptor
 const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\n" +
 	"\x19proto/nodepb/member.proto\x12\n" +
-	"cairn.node\"\xef\x01\n" +
+	"cairn.node\x1a\x17proto/metapb/meta.proto\"\xef\x01\n" +
 	"\x05Hello\x12\x19\n" +
 	"\bstore_id\x18\x01 \x01(\tR\astoreId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -1544,7 +1755,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\"\x85\x03\n" +
+	"\x03era\x18= \x01(\x04R\x03era\"\x9e\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
@@ -1555,8 +1766,21 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\n" +
 	"in_session\x18F \x01(\bR\tinSession\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\x12\x19\n" +
-	"\byield_to\x18> \x01(\x04R\ayieldTo\"\xd4\x02\n" +
+	"\x03era\x18= \x01(\x04R\x03era\x12,\n" +
+	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yieldJ\x04\b>\x10?\"d\n" +
+	"\fRecoveryStep\x12\x14\n" +
+	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x1c\n" +
+	"\tsurvivors\x18\x02 \x03(\tR\tsurvivors\x12 \n" +
+	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\"\x18\n" +
+	"\x16RecordRecoveryResponse\"_\n" +
+	"\tKeyBounds\x12*\n" +
+	"\x05start\x18\x01 \x01(\v2\x14.cairn.meta.v1.PosPBR\x05start\x12&\n" +
+	"\x03end\x18\x02 \x01(\v2\x14.cairn.meta.v1.PosPBR\x03end\"\x87\x01\n" +
+	"\n" +
+	"YieldTerms\x12\x10\n" +
+	"\x03era\x18\x01 \x01(\x04R\x03era\x124\n" +
+	"\brecovery\x18\x02 \x01(\v2\x18.cairn.node.RecoveryStepR\brecovery\x121\n" +
+	"\bunserved\x18\x03 \x03(\v2\x15.cairn.node.KeyBoundsR\bunserved\"\xd4\x02\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\x04R\x06config\x12\x1a\n" +
@@ -1640,7 +1864,7 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\bcompared\x18\x03 \x03(\v2\x16.cairn.node.CheckpointR\bcompared\x12\x19\n" +
 	"\bask_only\x18\x04 \x01(\bR\aaskOnly\"C\n" +
 	"\x0fWitnessResponse\x120\n" +
-	"\aearlier\x18\x01 \x03(\v2\x16.cairn.node.CheckpointR\aearlier2\x82\x04\n" +
+	"\aearlier\x18\x01 \x03(\v2\x16.cairn.node.CheckpointR\aearlier2\xd2\x04\n" +
 	"\x06Member\x12E\n" +
 	"\bAnnounce\x12\x1b.cairn.node.AnnounceRequest\x1a\x1c.cairn.node.AnnounceResponse\x12B\n" +
 	"\aSession\x12\x1a.cairn.node.SessionRequest\x1a\x1b.cairn.node.SessionResponse\x12E\n" +
@@ -1648,7 +1872,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\vAwaitConfig\x12\x1e.cairn.node.AwaitConfigRequest\x1a\x1f.cairn.node.AwaitConfigResponse\x12?\n" +
 	"\x06Notify\x12\x19.cairn.node.NotifyRequest\x1a\x1a.cairn.node.NotifyResponse\x12Q\n" +
 	"\fReplaceDrive\x12\x1f.cairn.node.ReplaceDriveRequest\x1a .cairn.node.ReplaceDriveResponse\x12B\n" +
-	"\aWitness\x12\x1a.cairn.node.WitnessRequest\x1a\x1b.cairn.node.WitnessResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
+	"\aWitness\x12\x1a.cairn.node.WitnessRequest\x1a\x1b.cairn.node.WitnessResponse\x12N\n" +
+	"\x0eRecordRecovery\x12\x18.cairn.node.RecoveryStep\x1a\".cairn.node.RecordRecoveryResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
 var (
 	file_proto_nodepb_member_proto_rawDescOnce sync.Once
@@ -1662,29 +1887,34 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_nodepb_member_proto_goTypes = []any{
-	(*Hello)(nil),                // 0: cairn.node.Hello
-	(*HelloReplica)(nil),         // 1: cairn.node.HelloReplica
-	(*MetadataCopy)(nil),         // 2: cairn.node.MetadataCopy
-	(*AnnounceRequest)(nil),      // 3: cairn.node.AnnounceRequest
-	(*AnnounceResponse)(nil),     // 4: cairn.node.AnnounceResponse
-	(*SessionRequest)(nil),       // 5: cairn.node.SessionRequest
-	(*LinkFinding)(nil),          // 6: cairn.node.LinkFinding
-	(*SessionResponse)(nil),      // 7: cairn.node.SessionResponse
-	(*DriveSpace)(nil),           // 8: cairn.node.DriveSpace
-	(*TopologyRequest)(nil),      // 9: cairn.node.TopologyRequest
-	(*TopologyResponse)(nil),     // 10: cairn.node.TopologyResponse
-	(*AwaitConfigRequest)(nil),   // 11: cairn.node.AwaitConfigRequest
-	(*AwaitConfigResponse)(nil),  // 12: cairn.node.AwaitConfigResponse
-	(*NotifyRequest)(nil),        // 13: cairn.node.NotifyRequest
-	(*NotifyResponse)(nil),       // 14: cairn.node.NotifyResponse
-	(*ReplaceDriveRequest)(nil),  // 15: cairn.node.ReplaceDriveRequest
-	(*ReplaceDriveResponse)(nil), // 16: cairn.node.ReplaceDriveResponse
-	(*Checkpoint)(nil),           // 17: cairn.node.Checkpoint
-	(*WitnessRequest)(nil),       // 18: cairn.node.WitnessRequest
-	(*WitnessResponse)(nil),      // 19: cairn.node.WitnessResponse
-	nil,                          // 20: cairn.node.SessionResponse.ClocksMsEntry
+	(*Hello)(nil),                  // 0: cairn.node.Hello
+	(*HelloReplica)(nil),           // 1: cairn.node.HelloReplica
+	(*MetadataCopy)(nil),           // 2: cairn.node.MetadataCopy
+	(*AnnounceRequest)(nil),        // 3: cairn.node.AnnounceRequest
+	(*AnnounceResponse)(nil),       // 4: cairn.node.AnnounceResponse
+	(*RecoveryStep)(nil),           // 5: cairn.node.RecoveryStep
+	(*RecordRecoveryResponse)(nil), // 6: cairn.node.RecordRecoveryResponse
+	(*KeyBounds)(nil),              // 7: cairn.node.KeyBounds
+	(*YieldTerms)(nil),             // 8: cairn.node.YieldTerms
+	(*SessionRequest)(nil),         // 9: cairn.node.SessionRequest
+	(*LinkFinding)(nil),            // 10: cairn.node.LinkFinding
+	(*SessionResponse)(nil),        // 11: cairn.node.SessionResponse
+	(*DriveSpace)(nil),             // 12: cairn.node.DriveSpace
+	(*TopologyRequest)(nil),        // 13: cairn.node.TopologyRequest
+	(*TopologyResponse)(nil),       // 14: cairn.node.TopologyResponse
+	(*AwaitConfigRequest)(nil),     // 15: cairn.node.AwaitConfigRequest
+	(*AwaitConfigResponse)(nil),    // 16: cairn.node.AwaitConfigResponse
+	(*NotifyRequest)(nil),          // 17: cairn.node.NotifyRequest
+	(*NotifyResponse)(nil),         // 18: cairn.node.NotifyResponse
+	(*ReplaceDriveRequest)(nil),    // 19: cairn.node.ReplaceDriveRequest
+	(*ReplaceDriveResponse)(nil),   // 20: cairn.node.ReplaceDriveResponse
+	(*Checkpoint)(nil),             // 21: cairn.node.Checkpoint
+	(*WitnessRequest)(nil),         // 22: cairn.node.WitnessRequest
+	(*WitnessResponse)(nil),        // 23: cairn.node.WitnessResponse
+	nil,                            // 24: cairn.node.SessionResponse.ClocksMsEntry
+	(*metapb.PosPB)(nil),           // 25: cairn.meta.v1.PosPB
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
@@ -1695,35 +1925,42 @@ var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 5: cairn.node.AnnounceResponse.known:type_name -> cairn.node.Hello
 	1,  // 6: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
 	2,  // 7: cairn.node.AnnounceResponse.copies:type_name -> cairn.node.MetadataCopy
-	0,  // 8: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	8,  // 9: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	6,  // 10: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
-	8,  // 11: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	20, // 12: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 13: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 14: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	17, // 15: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	17, // 16: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	17, // 17: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	3,  // 18: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	5,  // 19: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	9,  // 20: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	11, // 21: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	13, // 22: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	15, // 23: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	18, // 24: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	4,  // 25: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	7,  // 26: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	10, // 27: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	12, // 28: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	14, // 29: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	16, // 30: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	19, // 31: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	25, // [25:32] is the sub-list for method output_type
-	18, // [18:25] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	8,  // 8: cairn.node.AnnounceResponse.yield:type_name -> cairn.node.YieldTerms
+	25, // 9: cairn.node.KeyBounds.start:type_name -> cairn.meta.v1.PosPB
+	25, // 10: cairn.node.KeyBounds.end:type_name -> cairn.meta.v1.PosPB
+	5,  // 11: cairn.node.YieldTerms.recovery:type_name -> cairn.node.RecoveryStep
+	7,  // 12: cairn.node.YieldTerms.unserved:type_name -> cairn.node.KeyBounds
+	0,  // 13: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
+	12, // 14: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	10, // 15: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	12, // 16: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	24, // 17: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 18: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 19: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	21, // 20: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	21, // 21: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	21, // 22: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	3,  // 23: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	9,  // 24: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	13, // 25: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	15, // 26: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	17, // 27: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	19, // 28: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	22, // 29: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	5,  // 30: cairn.node.Member.RecordRecovery:input_type -> cairn.node.RecoveryStep
+	4,  // 31: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	11, // 32: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	14, // 33: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	16, // 34: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	18, // 35: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	20, // 36: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	23, // 37: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	6,  // 38: cairn.node.Member.RecordRecovery:output_type -> cairn.node.RecordRecoveryResponse
+	31, // [31:39] is the sub-list for method output_type
+	23, // [23:31] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1737,7 +1974,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/lineage"
 	"cairn/cluster/metarpc"
 	"cairn/cluster/multiraft"
 	"cairn/proto/metapb"
@@ -29,9 +28,8 @@ import (
 )
 
 const (
-	replicaStateTimeout = 3 * time.Second  // for nodes to report the state of their replicas
-	refreshTimeout      = 10 * time.Second // for the system group if the plan is empty; it may just have lost its majority
-	recoverTimeout      = 2 * time.Minute  // for groups to elect their leaders afterwards
+	replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
+	recoverTimeout      = 2 * time.Minute // for groups to elect their leaders afterwards
 )
 
 // Coordinator recovers the metadata groups of a running store.
@@ -124,8 +122,8 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 // repeated, after an error and when everything is done. Errors: Conflict (the plan has changed, with the reason;
 // nothing is changed), Unavailable (a group has no leader yet: the same command continues).
 //
-// A recovery that has begun does not end with its caller: half of one would let the store serve without the bans. A
-// repetition waits for it.
+// A recovery that has begun does not end with its caller: after half of one, the lost nodes stay out, and some
+// ranges are unavailable. A repetition waits for it.
 func (c *Coordinator) Recover(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
 	for !c.running.CompareAndSwap(false, true) {
 		if !retry.Sleep(caller, 200*time.Millisecond) {
@@ -143,7 +141,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(caller), recoverTimeout)
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
-	var era cluster.Era // that this recovery begins
+	var bans nodeBans
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &evidence)
 		if err := from.catchUp(ctx, r); err != nil {
@@ -152,36 +150,23 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		r.begun, r.quarantined = round > 0, c.Controller.Quarantined()
 		plan := r.plan()
 		if round == 0 {
-			first, era = c.withRejected(ctx, r, plan), evidence.Era+1
-			if err := caller.Err(); err != nil {
+			first, bans = c.withRejected(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
+			if err := caller.Err(); err != nil || len(plan.Groups) == 0 {
 				return first, err
 			}
 		}
+		bans.nodes = r.unreachableAmong(lost)
 		if len(plan.Groups) == 0 {
-			if waits := r.leaderless(); waits != 0 && round > 0 {
-				if !retry.Sleep(ctx, 200*time.Millisecond) {
-					return first, errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
-				}
-				continue
-			}
-			if round == 0 && c.Peers != nil { // an earlier call may have ended just before the bans
-				waiting, cancel := context.WithTimeout(caller, refreshTimeout)
-				err := from.refresh(waiting, r)
-				if cancel(); err != nil {
-					return first, err
-				}
-				r.nodes = from.standings(ctx) // a node may have returned during the wait
-				era, lost = cluster.EraOf(r.t.Version), awaitingBans(r.t, lost)
-			}
-			if err := c.banLostNodes(ctx, r, lost, era); err == nil {
-				return first, nil
-			} else if !retry.Sleep(ctx, 200*time.Millisecond) {
-				return first, errs.Newf(errs.Unavailable, "recover", "", "the metadata continues, but the lost nodes could not be recorded (%v). Keep them shut down, and repeat the command", err)
+			if err := c.finish(ctx, r, bans); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
+				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too
 		}
 		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
+			return first, cmp.Or(c.recordUnrecovered(ctx, r, plan, lost), err)
+		}
+		if err := c.keepLostOut(ctx, r, cluster.GroupID(g.ID), bans); err != nil {
 			return first, err
 		}
 		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
@@ -191,35 +176,15 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	}
 }
 
-// banLostNodes ends a recovery. Any earlier, the bans could hide the last copies of a range that cannot be recovered.
-func (c *Coordinator) banLostNodes(ctx context.Context, r *assessment, lost []string, era cluster.Era) error {
-	var nodes []cluster.NodeID
-	for _, name := range lost {
-		if id := cluster.NodeID(name); r.nodes[id].Err != nil {
-			nodes = append(nodes, id)
-		}
+// finish returns Unavailable until the store serves all keys, and has recorded the bans.
+func (c *Coordinator) finish(ctx context.Context, r *assessment, bans nodeBans) error {
+	if waits := r.leaderless(); waits != 0 {
+		return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
 	}
-	if len(nodes) == 0 || r.t.Format < cluster.Format3 { // earlier formats have no eras
-		return nil
+	if err := c.Controller.ProveRecovery(ctx); err != nil {
+		return errs.Newf(errs.Unavailable, "recover", "", "some metadata is not available yet (%v). Repeat the command to continue", err)
 	}
-	for id, n := range r.nodes {
-		if _, known := r.t.Nodes[id]; !known && len(n.Ends) > 0 { // the quarantine would include it, but ranges may need it
-			c.Logger.Warn("a node is missing from the recovered metadata, so lost nodes cannot be kept out and must stay shut down", "node", id)
-			return nil
-		}
-	}
-	return c.Controller.BanNodes(ctx, nodes, era, mathrand.Uint64())
-}
-
-// awaitingBans returns those of the lost nodes that a recovery has taken out of the system group, but not banned.
-func awaitingBans(t *cluster.Topology, lost []string) []string {
-	system := t.Groups[cluster.SystemGroup]
-	banned := lineage.LostNodesOf(system.Out)
-	// A node that is not recorded as down yet can get a new replica, but no vote.
-	return slices.DeleteFunc(slices.Clone(lost), func(name string) bool {
-		id := cluster.NodeID(name)
-		return banned[id] >= cluster.EraOf(t.Version) || slices.ContainsFunc(system.Replicas, func(r cluster.Replica) bool { return r.Voter && t.Drives[r.Drive].Node == id })
-	})
+	return c.banNodes(ctx, r, bans)
 }
 
 // assessment is what is known about the groups at one moment.
@@ -237,6 +202,7 @@ type assessment struct {
 	begun    bool // this call has recovered a group
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
+	nodeBans    []cluster.ReplicaID // that the next group stores with its own bans
 }
 
 // mergeEvidence adds what the drives of all nodes remember, so that nothing is counted or assigned twice.
@@ -474,7 +440,9 @@ func (r *assessment) nextGroup(plan status.RecoverPlan, lost []string, first boo
 	g := plan.Next()
 	if g == nil {
 		for _, g := range plan.Groups {
-			why = append(why, g.Refused)
+			if g.Refused != "" {
+				why = append(why, g.Refused)
+			}
 		}
 	}
 	if len(why) > 0 {
@@ -518,7 +486,7 @@ func (r *assessment) recoverGroup(ctx context.Context, to *survivors, id cluster
 // chooseSurvivor returns the replica with which a group continues, which is the newest, and all other known replicas.
 func (r *assessment) chooseSurvivor(id cluster.GroupID) (survivor replicaState, out []cluster.ReplicaID) {
 	left, voters, _, _ := r.examineGroup(id)
-	out = slices.Clone(voters)
+	out = slices.Concat(voters, r.nodeBans)
 	for _, s := range left {
 		out = append(out, s.ID)
 	}

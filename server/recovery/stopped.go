@@ -67,6 +67,11 @@ func RecoverStopped(
 			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
+			if len(first.Lost) > 0 {
+				if err := s.GiveUpOthers(); err != nil {
+					return first, err
+				}
+			}
 			if err := s.AcceptImages(); err != nil {
 				return first, err
 			}

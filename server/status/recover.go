@@ -42,6 +42,9 @@ func (p *RecoverPlan) Next() *RecoverGroup {
 		if p.Groups[i].Refused == "" {
 			return &p.Groups[i]
 		}
+		if p.Groups[i].ID == uint64(cluster.SystemGroup) { // no range serves without it
+			break
+		}
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func giveUpPrimary(c *call) error {
 	primary.kill((*vfsx.Mem).KillClone)
 	endDelay()
 	time.Sleep(takeoverTime)
-	if err := c.recoverWithout(primary, other, bucket); err != nil {
+	if err := c.recoverWithout(primary, other, bucket, false); err != nil {
 		return err
 	}
 	if err := other.readAndDelete(bucket, lastKey, 100); err != nil {
@@ -143,7 +143,7 @@ func recoverSnapshot(c *call) error {
 	other.revert(other.disks()...)
 	other.start()
 	time.Sleep(takeoverTime)
-	if err := c.recoverWithout(primary, other, bucket); err != nil {
+	if err := c.recoverWithout(primary, other, bucket, c.Variant%2 == 1); err != nil {
 		return err
 	}
 	if !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && other.leadsAll(st) }) {
@@ -153,12 +153,23 @@ func recoverSnapshot(c *call) error {
 }
 
 // recoverWithout recovers two machines without their primary, starts that again, and checks that it follows the other.
-func (c *call) recoverWithout(primary, other *machine, bucket string) error {
+// With drivesLate, the primary first returns without its drives.
+func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate bool) error {
 	s := c.site
 	primary.lost, s.snapshot = true, savepoint{}
 	err := s.recoverMetadata(draw(c, false, true))
 	eventually(startTimeout, other.ready)
-	primary.lost = false
+	if primary.lost = false; drivesLate {
+		for _, d := range primary.drives {
+			d.unplug(0)
+		}
+		primary.start()
+		time.Sleep(takeoverTime)
+		primary.stop()
+		for _, d := range primary.drives {
+			d.plug()
+		}
+	}
 	s.startAndWait()
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 				return fmt.Errorf("%w. This server cannot recover anything while it waits: stop it, and run the command again", explain(client, err))
 			}
 			if _, interrupted := errors.AsType[*admin.NoResponseError](err); !planned && (interrupted || ctx.Err() != nil) {
-				return fmt.Errorf("%s has not reported the result, so the recovery may be running, done or partly done. Repeat this command before you start lost nodes, even if the store serves again", client.Base)
+				return fmt.Errorf("%s has not reported the result, so the recovery may be running, done or partly done. Repeat this command", client.Base)
 			}
 			return explain(client, err)
 		}

@@ -14,9 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
-	"cairn/cluster/multiraft"
 	"cairn/cluster/plan"
-	"cairn/proto/metapb"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
@@ -667,39 +665,5 @@ func TestRecoveryRightAfterTheLossDoesNotBlockTheNextOne(t *testing.T) {
 		_, err := coreAt(survivor).Recovery.Recover(t.Context(), lost)
 		testkit.Must(t, err)
 		awaitReady(t, survivor)
-	})
-}
-
-func TestRepeatedRecoveryBansTheLostNodes(t *testing.T) {
-	tier.Integration(t)
-	for _, pause := range []time.Duration{0, time.Second, 10 * time.Second} {
-		t.Run(pause.String(), func(t *testing.T) { repeatRecovery(t, pause) })
-	}
-}
-
-func repeatRecovery(t *testing.T, pause time.Duration) {
-	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
-		a.Kill()
-		time.Sleep(5 * time.Second)
-		survivor := coreAt(b)
-		// This is what a call leaves behind if it is interrupted after the last group.
-		gone, cancel := context.WithCancel(t.Context())
-		cancel()
-		for _, g := range survivor.Groups.Status() {
-			r := g.Replicas[slices.IndexFunc(g.Replicas, func(r multiraft.ReplicaStatus) bool { return !r.Drive.IsZero() })]
-			var command []byte
-			if g.Group == cluster.SystemGroup {
-				op := &metapb.SetReplicasOp{Group: uint64(g.Group), Recovered: true, Replicas: []*metapb.SysReplica{{Id: string(r.ID), Drive: r.Drive[:], Voter: true}}}
-				var err error
-				command, err = (&metapb.SysCommand{Version: survivor.Meta.CommandVersion(), Id: r.Drive[:], Op: &metapb.SysCommand_SetReplicas{SetReplicas: op}}).MarshalVT()
-				testkit.Must(t, err)
-			}
-			testkit.Must(t, survivor.Groups.Recover(gone, g.Group, r.ID, nil, command))
-		}
-		time.Sleep(pause)
-		plan, err := survivor.Recovery.Recover(t.Context(), []string{string(a.Name)})
-		if err != nil || len(plan.Groups) > 0 || survivor.Controller.CheckQuarantine(a.Name) == nil {
-			t.Errorf("the repetition returns %+v and %v, want no more groups, and %s in quarantine", plan, err, a.Name)
-		}
 	})
 }

@@ -1,0 +1,166 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"cairn/cluster"
+	"cairn/cluster/multiraft"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+	"cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+)
+
+// A recovery gives up each drive that does not take part, because it cannot know which replicas that has. Like a lost
+// node, the drive stays out until the store is proved to serve without it, and then yields. The drive itself records
+// that, so that a data directory from a backup does not give it up again.
+
+const stampName = "recovery.json" // on a drive
+
+var errGivenUp = errors.New("a recovery has given up the metadata on this drive. It rejoins once the other drives serve all metadata. If they do not, repeat 'cairn recover'")
+
+// recoveryRecord is what a node knows about the last recovery. It is never changed, only replaced.
+type recoveryRecord struct {
+	Number      int64    `json:"number"`                // grows with each recovery; only this node compares it
+	Drives      []string `json:"drives"`                // of this node that took part
+	Survivors   []string `json:"survivors,omitempty"`   // see nodepb.RecoveryStep
+	Unrecovered []uint64 `json:"unrecovered,omitempty"` // likewise
+}
+
+// driveStamp names the last recovery that a drive has followed.
+type driveStamp struct {
+	Number int64 `json:"number"`
+}
+
+// next returns the record of another recovery. r may be nil. The time keeps a new data directory from repeating
+// numbers.
+func (r *recoveryRecord) next(now time.Time, drives []string) *recoveryRecord {
+	next := &recoveryRecord{Number: now.UnixMilli(), Drives: slices.Sorted(slices.Values(drives))}
+	if r != nil {
+		next.Number = max(next.Number, r.Number+1)
+	}
+	return next
+}
+
+func (r *recoveryRecord) hasSurvivor(id cluster.NodeID) bool {
+	return r != nil && slices.Contains(r.Survivors, string(id))
+}
+
+func (r *recoveryRecord) toWire() *nodepb.RecoveryStep {
+	if r == nil {
+		return nil
+	}
+	return &nodepb.RecoveryStep{Survivors: r.Survivors, Unrecovered: r.Unrecovered}
+}
+
+// hasGivenUp reports whether the drive in dir has yet to yield. r may be nil.
+func (r *recoveryRecord) hasGivenUp(fsys vfsx.FS, dir string, ident drive.Identity) (bool, error) {
+	if r == nil || ident.Starts == 0 || slices.Contains(r.Drives, ident.DriveID.String()) {
+		return false, nil
+	}
+	return r.lacksStamp(fsys, dir)
+}
+
+func (r *recoveryRecord) lacksStamp(fsys vfsx.FS, dir string) (bool, error) {
+	var stamp driveStamp
+	if _, err := readJSON(fsys, filepath.Join(dir, stampName), &stamp); err != nil && !errs.Is(err, errs.Corrupt) {
+		return false, errs.Wrap(errs.DriveFailed, "open", dir, err)
+	}
+	return stamp.Number < r.Number, nil
+}
+
+// stamp records on a drive that it has followed the recovery. r may be nil.
+func (r *recoveryRecord) stamp(fsys vfsx.FS, dir string) error {
+	if r == nil {
+		return nil
+	}
+	if lacks, err := r.lacksStamp(fsys, dir); !lacks {
+		return err
+	}
+	return errs.Wrap(errs.DriveFailed, "open", dir, writeJSON(fsys, filepath.Join(dir, stampName), driveStamp{r.Number}))
+}
+
+// lastRecovery returns nil if this node knows of none.
+func (ld *localDrives) lastRecovery() *recoveryRecord {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return ld.reg.Recovery
+}
+
+// termsForDrive returns multiraft.Drive.Yield, or errGivenUp if the drive must wait.
+func (ld *localDrives) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, r *recoveryRecord) (multiraft.KeepFunc, error) {
+	if givenUp, err := r.hasGivenUp(fsys, dir, ident); !givenUp {
+		return nil, err
+	}
+	p := ld.freshProof()
+	if p == nil {
+		return nil, errGivenUp
+	}
+	ld.log.Warn("store was recovered without this drive, replacing its metadata", "drive", ident.DriveID.Short(), "path", dir)
+	return keepWithin(p.unserved), nil
+}
+
+// openGivenUp follows openFound in a single-node store, whose start may need these drives for an unrecovered range.
+func (ld *localDrives) openGivenUp(ctx context.Context, state *StartupState) error {
+	if !slices.ContainsFunc(state.Slots, func(f SlotState) bool { return f.givenUp }) || ld.ProveRecovery(ctx) != nil {
+		return nil
+	}
+	return ld.openSlots(state)
+}
+
+// giveUpOthers durably gives up all drives except the open ones, provided that ld.stores is still open.
+func (ld *localDrives) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep) error {
+	var ids []string
+	ld.mu.Lock()
+	for _, s := range ld.slots {
+		if s.drv != nil {
+			ids = append(ids, s.id.String())
+		}
+	}
+	if open != ld.stores.Load() || len(ids) != len(*open) {
+		ld.mu.Unlock()
+		return errs.New(errs.Unavailable, "recover", "", "a drive has just failed or returned")
+	}
+	r := ld.reg.Recovery.next(ld.cfg.Now(), ids)
+	r.Survivors, r.Unrecovered = step.GetSurvivors(), step.GetUnrecovered()
+	ld.reg.Recovery = r
+	ld.mu.Unlock()
+	return ld.writeRegistry()
+}
+
+// RecordRecovery stores a step of a recovery on a node, which may be this one. Errors: NotImplemented (it runs a
+// release before 0.5.0), Unavailable, and those of its data directory.
+func (ld *localDrives) RecordRecovery(ctx context.Context, node cluster.NodeID, step *nodepb.RecoveryStep) error {
+	if ld.cfg.Cluster != nil && node != ld.cfg.Node {
+		conn, err := ld.cfg.Cluster.Conn(node)
+		if err == nil {
+			_, err = nodepb.NewMemberClient(conn).RecordRecovery(ctx, step)
+		}
+		return err
+	}
+	switch {
+	case !ld.opened.Load():
+		return errs.New(errs.Unavailable, "recover", "", "the node is starting")
+	case step.Begin:
+		return ld.giveUpOthers(ld.stores.Load(), step)
+	case len(step.Unrecovered) > 0:
+		var r recoveryRecord // gives up no drive
+		ld.mu.Lock()
+		if ld.reg.Recovery != nil {
+			r = *ld.reg.Recovery
+		}
+		r.Unrecovered = step.Unrecovered
+		ld.reg.Recovery = &r
+		ld.mu.Unlock()
+	}
+	return ld.writeRegistry() // an empty step shows that this is possible
+}
+
+func (s memberServer) RecordRecovery(ctx context.Context, step *nodepb.RecoveryStep) (*nodepb.RecordRecoveryResponse, error) {
+	return &nodepb.RecordRecoveryResponse{}, s.drives.RecordRecovery(ctx, s.cfg.Node, step)
+}

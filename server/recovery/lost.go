@@ -1,0 +1,108 @@
+package recovery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"cairn/cluster"
+	"cairn/cluster/lineage"
+	"cairn/proto/nodepb"
+	"cairn/server/status"
+	"cairn/storage/errs"
+	"cairn/storage/retry"
+)
+
+// A recovery puts lost nodes and drives in quarantine before any group continues without them. So it may end anywhere.
+
+// nodeBans are the bans of one recovery; see lineage.NodeBan.
+type nodeBans struct {
+	nodes []cluster.NodeID
+	era   cluster.Era
+	nonce uint64
+}
+
+// unreachableAmong returns the names that belong to nodes which do not respond.
+func (r *assessment) unreachableAmong(names []string) (nodes []cluster.NodeID) {
+	for _, name := range names {
+		if id := cluster.NodeID(name); r.nodes[id].Err != nil {
+			nodes = append(nodes, id)
+		}
+	}
+	return nodes
+}
+
+// respondingNodes returns the survivors, sorted.
+func (r *assessment) respondingNodes() (names []string) {
+	for id, n := range r.nodes {
+		if n.Err == nil {
+			names = append(names, string(id))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// keepLostOut prepares the recovery of the next group.
+func (c *Coordinator) keepLostOut(ctx context.Context, r *assessment, next cluster.GroupID, bans nodeBans) error {
+	if !r.begun {
+		// The empty step finds a node that cannot take part before any other has given up a drive.
+		for _, step := range []*nodepb.RecoveryStep{{}, {Begin: true, Survivors: r.respondingNodes()}} {
+			if err := c.recordStep(ctx, r, step); err != nil {
+				return err
+			}
+		}
+	}
+	if next != cluster.SystemGroup {
+		return c.banNodes(ctx, r, bans)
+	}
+	for _, id := range bans.nodes {
+		r.nodeBans = append(r.nodeBans, lineage.NodeBan{Era: bans.era, Nonce: bans.nonce, Node: id}.ID())
+	}
+	return nil
+}
+
+// banNodes ensures that the system group has recorded the bans.
+func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans) error {
+	for {
+		err := c.Controller.BanNodes(ctx, bans.nodes, bans.era, bans.nonce)
+		if err == nil {
+			*r.evidence = r.evidence.Join(c.Controller.Memory()) // ranges leap within the era that this may have begun
+			return nil
+		}
+		if !retry.Sleep(ctx, 200*time.Millisecond) {
+			return errs.Newf(errs.Unavailable, "recover", "", "the lost nodes could not be recorded (%v). Keep them shut down, and repeat the command", err)
+		}
+	}
+}
+
+// recordUnrecovered lets lost nodes and drives bring back the ranges of a plan, if the survivors can continue none.
+func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, plan status.RecoverPlan, lost []string) error {
+	if plan.Next() != nil || plan.Groups[0].ID == uint64(cluster.SystemGroup) || !r.unplaced && len(r.checkLostNames(plan.Lost, lost, false)) > 0 {
+		return nil
+	}
+	step := &nodepb.RecoveryStep{}
+	for _, g := range plan.Groups {
+		step.Unrecovered = append(step.Unrecovered, g.ID)
+	}
+	return c.recordStep(ctx, r, step)
+}
+
+// recordStep stores a step on all survivors.
+func (c *Coordinator) recordStep(ctx context.Context, r *assessment, step *nodepb.RecoveryStep) error {
+	var calls errgroup.Group
+	for _, node := range r.respondingNodes() {
+		calls.Go(func() error {
+			switch err := c.Controller.RecordRecovery(ctx, cluster.NodeID(node), step); {
+			case errs.Is(err, errs.NotImplemented):
+				return errs.Newf(errs.Conflict, "recover", "", "node %s runs an earlier release, which cannot keep lost nodes out. Restart it with this version of cairn, and repeat the command", node)
+			case err != nil:
+				return errs.Newf(errs.Unavailable, "recover", node, "the recovery cannot be recorded (%v). Correct the cause, and repeat the command", err)
+			}
+			return nil
+		})
+	}
+	return calls.Wait()
+}

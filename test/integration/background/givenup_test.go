@@ -1,0 +1,77 @@
+package background
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
+)
+
+// recoverOnImage recovers a store on an old image of the first of three drives. The others remember its later start.
+func recoverOnImage(t *testing.T) *few {
+	s := newFew(t, 3)
+	s.mustOpen()
+	t.Cleanup(func() { s.close() })
+	s.put("before", 500)
+	time.Sleep(time.Minute)
+	s.close()
+	image := s.fs.KillClone()
+	s.mustOpen()
+	time.Sleep(time.Minute)
+	s.close()
+	s.revert(image, driveDir(1))
+	s.lose(2)
+	s.lose(3)
+	s.recover(s.recover().Lost...)
+	s.mustOpen()
+	return s
+}
+
+func TestGivenUpDrivesRejoinOnceWithoutRejectingTheSurvivor(t *testing.T) {
+	tier.Integration(t)
+	for name, stopped := range map[string]bool{"running": false, "stopped": true} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := recoverOnImage(t)
+				s.put("after", 500)
+				backup := s.fs.KillClone()
+				if stopped {
+					s.close()
+				}
+				s.bring(2)
+				if s.bring(3); stopped {
+					s.mustOpen()
+				}
+				s.waitHealthy(3)
+				s.wantAll()
+				want := s.replicas()
+				s.close()
+				s.revertDataDir(backup)
+				s.mustOpen()
+				s.waitHealthy(3)
+				if got := s.replicas(); !slices.Equal(got, want) {
+					t.Errorf("with an older data directory, the store has the replicas %v, want %v", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestGivenUpDrivesCanBeRecoveredIfTheSurvivorIsLost(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := recoverOnImage(t)
+		s.close()
+		s.lose(1)
+		s.bring(2)
+		s.bring(3)
+		if s.tryOpen() == nil {
+			t.Fatal("the store starts with the drives that were given up, want it to wait for a recovery")
+		}
+		s.recover(s.recover().Lost...)
+		s.mustOpen()
+		s.wantAll()
+	})
+}

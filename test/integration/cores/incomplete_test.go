@@ -1,0 +1,159 @@
+package cores
+
+import (
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/cluster"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// loseAfterSnapshot kills nodes, and puts the survivor back to before a start that they remember. between runs while
+// all nodes are up.
+func loseAfterSnapshot(t *testing.T, survivor *netcluster.Node, lost []*netcluster.Node, between func()) {
+	t.Helper()
+	putBack := snapshotOf(t, survivor, func(string) bool { return true })
+	time.Sleep(30 * time.Second)
+	between()
+	testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
+	time.Sleep(30 * time.Second)
+	for _, n := range lost {
+		n.Kill()
+	}
+	putBack()
+	testkit.Must(t, survivor.Start(t.Context()))
+	time.Sleep(5 * time.Second)
+}
+
+func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
+	tier.Integration(t)
+	for name, last := range map[string]cluster.GroupID{"system group": cluster.SystemGroup, "range": cluster.FirstRange} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+				lost, survivor := c.Nodes[:2], c.Nodes[2]
+				var w written
+				w.add(t, survivor)
+				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
+				fs, groups := survivor.FS(), coreAt(survivor).Groups
+				cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
+				var image vfs.FS
+				var crash sync.WaitGroup
+				crash.Go(func() {
+					wait.Poll(time.Minute, time.Millisecond, func() bool { members, _ := groups.Members(last); return len(members) == 1 })
+					image = fs.KillClone()
+				})
+				recoverAt(t, survivor)
+				crash.Wait()
+				cure()
+				testkit.Must(t, errors.Join(survivor.Stop(), survivor.FS().RemoveTree(survivor.Dir)))
+				_, err := vfs.Clone(image, survivor.FS(), survivor.Dir, survivor.Dir, vfs.CloneSync)
+				testkit.Must(t, errors.Join(err, survivor.Start(t.Context())))
+				for _, n := range lost {
+					if coreAt(survivor).Controller.CheckQuarantine(n.Name) == nil {
+						t.Errorf("%s is not in quarantine, want that from the first change on", n.Name)
+					}
+				}
+				if last == cluster.FirstRange {
+					w.add(t, survivor)
+				}
+				startNodes(t, lost)
+				if time.Sleep(30 * time.Second); last == cluster.SystemGroup {
+					if putInline(t, lost[0]) == nil {
+						t.Error("a node in quarantine has acknowledged a write, want an error")
+					}
+					recoverAt(t, survivor)
+				}
+				wantOneHistory(t, c, w)
+			})
+		})
+	}
+}
+
+func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		lost := votersOf(c, cluster.FirstRange)
+		survivor := nodesExcept(c.Nodes, lost...)[0]
+		var w written
+		w.add(t, survivor)
+		loseAfterSnapshot(t, survivor, lost, func() { splitAt(t, lost[0], cluster.FirstRange, "m") })
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		testkit.Must(t, err)
+		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || !strings.Contains(err.Error(), "has a copy of group 2") {
+			t.Fatalf("the recovery returns %v, want it to miss the range", err)
+		}
+		testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
+		startNodes(t, lost)
+		time.Sleep(2 * time.Minute)
+		w.add(t, survivor)
+		for _, n := range c.Nodes {
+			w.check(t, n)
+		}
+	})
+}
+
+func TestDriveThatReturnsAfterARestartOfItsLostNodeYields(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
+		a, b := c.Nodes[0], c.Nodes[1]
+		var w written
+		w.add(t, a)
+		loseAfterSnapshot(t, b, c.Nodes[:1], func() { splitAt(t, a, cluster.FirstRange, "m") })
+		recoverAt(t, b)
+		w.add(t, b)
+		testkit.Must(t, errors.Join(a.FS().Rename(a.Dir+"/disk0", "/away"), a.Start(t.Context())))
+		time.Sleep(30 * time.Second)
+		testkit.Must(t, errors.Join(a.Stop(), a.FS().RemoveTree(a.Dir+"/disk0"), a.FS().Rename("/away", a.Dir+"/disk0"), a.Start(t.Context())))
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestLostDrivesOfRunningNodesYield(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		bare, survivor := c.Nodes[:2], c.Nodes[2]
+		var w written
+		w.add(t, survivor)
+		loseAfterSnapshot(t, survivor, bare, func() { splitAt(t, bare[0], cluster.FirstRange, "m") })
+		for _, n := range bare {
+			testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+		}
+		recoverAt(t, survivor)
+		w.add(t, survivor)
+		for _, n := range bare {
+			testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0"), n.Start(t.Context())))
+		}
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestLostNodesYieldInFormatsWithoutEras(t *testing.T) {
+	tier.Integration(t)
+	for _, format := range []cluster.Format{cluster.Format1, cluster.Format2} {
+		bubble.Test(t, func(t *testing.T) {
+			c := startInFormat(t, format, 1, 1, 1)
+			defer end(t, c)
+			awaitCopies(t, c)
+			lost, survivor := c.Nodes[:2], c.Nodes[2]
+			var w written
+			for range 2 {
+				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
+				recoverAt(t, survivor)
+				w.add(t, survivor)
+				startNodes(t, lost)
+				wantOneHistory(t, c, w)
+			}
+		})
+	}
+}
