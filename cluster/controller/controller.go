@@ -20,6 +20,7 @@ type Controller struct {
 	*hardwareReporter
 	*linkWatcher
 	*excluder
+	*prover
 	*histories
 	*quarantine
 	*sessions
@@ -60,7 +61,7 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, restManager: newRestManager(drives), hardwareReporter: hardware, sessions: sessions,
-		linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
+		prover: drives.prover, linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives, sessions.quarantine),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},
@@ -100,7 +101,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	c.loops.Go(func() { c.placer.removalLoop(c.cfg.Runner.Service(run, "removals")) })
 	c.loops.Go(func() { c.localDrives.speed.speedLoop(c.cfg.Runner.Service(run, "drive speed")) })
 	c.loops.Go(func() { c.witnesses.checkpointLoop(c.cfg.Runner.Service(run, "checkpoints")) })
-	c.loops.Go(func() { c.localDrives.proofLoop(c.cfg.Runner.Service(run, "proof of recovery")) })
+	c.loops.Go(func() { c.prover.proofLoop(c.cfg.Runner.Service(run, "proof of recovery")) })
 	if !c.cfg.KeepFormat {
 		c.loops.Go(func() { c.sessions.formatLoop(c.cfg.Runner.Service(run, "format")) })
 		c.loops.Go(func() { c.placer.reencodeLoop(c.cfg.Runner.Service(run, "placement groups")) })

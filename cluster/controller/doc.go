@@ -13,6 +13,7 @@
 //	  lease           lease*.go            what this node's session allows, and until when
 //	Drives of this node
 //	  speedMonitor    drives_speed.go      finds slow drives
+//	  prover          prover.go            proves that the store serves without lost nodes and drives
 //	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
 //	  restManager     drives_rest.go       lets hard disks rest, and wakes them
 //	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot
@@ -22,7 +23,7 @@
 //	  linkWatcher     links.go             watches and probes the links to other nodes
 //	  excluder        exclusion*.go        excludes nodes with faulty links, hands over unreachable groups
 //	  histories       histories.go         holds writes or stops the node if others have continued without it
-//	  quarantine      quarantine*.go       keeps lost nodes out until they have given up their metadata
+//	  quarantine      quarantine*.go       keeps lost nodes and drives out until they have given up their metadata
 //	  sessions        sessions*.go         renews and grants sessions, rejects clones, raises the format
 //	  witnesses       witnesses.go         sends checkpoints to other nodes
 //	Cluster decisions

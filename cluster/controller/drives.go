@@ -22,9 +22,10 @@ import (
 // the drives must get its epochs first.
 type localDrives struct {
 	*env
-	view  *clusterView
-	lease *lease
-	speed *speedMonitor
+	view   *clusterView
+	lease  *lease
+	speed  *speedMonitor
+	prover *prover
 
 	slots  []*slot
 	stores atomic.Pointer[map[storage.DriveID]*drive.Drive] // open drives; replaced, never changed
@@ -39,9 +40,6 @@ type localDrives struct {
 	hasHardDisks atomic.Bool // one was opened since the start
 	rest         restPolicy
 
-	proof       atomic.Pointer[proof] // the latest
-	proofWanted chan struct{}         // wakes proofLoop
-
 	regMu          sync.Mutex    // held over writing the registry
 	regPoke        chan struct{} // wakes registryLoop
 	priorTrialTime time.Duration // see trialTimeLocked; set before the loops start
@@ -55,7 +53,7 @@ type localDrives struct {
 }
 
 func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
-	ld := &localDrives{env: e, view: view, lease: l, publishing: make(chan struct{}, 1), regPoke: make(chan struct{}, 1), proofWanted: make(chan struct{}, 1)}
+	ld := &localDrives{env: e, view: view, lease: l, publishing: make(chan struct{}, 1), regPoke: make(chan struct{}, 1)}
 	ld.stores.Store(&map[storage.DriveID]*drive.Drive{})
 	for i, s := range e.cfg.Slots {
 		ld.slots = append(ld.slots, &slot{
@@ -64,6 +62,7 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 		})
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
+	ld.prover = &prover{env: e, view: view, wanted: make(chan struct{}, 1)}
 	return ld
 }
 

@@ -41,6 +41,7 @@ func (ld *localDrives) openFound(state *StartupState) error {
 	ld.reg.Format, ld.reg.StoreID, ld.bootstrapping = int(cluster.Format1), state.StoreID, state.intent != nil
 	if state.registry != nil {
 		ld.reg = *state.registry
+		ld.prover.recovery.Store(state.registry.Recovery)
 		ld.sealed = cluster.Format(state.registry.Format)
 		if state.registry.Tried == int(cluster.FormatNewest) {
 			ld.priorTrialTime = time.Duration(state.registry.TriedS) * time.Second
@@ -51,11 +52,6 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		ld.era = max(ld.era, f.Identity.Era)
 	}
 	ld.mu.Unlock()
-	return ld.openSlots(state)
-}
-
-// openSlots is the part of openFound that may be repeated with the same state.
-func (ld *localDrives) openSlots(state *StartupState) error {
 	var wg sync.WaitGroup
 	failed := make([]error, len(ld.slots))
 	for i, s := range ld.slots {
@@ -166,8 +162,8 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
 		return err
 	}
-	recovery := ld.lastRecovery()
-	yield, err := ld.termsForDrive(fsys, s.Path, ident, recovery)
+	recovery := ld.prover.recovery.Load()
+	yield, err := ld.prover.termsForDrive(fsys, s.Path, ident, recovery)
 	if err != nil {
 		return err
 	}
@@ -206,7 +202,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	err = recovery.stamp(fsys, s.Path)
 	ld.mu.Lock()
 	// Close or the start did not wait any longer, or a recovery has given the drive up in the meantime.
-	if ld.closed || s.openAbandoned || ld.reg.Recovery != recovery {
+	if ld.closed || s.openAbandoned || ld.prover.recovery.Load() != recovery {
 		err = errs.New(errs.Closed, "open", s.Path, "")
 	}
 	if err != nil {

@@ -82,7 +82,7 @@ func (ld *localDrives) updateRegistry() {
 			recs = append(recs, r)
 		}
 	}
-	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups, Recovery: old.Recovery}
+	next := registry{Format: max(old.Format, int(t.Format)), StoreID: t.StoreID, Drives: recs, Groups: groups}
 	if t.Format < cluster.FormatNewest {
 		next.Tried, next.TriedS = int(cluster.FormatNewest), int64(ld.trialTimeLocked().Truncate(ld.cfg.trialSaveInterval()).Seconds())
 	}
@@ -124,7 +124,7 @@ func (ld *localDrives) writeRegistry() error {
 	defer ld.regMu.Unlock()
 	ld.mu.Lock()
 	reg := ld.reg
-	reg.Drives = slices.Clone(reg.Drives)
+	reg.Drives, reg.Recovery = slices.Clone(reg.Drives), ld.prover.recovery.Load()
 	ld.regDirty = false
 	ld.mu.Unlock()
 	if err := writeJSON(ld.cfg.FS, filepath.Join(ld.cfg.DataDir, registryName), &reg); err != nil {

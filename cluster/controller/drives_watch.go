@@ -342,7 +342,7 @@ func (w *slotWatcher) addNewDrive(s *slot, t *cluster.Topology, ident drive.Iden
 func (w *slotWatcher) failOpen(s *slot, what string, err error) {
 	if errors.Is(err, errGivenUp) {
 		w.drives.setProblem(s, nil, "%v", err)
-		poke(w.drives.proofWanted)
+		poke(w.drives.prover.wanted)
 		s.backoff.at = time.Now().Add(w.cfg.Tick / 2) // a longer pause would miss the proof
 		return
 	}

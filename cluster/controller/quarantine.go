@@ -70,7 +70,7 @@ func (q *quarantine) missedEra(id cluster.NodeID) cluster.Era {
 	}
 	rec, missed := q.recorded(), lost[id]
 	// An unknown node may have joined after the recovered copy ends. If it took part in the recovery, ranges may need it.
-	if _, known := rec.of.Nodes[id]; !known && rec.era >= lost.Last() && !q.drives.lastRecovery().hasSurvivor(id) {
+	if _, known := rec.of.Nodes[id]; !known && rec.era >= lost.Last() && !q.drives.prover.recovery.Load().hasSurvivor(id) {
 		missed = lost.Last()
 	}
 	if missed == 0 || rec.era >= missed && rec.nodes[id] {
@@ -184,7 +184,7 @@ func (q *quarantine) yield(ctx context.Context, terms *nodepb.YieldTerms) error 
 	open := q.drives.stores.Load()
 	err := q.cfg.Groups.Yield(ctx, keepWithin(boundsFromWire(terms.Unserved)))
 	if err == nil {
-		err = q.drives.giveUpOthers(open, terms.Recovery)
+		err = q.giveUpOthers(open, terms.Recovery)
 	}
 	if errs.Is(err, errs.Conflict) {
 		q.histories.updateHold(func() { q.histories.stop = twoHistoriesReason })

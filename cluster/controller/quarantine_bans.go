@@ -53,9 +53,9 @@ func (q *quarantine) termsForNode(id cluster.NodeID) *nodepb.YieldTerms {
 	if missed == 0 || q.isForgotten(id) || !q.view.LeadsSystem() {
 		return nil
 	}
-	if p := q.drives.freshProof(); p != nil && p.era >= missed {
+	if p := q.drives.prover.freshProof(); p != nil && p.era >= missed {
 		return &nodepb.YieldTerms{Era: uint64(missed), Recovery: p.recovery.toWire(), Unserved: boundsToWire(p.unserved)}
 	}
-	poke(q.drives.proofWanted)
+	poke(q.drives.prover.wanted)
 	return nil
 }

@@ -85,82 +85,67 @@ func (r *recoveryRecord) stamp(fsys vfsx.FS, dir string) error {
 	return errs.Wrap(errs.DriveFailed, "open", dir, writeJSON(fsys, filepath.Join(dir, stampName), driveStamp{r.Number}))
 }
 
-// lastRecovery returns nil if this node knows of none.
-func (ld *localDrives) lastRecovery() *recoveryRecord {
-	ld.mu.Lock()
-	defer ld.mu.Unlock()
-	return ld.reg.Recovery
-}
-
 // termsForDrive returns multiraft.Drive.Yield, or errGivenUp if the drive must wait.
-func (ld *localDrives) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, r *recoveryRecord) (multiraft.KeepFunc, error) {
+func (pr *prover) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, r *recoveryRecord) (multiraft.KeepFunc, error) {
 	if givenUp, err := r.hasGivenUp(fsys, dir, ident); !givenUp {
 		return nil, err
 	}
-	p := ld.freshProof()
+	p := pr.freshProof()
 	if p == nil {
 		return nil, errGivenUp
 	}
-	ld.log.Warn("store was recovered without this drive, replacing its metadata", "drive", ident.DriveID.Short(), "path", dir)
+	pr.log.Warn("store was recovered without this drive, replacing its metadata", "drive", ident.DriveID.Short(), "path", dir)
 	return keepWithin(p.unserved), nil
 }
 
-// openGivenUp follows openFound in a single-node store, whose start may need these drives for an unrecovered range.
-func (ld *localDrives) openGivenUp(ctx context.Context, state *StartupState) error {
-	if !slices.ContainsFunc(state.Slots, func(f SlotState) bool { return f.givenUp }) || ld.ProveRecovery(ctx) != nil {
-		return nil
-	}
-	return ld.openSlots(state)
-}
-
-// giveUpOthers durably gives up all drives except the open ones, provided that ld.stores is still open.
-func (ld *localDrives) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep) error {
+// giveUpOthers durably gives up all drives except the open ones, provided that these have not changed.
+func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep) error {
 	var ids []string
-	ld.mu.Lock()
-	for _, s := range ld.slots {
+	q.mu.Lock()
+	for _, s := range q.drives.slots {
 		if s.drv != nil {
 			ids = append(ids, s.id.String())
 		}
 	}
-	if open != ld.stores.Load() || len(ids) != len(*open) {
-		ld.mu.Unlock()
+	if open != q.drives.stores.Load() || len(ids) != len(*open) {
+		q.mu.Unlock()
 		return errs.New(errs.Unavailable, "recover", "", "a drive has just failed or returned")
 	}
-	r := ld.reg.Recovery.next(ld.cfg.Now(), ids)
+	r := q.drives.prover.recovery.Load().next(q.cfg.Now(), ids)
 	r.Survivors, r.Unrecovered = step.GetSurvivors(), step.GetUnrecovered()
-	ld.reg.Recovery = r
-	ld.mu.Unlock()
-	return ld.writeRegistry()
+	q.drives.prover.recovery.Store(r)
+	q.mu.Unlock()
+	return q.drives.writeRegistry()
 }
 
 // RecordRecovery stores a step of a recovery on a node, which may be this one. Errors: NotImplemented (it runs a
 // release before 0.5.0), Unavailable, and those of its data directory.
-func (ld *localDrives) RecordRecovery(ctx context.Context, node cluster.NodeID, step *nodepb.RecoveryStep) error {
-	if ld.cfg.Cluster != nil && node != ld.cfg.Node {
-		conn, err := ld.cfg.Cluster.Conn(node)
+func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, step *nodepb.RecoveryStep) error {
+	if q.cfg.Cluster != nil && node != q.cfg.Node {
+		conn, err := q.cfg.Cluster.Conn(node)
 		if err == nil {
 			_, err = nodepb.NewMemberClient(conn).RecordRecovery(ctx, step)
 		}
 		return err
 	}
 	switch {
-	case !ld.opened.Load():
+	case !q.drives.opened.Load():
 		return errs.New(errs.Unavailable, "recover", "", "the node is starting")
 	case step.Begin:
-		return ld.giveUpOthers(ld.stores.Load(), step)
+		return q.giveUpOthers(q.drives.stores.Load(), step)
 	case len(step.Unrecovered) > 0:
 		var r recoveryRecord // gives up no drive
-		ld.mu.Lock()
-		if ld.reg.Recovery != nil {
-			r = *ld.reg.Recovery
+		q.mu.Lock()
+		if last := q.drives.prover.recovery.Load(); last != nil {
+			r = *last
 		}
 		r.Unrecovered = step.Unrecovered
-		ld.reg.Recovery = &r
-		ld.mu.Unlock()
+		q.drives.prover.recovery.Store(&r)
+		q.mu.Unlock()
 	}
-	return ld.writeRegistry() // an empty step shows that this is possible
+	return q.drives.writeRegistry() // an empty step shows that this is possible
 }
 
 func (s memberServer) RecordRecovery(ctx context.Context, step *nodepb.RecoveryStep) (*nodepb.RecordRecoveryResponse, error) {
-	return &nodepb.RecordRecoveryResponse{}, s.drives.RecordRecovery(ctx, s.cfg.Node, step)
+	return &nodepb.RecordRecoveryResponse{}, s.sessions.quarantine.RecordRecovery(ctx, s.cfg.Node, step)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -194,9 +195,7 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 			if err := c.localDrives.openFound(state); err != nil {
 				return nil, err
 			}
-			if err := c.localDrives.openGivenUp(ctx, state); err != nil {
-				return nil, err
-			}
+			openGivenUp(ctx, c.localDrives, state)
 			if c.localDrives.checkOpenQuorum(state); state.Waits == "" {
 				return state, nil
 			}
@@ -208,6 +207,18 @@ func (c *Controller) openQuorum(ctx context.Context) (*StartupState, error) {
 		}
 		if !retry.Sleep(ctx, c.cfg.Tick) {
 			return nil, errs.New(errs.Unavailable, "start", "", state.Waits)
+		}
+	}
+}
+
+// openGivenUp lets the drives yield that a recovery has given up. The start may need them for an unrecovered range.
+func openGivenUp(ctx context.Context, ld *localDrives, state *StartupState) {
+	if !slices.ContainsFunc(state.Slots, func(f SlotState) bool { return f.givenUp }) || ld.prover.ProveRecovery(ctx) != nil {
+		return
+	}
+	for i, f := range state.Slots {
+		if f.givenUp {
+			_ = ld.openSlot(ld.slots[i], f.Identity) // the slot's loop retries, and reports an error
 		}
 	}
 }

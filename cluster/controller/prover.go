@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -32,21 +33,31 @@ type proof struct {
 	at       time.Time
 }
 
+// prover finds out whether the store serves without the nodes and drives that a recovery has given up.
+type prover struct {
+	*env
+	view *clusterView
+
+	recovery atomic.Pointer[recoveryRecord] // the last one, or nil; changed under mu, and kept in drives.json
+	latest   atomic.Pointer[proof]
+	wanted   chan struct{} // wakes proofLoop
+}
+
 // proofLoop renews the proof while a lost node or drive waits for it.
-func (ld *localDrives) proofLoop(ctx context.Context) {
+func (pr *prover) proofLoop(ctx context.Context) {
 	for worker.Report(ctx, nil); ; worker.Report(ctx, nil) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ld.proofWanted:
-			_ = ld.ProveRecovery(ctx) // they ask again, and status names the ranges that are unavailable
+		case <-pr.wanted:
+			_ = pr.ProveRecovery(ctx) // they ask again, and status names the ranges that are unavailable
 		}
 	}
 }
 
 // freshProof returns the latest proof, or nil if that is too old.
-func (ld *localDrives) freshProof() *proof {
-	if p := ld.proof.Load(); p != nil && p.recovery == ld.lastRecovery() && time.Since(p.at) < proofLifetime {
+func (pr *prover) freshProof() *proof {
+	if p := pr.latest.Load(); p != nil && p.recovery == pr.recovery.Load() && time.Since(p.at) < proofLifetime {
 		return p
 	}
 	return nil
@@ -54,11 +65,11 @@ func (ld *localDrives) freshProof() *proof {
 
 // ProveRecovery returns an error unless all ranges serve, except those that the last recovery could not continue. It
 // reads from each, because the record may be older than a split whose child only lost nodes have.
-func (ld *localDrives) ProveRecovery(ctx context.Context) error {
-	p := &proof{recovery: ld.lastRecovery()}
+func (pr *prover) ProveRecovery(ctx context.Context) error {
+	p := &proof{recovery: pr.recovery.Load()}
 	reading, cancel := context.WithTimeout(ctx, proofReadTimeout)
 	defer cancel()
-	t, err := ld.view.readTopology(reading)
+	t, err := pr.view.readTopology(reading)
 	if err != nil {
 		return err
 	}
@@ -70,7 +81,7 @@ func (ld *localDrives) ProveRecovery(ctx context.Context) error {
 			continue
 		}
 		reads.Go(func() error {
-			err := ld.checkServes(ctx, g)
+			err := pr.checkServes(ctx, g)
 			if err == nil || p.recovery == nil || !slices.Contains(p.recovery.Unrecovered, uint64(id)) {
 				return err
 			}
@@ -82,20 +93,20 @@ func (ld *localDrives) ProveRecovery(ctx context.Context) error {
 	}
 	if err = reads.Wait(); err == nil {
 		p.era, p.at = recordedEra(t), time.Now()
-		ld.proof.Store(p)
+		pr.latest.Store(p)
 	}
 	return err
 }
 
 // checkServes returns an error unless the leader of a range has the recorded bounds.
-func (ld *localDrives) checkServes(ctx context.Context, g cluster.Group) (err error) {
+func (pr *prover) checkServes(ctx context.Context, g cluster.Group) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, proofReadTimeout)
 	defer cancel()
 	var bounds cluster.Bounds
-	if ld.cfg.Cluster != nil {
-		bounds, err = ld.cfg.Cluster.ReadBounds(ctx, g.ID)
+	if pr.cfg.Cluster != nil {
+		bounds, err = pr.cfg.Cluster.ReadBounds(ctx, g.ID)
 	} else {
-		err = ld.cfg.Groups.Read(ctx, g.ID, func(state pebble.Reader) (err error) {
+		err = pr.cfg.Groups.Read(ctx, g.ID, func(state pebble.Reader) (err error) {
 			bounds, err = storedBounds(state, g.ID)
 			return err
 		})
