@@ -30,12 +30,16 @@ const (
 	probeCheck    = 250 * time.Millisecond
 )
 
-// serveProbe is the service that probes call.
+// serveProbe is the service that probes call. The first byte of each echo counts the packets that it has sent again.
 func serveProbe(l *Lane) {
 	for range 2 + probeExchanges + transferExchanges {
 		l.Until(time.Now().Add(4 * probePatience))
 		head, err := l.Next()
-		if err != nil || errors.Join(l.Write(head), l.Flush()) != nil {
+		if err != nil || len(head) == 0 {
+			return
+		}
+		sent, _ := socketTraffic(l.conn)
+		if head[0] = byte(sent.Retransmits); errors.Join(l.Write(head), l.Flush()) != nil {
 			return
 		}
 	}
@@ -143,27 +147,42 @@ func (p *probe) run(ctx context.Context, co *conn) cluster.LinkState {
 
 // isEchoed reports whether a message has come back.
 func isEchoed(l *Lane, size int) bool {
+	_, ok := readEcho(l, size)
+	return ok
+}
+
+// readEcho is isEchoed, and also returns the peer's count of retransmissions before this response, modulo 256.
+func readEcho(l *Lane, size int) (retransmits byte, ok bool) {
 	if errors.Join(l.Write(make([]byte, size)), l.Flush()) != nil {
-		return false
+		return 0, false
 	}
-	_, err := l.Next()
-	return err == nil
+	head, err := l.Next()
+	if err != nil || len(head) == 0 {
+		return 0, false
+	}
+	return head[0], true
 }
 
 // countLosses exchanges small messages. A full link loses packets too, but it also delays those that it does not lose.
 func (p *probe) countLosses(l *Lane, co *conn) (state cluster.LinkState, full bool) {
 	losses, delays, prompt := 0, 0, false
+	peerBefore, late := byte(0), false // as of the previous exchange
 	for range probeExchanges {
 		before, _ := socketTraffic(p.Conn)
 		began := time.Now()
-		if !isEchoed(l, 1) {
+		peer, ok := readEcho(l, 1)
+		if !ok {
 			return cluster.LinkInterrupted, false
 		}
+		if late && peer != peerBefore { // that response was lost, not queued
+			delays--
+		}
+		peerBefore, late = peer, false
 		switch after, _ := socketTraffic(p.Conn); {
 		case after.Retransmits > before.Retransmits:
 			losses++
 		case co.c.sockets.noteRoundTrip(co.key.node, time.Since(began)) > queueDelay:
-			delays++
+			delays, late = delays+1, true
 		default:
 			delays, prompt = 0, true
 		}

@@ -122,3 +122,17 @@ func TestLossOnAFullLinkIsNoFault(t *testing.T) {
 		}
 	})
 }
+
+func TestLostResponsesDoNotMakeALinkLookFull(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		client, sim := probedNode(t, func(conn net.Conn) net.Conn { return conn })
+		client.Probe(t.Context(), "n2") // measures the fastest round trip
+		testkit.Must(t, sim.Set(netsim.Rules{Rules: []netsim.Rule{{From: "node:n2", OneWay: true, Loss: 0.6}}}))
+		for range 50 {
+			client.Probe(t.Context(), "n2")
+		}
+		if client.LinkTraffic("n2").Queued {
+			t.Error("the probes have found a queue, want none on a link that only loses packets")
+		}
+	})
+}

@@ -553,6 +553,9 @@ func (c *countedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// Traffic implements TrafficCounter.
+func (c *countedConn) Traffic() (cluster.LinkTraffic, bool) { return socketTraffic(c.Conn) }
+
 func (c *countedConn) Close() error {
 	n := &c.s.fresh
 	n.mu.Lock()
