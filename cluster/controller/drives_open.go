@@ -199,10 +199,13 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		d.Close()
 		return err
 	}
-	err = recovery.stamp(fsys, s.Path)
+	err = ld.prover.recordFollowed(fsys, s.Path, ident.DriveID, recovery)
+	if ld.prover.recovery.Load() != recovery {
+		_ = ld.writeRegistry() // the drive has its own record, and registryLoop retries
+	}
 	ld.mu.Lock()
 	// Close or the start did not wait any longer, or a recovery has given the drive up in the meantime.
-	if ld.closed || s.openAbandoned || ld.prover.recovery.Load() != recovery {
+	if ld.closed || s.openAbandoned || ld.prover.recovery.Load().number() != recovery.number() {
 		err = errs.New(errs.Closed, "open", s.Path, "")
 	}
 	if err != nil {

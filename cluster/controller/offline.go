@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -34,6 +35,7 @@ type OfflineStore struct {
 	locks        []io.Closer
 
 	rejected, images []SlotState // see Rejected and Images
+	revived          []SlotState // see Revived
 	witnesses        []SlotState // drives without replicas, which are closed so that they do not reject the images
 }
 
@@ -82,30 +84,32 @@ func (s *OfflineStore) open() error {
 	}
 	era = max(era, eraOf(state.Slots))
 	var open, held, givenUp []SlotState
+	var failed error // of a drive that does not open
 	for _, f := range state.Slots {
 		image := s.isHeldImage(f)
 		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
 			continue
 		}
-		if err := s.lock(f.Path); err != nil {
-			return err
-		}
-		if !image {
-			open = append(open, f)
-		}
 		lost, err := s.lastRecovery().hasGivenUp(s.cfg.FS, f.Path, f.Identity)
-		switch {
+		switch err = cmp.Or(s.lock(f.Path), err); {
 		case err != nil:
-			return err
 		case f.Identity.Era < era: // its metadata was replaced while it was down
 		case image:
 			held = append(held, f)
 		case lost:
 			givenUp = append(givenUp, f)
 		default:
-			if err := s.add(f, multiraft.Drive{}); err != nil {
-				return err
-			}
+			err = s.add(f, multiraft.Drive{})
+		}
+		switch {
+		case errs.Is(err, errs.DriveFailed) && !isPermission(err) && !vfsx.IsShortage(err): // as in a server
+			s.cfg.Logger.Warn("drive does not open, and counts as missing", "path", f.Path, "err", err)
+			delete(s.usableDrives, f.Identity.DriveID.String())
+			failed = err
+		case err != nil:
+			return err
+		case !image:
+			open = append(open, f)
 		}
 	}
 	if err := s.openGivenUp(givenUp); err != nil {
@@ -123,6 +127,9 @@ func (s *OfflineStore) open() error {
 	}
 	if err = s.readTopology(); err == nil {
 		return nil
+	}
+	if failed != nil {
+		return failed
 	}
 	advice := "only a backup has its data"
 	if len(s.rejected) > 0 {
@@ -166,6 +173,7 @@ func (s *OfflineStore) openGivenUp(drives []SlotState) error {
 		}
 		d.Yield = keepWithin(unserved)
 	}
+	s.revived = drives
 	for _, f := range drives {
 		if err := s.add(f, d); err != nil {
 			return err
@@ -174,7 +182,10 @@ func (s *OfflineStore) openGivenUp(drives []SlotState) error {
 	return nil
 }
 
-// GiveUpOthers gives up the drives that are not open. It must precede the changes that let the store start.
+// Revived returns the directories of the drives that are open although an earlier recovery has given them up.
+func (s *OfflineStore) Revived() []string { return pathsOf(s.revived) }
+
+// GiveUpOthers gives up the drives that are not open. It must precede the first change of a recovery.
 func (s *OfflineStore) GiveUpOthers() error {
 	if s.reg == nil { // the next start adds the rest
 		s.reg = &registry{Format: int(s.Topology.Format), StoreID: s.Topology.StoreID}

@@ -57,7 +57,7 @@ func (pr *prover) proofLoop(ctx context.Context) {
 
 // freshProof returns the latest proof, or nil if that is too old.
 func (pr *prover) freshProof() *proof {
-	if p := pr.latest.Load(); p != nil && p.recovery == pr.recovery.Load() && time.Since(p.at) < proofLifetime {
+	if p := pr.latest.Load(); p != nil && p.recovery.number() == pr.recovery.Load().number() && time.Since(p.at) < proofLifetime {
 		return p
 	}
 	return nil

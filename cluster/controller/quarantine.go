@@ -184,7 +184,7 @@ func (q *quarantine) yield(ctx context.Context, terms *nodepb.YieldTerms) error 
 	open := q.drives.stores.Load()
 	err := q.cfg.Groups.Yield(ctx, keepWithin(boundsFromWire(terms.Unserved)))
 	if err == nil {
-		err = q.giveUpOthers(open, terms.Recovery)
+		err = q.giveUpOthers(open, terms.Recovery, terms.Era)
 	}
 	if errs.Is(err, errs.Conflict) {
 		q.histories.updateHold(func() { q.histories.stop = twoHistoriesReason })

@@ -17,19 +17,20 @@ import (
 )
 
 // A recovery gives up each drive that does not take part, because it cannot know which replicas that has. Like a lost
-// node, the drive stays out until the store is proved to serve without it, and then yields. The drive itself records
-// that, so that a data directory from a backup does not give it up again.
+// node, the drive stays out until the store is proved to serve without it, and then yields. Both drives.json and the
+// drive record that, and either is enough: the first may come from a backup, and the second may be damaged.
 
 const stampName = "recovery.json" // on a drive
 
-var errGivenUp = errors.New("a recovery has given up the metadata on this drive. It rejoins once the other drives serve all metadata. If they do not, repeat 'cairn recover'")
+var errGivenUp = errors.New("a recovery has given up the metadata on this drive. It rejoins once the other drives serve all metadata. If they do not, see \"Lost nodes and drives that return\" in docs/recovery.md")
 
 // recoveryRecord is what a node knows about the last recovery. It is never changed, only replaced.
 type recoveryRecord struct {
 	Number      int64    `json:"number"`                // grows with each recovery; only this node compares it
-	Drives      []string `json:"drives"`                // of this node that took part
+	Drives      []string `json:"drives"`                // of this node that took part, or have yielded since
 	Survivors   []string `json:"survivors,omitempty"`   // see nodepb.RecoveryStep
 	Unrecovered []uint64 `json:"unrecovered,omitempty"` // likewise
+	Yielded     uint64   `json:"yielded,omitempty"`     // the last cluster.Era to which this node has yielded
 }
 
 // driveStamp names the last recovery that a drive has followed.
@@ -42,7 +43,7 @@ type driveStamp struct {
 func (r *recoveryRecord) next(now time.Time, drives []string) *recoveryRecord {
 	next := &recoveryRecord{Number: now.UnixMilli(), Drives: slices.Sorted(slices.Values(drives))}
 	if r != nil {
-		next.Number = max(next.Number, r.Number+1)
+		next.Number, next.Yielded = max(next.Number, r.Number+1), r.Yielded
 	}
 	return next
 }
@@ -74,15 +75,32 @@ func (r *recoveryRecord) lacksStamp(fsys vfsx.FS, dir string) (bool, error) {
 	return stamp.Number < r.Number, nil
 }
 
-// stamp records on a drive that it has followed the recovery. r may be nil.
-func (r *recoveryRecord) stamp(fsys vfsx.FS, dir string) error {
+// number returns 0 if r is nil.
+func (r *recoveryRecord) number() int64 {
+	if r == nil {
+		return 0
+	}
+	return r.Number
+}
+
+// recordFollowed records that an open drive has followed r, which may be nil. The caller writes drives.json afterwards.
+func (pr *prover) recordFollowed(fsys vfsx.FS, dir string, id storage.DriveID, r *recoveryRecord) error {
 	if r == nil {
 		return nil
 	}
-	if lacks, err := r.lacksStamp(fsys, dir); !lacks {
-		return err
+	listed := slices.Contains(r.Drives, id.String())
+	if lacks, err := r.lacksStamp(fsys, dir); lacks || err != nil {
+		if err := writeJSON(fsys, filepath.Join(dir, stampName), driveStamp{r.Number}); err != nil && !listed {
+			return errs.Wrap(errs.DriveFailed, "open", dir, err)
+		}
 	}
-	return errs.Wrap(errs.DriveFailed, "open", dir, writeJSON(fsys, filepath.Join(dir, stampName), driveStamp{r.Number}))
+	pr.mu.Lock()
+	defer pr.mu.Unlock()
+	if next := *pr.recovery.Load(); next.Number == r.Number && !listed {
+		next.Drives = append(slices.Clone(next.Drives), id.String())
+		pr.recovery.Store(&next)
+	}
+	return nil
 }
 
 // termsForDrive returns multiraft.Drive.Yield, or errGivenUp if the drive must wait.
@@ -99,7 +117,7 @@ func (pr *prover) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, 
 }
 
 // giveUpOthers durably gives up all drives except the open ones, provided that these have not changed.
-func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep) error {
+func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep, yielded uint64) error {
 	var ids []string
 	q.mu.Lock()
 	for _, s := range q.drives.slots {
@@ -112,14 +130,14 @@ func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *
 		return errs.New(errs.Unavailable, "recover", "", "a drive has just failed or returned")
 	}
 	r := q.drives.prover.recovery.Load().next(q.cfg.Now(), ids)
-	r.Survivors, r.Unrecovered = step.GetSurvivors(), step.GetUnrecovered()
+	r.Survivors, r.Unrecovered, r.Yielded = step.GetSurvivors(), step.GetUnrecovered(), max(r.Yielded, yielded)
 	q.drives.prover.recovery.Store(r)
 	q.mu.Unlock()
 	return q.drives.writeRegistry()
 }
 
-// RecordRecovery stores a step of a recovery on a node, which may be this one. Errors: NotImplemented (it runs a
-// release before 0.5.0), Unavailable, and those of its data directory.
+// RecordRecovery stores a step of a recovery on a node, which may be this one. Errors: Unavailable, also from a
+// release before 0.5.0 (rpc.IsUnknownMethod), and those of its data directory.
 func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, step *nodepb.RecoveryStep) error {
 	if q.cfg.Cluster != nil && node != q.cfg.Node {
 		conn, err := q.cfg.Cluster.Conn(node)
@@ -132,7 +150,7 @@ func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, st
 	case !q.drives.opened.Load():
 		return errs.New(errs.Unavailable, "recover", "", "the node is starting")
 	case step.Begin:
-		return q.giveUpOthers(q.drives.stores.Load(), step)
+		return q.giveUpOthers(q.drives.stores.Load(), step, 0)
 	case len(step.Unrecovered) > 0:
 		var r recoveryRecord // gives up no drive
 		q.mu.Lock()

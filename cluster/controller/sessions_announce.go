@@ -79,6 +79,11 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		for _, r := range resp.Out {
 			ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
 		}
+		if ss.quarantine.missedEra(to) != 0 && ss.histories.serves() { // with a majority of its own, it would never ask
+			for _, r := range ss.bannedAmong(resp.Replicas) {
+				_, _ = nodepb.NewMetaClient(conn).Recover(ctx, &nodepb.RecoverRequest{Group: r.Group, Out: []string{r.Id}}) // the next announcement repeats it
+			}
+		}
 	}
 	if resp.InSession && !ss.lease.connected() {
 		ss.mu.Lock()

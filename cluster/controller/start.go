@@ -149,7 +149,10 @@ func (c *Controller) startNode(ctx context.Context) error {
 		state.intent = nil
 	}
 	c.dropIntent(state)
-	c.cfg.Groups.HoldWrites(startHoldReason) // until historyLoop has asked
+	c.cfg.Groups.HoldWrites(startHoldReason)                // until historyLoop has asked
+	if r := state.registry; r != nil && r.Recovery != nil { // before format 3, its drives know no era
+		c.histories.entered.Store(r.Recovery.Yielded)
+	}
 	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
 	c.clusterView.startZone.Store(&id.Zone)

@@ -10,6 +10,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/multiraft"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -138,7 +139,7 @@ func (ws *witnesses) callWitness(ctx context.Context, id cluster.NodeID, latest,
 	for range 2 {
 		resp, err := nodepb.NewMemberClient(conn).Witness(ctx, req)
 		if err != nil {
-			return errs.Is(err, errs.NotImplemented) // an earlier release
+			return rpc.IsUnknownMethod(err) // an earlier release
 		}
 		compared := ws.cfg.Groups.CompareCheckpoints(checkpointsFromWire(resp.Earlier))
 		if req.AskOnly || len(resp.Earlier) == 0 {

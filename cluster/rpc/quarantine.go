@@ -19,6 +19,14 @@ func (q Quarantine) check(node cluster.NodeID, method string) error {
 	return q(node)
 }
 
+// checkCallee also lets this node pass on its bans, which releases before 0.5.0 do not take from an announcement.
+func (q Quarantine) checkCallee(node cluster.NodeID, method string) error {
+	if method == nodepb.Meta_Recover_FullMethodName {
+		return nil
+	}
+	return q.check(node, method)
+}
+
 // checkCaller also lets the node ask what is here, which a recovery or restore over there must know.
 func (q Quarantine) checkCaller(node cluster.NodeID, method string) error {
 	if method == nodepb.Meta_GroupStatus_FullMethodName {

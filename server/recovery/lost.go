@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
+	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/status"
 	"cairn/storage/errs"
@@ -96,10 +97,10 @@ func (c *Coordinator) recordStep(ctx context.Context, r *assessment, step *nodep
 	for _, node := range r.respondingNodes() {
 		calls.Go(func() error {
 			switch err := c.Controller.RecordRecovery(ctx, cluster.NodeID(node), step); {
-			case errs.Is(err, errs.NotImplemented):
+			case rpc.IsUnknownMethod(err):
 				return errs.Newf(errs.Conflict, "recover", "", "node %s runs an earlier release, which cannot keep lost nodes out. Restart it with this version of cairn, and repeat the command", node)
 			case err != nil:
-				return errs.Newf(errs.Unavailable, "recover", node, "the recovery cannot be recorded (%v). Correct the cause, and repeat the command", err)
+				return errs.Newf(errs.Conflict, "recover", node, "the recovery cannot be recorded (%v). Correct the cause, and repeat the command", err)
 			}
 			return nil
 		})

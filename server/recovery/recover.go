@@ -374,10 +374,11 @@ func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
 func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if len(left) == 0 {
+		const elsewhere = "A backup has its data, and so may a node or drive that an earlier recovery has given up. See \"Lost nodes and drives that return\" in docs/recovery.md"
 		if silent := r.unreachableNodes(nil); len(silent) > 0 {
-			return fmt.Sprintf("no node that responds has a copy of group %d. Bring back %s if you can. Otherwise, only a backup has its data", id, strings.Join(silent, ", "))
+			return fmt.Sprintf("no node that responds has a copy of group %d in use. Bring back %s if you can. %s", id, strings.Join(silent, ", "), elsewhere)
 		}
-		return fmt.Sprintf("nothing is left of group %d: only a backup has its data", id)
+		return fmt.Sprintf("nothing is left of group %d on the drives in use. %s", id, elsewhere)
 	}
 	// Without the drives and the format of the store, this node can neither name what is lost nor make the commands.
 	node := r.nodeOf(left[0].ID)

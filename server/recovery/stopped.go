@@ -67,7 +67,7 @@ func RecoverStopped(
 			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
-			if len(first.Lost) > 0 {
+			if round == 0 && len(plan.Lost) > 0 {
 				if err := s.GiveUpOthers(); err != nil {
 					return first, err
 				}
@@ -78,6 +78,9 @@ func RecoverStopped(
 			return first, r.recordVoters(s) // again, if an earlier run was interrupted
 		}
 		next, err := r.nextGroup(plan, lost, round == 0)
+		if err == nil && round == 0 {
+			err = s.GiveUpOthers()
+		}
 		if err != nil {
 			return first, err
 		}
@@ -111,7 +114,10 @@ func withAwaited(plan status.RecoverPlan, s *controller.OfflineStore) status.Rec
 // withImages adds the old images. The operator must name those that the store continues with, too: their latest state
 // is lost.
 func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.RecoverPlan {
-	if plan.Images = s.Images(); len(plan.Images) > 0 {
+	if plan.Images = s.Images(); len(plan.Images) == 0 && len(plan.Lost) == 0 { // a start would not open them
+		plan.Images = s.Revived()
+	}
+	if len(plan.Images) > 0 {
 		plan.Lost, plan.Outdated = slices.Compact(slices.Sorted(slices.Values(append(plan.Lost, plan.Images...)))), false
 	}
 	if len(plan.Groups) > 0 || len(plan.Images) > 0 {

@@ -11,7 +11,7 @@ import (
 
 // A drive has a mirror of its key file, because no other drive has these keys. The mirror's name ends with the ID of
 // the ring, so the files of another drive never overwrite it. Earlier releases do not update it. So it replaces the key
-// file only if it has the keys of all encrypted files, and the key file does not.
+// file only if that lacks keys of encrypted files, and the mirror has all of these.
 
 const mirrorPrefix = FileKeysName + "."
 
@@ -54,13 +54,14 @@ func (k *fileKeys) ringFromMirror(stored keyRing) (keyRing, error) {
 		return keyRing{}, err
 	}
 	needed, err := k.keysInUse(fs, "", 0)
-	if err != nil || stored.names != nil && stored.hasAll(needed) {
+	needed = slices.DeleteFunc(needed, func(id fileKeyID) bool { return stored.names != nil && stored.find(id) != nil })
+	if err != nil || stored.names != nil && len(needed) == 0 {
 		return keyRing{}, err
 	}
 	if others = slices.DeleteFunc(others, func(r keyRing) bool { return !r.hasAll(needed) }); len(others) != 1 {
 		return keyRing{}, nil
 	}
-	// The replaced keys stay until Rewrite finds them unused, in case the disks were exchanged during these reads.
+	// The replaced keys stay until Rewrite finds them unused, because an earlier release may have generated them.
 	ring, _ := others[0].joined(keyRing{keys: stored.keys})
 	return ring, nil
 }

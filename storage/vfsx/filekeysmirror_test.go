@@ -114,3 +114,14 @@ func TestMirrorThatCannotBeWrittenIsReportedAndStopsNothing(t *testing.T) {
 	cure()
 	do(t, d.checkKeys()...)
 }
+
+func TestMirrorCompletesAKeyFileThatAnEarlierReleaseHasGenerated(t *testing.T) {
+	d := newMirroredDrives(t)
+	d.copyFile("/b/"+FileKeysName, keysOfA)
+	d.copyFile("/b/state/x", "/a/state/y")
+	d.restart()
+	do(t, d.e.Names("/a").Show([16]byte{}, d.name))
+	if got := string(d.name) + string(readFile(t, d.e, "/a/state/x")) + string(readFile(t, d.e, "/a/state/y")); got != "nametexttext" {
+		t.Errorf("the drive has %q, want its name and both texts", got)
+	}
+}

@@ -2,9 +2,12 @@ package background
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/tier"
 )
@@ -74,4 +77,38 @@ func TestGivenUpDrivesCanBeRecoveredIfTheSurvivorIsLost(t *testing.T) {
 		s.mustOpen()
 		s.wantAll()
 	})
+}
+
+func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := recoverOnImage(t)
+		s.bring(2)
+		s.bring(3)
+		s.waitHealthy(3)
+		s.close()
+		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		s.fs.Inject(vfsx.Fault{Path: driveDir(3) + "/recovery.json", Ops: vfsx.OpRead, Err: syscall.EIO})
+		s.lose(1)
+		s.mustOpen()
+		s.wantAll()
+	})
+}
+
+func TestRecoveryCountsADriveThatDoesNotOpenAsMissing(t *testing.T) {
+	tier.Integration(t)
+	for _, file := range []string{"/cairn.lock", "/raftlog"} {
+		bubble.Test(t, func(t *testing.T) {
+			s := newFew(t, 2)
+			s.mustOpen()
+			t.Cleanup(func() { s.close() })
+			s.put("before", 500)
+			s.close()
+			cure := s.fs.Inject(vfsx.Fault{Path: driveDir(1) + file, Err: syscall.EIO})
+			s.recover(driveDir(1))
+			cure()
+			s.mustOpen()
+			s.wantAll()
+		})
+	}
 }

@@ -157,3 +157,25 @@ func TestLostNodesYieldInFormatsWithoutEras(t *testing.T) {
 		})
 	}
 }
+
+// These are the steps in docs/recovery.md.
+func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		bare, survivor := c.Nodes[:2], c.Nodes[2]
+		var w written
+		w.add(t, survivor)
+		stopNodes(t, bare)
+		for _, n := range bare {
+			testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+		}
+		recoverAt(t, survivor)
+		survivor.Kill()
+		stopNodes(t, bare)
+		for _, n := range bare {
+			testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0"), n.FS().Remove(n.Dir+"/drives.json")))
+		}
+		startNodes(t, bare)
+		w.check(t, bare[0])
+	})
+}

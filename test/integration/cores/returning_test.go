@@ -585,8 +585,13 @@ func driveOf(n *netcluster.Node, g cluster.GroupID) cluster.Drive {
 
 func TestNodeThatHasRejoinedCountsWithoutItsSystemReplica(t *testing.T) {
 	tier.Integration(t)
+	rejoinAndLoseSystemReplica(t, cluster.Format2)
+	rejoinAndLoseSystemReplica(t, cluster.FormatNewest)
+}
+
+func rejoinAndLoseSystemReplica(t *testing.T, format cluster.Format) {
 	bubble.Test(t, func(t *testing.T) {
-		c := startMachines(t, machines(t, false, 2, 1, 1))
+		c := startInFormat(t, format, 2, 1, 1)
 		defer end(t, c)
 		time.Sleep(time.Minute)
 		a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
