@@ -503,7 +503,7 @@ func TestClusterDisksNotMounted(t *testing.T) {
 	}
 	c.all[0].waitWhole(clusterMax)
 	client := c.all[0].client()
-	object := func(i int) (string, []byte) { return fmt.Sprintf("copies-%d", i), noiseBytes(uint64(i), 5000) }
+	object := func(i int) (string, []byte) { return fmt.Sprintf("copies-%02d", i), noiseBytes(uint64(i), 5000) }
 	const objects = 40
 	for i := range objects {
 		key, data := object(i)
@@ -512,7 +512,14 @@ func TestClusterDisksNotMounted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	gone := map[string]*process{c.names[3]: c.all[3], c.names[5]: c.all[5]}
+	var gone map[string]*process // two arbitrary nodes may have no object in common
+	for i := 0; len(gone) != 2 || gone[c.names[0]] != nil; i++ {
+		if i == objects {
+			t.Fatal("want an object with two copies, neither of them on the first node")
+		}
+		key, _ := object(i)
+		gone = c.holdersOf(t, key)
+	}
 	folder := func(name string) string { return filepath.Join(gone[name].data, "zone-"+name[:1], "drive-1") }
 	for name, p := range gone {
 		p.kill()
@@ -552,6 +559,28 @@ func TestClusterDisksNotMounted(t *testing.T) {
 		key, data := object(i)
 		wantObject(t, client, c.bucket, key, data)
 	}
+}
+
+// holdersOf returns the nodes whose extents name a key.
+func (c *nodes) holdersOf(t *testing.T, key string) map[string]*process {
+	t.Helper()
+	holders := map[string]*process{}
+	for i, p := range c.all {
+		err := filepath.WalkDir(filepath.Join(p.data, "zone-"+c.names[i][:1], "drive-1", "extents"), func(path string, entry os.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return err
+			}
+			data, err := os.ReadFile(path)
+			if bytes.Contains(data, []byte(key)) {
+				holders[c.names[i]] = p
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return holders
 }
 
 // TestClusterOneWinner: of 32 writers of one key with If-None-Match: * over all

@@ -171,14 +171,7 @@ func spaceStates() []advised {
 
 // lossStates returns the states of a store whose drives are slow, or have lost data.
 func lossStates() []advised {
-	const objects = 8
 	key := func(i int) string { return fmt.Sprintf("/photos/more%d", i) }
-	put := func(s *advisedStore, class ...string) {
-		for i := range objects {
-			_, err := s.s3("PUT", key(i), make([]byte, 300_000), class...)
-			s.must(err)
-		}
-	}
 	return []advised{
 		{name: "objects lost", id: "lost-objects", says: "restore the objects from a backup", cause: func(s *advisedStore) {
 			s.rot(drive1(s))
@@ -211,7 +204,10 @@ func lossStates() []advised {
 			}
 		}},
 		{name: "node lost with last copies", nodes: []string{"a1", "b1", "c1"}, id: "leave-stuck:node c1", from: "positions in placement groups may hold the last copies", cause: func(s *advisedStore) {
-			put(s, "ONEZONE_IA")
+			for i := range 50 { // each is in the zone of c1 with a chance of one in three
+				_, err := s.s3("PUT", key(i), make([]byte, 5000), "ONEZONE_IA")
+				s.must(err)
+			}
 			s.nodes["c2"] = addNode(s.T, s.network, "c2")
 			s.nodes["c1"].halt()
 			s.token(s.nodes["c2"])
