@@ -193,7 +193,7 @@ func (p *probe) countLosses(l *Lane, co *conn) (state cluster.LinkState, full bo
 	if losses >= probeLosses {
 		state = cluster.LinkLossy
 	}
-	return state, delays == probeDelays
+	return state, delays == probeDelays || !prompt && probeExchanges-losses >= probeDelays // a queue can lose many responses
 }
 
 // watch returns the result of run, unless the probe stops making progress. It counts ticks rather than time, because

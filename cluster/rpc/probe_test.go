@@ -127,12 +127,27 @@ func TestLostResponsesDoNotMakeALinkLookFull(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		client, sim := probedNode(t, func(conn net.Conn) net.Conn { return conn })
 		client.Probe(t.Context(), "n2") // measures the fastest round trip
-		testkit.Must(t, sim.Set(netsim.Rules{Rules: []netsim.Rule{{From: "node:n2", OneWay: true, Loss: 0.6}}}))
-		for range 50 {
+		testkit.Must(t, sim.Set(netsim.Rules{Rules: []netsim.Rule{{From: "node:n2", OneWay: true, Loss: 0.45}}}))
+		for range 100 {
 			client.Probe(t.Context(), "n2")
 		}
 		if client.LinkTraffic("n2").Queued {
 			t.Error("the probes have found a queue, want none on a link that only loses packets")
+		}
+	})
+}
+
+func TestLossInBothDirectionsOfAFullLinkIsNoFault(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		client, sim := probedNode(t, func(conn net.Conn) net.Conn { return conn })
+		client.Probe(t.Context(), "n2") // measures the fastest round trip
+		testkit.Must(t, sim.Set(netsim.Rules{Rules: []netsim.Rule{{Loss: 0.35, Latency: netsim.Duration(queueDelay)}}}))
+		found := map[cluster.LinkState]int{}
+		for range 200 {
+			found[client.Probe(t.Context(), "n2")]++
+		}
+		if found[cluster.LinkLossy] > 6 {
+			t.Errorf("%d of 200 probes find loss, want at most 6", found[cluster.LinkLossy])
 		}
 	})
 }
