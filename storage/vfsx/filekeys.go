@@ -192,7 +192,7 @@ func (k *fileKeys) readLocked() error {
 		k.seen, k.state = seen, outdated
 		return k.settleLocked()
 	}
-	mirrored, mirrorErr := k.ringFromMirror(ring)
+	mirrored, mirrorErr := k.ringFromMirror(ring, !seen.There() && len(k.ring.keys) == 0)
 	if seen.There() || len(mirrored.keys) > 0 {
 		k.begun.Store(true)
 	}

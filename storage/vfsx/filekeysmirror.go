@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -36,8 +37,9 @@ func listMirrors(fs FS, dir string) ([]string, error) {
 }
 
 // ringFromMirror returns the keys of a mirror if they must replace those of the key file, and otherwise none. stored is
-// empty if that file is missing or does not open.
-func (k *fileKeys) ringFromMirror(stored keyRing) (keyRing, error) {
+// empty if that file is missing or does not open. If there are no other keys (last), a mirror that does not open is an
+// error.
+func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 	if !k.dir.Drive {
 		return keyRing{}, nil
 	}
@@ -49,6 +51,9 @@ func (k *fileKeys) ringFromMirror(stored keyRing) (keyRing, error) {
 		if ring, _, err := k.parse(data); err == nil && ring.mirrorName() == name && (stored.names == nil || stored.find(ring.now().id) == nil) {
 			others = append(others, ring)
 		}
+	}
+	if len(others) == 0 && last && len(names) > 0 {
+		return keyRing{}, &sealedError{fmt.Errorf("%s is missing, and its mirror %s is damaged or needs another seal key. See 'A key file is damaged' in docs/failures.md", k.path(), names[0])}
 	}
 	if len(others) == 0 {
 		return keyRing{}, err

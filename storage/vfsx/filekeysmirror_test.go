@@ -125,3 +125,13 @@ func TestMirrorCompletesAKeyFileThatAnEarlierReleaseHasGenerated(t *testing.T) {
 		t.Errorf("the drive has %q, want its name and both texts", got)
 	}
 }
+
+func TestDriveWithOnlyADamagedMirrorDoesNotOpen(t *testing.T) {
+	d := newMirroredDrives(t)
+	do(t, d.Remove(keysOfA), d.XorByte(d.mirror("/a"), 0, 1))
+	e, err := twoDrives(t, d.KillClone(), seal.Key{1})
+	do(t, err)
+	if _, err := e.Lock("/a/lock"); err == nil {
+		t.Error("the drive opens as if it had no keys, want an error")
+	}
+}
