@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -214,13 +215,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		d.Close()
 		return err
 	}
-	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
-	s.epochs = map[storage.PGID]storage.Epoch{}
-	s.fail, s.gone, s.problem, s.released, s.oldImage = nil, false, "", false, false
-	s.start, s.late, s.pending = startCommand(ident), false, nil
-	if s.checkStartedAt.Load() != 0 {
-		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
-	}
+	s.setOpen(d, ident, lock)
 	ld.mu.Unlock()
 	ld.logOnce("slot "+s.name, slog.LevelInfo, "")
 	// A drive accepts appends only for groups whose epoch it has received since its start. No client writes to it yet, so
@@ -237,6 +232,17 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	ld.changeStores(func(open map[storage.DriveID]*drive.Drive) { open[ident.DriveID] = d })
 	s.backoff.opened = time.Now()
 	return nil
+}
+
+// setOpen gives the slot a drive that was just opened. The caller holds env.mu.
+func (s *slot) setOpen(d *drive.Drive, ident drive.Identity, lock io.Closer) {
+	s.drv, s.id, s.ident, s.lock, s.raft = d, ident.DriveID, ident, lock, true
+	s.epochs = map[storage.PGID]storage.Epoch{}
+	s.fail, s.gone, s.problem, s.released, s.oldImage = nil, false, "", false, false
+	s.start, s.late, s.pending = startCommand(ident), false, nil
+	if s.checkStartedAt.Load() != 0 {
+		s.checkStartedAt.Store(time.Now().UnixNano()) // that it took long to open says nothing of the drive now
+	}
 }
 
 // checkSameDrive returns an error unless a directory has the drive that was found there.

@@ -35,7 +35,6 @@ type OfflineStore struct {
 	locks        []io.Closer
 
 	rejected, images []SlotState // see Rejected and Images
-	revived          []SlotState // see Revived
 	witnesses        []SlotState // drives without replicas, which are closed so that they do not reject the images
 }
 
@@ -90,16 +89,17 @@ func (s *OfflineStore) open() error {
 		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
 			continue
 		}
-		lost, err := s.lastRecovery().hasGivenUp(s.cfg.FS, f.Path, f.Identity)
+		f.givenUp, err = s.lastRecovery().hasGivenUp(s.cfg.FS, f.Path, f.Identity)
 		switch err = cmp.Or(s.lock(f.Path), err); {
 		case err != nil:
 		case f.Identity.Era < era: // its metadata was replaced while it was down
 		case image:
 			held = append(held, f)
-		case lost:
+		case f.givenUp:
 			givenUp = append(givenUp, f)
+			delete(s.usableDrives, f.Identity.DriveID.String())
 		default:
-			err = s.add(f, multiraft.Drive{})
+			err = s.add(f, false)
 		}
 		switch {
 		case errs.Is(err, errs.DriveFailed) && !isPermission(err) && !vfsx.IsShortage(err): // as in a server
@@ -112,11 +112,9 @@ func (s *OfflineStore) open() error {
 			open = append(open, f)
 		}
 	}
-	if err := s.openGivenUp(givenUp); err != nil {
-		return err
-	}
 	s.rejected = slices.Concat(held, slices.DeleteFunc(slices.Clone(open), func(f SlotState) bool { return !s.isRejected(f) }))
 	if s.readTopology() != nil {
+		s.rejected = append(s.rejected, givenUp...) // they are as outdated as old images
 		if err := s.openImages(open); err != nil {
 			return err
 		}
@@ -138,14 +136,12 @@ func (s *OfflineStore) open() error {
 	return errs.Newf(errs.Unavailable, "recover", s.cfg.DataDir, "no replica of the system group is left on the remaining drives (%v): %s", err, advice)
 }
 
-// add opens a drive with the options in d.
-func (s *OfflineStore) add(f SlotState, d multiraft.Drive) error {
+func (s *OfflineStore) add(f SlotState, ignoreRefusal bool) error {
 	fsys, err := vfsx.Hold(s.cfg.FS, f.Path)
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "recover", f.Path, err)
 	}
-	d.ID, d.FS, d.Dir, d.Pair = f.Identity.DriveID, fsys, f.Path, s.cfg.isPair()
-	return s.Host.AddDrive(d)
+	return s.Host.AddDrive(multiraft.Drive{ID: f.Identity.DriveID, FS: fsys, Dir: f.Path, IgnoreRefusal: ignoreRefusal, Pair: s.cfg.isPair()})
 }
 
 func (s *OfflineStore) lastRecovery() *recoveryRecord {
@@ -155,42 +151,21 @@ func (s *OfflineStore) lastRecovery() *recoveryRecord {
 	return s.reg.Recovery
 }
 
-// openGivenUp opens drives that an earlier recovery has given up, for the groups of which no other copy is left.
-func (s *OfflineStore) openGivenUp(drives []SlotState) error {
-	var d multiraft.Drive
-	if len(drives) > 0 && s.readTopology() == nil {
-		var unserved []cluster.Bounds
-		for id, g := range s.Topology.Groups {
-			if s.Host.ReadLocal(id, func(pebble.Reader) error { return nil }) != nil {
-				unserved = append(unserved, g.Bounds)
-			}
-		}
-		if len(unserved) == 0 {
-			for _, f := range drives {
-				delete(s.usableDrives, f.Identity.DriveID.String())
-			}
-			return nil
-		}
-		d.Yield = keepWithin(unserved)
-	}
-	s.revived = drives
-	for _, f := range drives {
-		if err := s.add(f, d); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Revived returns the directories of the drives that are open although an earlier recovery has given them up.
-func (s *OfflineStore) Revived() []string { return pathsOf(s.revived) }
-
 // GiveUpOthers gives up the drives that are not open. It must precede the first change of a recovery.
 func (s *OfflineStore) GiveUpOthers() error {
 	if s.reg == nil { // the next start adds the rest
 		s.reg = &registry{Format: int(s.Topology.Format), StoreID: s.Topology.StoreID}
 	}
 	s.reg.Recovery = s.reg.Recovery.next(s.cfg.Now(), slices.Collect(maps.Keys(s.usableDrives)))
+	return s.writeRegistry()
+}
+
+// RecordUnrecovered lets given-up drives bring back these ranges at a later start.
+func (s *OfflineStore) RecordUnrecovered(ranges []uint64) error {
+	if len(ranges) == 0 || s.lastRecovery() == nil {
+		return nil
+	}
+	s.reg.Recovery.Unrecovered = ranges
 	return s.writeRegistry()
 }
 
@@ -213,7 +188,7 @@ func (s *OfflineStore) openImages(open []SlotState) error {
 		return nil
 	}
 	for _, f := range open {
-		if !s.cfg.isPair() && !s.isRejected(f) && !s.Host.HasReplicas(f.Identity.DriveID) {
+		if !s.cfg.isPair() && s.usableDrives[f.Identity.DriveID.String()] && !s.isRejected(f) && !s.Host.HasReplicas(f.Identity.DriveID) {
 			s.witnesses = append(s.witnesses, f)
 		}
 	}
@@ -222,7 +197,7 @@ func (s *OfflineStore) openImages(open []SlotState) error {
 	}
 	all := s.rejected
 	for _, f := range all {
-		if err := s.add(f, multiraft.Drive{IgnoreRefusal: true}); err != nil {
+		if err := s.add(f, true); err != nil {
 			return err
 		}
 	}
@@ -241,7 +216,16 @@ func (s *OfflineStore) openImages(open []SlotState) error {
 func (s *OfflineStore) Rejected() []string { return pathsOf(s.rejected) }
 
 // Images returns the directories of the old images that are open because nothing newer is left.
-func (s *OfflineStore) Images() []string { return pathsOf(s.images) }
+// Given-up drives are not among them if the operator must name the drives that had replaced them.
+func (s *OfflineStore) Images() []string {
+	replaced := len(s.Awaited()) > 0
+	return pathsOf(slices.DeleteFunc(slices.Clone(s.images), func(f SlotState) bool { return f.givenUp && replaced && f.HoldReason == "" }))
+}
+
+// UsesGivenUp reports whether drives are open that an earlier recovery has given up. Their majority does not count.
+func (s *OfflineStore) UsesGivenUp() bool {
+	return slices.ContainsFunc(s.images, func(f SlotState) bool { return f.givenUp })
+}
 
 func pathsOf(all []SlotState) (paths []string) {
 	for _, f := range all {

@@ -79,16 +79,23 @@ func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans
 	}
 }
 
-// recordUnrecovered lets lost nodes and drives bring back the ranges of a plan, if the survivors can continue none.
-func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, plan status.RecoverPlan, lost []string) error {
+// unrecovered returns the ranges of a plan if the survivors can continue none, and the operator has named all others.
+func (r *assessment) unrecovered(plan status.RecoverPlan, lost []string) (ranges []uint64) {
 	if plan.Next() != nil || plan.Groups[0].ID == uint64(cluster.SystemGroup) || !r.unplaced && len(r.checkLostNames(plan.Lost, lost, false)) > 0 {
 		return nil
 	}
-	step := &nodepb.RecoveryStep{}
 	for _, g := range plan.Groups {
-		step.Unrecovered = append(step.Unrecovered, g.ID)
+		ranges = append(ranges, g.ID)
 	}
-	return c.recordStep(ctx, r, step)
+	return ranges
+}
+
+// recordUnrecovered lets lost nodes and drives bring back these ranges.
+func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, ranges []uint64) error {
+	if len(ranges) == 0 {
+		return nil
+	}
+	return c.recordStep(ctx, r, &nodepb.RecoveryStep{Unrecovered: ranges})
 }
 
 // recordStep stores a step on all survivors.

@@ -164,7 +164,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		}
 		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
-			return first, cmp.Or(c.recordUnrecovered(ctx, r, plan, lost), err)
+			return first, cmp.Or(c.recordUnrecovered(ctx, r, r.unrecovered(plan, lost)), err)
 		}
 		if err := c.keepLostOut(ctx, r, cluster.GroupID(g.ID), bans); err != nil {
 			return first, err

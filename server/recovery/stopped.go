@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -67,7 +68,7 @@ func RecoverStopped(
 			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
-			if round == 0 && len(plan.Lost) > 0 {
+			if round == 0 && len(plan.Images) > 0 {
 				if err := s.GiveUpOthers(); err != nil {
 					return first, err
 				}
@@ -82,7 +83,7 @@ func RecoverStopped(
 			err = s.GiveUpOthers()
 		}
 		if err != nil {
-			return first, err
+			return first, cmp.Or(s.RecordUnrecovered(r.unrecovered(plan, lost)), err)
 		}
 		g := cluster.GroupID(next.ID)
 		if err := r.recoverGroup(ctx, from, g); err != nil {
@@ -114,10 +115,7 @@ func withAwaited(plan status.RecoverPlan, s *controller.OfflineStore) status.Rec
 // withImages adds the old images. The operator must name those that the store continues with, too: their latest state
 // is lost.
 func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.RecoverPlan {
-	if plan.Images = s.Images(); len(plan.Images) == 0 && len(plan.Lost) == 0 { // a start would not open them
-		plan.Images = s.Revived()
-	}
-	if len(plan.Images) > 0 {
+	if plan.Images = s.Images(); len(plan.Images) > 0 {
 		plan.Lost, plan.Outdated = slices.Compact(slices.Sorted(slices.Values(append(plan.Lost, plan.Images...)))), false
 	}
 	if len(plan.Groups) > 0 || len(plan.Images) > 0 {
@@ -130,8 +128,8 @@ func withImages(plan status.RecoverPlan, s *controller.OfflineStore) status.Reco
 const electionTimeout = 30 * time.Second
 
 // blockedGroups returns assessment.blocked. A majority by a replica's own configuration is not enough for a start in
-// two cases: drives.json knows of another voter, so the only one here may be from a snapshot; or the voters disagree
-// about their group, and elect no leader.
+// two cases: drives.json knows of another voter, so those here may be from a snapshot, or were given up; or the voters
+// disagree about their group, and elect no leader.
 func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *survivors) map[cluster.GroupID][]string {
 	electing, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
@@ -139,7 +137,7 @@ func blockedGroups(ctx context.Context, s *controller.OfflineStore, from *surviv
 	for _, id := range r.groups() {
 		left, voters, available, _ := r.examineGroup(id)
 		switch {
-		case len(voters) == 1 || available <= len(voters)/2:
+		case len(voters) == 1 || available <= len(voters)/2 || s.UsesGivenUp():
 			for _, d := range awaited[id] {
 				blocked[id] = append(blocked[id], s.DriveDir(d))
 			}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"cairn/server/config"
+	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -72,6 +74,12 @@ func TestGivenUpDrivesCanBeRecoveredIfTheSurvivorIsLost(t *testing.T) {
 		s.bring(3)
 		if s.tryOpen() == nil {
 			t.Fatal("the store starts with the drives that were given up, want it to wait for a recovery")
+		}
+		cfg := config.Default()
+		cfg.DataDir, cfg.Zones, cfg.DrivesPerZone = "/data", 1, 3
+		plan, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: s.fs}, []string{driveDir(2), driveDir(3)}, false)
+		if err == nil || len(plan.Groups) != 2 {
+			t.Fatalf("the first command returns %+v and %v when it is repeated, want a refusal, and a plan that recovers both groups", plan, err)
 		}
 		s.recover(s.recover().Lost...)
 		s.mustOpen()

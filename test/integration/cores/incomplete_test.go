@@ -173,9 +173,15 @@ func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 		survivor.Kill()
 		stopNodes(t, bare)
 		for _, n := range bare {
-			testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0"), n.FS().Remove(n.Dir+"/drives.json")))
+			testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0")))
 		}
-		startNodes(t, bare)
+		testkit.Must(t, bare[0].FS().Remove(bare[0].Dir+"/drives.json"))
+		startNodes(t, bare[:1])
+		recoverAt(t, bare[0])
+		startNodes(t, bare[1:])
+		w.add(t, bare[1])
+		testkit.Must(t, survivor.Start(t.Context()))
+		time.Sleep(time.Minute)
 		w.check(t, bare[0])
 	})
 }
