@@ -199,3 +199,36 @@ func cloneSite(c *call) error {
 	c.site.startClones(c.site.machines...)
 	return nil
 }
+
+// recoverDriveSnapshot recovers a node on a snapshot of one of its three drives. The others then return anyway, and
+// remember a later start of it. docs/recovery.md promises that they rejoin.
+func recoverDriveSnapshot(c *call) error {
+	s := c.site
+	if s.layout.cluster || len(s.drives()) != 3 || !s.calm() {
+		return errSkip
+	}
+	m := s.machines[0]
+	time.Sleep(takeoverTime)
+	if err := s.takeSnapshot(); err != nil {
+		return err
+	}
+	m.stop()
+	s.startAndWait()
+	time.Sleep(takeoverTime)
+	m.revert(m.drives[0])
+	s.snapshot = savepoint{}
+	for _, d := range m.drives[1:] {
+		d.unplug(0)
+	}
+	err := s.recoverMetadata(false)
+	for _, d := range m.drives[1:] {
+		d.plug()
+	}
+	if s.startAndWait(); err != nil {
+		return err
+	}
+	if c.count(Forked); !eventually(repairTimeout, func() bool { st, err := s.status(); return err == nil && healthy(st) }) {
+		c.violate(Forked, "the lost drives of %s have returned after a recovery on a snapshot, but the store does not become healthy", s.name)
+	}
+	return s.confirmAccess()
+}

@@ -103,18 +103,24 @@ func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *test
 	})
 }
 
-func TestDriveThatReturnsAfterARestartOfItsLostNodeYields(t *testing.T) {
+func TestDrivesThatReturnAfterARestartOfTheirLostNodesYield(t *testing.T) {
 	tier.Integration(t)
-	inBothFormats(t, 2, func(t *testing.T, c *netcluster.Cluster) {
-		a, b := c.Nodes[0], c.Nodes[1]
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		var w written
-		w.add(t, a)
-		loseAfterSnapshot(t, b, c.Nodes[:1], func() { splitAt(t, a, cluster.FirstRange, "m") })
-		recoverAt(t, b)
-		w.add(t, b)
-		testkit.Must(t, errors.Join(a.FS().Rename(a.Dir+"/disk0", "/away"), a.Start(t.Context())))
+		w.add(t, survivor)
+		loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
+		recoverAt(t, survivor)
+		w.add(t, survivor)
+		for _, n := range lost {
+			testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+		}
 		time.Sleep(30 * time.Second)
-		testkit.Must(t, errors.Join(a.Stop(), a.FS().RemoveTree(a.Dir+"/disk0"), a.FS().Rename("/away", a.Dir+"/disk0"), a.Start(t.Context())))
+		for _, n := range lost {
+			testkit.Must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			time.Sleep(30 * time.Second)
+			testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0")))
+		}
 		wantOneHistory(t, c, w)
 	})
 }
