@@ -37,8 +37,7 @@ func listMirrors(fs FS, dir string) ([]string, error) {
 }
 
 // ringFromMirror returns the keys of a mirror if they must replace those of the key file, and otherwise none. stored is
-// empty if that file is missing or does not open. If there are no other keys (last), a mirror that does not open is an
-// error.
+// empty if that file is missing or does not open. If there are no other keys (last), an unusable mirror is an error.
 func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 	if !k.dir.Drive {
 		return keyRing{}, nil
@@ -52,11 +51,12 @@ func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 			others = append(others, ring)
 		}
 	}
-	if len(others) == 0 && last && len(names) > 0 {
-		return keyRing{}, &sealedError{fmt.Errorf("%s is missing, and its mirror %s is damaged or needs another seal key. See 'A key file is damaged' in docs/failures.md", k.path(), names[0])}
+	unusable := err
+	if last && len(names) > 0 {
+		unusable = &sealedError{fmt.Errorf("%s is missing, and its mirror %s is damaged, is outdated, or needs another seal key. See 'A key file is damaged' in docs/failures.md", k.path(), names[0])}
 	}
 	if len(others) == 0 {
-		return keyRing{}, err
+		return keyRing{}, unusable
 	}
 	needed, err := k.keysInUse(fs, "", 0)
 	needed = slices.DeleteFunc(needed, func(id fileKeyID) bool { return stored.names != nil && stored.find(id) != nil })
@@ -64,7 +64,7 @@ func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 		return keyRing{}, err
 	}
 	if others = slices.DeleteFunc(others, func(r keyRing) bool { return !r.hasAll(needed) }); len(others) != 1 {
-		return keyRing{}, nil
+		return keyRing{}, unusable
 	}
 	// The replaced keys stay until Rewrite finds them unused, because an earlier release may have generated them.
 	ring, _ := others[0].joined(keyRing{keys: stored.keys})

@@ -126,12 +126,15 @@ func TestMirrorCompletesAKeyFileThatAnEarlierReleaseHasGenerated(t *testing.T) {
 	}
 }
 
-func TestDriveWithOnlyADamagedMirrorDoesNotOpen(t *testing.T) {
+func TestDriveWithOnlyAnUnusableMirrorDoesNotOpen(t *testing.T) {
 	d := newMirroredDrives(t)
-	do(t, d.Remove(keysOfA), d.XorByte(d.mirror("/a"), 0, 1))
-	e, err := twoDrives(t, d.KillClone(), seal.Key{1})
-	do(t, err)
-	if _, err := e.Lock("/a/lock"); err == nil {
-		t.Error("the drive opens as if it had no keys, want an error")
+	do(t, d.Remove(keysOfA))
+	for kind, mirror := range map[string][]byte{"damaged": d.older[1:], "outdated": d.older} {
+		do(t, ReplacePrivateFile(d.Mem, d.mirror("/a"), mirror))
+		e, err := twoDrives(t, d.KillClone(), seal.Key{1})
+		do(t, err)
+		if _, err := e.Lock("/a/lock"); err == nil {
+			t.Errorf("the drive opens with a mirror that is %s, want an error", kind)
+		}
 	}
 }
