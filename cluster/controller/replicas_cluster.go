@@ -37,6 +37,8 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 			if rm.isLost(rec, rm.effectiveState(&r), open) {
 				rm.reportLost(ctx, st.Group, r.ID, r.Err)
 			}
+		} else if !ok && r.Member && r.State == multiraft.ReplicaRunning && st.Leader != "" && !st.Local {
+			rm.recordOwnReplica(ctx, st.Group, cluster.Replica{ID: r.ID, Drive: r.Drive, Voter: r.Voter})
 		}
 	}
 	if !st.Local {
@@ -65,6 +67,15 @@ func (rm *replicaManager) reconcileClusterGroup(ctx context.Context, st multiraf
 	}
 	rm.sweepStrays(ctx, st)
 	rm.moveLeader(ctx, st)
+}
+
+// recordOwnReplica adds a member of a range that a recovered system group has missed. Its leader does not know the
+// drive, and could change no replica without that.
+func (rm *replicaManager) recordOwnReplica(ctx context.Context, g cluster.GroupID, r cluster.Replica) {
+	t := rm.view.Topology()
+	if rec, ok := t.Groups[g]; ok && g != cluster.SystemGroup && recordedEra(t) > 0 {
+		_ = rm.putReplicas(ctx, rec, append(slices.Clone(rec.Replicas), r)) // the next tick repeats it
+	}
 }
 
 // createRemoteReplica makes an empty replica on another node's drive; on one of this node AddReplica does.
