@@ -89,7 +89,7 @@ func (s *OfflineStore) open() error {
 		if f.Err != nil || f.State != drive.Formatted || f.HoldReason != "" && !image {
 			continue
 		}
-		f.givenUp, err = s.lastRecovery().hasGivenUp(s.cfg.FS, f.Path, f.Identity)
+		f.givenUp, err = s.lastRecovery().hasGivenUp(&s.cfg, s.cfg.FS, f.Path, f.Identity)
 		switch err = cmp.Or(s.lock(f.Path), err); {
 		case err != nil:
 		case f.Identity.Era < era: // its metadata was replaced while it was down
@@ -151,7 +151,7 @@ func (s *OfflineStore) lastRecovery() *recoveryRecord {
 	return s.reg.Recovery
 }
 
-// GiveUpOthers gives up the drives that are not open. It must precede the first change of a recovery.
+// GiveUpOthers gives up the drives that are not open. It must precede the changes that let the store start.
 func (s *OfflineStore) GiveUpOthers() error {
 	if s.reg == nil { // the next start adds the rest
 		s.reg = &registry{Format: int(s.Topology.Format), StoreID: s.Topology.StoreID}
@@ -239,6 +239,9 @@ func pathsOf(all []SlotState) (paths []string) {
 func (s *OfflineStore) AcceptImages() error {
 	held := false
 	for _, f := range s.images {
+		if f.givenUp && f.HoldReason == "" { // it was not rolled back
+			continue
+		}
 		if f.HoldReason != "" {
 			s.reg.find(f.Identity.DriveID).Starts, held = f.Identity.Starts, true
 		}

@@ -57,14 +57,14 @@ func (pr *prover) proofLoop(ctx context.Context) {
 
 // freshProof returns the latest proof, or nil if that is too old.
 func (pr *prover) freshProof() *proof {
-	if p := pr.latest.Load(); p != nil && p.recovery.number() == pr.recovery.Load().number() && time.Since(p.at) < proofLifetime {
+	if p := pr.latest.Load(); p != nil && p.recovery.hasSameTerms(pr.recovery.Load()) && time.Since(p.at) < proofLifetime {
 		return p
 	}
 	return nil
 }
 
-// ProveRecovery returns an error unless all ranges serve, except those that the last recovery could not continue. It
-// reads from each, because the record may be older than a split whose child only lost nodes have.
+// ProveRecovery returns an error unless all ranges serve, except those that the last recovery may not have continued.
+// It reads from each, because the record may be older than a split whose child only lost nodes have.
 func (pr *prover) ProveRecovery(ctx context.Context) error {
 	p := &proof{recovery: pr.recovery.Load()}
 	reading, cancel := context.WithTimeout(ctx, proofReadTimeout)

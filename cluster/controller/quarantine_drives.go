@@ -60,19 +60,27 @@ func (r *recoveryRecord) toWire() *nodepb.RecoveryStep {
 }
 
 // hasGivenUp reports whether the drive in dir has yet to yield. r may be nil.
-func (r *recoveryRecord) hasGivenUp(fsys vfsx.FS, dir string, ident drive.Identity) (bool, error) {
+func (r *recoveryRecord) hasGivenUp(cfg *Config, fsys vfsx.FS, dir string, ident drive.Identity) (bool, error) {
 	if r == nil || ident.Starts == 0 || slices.Contains(r.Drives, ident.DriveID.String()) {
 		return false, nil
 	}
-	return r.lacksStamp(fsys, dir)
+	if cfg.isPair() && ident.Format >= int(cluster.Format5) { // their lineages and logs decide, whatever drives.json says
+		return false, nil
+	}
+	lacks, err := r.lacksStamp(fsys, dir)
+	if errs.Is(err, errs.Corrupt) { // it has followed a recovery, and may have the newest metadata
+		return false, nil
+	}
+	return lacks, errs.Wrap(errs.DriveFailed, "open", dir, err)
 }
 
 func (r *recoveryRecord) lacksStamp(fsys vfsx.FS, dir string) (bool, error) {
 	var stamp driveStamp
-	if _, err := readJSON(fsys, filepath.Join(dir, stampName), &stamp); err != nil && !errs.Is(err, errs.Corrupt) {
-		return false, errs.Wrap(errs.DriveFailed, "open", dir, err)
+	found, err := readJSON(fsys, filepath.Join(dir, stampName), &stamp)
+	if err == nil && found && stamp.Number == 0 {
+		err = errs.New(errs.Corrupt, "open", stampName, "it has no number")
 	}
-	return stamp.Number < r.Number, nil
+	return err == nil && stamp.Number < r.Number, err
 }
 
 // number returns 0 if r is nil.
@@ -81,6 +89,11 @@ func (r *recoveryRecord) number() int64 {
 		return 0
 	}
 	return r.Number
+}
+
+// hasSameTerms ignores the drives that have yielded. Both records may be nil.
+func (r *recoveryRecord) hasSameTerms(o *recoveryRecord) bool {
+	return r == o || r != nil && o != nil && r.Number == o.Number && slices.Equal(r.Unrecovered, o.Unrecovered)
 }
 
 // recordFollowed records that an open drive has followed r, which may be nil. The caller writes drives.json afterwards.
@@ -105,7 +118,7 @@ func (pr *prover) recordFollowed(fsys vfsx.FS, dir string, id storage.DriveID, r
 
 // termsForDrive returns multiraft.Drive.Yield, or errGivenUp if the drive must wait.
 func (pr *prover) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, r *recoveryRecord) (multiraft.KeepFunc, error) {
-	if givenUp, err := r.hasGivenUp(fsys, dir, ident); !givenUp {
+	if givenUp, err := r.hasGivenUp(&pr.cfg, fsys, dir, ident); !givenUp {
 		return nil, err
 	}
 	p := pr.freshProof()
@@ -151,7 +164,7 @@ func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, st
 		return errs.New(errs.Unavailable, "recover", "", "the node is starting")
 	case step.Begin:
 		return q.giveUpOthers(q.drives.stores.Load(), step, 0)
-	case len(step.Unrecovered) > 0:
+	case step.End:
 		var r recoveryRecord // gives up no drive
 		q.mu.Lock()
 		if last := q.drives.prover.recovery.Load(); last != nil {

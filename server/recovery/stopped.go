@@ -68,7 +68,8 @@ func RecoverStopped(
 			if why := r.checkLostNames(plan.Lost, lost, false); round == 0 && len(plan.Images) > 0 && len(why) > 0 {
 				return first, errs.Newf(errs.Conflict, "recover", "", "only old images are left: to continue with them, run %s", plan.Command())
 			}
-			if round == 0 && len(plan.Images) > 0 {
+			// Until now, the store could not start without the lost drives, so they could undo no write.
+			if len(first.Lost) > 0 && len(r.checkLostNames(first.Lost, lost, false)) == 0 {
 				if err := s.GiveUpOthers(); err != nil {
 					return first, err
 				}
@@ -79,9 +80,6 @@ func RecoverStopped(
 			return first, r.recordVoters(s) // again, if an earlier run was interrupted
 		}
 		next, err := r.nextGroup(plan, lost, round == 0)
-		if err == nil && round == 0 {
-			err = s.GiveUpOthers()
-		}
 		if err != nil {
 			return first, cmp.Or(s.RecordUnrecovered(r.unrecovered(plan, lost)), err)
 		}

@@ -120,3 +120,27 @@ func TestRecoveryCountsADriveThatDoesNotOpenAsMissing(t *testing.T) {
 		})
 	}
 }
+
+func TestOldDataDirectoryDoesNotGiveUpTheNewerOfTwoDrives(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := newFew(t, 2)
+		s.mustOpen()
+		t.Cleanup(func() { s.close() })
+		s.put("before", 500)
+		s.close()
+		s.lose(2)
+		s.recover(driveDir(2))
+		backup := s.fs.KillClone()
+		testkit.Must(t, s.fs.Remove("/data/drives.json")) // so the drive records nothing when it rejoins
+		s.bring(2)
+		s.mustOpen()
+		s.waitHealthy(2)
+		s.failMetadata(1)
+		s.put("alone", 500)
+		s.close()
+		s.revertDataDir(backup)
+		s.mustOpen()
+		s.wantAll()
+	})
+}

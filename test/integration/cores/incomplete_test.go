@@ -43,7 +43,11 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
-				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
+				loseAfterSnapshot(t, survivor, lost, func() {
+					if replaceReplicas(t, c, lost...); last == cluster.SystemGroup {
+						w.add(t, lost[0]) // the lost nodes bring these back, because their range is not recovered
+					}
+				})
 				fs, groups := survivor.FS(), coreAt(survivor).Groups
 				cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
 				var image vfs.FS
@@ -67,12 +71,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 					w.add(t, survivor)
 				}
 				startNodes(t, lost)
-				if time.Sleep(30 * time.Second); last == cluster.SystemGroup {
-					if putInline(t, lost[0]) == nil {
-						t.Error("a node in quarantine has acknowledged a write, want an error")
-					}
-					recoverAt(t, survivor)
-				}
+				time.Sleep(30 * time.Second)
 				wantOneHistory(t, c, w)
 			})
 		})
@@ -189,5 +188,23 @@ func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 		testkit.Must(t, survivor.Start(t.Context()))
 		time.Sleep(time.Minute)
 		w.check(t, bare[0])
+	})
+}
+
+// In format 4, the lost nodes keep a majority of replicas that the recovery cannot name.
+func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		testkit.Must(t, putInline(t, survivor))
+		loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
+		recoverAt(t, survivor)
+		leader, _ := coreAt(survivor).Groups.LeaderOf(cluster.FirstRange)
+		coreAt(survivor).Groups.Distrust(leader, errors.New("stopped by the test"))
+		time.Sleep(10 * time.Second) // the last proof expires
+		startNodes(t, lost)
+		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
+			t.Error("a node in quarantine has acknowledged a write, want an error")
+		}
 	})
 }
