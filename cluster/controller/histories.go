@@ -103,7 +103,7 @@ func (h *histories) updateHold(change func()) {
 	case h.stop != "":
 		why = h.stop
 	case h.lostIn > max(cluster.Era(h.entered.Load()), recordedEra(t)): // lost nodes may have a majority of their own
-		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn recover' there"
+		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there"
 	case !h.announced:
 		why = startHoldReason
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves

@@ -33,6 +33,7 @@ func WorkerPurposes() map[string]string {
 		"drive speed":           "detects slow drives",
 		"data directory":        "checks the data directory's free space",
 		"lost nodes":            "takes nodes back after a recovery",
+		"proof of recovery":     "checks that the store serves without lost nodes and drives",
 		"recoveries":            "detects recoveries without this node",
 		"checkpoints":           "detects drives that were rolled back",
 		"clock":                 "records the proven time",
