@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
+	"cairn/server/core"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -33,6 +34,14 @@ func loseAfterSnapshot(t *testing.T, survivor *netcluster.Node, lost []*netclust
 	putBack()
 	testkit.Must(t, survivor.Start(t.Context()))
 	time.Sleep(5 * time.Second)
+}
+
+func splitFirstRange(t *testing.T, c *netcluster.Cluster) {
+	t.Helper()
+	atLeader(t, c, func(n *core.Core) error {
+		_, err := n.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"})
+		return err
+	})
 }
 
 func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
@@ -86,7 +95,7 @@ func TestLostNodesBringBackAnUnrecoveredRangeWithoutRejectingTheSurvivor(t *test
 		survivor := nodesExcept(c.Nodes, lost...)[0]
 		var w written
 		w.add(t, survivor)
-		loseAfterSnapshot(t, survivor, lost, func() { splitAt(t, lost[0], cluster.FirstRange, "m") })
+		loseAfterSnapshot(t, survivor, lost, func() { splitFirstRange(t, c) })
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
 		testkit.Must(t, err)
 		if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || !strings.Contains(err.Error(), "has a copy of group 2") {
@@ -130,7 +139,7 @@ func TestLostDrivesOfRunningNodesYield(t *testing.T) {
 		bare, survivor := c.Nodes[:2], c.Nodes[2]
 		var w written
 		w.add(t, survivor)
-		loseAfterSnapshot(t, survivor, bare, func() { splitAt(t, bare[0], cluster.FirstRange, "m") })
+		loseAfterSnapshot(t, survivor, bare, func() { splitFirstRange(t, c) })
 		for _, n := range bare {
 			testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
 		}
