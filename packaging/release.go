@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
 )
@@ -119,13 +120,13 @@ func compile(ctx context.Context, tree, work, goos, goarch string) (build, error
 	if goos == "windows" {
 		b.binary += ".exe"
 	}
-	// Without symbol tables, which only debuggers need: a quarter of the size. Stack traces keep their names and lines.
 	toolchain, err := toolchain(tree)
 	if err != nil {
 		return b, err
 	}
 	env := []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOTOOLCHAIN=" + toolchain}
-	if _, err := run(ctx, tree, env, "go", "build", "-trimpath", "-buildvcs=true", "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-o", b.binary, "./cmd/cairn"); err != nil {
+	args := slices.Concat([]string{"build", "-trimpath", "-buildvcs=true"}, sizeFlags(), []string{"-o", b.binary, "./cmd/cairn"})
+	if _, err := run(ctx, tree, env, "go", args...); err != nil {
 		return b, err
 	}
 	info, err := buildinfo.ReadFile(b.binary)
@@ -142,6 +143,21 @@ func compile(ctx context.Context, tree, work, goos, goarch string) (build, error
 		return b, errors.Join(errors.New("the binary does not know its commit: is git installed, and is this a clone?"), err)
 	}
 	return b, nil
+}
+
+// sizeFlags returns the flags of go build that make the binary smaller. Symbol tables are a quarter of it, and only
+// debuggers need them: stack traces keep their names and lines. Inlining adds 1.5 MB to packages that handle no
+// object data.
+func sizeFlags() []string {
+	flags := []string{"-ldflags=-s -w", "-gcflags=all=-dwarf=false"}
+	for _, pattern := range []string{
+		"./cmd/...", "./server/admin", "./server/migration/settings", "./server/monitoring/overview", "./server/status",
+		"github.com/alecthomas/...", "github.com/aws/...", "github.com/go-ldap/...", "github.com/goccy/...",
+		"github.com/gogo/...", "github.com/jackc/...", "github.com/nats-io/...", "github.com/twmb/...",
+	} {
+		flags = append(flags, "-gcflags="+pattern+"=-dwarf=false -l") // only the last match applies to a package
+	}
+	return flags
 }
 
 // toolchain returns the release of Go that go.mod names. A release is built with it, whatever Go this machine has: so
