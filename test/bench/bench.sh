@@ -56,7 +56,7 @@ for place in $places; do
   # an empty store.
   for size in $sizes $([ "$keys" = 0 ] || echo listing); do
     for run in $(seq "$RUNS"); do
-      for label in $labels; do
+      for label in $(labels_of_run "$run"); do
         echo "== $label on $place, $size, run $run"
         work=$(mktemp -d "$parent/cairn-bench.XXXXXX")
         if [ "$label" = minio ]; then run_minio "$place" "$size"; else run_cairn "$label" "$place" "$size"; fi

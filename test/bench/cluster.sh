@@ -193,7 +193,7 @@ run_minio() {
 
 for nodes in $counts; do
   for run in $(seq "$RUNS"); do
-    for label in $labels; do
+    for label in $(labels_of_run "$run"); do
       if [ "$label" = plaintext ] && [ "$nodes" = 1 ]; then continue; fi # one node has no connections to others
       echo "== $label, nodes: $nodes, run $run"
       work=$(mktemp -d "${PLACE:-/dev/shm}/cairn-bench.XXXXXX")

@@ -53,6 +53,13 @@ elif [ -n "$last" ]; then
   test/bench/last.sh "$last" go build -o "$out/last" ./cmd/cairn
 fi
 
+# labels_of_run prints the labels, reversed in every second run. Otherwise, one server would always inherit the memory
+# and the disk from the same predecessor.
+labels_of_run() { # RUN
+  # shellcheck disable=SC2086
+  printf '%s\n' $labels | if (($1 % 2)); then cat; else tac; fi
+}
+
 # configure sets binary and options for the cairn of a label.
 configure() { # LABEL
   binary=$out/cairn options=()
