@@ -27,6 +27,7 @@ type statefulSet struct {
 		Template    struct {
 			Spec struct {
 				Containers      []container
+				Volumes         []volume
 				SecurityContext struct {
 					RunAsUser  int `yaml:"runAsUser"`
 					RunAsGroup int `yaml:"runAsGroup"`
@@ -34,6 +35,12 @@ type statefulSet struct {
 			}
 		}
 	}
+}
+
+type volume struct {
+	Name     string
+	EmptyDir *struct{} `yaml:"emptyDir"`
+	Secret   *struct{}
 }
 
 type container struct {
@@ -63,8 +70,24 @@ type pod struct {
 	t            *testing.T
 	set          statefulSet
 	configMaps   map[string]map[string]string
+	secretDir    string // see writeRootSecret
 	name, zone   string
 	network, run string // run names what belongs to this test
+}
+
+func secretValue(key string) string { return key + "-of-the-test" }
+
+// writeRootSecret returns a directory with the files of the root Secret, which the pods' user may read.
+func writeRootSecret(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	for _, key := range []string{"access-key", "secret-key"} {
+		if err := os.WriteFile(filepath.Join(dir, key), []byte(secretValue(key)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(t, "chmod", "-R", "a+rX", dir) // regardless of the umask
+	return dir
 }
 
 // arguments of docker run for a container of the pod.
@@ -76,7 +99,7 @@ func (p *pod) arguments(c container) []string {
 		value := regexp.MustCompile(`\$\((\w+)\)`).ReplaceAllStringFunc(e.Value, func(ref string) string { return known[ref[2:len(ref)-1]] })
 		switch from := e.ValueFrom; {
 		case from.SecretKeyRef.Key != "":
-			value = from.SecretKeyRef.Key + "-of-the-test"
+			value = secretValue(from.SecretKeyRef.Key)
 		case from.ConfigMapKeyRef.Key != "":
 			value = p.configMaps[from.ConfigMapKeyRef.Name][from.ConfigMapKeyRef.Key]
 		case from.FieldRef.FieldPath == "metadata.name":
@@ -91,11 +114,20 @@ func (p *pod) arguments(c container) []string {
 		known[e.Name] = value
 		args = append(args, "--env", e.Name+"="+value)
 	}
+	volumes := map[string]volume{}
+	for _, v := range p.set.Spec.Template.Spec.Volumes {
+		volumes[v.Name] = v
+	}
 	for _, m := range c.VolumeMounts {
-		if m.Name == "data" {
+		switch v := volumes[m.Name]; {
+		case m.Name == "data":
 			args = append(args, "--volume", p.run+"-"+p.name+":"+m.MountPath)
-		} else {
+		case v.EmptyDir != nil:
 			args = append(args, "--tmpfs", m.MountPath+":mode=1777")
+		case v.Secret != nil:
+			args = append(args, "--volume", p.secretDir+":"+m.MountPath+":ro")
+		default:
+			p.t.Errorf("volume %s has an unknown source, want one that this test simulates", m.Name)
 		}
 	}
 	return append(append(args, c.Image), c.Args...)
@@ -161,6 +193,7 @@ func kubernetes(t *testing.T, release string) {
 	loaded := run(t, "docker", "load", "-i", images[0])
 	id := fmt.Sprintf("cairn-test-%d", os.Getpid())
 	run(t, "docker", "network", "create", id)
+	secretDir := writeRootSecret(t)
 	var pods []*pod
 	t.Cleanup(func() {
 		for _, p := range pods {
@@ -190,7 +223,7 @@ func kubernetes(t *testing.T, release string) {
 		}
 		for i := range set.Spec.Replicas {
 			name := fmt.Sprintf("%s-%d", set.Metadata.Name, i)
-			pods = append(pods, &pod{t: t, set: set, configMaps: configMaps, name: name, zone: fmt.Sprintf("zone-%d", len(pods)%3), network: id, run: id})
+			pods = append(pods, &pod{t: t, set: set, configMaps: configMaps, secretDir: secretDir, name: name, zone: fmt.Sprintf("zone-%d", len(pods)%3), network: id, run: id})
 		}
 	}
 	if len(pods) != 6 {
