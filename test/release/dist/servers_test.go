@@ -44,7 +44,7 @@ func TestDocsServerCommandsWork(t *testing.T) {
 					continue
 				}
 				t.Log(line)
-				m.sh("cd $(mktemp -d)\n" + untilReady("cairn", line) + stopServer)
+				m.sh("cd $(mktemp -d)\n" + applyExample(t) + untilReady("cairn", line) + stopServer)
 			}
 		}
 		m.sh("cd $(mktemp -d)\n" + untilReady("cairn", strings.Replace(inline(t, "cluster.md", "cairn dev --simulate"), "FILE", "rules.json", 1)) + stopServer)
@@ -63,6 +63,16 @@ func TestDocsServerCommandsWork(t *testing.T) {
 	t.Run("image", func(t *testing.T) { runDocsImageCommands(t, release) })
 	t.Run("sentences", func(t *testing.T) { sentences(t, unpacked(t, "own"), release, next) })
 	t.Run("dnf", func(t *testing.T) { dnf(t, network, release) })
+}
+
+// applyExample returns a script that saves the file with which apply.md begins, and sets its variable.
+func applyExample(t *testing.T) string {
+	t.Helper()
+	m := regexp.MustCompile("(?s)```yaml\n(.*?)```\\s*```sh\n(export .*?\n)").FindStringSubmatch(read(t, testkit.RepoPath("docs/apply.md")))
+	if m == nil {
+		t.Fatal("want docs/apply.md to show a file, and then the export of its variable")
+	}
+	return "cat >store.yaml <<'END'\n" + m[1] + "END\n" + m[2]
 }
 
 // dnf installs the package of the Fedora family with Debian's dnf. The database of rpm knows nothing of Debian's
