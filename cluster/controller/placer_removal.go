@@ -131,13 +131,16 @@ func retired(t *cluster.Topology, id storage.DriveID) bool {
 const giveUpRounds = 20
 
 // GiveUp ends the wait for a drive or node that is being removed and is permanently lost. It gives up the data that
-// existed only there. Errors: Conflict if it is not being removed or not down; Unavailable while some of its metadata
-// replicas have not been replaced yet.
+// existed only there, and succeeds if the removal is already complete. Errors: Conflict if it is not being removed or
+// not down; Unavailable while some of its metadata replicas have not been replaced yet.
 func (pl *placer) GiveUp(ctx context.Context, who plan.Removal) error {
 	for range giveUpRounds {
 		t, err := pl.view.readTopology(ctx)
 		if err != nil {
 			return err
+		}
+		if retired(t, who.Drive) || t.Nodes[who.Node].State == cluster.NodeRemoved {
+			return nil // removalLoop can finish as soon as a round has given up the last position
 		}
 		all := plan.Removals(t)
 		i := slices.IndexFunc(all, func(l plan.Removal) bool { return l.Name == who.Name })

@@ -197,6 +197,9 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 		return ""
 	})
 	n.eventually("it leaves", func() string { return n.gone(id) })
+	if err := n.ctl.GiveUp(t.Context(), who); err != nil { // like a round that the end of the removal has overtaken
+		t.Errorf("want GiveUp to succeed once the drive has left, got %v", err)
+	}
 	n.writable()
 }
 
