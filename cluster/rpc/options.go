@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"net"
 	"time"
 
@@ -41,6 +42,17 @@ func DialOptions() []grpc.DialOption {
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithChainUnaryInterceptor(clientUnaryErrors),
-		grpc.WithChainStreamInterceptor(clientStreamErrors),
+		grpc.WithChainStreamInterceptor(clientStreamErrors, disableStreamReplay),
 	}
+}
+
+// disableStreamReplay turns off the transparent retry, which WithDisableRetry leaves on, for streams on which the
+// caller keeps sending. gRPC would hold the stream's mutex while it reconnects, and so block the other direction. The
+// callers reopen their streams themselves.
+func disableStreamReplay(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	s, err := open(ctx, desc, cc, method, opts...)
+	if err == nil && desc.ClientStreams {
+		s.Context() // documented to disable all later retries
+	}
+	return s, err
 }
