@@ -62,7 +62,8 @@ func TestSoakLosesNothingAndLeaksNothing(t *testing.T) {
 		x.disrupt(faults[done%len(faults)])
 	}
 	stop()
-	baseline := x.measureBaseline(min(length/30, idleRelease))
+	rest := min(length/30, idleRelease)
+	baseline := x.measureBaseline(rest)
 
 	stop = x.startClients()
 	for ; done < len(faults) || time.Since(x.began) < length; done++ {
@@ -72,6 +73,7 @@ func TestSoakLosesNothingAndLeaksNothing(t *testing.T) {
 	x.checkAfterFaults()
 	x.checkRestic()
 	x.checkVersionsAndEvents()
+	time.Sleep(rest) // as before the baseline
 	x.checkGrowth(baseline)
 }
 

@@ -182,6 +182,14 @@ func (x *soak) checkGrowth(baseline footprint) {
 			x.t.Error(err)
 		}
 	}
+	for _, m := range x.stable { // first, because cairn verify opens files and connections
+		eventually(func() error {
+			if got := x.measureNode(m, "end"); got.exceeds(baseline.nodes[m]) {
+				return fmt.Errorf("%s has grown to %v; want about %v", m.name, got, baseline.nodes[m])
+			}
+			return nil
+		})
+	}
 	eventually(func() error {
 		most := baseline.unreferenced + shardsPerWrite + shardsPerKill*int64(x.kills-baseline.kills)
 		if got := x.countUnreferenced("end"); got > most {
@@ -190,14 +198,6 @@ func (x *soak) checkGrowth(baseline footprint) {
 		return nil
 	})
 	eventually(x.checkReclaimed)
-	for _, m := range x.stable {
-		eventually(func() error {
-			if got := x.measureNode(m, "end"); got.exceeds(baseline.nodes[m]) {
-				return fmt.Errorf("%s has grown to %v; want about %v", m.name, got, baseline.nodes[m])
-			}
-			return nil
-		})
-	}
 }
 
 // checkReclaimed checks the space of removed shards. Holes free only whole blocks, and the rest grows by design until
