@@ -45,8 +45,9 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 type authenticatingKey struct{}
 
 // Authenticating marks reads whose dst authenticates every byte before it uses it. They skip the checksums of most
-// shards after the first stripe. If dst finds wrong bytes, the caller must read them again without the mark: only
-// then is the corrupt shard found, reported and replaced by others.
+// data shards after the first stripe. If dst finds wrong bytes, the caller must read them again without the mark: only
+// then is the corrupt shard found, reported and replaced by others. Parity is always verified, because the second read
+// may not need it.
 func Authenticating(ctx context.Context) context.Context {
 	return context.WithValue(ctx, authenticatingKey{}, true)
 }
@@ -103,7 +104,7 @@ type piece struct {
 	chunk    *readChunk
 	stripe   int
 	from, to int
-	// unverified means that its shards may be read without verifying their checksums.
+	// unverified means that its data shards may be read without verifying their checksums.
 	unverified bool
 	ahead      int // see storage.WithReadAhead
 }
@@ -431,7 +432,7 @@ func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte
 	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(pc.stripe), Index: uint8(i)}
 	now, before := placement.DriveAt(&c.group.pg, i)
 	if before.IsZero() || before == now {
-		if pc.unverified && r.lane < background {
+		if pc.unverified && i < int(c.layout.Scheme.K) && r.lane < background {
 			if store, ok := r.plane.cfg.Store(now).(storage.UnverifiedReader); ok {
 				return store.ReadUnverified(ctx, id, off, mem)
 			}

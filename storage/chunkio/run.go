@@ -65,7 +65,7 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
 	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
-	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating)
+	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating && w.index < int(l.Scheme.K))
 	if next == nil {
 		return nil
 	}

@@ -6,8 +6,11 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"cairn/storage"
+	"cairn/storage/errs"
+	"cairn/test/testkit/bubble"
 )
 
 // unverifying counts the reads that skip checksums.
@@ -48,15 +51,35 @@ func TestUnverifiedReadsNeedAClientThatAuthenticates(t *testing.T) {
 	}
 }
 
-func TestAuthenticatedReadsSkipTheChecksumsOfParity(t *testing.T) {
-	var reads atomic.Int64
-	c := newCluster(t, []int{2, 2, 2}, standard, withConfig(func(cfg *Config) {
-		store := cfg.Store
-		cfg.Store = func(id storage.DriveID) storage.ShardStore { return unverifying{store(id), &reads} }
-	}))
-	refs := c.mustWrite(randomBytes(rand.New(rand.NewPCG(5, 5)), 3<<20))
-	c.recordDown(c.holder(refs[0], 0).id)
-	if err := c.plane.Read(Authenticating(t.Context()), io.Discard, testOwner, refs, 0, 3<<20); err != nil || reads.Load() < 6 {
-		t.Errorf("the read returns %v after %d shards without checksums, want three for each later stripe", err, reads.Load())
+// corruptParity has damaged parity shards in the second stripe, which only a read with checksums notices.
+type corruptParity struct{ storage.ShardStore }
+
+func (c corruptParity) ReadAt(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	if id.Stripe == 1 && id.Index >= 3 {
+		return errs.New(errs.Corrupt, "read", "", "the checksum is wrong")
 	}
+	return c.ShardStore.ReadAt(ctx, id, off, p)
+}
+
+func (c corruptParity) ReadUnverified(ctx context.Context, id storage.ShardID, off int, p []byte) error {
+	return c.ShardStore.ReadAt(ctx, id, off, p)
+}
+
+func TestAuthenticatedReadReportsCorruptParity(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		distances := map[storage.DriveID]int{}
+		c := newCluster(t, []int{2, 2, 2}, standard, withClock, withConfig(func(cfg *Config) {
+			store := cfg.Store
+			cfg.Store = func(id storage.DriveID) storage.ShardStore { return corruptParity{store(id)} }
+			cfg.Distance = func(id storage.DriveID) int { return distances[id] }
+		}))
+		refs := c.mustWrite(randomBytes(rand.New(rand.NewPCG(5, 5)), 3<<20))
+		synctest.Wait()
+		distances[c.holder(refs[0], 1).id] = otherZone // so that parity replaces it
+		err := c.plane.Read(Authenticating(t.Context()), io.Discard, testOwner, refs, 0, 3<<20)
+		synctest.Wait()
+		if err != nil || len(c.bad.shards) == 0 {
+			t.Errorf("want the read to succeed and report the parity, got %v and %d reports", err, len(c.bad.shards))
+		}
+	})
 }
