@@ -142,20 +142,37 @@ func (pl *placer) GiveUp(ctx context.Context, who plan.Removal) error {
 		if retired(t, who.Drive) || t.Nodes[who.Node].State == cluster.NodeRemoved {
 			return nil // removalLoop can finish as soon as a round has given up the last position
 		}
-		all := plan.Removals(t)
-		i := slices.IndexFunc(all, func(l plan.Removal) bool { return l.Name == who.Name })
-		if i < 0 || slices.ContainsFunc(all[i].Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }) || who.Drive.IsZero() && t.Nodes[who.Node].State != cluster.NodeDown {
-			return errs.Newf(errs.Conflict, "leave", "", "%s is not down, or is not being removed: cairn can move its data, so nothing needs to be given up", who.Name)
+		l, err := lostRemoval(t, who)
+		if err != nil {
+			return err
 		}
-		again, err := pl.giveUpPositions(ctx, t, &all[i], slices.Collect(maps.Keys(t.PGs)))
+		again, err := pl.giveUpPositions(ctx, t, &l, slices.Collect(maps.Keys(t.PGs)))
 		if err != nil {
 			return err
 		}
 		if !again {
-			return pl.giveUpRest(ctx, t, &all[i])
+			return pl.giveUpRest(ctx, t, &l)
 		}
 	}
 	return errs.New(errs.Unavailable, "leave", "", "placement groups keep changing: try again")
+}
+
+// lostRemoval returns the current state of who, or Conflict if its data must not be given up.
+func lostRemoval(t *cluster.Topology, who plan.Removal) (plan.Removal, error) {
+	leaving, up := t.Drives[who.Drive].Leaving, false
+	advice := "so cairn can move its data"
+	if who.Drive.IsZero() {
+		who = plan.NodeRemoval(t, who.Node)
+		leaving, up = t.Nodes[who.Node].Leaving, t.Nodes[who.Node].State != cluster.NodeDown
+		advice += ". If one of its drives is permanently lost, run 'cairn drive retire' for it, and then again with --lost"
+	}
+	switch {
+	case up || slices.ContainsFunc(who.Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }):
+		return who, errs.Newf(errs.Conflict, "leave", "", "%s is not down, %s", who.Name, advice)
+	case !leaving:
+		return who, errs.Newf(errs.Conflict, "leave", "", "%s is not being removed. Run the command without --lost first", who.Name)
+	}
+	return who, nil
 }
 
 // giveUpRest removes a drive or node whose positions no other drive can take. They stay vacant until one can, and the

@@ -158,7 +158,9 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 	n := newNode(t, 3, 2, 2).mustStart()
 	defer n.stop()
 	id := n.drive(1).ID
-	who := plan.DriveRemoval(n.drive(1))
+	named := n.drive(1)
+	named.Path = n.path(1) // as status shows it; the topology has it relative to the data directory
+	who := plan.DriveRemoval(named)
 	refused := func(when string) {
 		t.Helper()
 		if err := n.ctl.GiveUp(t.Context(), who); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "is not down") {

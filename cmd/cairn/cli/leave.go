@@ -92,7 +92,7 @@ func (l *leaveFlags) run(ctx context.Context, d Deps, who status.RemovalTarget, 
 		told = "nothing was changed: to start, run the same command without --plan"
 	case l.Lost:
 		_, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Lost: true})
-		told = fmt.Sprintf("gave up data that existed only on %s; 'cairn status' shows what is left", name)
+		told = fmt.Sprintf("gave up any data that existed only on %s; 'cairn status' shows what is left", name)
 	default:
 		plan, err = client.Remove(ctx, admin.RemovalRequest{Target: who, Leaving: !l.Stay, Force: l.Force})
 		told = fmt.Sprintf("removing %s; 'cairn status' shows the progress", name)
