@@ -51,6 +51,7 @@ const (
 	WrongQuota        Check = "wrong-quota"       // a quota rejects a write that fits, or admits one that does not
 	UpgradeOutage     Check = "upgrade-outage"    // clients notice a rolling restart
 	RemovalOutage     Check = "removal-outage"    // an accepted removal stops a store that served
+	WrongGiveUp       Check = "wrong-give-up"     // --lost gives up a drive that works or stays, or refuses a dead one that retires
 	HeldDriveUsed     Check = "held-drive-used"   // a drive that waits for a confirmation has metadata
 	ZoneOutage        Check = "zone-outage"       // the fault of one zone stops requests in another one
 	FarLeader         Check = "far-leader"        // a range stays with a leader that is far from its clients and its majority

@@ -38,6 +38,9 @@ func roundsHistory(seed uint64) Script {
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
 	}
+	if l := layouts()[layout]; l.cluster && l.drives > 1 {
+		add("give-up-drive")
+	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
 		add("give-up-primary exact-requests recover-snapshot")
 	}

@@ -272,6 +272,7 @@ func roundOperations() []operation {
 		{name: "delete-during-download", feature: singleFaults, run: deleteDuringDownload},
 		{name: "race-transition", feature: singleFaults, run: raceTransition},
 		{name: "destroy-drives", feature: singleFaults, run: destroyDrives},
+		{name: "give-up-drive", feature: singleFaults, run: giveUpDrive},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "rot-metadata", feature: singleFaults, run: rotMetadata},
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},

@@ -52,6 +52,35 @@ func retireDrive(c *call) error {
 	return err
 }
 
+// giveUpDrive destroys a drive whose loss the store has promised to survive, and removes it with --lost. That must cost
+// no data, and must be refused until the drive is both down and retiring.
+func giveUpDrive(c *call) error {
+	s := c.site
+	d, ok := c.pickDrive()
+	if !ok || len(d.machine.drives) < 2 || !s.calm() || !s.allowDamage(d) {
+		return errSkip
+	}
+	giveUp := func() error { return c.do("drive retire", d.argument(), "--lost") }
+	if giveUp() == nil {
+		c.refute(WrongGiveUp, "--lost has given up %s, which works", d.argument())
+	}
+	d.destroy()
+	time.Sleep(takeoverTime)
+	if giveUp() == nil {
+		c.refute(WrongGiveUp, "--lost has given up %s, which is not being removed", d.argument())
+	}
+	s.reshape()
+	err := c.do("drive retire", d.argument())
+	if d.retiring = err == nil; !d.retiring {
+		return err
+	}
+	c.count(WrongGiveUp)
+	if !eventually(repairTimeout, func() bool { err = giveUp(); return err == nil }) {
+		c.refute(WrongGiveUp, "want --lost to give up the dead drive %s, got %v", d.argument(), err)
+	}
+	return err
+}
+
 // servesWithoutOneDrive reports whether an unplugged drive is the only trouble of a site, and the site serves.
 func (s *site) servesWithoutOneDrive() bool {
 	troubled := filter(s.drives(), func(d *disk) bool { return !d.present() || len(d.faults) > 0 })
