@@ -468,5 +468,5 @@ func (ld *localDrives) abandonAll(text string) {
 
 // retiredText is for people who have a retired drive configured.
 func retiredText(id storage.DriveID) string {
-	return fmt.Sprintf("drive %s was retired, and nothing that is stored needs it: take it out of the configuration. Its directory may be emptied", id.Short())
+	return fmt.Sprintf("drive %s was retired: take it out of the configuration. %s", id.Short(), keepRemovedData)
 }

@@ -164,7 +164,7 @@ func (ms *membership) Member(id cluster.NodeID) error {
 	// One that this node does not know yet may have joined a moment ago.
 	if n, ok := t.Nodes[id]; ok && n.State == cluster.NodeRemoved {
 		op := fmt.Sprintf(removalOpFormat, cluster.EraOf(t.Version))
-		return errs.Newf(errs.Foreign, op, string(id), "node %s was removed from this cluster: empty its data directory and its drives and let it join again", id)
+		return removedNodeError(op, string(id))
 	}
 	return nil
 }

@@ -108,7 +108,7 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 			}
 			_, err := pl.view.propose(ctx, l.FinalCommand(idle, false))
 			if err == nil {
-				pl.log.Info("removal complete, no data remains", "who", l.Name)
+				pl.log.Info("removal complete", "who", l.Name)
 				pl.logOnce("leave "+l.Name, slog.LevelInfo, "")
 				pl.drives.refresh(ctx)
 				continue
@@ -125,6 +125,15 @@ func (pl *placer) advanceRemovals(ctx context.Context, t *cluster.Topology, all 
 func retired(t *cluster.Topology, id storage.DriveID) bool {
 	d := t.Drives[id]
 	return d.State == cluster.DriveRemoved && d.Leaving
+}
+
+// keepRemovedData is the advice for removed drives and nodes. The topology does not record whether their data was moved
+// or given up.
+const keepRemovedData = "Keep its data until 'cairn verify' passes, because 'cairn salvage' may recover objects that --lost has given up"
+
+// removedNodeError tells a node that it was removed.
+func removedNodeError(op, node string) error {
+	return errs.Newf(errs.Foreign, op, node, "node %s was removed from this cluster. %s. Then empty its data directory and its drives, and let it join again", node, keepRemovedData)
 }
 
 // giveUpRounds limits how often GiveUp rereads groups that changed concurrently.

@@ -202,6 +202,12 @@ func TestLostDriveIsGivenUp(t *testing.T) {
 	if err := n.ctl.GiveUp(t.Context(), who); err != nil { // like a round that the end of the removal has overtaken
 		t.Errorf("want GiveUp to succeed once the drive has left, got %v", err)
 	}
+	n.eventually("status advises keeping its data", func() string {
+		if s := n.ctl.DriveStatus()[0]; !strings.Contains(s.Trouble, "Keep its data until 'cairn verify' passes") {
+			return fmt.Sprintf("%+v", s)
+		}
+		return ""
+	})
 	n.writable()
 }
 

@@ -177,7 +177,7 @@ func (ss *sessions) nodeRow(ctx context.Context, node string) (row *metapb.SysNo
 func (ss *sessions) checkSession(ctx context.Context, row *metapb.SysNode, h *nodepb.Hello) error {
 	switch {
 	case row.State == uint32(cluster.NodeRemoved):
-		return errs.Newf(errs.Foreign, "session", h.Node, "node %s was removed from this cluster: empty its data directory and its drives and let it join again", h.Node)
+		return removedNodeError("session", h.Node)
 	case len(row.Incarnation) == 0 || bytes.Equal(row.Incarnation, h.Incarnation) || row.State != uint32(cluster.NodeActive):
 		return nil
 	}
