@@ -107,7 +107,7 @@ func (h *histories) updateHold(change func()) {
 	case !h.announced:
 		why = startHoldReason
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
-		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed, empty it, and let it join again"
+		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed and 'cairn verify' passes there, empty it, and let it join again"
 	}
 	h.cfg.Groups.HoldWrites(why)
 }

@@ -233,22 +233,13 @@ func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.
 	}
 }
 
-// giveUpPositions gives one position of each of these groups to another drive without asking the one before. again:
-// there may be more.
+// giveUpPositions takes the drives of l out of one position in each of these groups. again means that there may be
+// more.
 func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *plan.Removal, pgs []storage.PGID) (again bool, err error) {
-	mine := l.Drives
 	for _, id := range pgs {
 		pg := t.PGs[id]
-		for i, id := range pg.Drives {
-			to, before := plan.Position{Drive: id, Since: 1}, pg.Previous[i]
-			if slices.Contains(mine, id) {
-				to.Drive = plan.ReplacementDrive(t, &pg, i).ID
-				if to.Drive.IsZero() && !before.IsZero() && !slices.Contains(mine, before) && t.Drives[before].State != cluster.DriveRemoved {
-					to = plan.Position{Drive: before, Since: 2} // back to its previous drive, which lacks the newer data
-				}
-			} else if !slices.Contains(mine, before) {
-				continue
-			}
+		for i := range pg.Drives {
+			to := plan.WithoutLost(t, &pg, i, l.Drives)
 			if to.Drive.IsZero() {
 				continue
 			}

@@ -212,6 +212,26 @@ func Relocate(t *cluster.Topology, pg *cluster.PG, i int) (to Position, why Obst
 	return to, NoObstacle
 }
 
+// WithoutLost returns the state of position i after some drives are given up. It keeps every other drive that may have
+// shards of the position. Its Drive is zero if the position has no lost drive, or if no drive can take it.
+func WithoutLost(t *cluster.Topology, pg *cluster.PG, i int, lost []storage.DriveID) Position {
+	now, before := pg.Drives[i], pg.Previous[i]
+	if !slices.Contains(lost, now) {
+		if slices.Contains(lost, before) {
+			return Position{Drive: now, Since: 1}
+		}
+		return Position{}
+	}
+	switch next := ReplacementDrive(t, pg, i).ID; {
+	case before.IsZero() || slices.Contains(lost, before) || t.Drives[before].State == cluster.DriveRemoved || next == before:
+		return Position{Drive: next, Since: 1}
+	case next.IsZero():
+		return Position{Drive: before, Since: 2} // it lacks the newer data
+	default:
+		return Position{Drive: next, Before: before, Since: max(pg.DirtySince[i], 2)} // as in Relocate
+	}
+}
+
 // Remains counts what is left on drives that are being removed.
 type Remains struct {
 	Moving        int // positions in placement groups that are being moved
