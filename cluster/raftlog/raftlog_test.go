@@ -373,11 +373,11 @@ func TestFailure(t *testing.T) {
 				_ = v.SetUint64([]byte("CurrentTerm"), 9)
 				done <- "SetUint64"
 			}()
+			v.mu.Lock()
+			v.mu.ring[3] = nil
+			v.mu.Unlock()
 			go func() {
 				var l raft.Log
-				v.mu.Lock()
-				v.mu.ring[3] = nil
-				v.mu.Unlock()
 				if err := v.GetLog(3, &l); err != nil {
 					t.Error(err)
 				}
