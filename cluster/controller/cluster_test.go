@@ -970,11 +970,6 @@ func TestNodeLeaves(t *testing.T) {
 			}
 			return "nothing is said"
 		})
-		time.Sleep(5 * time.Second) // until b1 knows
-		path := m.n("b1").p.ctl.DriveStatus()[0].Path
-		if _, err := ctl.ReplaceDrive(t.Context(), "b1", path, true); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "leave b1 --cancel") {
-			t.Errorf("want a leaving node to refuse a new drive, got %v", err)
-		}
 		if err := ctl.Leave(t.Context(), "b1", false); err != nil {
 			t.Fatal(err)
 		}

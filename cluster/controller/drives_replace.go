@@ -95,9 +95,6 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 	bad := func(kind errs.Kind, format string, args ...any) (string, error) {
 		return "", errs.Newf(kind, "replace", s.Path, format, args...)
 	}
-	if node := w.cfg.Node; w.view.Topology().Nodes[node].Leaving {
-		return bad(errs.Conflict, "node %s is leaving the cluster, so it gets no new drive. To keep the node, run 'cairn cluster leave %[1]s --cancel'", node)
-	}
 	w.mu.Lock()
 	d := s.drv
 	w.mu.Unlock()
@@ -120,6 +117,9 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 	t, err := w.view.readTopology(ctx)
 	if err != nil {
 		return "", err
+	}
+	if node := w.cfg.Node; t.Nodes[node].Leaving {
+		return bad(errs.Conflict, "node %s is leaving the cluster, so it gets no new drive. To keep the node, run 'cairn cluster leave %[1]s --cancel'", node)
 	}
 	old, replaces := w.drives.recordedDrive(t, s)
 	if replaces && old.State != cluster.DriveDown {

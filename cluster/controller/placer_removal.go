@@ -236,11 +236,16 @@ func (pl *placer) giveUpEmpty(ctx context.Context, t *cluster.Topology, l *plan.
 // giveUpPositions takes the drives of l out of one position in each of these groups. again means that there may be
 // more.
 func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *plan.Removal, pgs []storage.PGID) (again bool, err error) {
+	var blocked error
 	for _, id := range pgs {
 		pg := t.PGs[id]
 		for i := range pg.Drives {
 			to := plan.WithoutLost(t, &pg, i, l.Drives)
 			if to.Drive.IsZero() {
+				continue
+			}
+			if to.Drive == pg.Previous[i] && (plan.IsLeaving(t, to.Drive) || slices.Contains(pg.Drives, to.Drive)) {
+				blocked = noWayBack(t, l, to.Drive)
 				continue
 			}
 			op := moveOp(&pg, i, to)
@@ -252,5 +257,19 @@ func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *p
 			break
 		}
 	}
-	return again, nil
+	if again {
+		return true, nil
+	}
+	return false, blocked
+}
+
+// noWayBack explains that a move to a lost drive can neither continue nor return to its source. Leaving the position
+// vacant would give up the source's shards too.
+func noWayBack(t *cluster.Topology, lost *plan.Removal, source storage.DriveID) error {
+	from := plan.DriveRemoval(t.Drives[source])
+	advice := "Add a drive in zone " + string(from.Zone)
+	if plan.IsLeaving(t, source) {
+		advice += ", or cancel the removal of that source"
+	}
+	return errs.Newf(errs.Conflict, "leave", "", "%s was receiving data from %s, and no other drive can take it. %s. Then repeat the command", lost.Name, from.Name, advice)
 }

@@ -14,6 +14,8 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
 )
 
 // gone says why a drive has not left. What was moved counts as filled.
@@ -245,4 +247,63 @@ func TestLostDriveIsBack(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestGivingUpTheOnlyTargetOfAMoveWaitsUntilItsSourceStays(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, 3, 2, 2).mustStart()
+	defer n.stop()
+	source, target := n.drive(1), n.drive(2)
+	testkit.Must(t, n.ctl.RetireDrive(t.Context(), source.ID, true))
+	var group storage.PGID
+	n.eventually("a position moves to its only possible target", func() string {
+		top := n.ctl.Topology()
+		for _, pg := range top.PGs {
+			if i := slices.Index(pg.Previous, source.ID); i >= 0 && pg.Drives[i] == target.ID && plan.ReplacementDrive(top, &pg, i).ID.IsZero() {
+				group = pg.ID
+				return ""
+			}
+		}
+		return "none does"
+	})
+	testkit.Must(t, n.fs.RemoveTree(n.path(2)))
+	n.eventually("the target is down", func() string {
+		if plan.IsUp(n.ctl.Topology(), target.ID) {
+			return "it is up"
+		}
+		return ""
+	})
+	testkit.Must(t, n.ctl.RetireDrive(t.Context(), target.ID, true))
+	if err := n.ctl.GiveUp(t.Context(), plan.DriveRemoval(target)); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "cancel the removal") {
+		t.Fatalf("want the advice to cancel the removal of the source, got %v", err)
+	}
+	testkit.Must(t, n.ctl.RetireDrive(t.Context(), source.ID, false))
+	n.eventually("the target is given up", func() string {
+		if err := n.ctl.GiveUp(t.Context(), plan.DriveRemoval(target)); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	top, err := n.ctl.readTopology(t.Context())
+	testkit.Must(t, err)
+	pg := top.PGs[group]
+	if all := slices.Concat(pg.Drives, pg.Previous); !slices.Contains(all, source.ID) || slices.Contains(all, target.ID) {
+		t.Errorf("want the group to keep %v and drop %v, got %+v", source.ID, target.ID, pg)
+	}
+}
+
+func TestLeavingNodeRefusesToReplaceADrive(t *testing.T) {
+	bubble.TestWithFailedDrive(t, func(t *testing.T) {
+		m := newMesh(t)
+		defer m.stopAll()
+		m.up("a1", "a2", "b1", "b2", "c1", "c2")
+		m.within(2*time.Minute, "six nodes", func() string { return m.settled(5, 2) })
+		ctl, path := m.n("a1").p.ctl, m.n("b1").p.ctl.DriveStatus()[0].Path
+		testkit.Must(t, m.n("b1").fs.RemoveTree(path))
+		time.Sleep(30 * time.Second) // until the drive is down
+		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
+		if _, err := ctl.ReplaceDrive(t.Context(), "b1", path, true); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "leave b1 --cancel") {
+			t.Errorf("want the advice to cancel the removal, got %v", err)
+		}
+	})
 }
