@@ -70,7 +70,8 @@ type Engine struct {
 	pacer  *pacer
 	onFail func(error)
 
-	compactionFailed atomic.Bool // the next background error is that of a compaction
+	compactionFailed atomic.Bool            // the next background error is that of a compaction
+	resumePacer      atomic.Pointer[func()] // set during a write stall
 
 	once   sync.Once
 	failed chan struct{} // closed when failed
@@ -170,6 +171,8 @@ func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {
 		Logger:                      lg,
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,
+			WriteStallBegin: func(pebble.WriteStallBeginInfo) { e.beginWriteStall() },
+			WriteStallEnd:   e.endWriteStall,
 			CompactionEnd:   func(i pebble.CompactionInfo) { e.compactionFailed.Store(i.Err != nil) },
 			DataCorruption:  func(i pebble.DataCorruptionInfo) { e.Fail(fmt.Errorf("corrupt: %s: %w", i.Path, i.Details)) },
 		},
@@ -241,6 +244,7 @@ func (e *Engine) Fail(err error) {
 		e.fs.releaseLocks()
 		e.sched.abandon()
 		e.pacer.add(e, 0) // forgets its tables
+		e.endWriteStall()
 		if e.onFail != nil {
 			go e.onFail(err)
 		}

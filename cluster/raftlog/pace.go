@@ -85,3 +85,19 @@ func (p *pacer) suspend() (resume func()) {
 		p.waiters--
 	}
 }
+
+// beginWriteStall suspends the pauses while Pebble blocks all writes until a flush or compaction ends. An engine has at
+// most one stall at a time, and that of a failed engine never ends.
+func (e *Engine) beginWriteStall() {
+	resume := e.pacer.suspend()
+	e.resumePacer.Store(&resume)
+	if e.Err() != nil {
+		e.endWriteStall()
+	}
+}
+
+func (e *Engine) endWriteStall() {
+	if resume := e.resumePacer.Swap(nil); resume != nil {
+		(*resume)()
+	}
+}

@@ -95,8 +95,9 @@ func TestPacerForgetsFailedEngine(t *testing.T) {
 	if _, err := e.fs.Create("db/999999.sst", vfs.WriteCategoryUnspecified); err != nil || len(e.pacer.tables) != 1 {
 		t.Fatalf("%d engines write tables, %v", len(e.pacer.tables), err)
 	}
-	if e.Fail(errors.New("broken")); len(e.pacer.tables) != 0 {
-		t.Error("the table of a failed engine still counts")
+	e.beginWriteStall()
+	if e.Fail(errors.New("broken")); len(e.pacer.tables) != 0 || e.pacer.waiters != 0 {
+		t.Error("the table or the stalled write of a failed engine still counts")
 	}
 }
 
@@ -116,6 +117,29 @@ func TestNothingPausesWhileACallerWaitsForAFlush(t *testing.T) {
 		})
 		if took := time.Since(began); err != nil || took != 0 {
 			t.Errorf("the flush has returned %v after %v, want the running pause to end and no new one", err, took)
+		}
+		if e.pacer.pause(); time.Since(began) != tablePause {
+			t.Errorf("afterwards, a pause takes %v, want %v", time.Since(began), tablePause)
+		}
+	})
+}
+
+func TestStalledWritesWaitForNoPause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		e, err := OpenEngine(EngineOptions{FS: vfs.NewMem(), Dir: "db", DisableWAL: true, MemTableBytes: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer e.Close()
+		e.pacer.budget = pauseBudgetMax
+		began := time.Now()
+		for row := range 5000 {
+			if err := e.DB().Set(fmt.Appendf(nil, "%08d", row), make([]byte, 1000), pebble.NoSync); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took != 0 {
+			t.Errorf("want writes that fill the memtables to wait for no pause, but they took %v", took)
 		}
 		if e.pacer.pause(); time.Since(began) != tablePause {
 			t.Errorf("afterwards, a pause takes %v, want %v", time.Since(began), tablePause)
