@@ -56,7 +56,7 @@ type advised struct {
 	fails bool                // the recommended command reports the problem with its exit code
 	from  string              // a part of the text in the source, unless that is in the table of conditions
 	says  string              // a part of the text that first or last follows
-	other string              // a command that the text recommends for another state
+	other []string            // commands that the text recommends for another state
 	words bool                // it recommends no command: last does what it says
 	first func(*advisedStore) // does what the text asks for before the command
 	last  func(*advisedStore) // does what it asks for afterwards
@@ -405,7 +405,7 @@ func advisedStates() []advised {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c", "/mnt/d"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
 			}
-		}, id: "layout-held", from: "shows the change, and", other: "cairn protect auto --plan", cause: func(s *advisedStore) {
+		}, id: "layout-held", from: "shows the change, and", other: []string{"cairn protect auto --plan"}, cause: func(s *advisedStore) {
 			s.halt()
 			s.setting("drives", "[{path: /mnt/a}, {path: /mnt/b}, {path: /mnt/c}, {path: /mnt/d, zone: b}]")
 			s.start()
@@ -428,7 +428,7 @@ func advisedStates() []advised {
 			for _, dir := range []string{"/mnt/a", "/mnt/b", "/mnt/c"} {
 				m.must(m.fs.MkdirAll(dir, 0o755))
 			}
-		}, id: "drive-retired:/mnt/c", words: true, other: "cairn drive replace node-1:/mnt/c", cause: func(s *advisedStore) { s.do("cairn drive retire /mnt/c") }, last: func(s *advisedStore) {
+		}, id: "drive-retired:/mnt/c", from: "Keep its data until", other: []string{"cairn drive replace node-1:/mnt/c", "cairn salvage"}, cause: func(s *advisedStore) { s.do("cairn drive retire /mnt/c") }, last: func(s *advisedStore) {
 			s.halt()
 			s.setting("drives", "[{path: /mnt/a, zone: a}, {path: /mnt/b, zone: a}]")
 			s.start()
@@ -495,7 +495,7 @@ func advisedStates() []advised {
 				return !slices.ContainsFunc(s.status().Drives, func(d status.Drive) bool { return d.Path == gone && d.State != "removed" && !d.Retired })
 			})
 		}},
-		{name: "token expired", other: "cairn cluster leave c2", nodes: []string{"a1", "b1", "c1"}, from: "Use a new join token", cause: func(s *advisedStore) {
+		{name: "token expired", other: []string{"cairn cluster leave c2"}, nodes: []string{"a1", "b1", "c1"}, from: "Use a new join token", cause: func(s *advisedStore) {
 			late := addNode(s.T, s.network, "c2")
 			s.token(late, "--valid", "1m")
 			s.nodes["c2"] = late
@@ -556,7 +556,7 @@ func advisedStates() []advised {
 			again.launch()
 			s.nodes["c2"] = again
 		}, text: func(s *advisedStore) string { return s.nodes["c2"].logged("cluster leave") }, last: func(s *advisedStore) { s.nodes["c2"].serving() }},
-		{name: "node without a token", other: "cairn cluster leave c2", from: "belongs to no cluster yet: let it join one with the token that", nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
+		{name: "node without a token", other: []string{"cairn cluster leave c2"}, from: "belongs to no cluster yet: let it join one with the token that", nodes: []string{"a1", "b1", "c1"}, cause: func(s *advisedStore) { s.nodes["c2"] = addNode(s.T, s.network, "c2") },
 			text: func(s *advisedStore) string { return s.nodes["c2"].refusal() }, last: func(s *advisedStore) {
 				s.nodes["c2"].setting("join-token", strings.TrimSpace(s.said))
 				s.nodes["c2"].start()
@@ -654,7 +654,7 @@ func (a *advised) run(t *testing.T) {
 	} else {
 		said = a.text(s)
 	}
-	commands := slices.DeleteFunc(advice(said), func(command string) bool { return command == a.other })
+	commands := slices.DeleteFunc(advice(said), func(command string) bool { return slices.Contains(a.other, command) })
 	if a.words && len(commands) > 0 || !a.words && len(commands) != 1 {
 		t.Fatalf("%d commands are recommended: %s", len(commands), said)
 	}
