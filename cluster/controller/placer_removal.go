@@ -129,7 +129,7 @@ func retired(t *cluster.Topology, id storage.DriveID) bool {
 
 // keepRemovedData is the advice for removed drives and nodes. The topology does not record whether their data was moved
 // or given up.
-const keepRemovedData = "Keep its data until 'cairn verify' passes, because 'cairn salvage' may recover objects that --lost has given up"
+const keepRemovedData = "Keep its data until 'cairn verify' passes, because 'cairn salvage list DRIVE...' may find objects that --lost has given up"
 
 // removedNodeError tells a node that it was removed.
 func removedNodeError(op, node string) error {
@@ -173,7 +173,7 @@ func lostRemoval(t *cluster.Topology, who plan.Removal) (plan.Removal, error) {
 	if who.Drive.IsZero() {
 		who = plan.NodeRemoval(t, who.Node)
 		leaving, up = t.Nodes[who.Node].Leaving, t.Nodes[who.Node].State != cluster.NodeDown
-		advice += ". If one of its drives is permanently lost, run 'cairn drive retire' for it, and then again with --lost"
+		advice += ". If one of its drives is permanently lost, run 'cairn drive retire NODE:PATH', and then again with --lost"
 	}
 	switch {
 	case up || slices.ContainsFunc(who.Drives, func(id storage.DriveID) bool { return t.Drives[id].State == cluster.DriveActive }):

@@ -30,7 +30,7 @@ func (r *run) reportChunk(ctx context.Context, c *chunk, n *named, ref *metapb.C
 		if r.cfg.InHistory != nil && r.cfg.InHistory(ctx, n.owner) {
 			about(KindLost, "%s", LostInHistory(why))
 		} else {
-			about(KindLost, "%s: put back a drive that has the others, or restore the object from a backup. Only 'cairn salvage' reads drives that --lost has given up", why)
+			about(KindLost, "%s: put back a drive that has the others, or restore the object from a backup. If --lost has given that drive up, run 'cairn salvage get --output DIR DRIVE...' with all drives", why)
 		}
 		if r.cfg.OnLost != nil {
 			r.cfg.OnLost(n.owner, ref, why)

@@ -137,9 +137,7 @@ func untold() map[string]string {
 
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
-		"reads drives that --lost has given up": "TestSalvageRecoversWhatLostHasGivenUp follows it",
-		"To keep the node, run":                 "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
-		"and then again with --lost":            "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
+		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
 

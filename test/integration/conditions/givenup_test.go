@@ -55,7 +55,7 @@ func TestSalvageRecoversWhatLostHasGivenUp(t *testing.T) {
 			m.giveUp(cluster.ShellArgument(d.Path))
 		}
 		time.Sleep(time.Minute)
-		m.says(false, "cairn verify", "'cairn salvage'")
+		m.says(false, "cairn verify", "'cairn salvage get --output DIR DRIVE...'")
 		m.halt()
 
 		_, err := vfs.Clone(m.fs, vfs.Default, filepath.Dir(lost[0].Path), "drives") // salvage reads only real files
@@ -95,7 +95,7 @@ func TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed(t *testing.T) {
 		m.says(false, "cairn drive replace "+drive, "mount a disk there")
 
 		m.do("cairn cluster leave c2")
-		m.says(false, "cairn cluster leave c2 --lost", "'cairn drive retire'")
+		m.says(false, "cairn cluster leave c2 --lost", "'cairn drive retire NODE:PATH'")
 		m.do("cairn drive retire " + drive)
 		m.giveUp(drive)
 		m.wantFilled()
