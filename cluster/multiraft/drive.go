@@ -121,6 +121,12 @@ func (h *Host) openStores(d Drive) (*driveStore, error) {
 			return err
 		})
 	}
+	select {
+	case <-ds.failed:
+		// fail has missed any store that was still being opened, and close leaves a failed drive alone.
+		ds.failStores(errs.New(errs.DriveFailed, "multiraft.open", d.Dir, "the drive failed while it was being opened"))
+	default:
+	}
 	return ds, err
 }
 
@@ -304,14 +310,7 @@ func (ds *driveStore) fail(err error) {
 		close(ds.failed)
 		err = raftlog.Classify(err)
 		ds.h.driveLogger(ds.d).Error("drive failed, stopping its metadata replicas", "dir", ds.d.Dir, "err", err)
-		ds.opening.Lock()
-		if ds.log != nil {
-			ds.log.Fail(err)
-		}
-		if ds.state != nil {
-			ds.state.Fail(err)
-		}
-		ds.opening.Unlock()
+		ds.failStores(err)
 		groups := ds.cutAll(err)
 		if ds.d.Fail != nil {
 			go ds.d.Fail(err) // it may call the host, even while the host is closing
@@ -320,6 +319,18 @@ func (ds *driveStore) fail(err error) {
 			ds.h.kick(g, true)
 		}
 	})
+}
+
+// failStores fails the stores that are open. When it returns, they have released their lock files.
+func (ds *driveStore) failStores(err error) {
+	ds.opening.Lock()
+	defer ds.opening.Unlock()
+	if ds.log != nil {
+		ds.log.Fail(err)
+	}
+	if ds.state != nil {
+		ds.state.Fail(err)
+	}
 }
 
 // cutAll cuts every replica and returns the groups that had one.

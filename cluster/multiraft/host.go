@@ -148,6 +148,7 @@ func (h *Host) AddDrive(d Drive) error {
 		select {
 		case <-old.closed:
 		case <-old.failed:
+			old.fail(nil) // only waits for the first call, which releases the lock files
 		}
 	}
 	ds, err := h.openDrive(d, dropped)

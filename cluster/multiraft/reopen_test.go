@@ -1,0 +1,41 @@
+package multiraft
+
+import (
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"cairn/storage/vfsx"
+)
+
+// Pebble reads the tables of the log in the background, so the drive can fail before its state is open.
+func TestDriveThatFailsWhileOpeningKeepsNoLock(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+	defer c.close()
+	d := c.drive(0)
+	<-c.h.DropDrive(d.ID)
+
+	logOpen, failed := make(chan struct{}), make(chan struct{})
+	reportLogOpen := sync.OnceFunc(func() { close(logOpen) })
+	d.Fail = func(error) { close(failed) }
+	c.fs.SetHook(func(op vfsx.Op, path string) error {
+		switch {
+		case op == vfsx.OpRead && strings.Contains(path, "/raftlog/") && strings.HasSuffix(path, ".sst"):
+			<-logOpen
+			return syscall.EIO
+		case strings.HasSuffix(path, "/state"):
+			reportLogOpen()
+			<-failed
+		}
+		return nil
+	})
+	if _, err := c.h.openStores(d); err != nil {
+		t.Fatal(err)
+	}
+	c.fs.SetHook(nil)
+	if err := c.h.AddDrive(c.drive(0)); err != nil {
+		t.Errorf("the drive works again and should open: %v", err)
+	}
+}
