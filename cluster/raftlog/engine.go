@@ -46,7 +46,8 @@ type EngineOptions struct {
 	FileCache     *pebble.FileCache // open files, shared between engines that share Cache; nil: one for this engine
 	Compactions   *Compactions      // shared by all engines of a process; nil: one for this engine
 	Logger        *slog.Logger      // nil discards
-	// OnFail is called at most once, in its own goroutine, when the engine fails.
+	// OnFail is called at most once, in its own goroutine, when the engine fails. It is not called if OpenEngine returns
+	// an error.
 	OnFail func(error)
 
 	idle bool // no compactions and no table statistics
@@ -69,6 +70,7 @@ type Engine struct {
 	sched  *dbCompactions
 	pacer  *pacer
 	onFail func(error)
+	opened chan bool // receives whether OpenEngine has succeeded
 
 	compactionFailed atomic.Bool            // the next background error is that of a compaction
 	resumePacer      atomic.Pointer[func()] // set during a write stall
@@ -84,7 +86,7 @@ type Engine struct {
 // start before it has succeeded. Compactions wait for their scheduler, but only an option keeps Pebble from collecting
 // the statistics of the tables that it has just flushed.
 func flushWAL(o EngineOptions) error {
-	o.idle, o.FS = true, walCheckFS{o.FS}
+	o.idle, o.FS, o.OnFail = true, walCheckFS{o.FS}, nil
 	e, err := OpenEngine(o)
 	if err != nil {
 		return err
@@ -110,7 +112,8 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if o.Compactions == nil {
 		o.Compactions = NewCompactions(1)
 	}
-	e := &Engine{dir: o.Dir, pacer: &o.Compactions.pacer, onFail: o.OnFail, failed: make(chan struct{})}
+	e := &Engine{dir: o.Dir, pacer: &o.Compactions.pacer, onFail: o.OnFail, opened: make(chan bool, 1), failed: make(chan struct{})}
+	defer func() { e.opened <- e.db != nil }()
 	e.fs = newGuardFS(o.FS, e, o.Logger)
 	e.sched = o.Compactions.forDB()
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
@@ -148,6 +151,7 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 		}
 		e.db = r.db
 	case <-e.failed:
+		e.fs.releaseLocks() // Fail may not have done so yet, and the caller may open the directory again at once
 		return nil, e.failure("raftlog.open " + o.Dir)
 	}
 	e.fs.armed.Store(true)
@@ -246,7 +250,11 @@ func (e *Engine) Fail(err error) {
 		e.pacer.add(e, 0) // forgets its tables
 		e.endWriteStall()
 		if e.onFail != nil {
-			go e.onFail(err)
+			go func() {
+				if <-e.opened {
+					e.onFail(err)
+				}
+			}()
 		}
 	})
 }

@@ -1,10 +1,12 @@
 package raftlog
 
 import (
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -106,5 +108,26 @@ func TestEngineWorksWithoutPreallocation(t *testing.T) {
 	}
 	if err := e.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// The caller may replace a store that does not open. A second report would make it give up the replacement.
+func TestFailedOpenIsReportedOnlyByItsError(t *testing.T) {
+	t.Parallel()
+	fs := vfsx.NewMem()
+	fs.SetHook(func(op vfsx.Op, path string) error {
+		if op == vfsx.OpSync && strings.Contains(path, "MANIFEST") {
+			return syscall.EIO // fatal for Pebble
+		}
+		return nil
+	})
+	reported := make(chan error, 1)
+	if _, err := OpenEngine(EngineOptions{FS: fs, Dir: "log", OnFail: func(err error) { reported <- err }}); err == nil {
+		t.Fatal("the store opened, want an error")
+	}
+	select {
+	case err := <-reported:
+		t.Errorf("OnFail got %v, want no call", err)
+	case <-time.After(100 * time.Millisecond):
 	}
 }
