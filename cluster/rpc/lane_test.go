@@ -258,9 +258,10 @@ func TestLaneRefused(t *testing.T) {
 		}
 		format = cluster.Format2
 		l := w.open(t, "echo", never)
+		synctest.Wait() // or the server may already reject the message that names the service
 		out.Store(true)
-		if l.Write(headOf(nil)) != nil || l.Flush() != nil {
-			t.Error("it can't be written to")
+		if err := errors.Join(l.Write(headOf(nil)), l.Flush()); err != nil {
+			t.Errorf("the lane should be open until the next message arrives: %v", err)
 		}
 		if _, err := l.Next(); err == nil {
 			t.Error("a node that was removed is answered")
