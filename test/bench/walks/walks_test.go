@@ -72,6 +72,8 @@ func (s *store) fill(n, size int) {
 				if err := s.bucket.Put(s.t.Context(), fmt.Sprint(i), body); err != nil {
 					s.t.Error(err)
 				}
+				// A write takes no simulated time, but scrub finds neighbors on the disk by the millisecond of their birth.
+				time.Sleep(time.Millisecond)
 			}
 		})
 	}
