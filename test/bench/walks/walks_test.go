@@ -141,6 +141,7 @@ func TestWalksScaleWithDisks(t *testing.T) {
 			seconds, share := s.measure(s.warmUp(s.scrub(behind)))
 			scrub[n] = s.heldBytes() / seconds
 			t.Logf("scrub, %d disks: %.0f MB/s in %.0f%% of their time", n, scrub[n]/1e6, 100*share)
+			s.fill(250*n, 2000) // with few objects, the disk that happens to have the most sets the rate
 			seconds, censusShare := s.measure(s.warmUp(s.census(behind)))
 			census[n] = float64(s.objects) / seconds
 			t.Logf("census, %d disks: %.0f objects/s in %.0f%% of their time", n, census[n], 100*censusShare)
