@@ -63,7 +63,7 @@ func (pr *prover) freshProof() *proof {
 	return nil
 }
 
-// ProveRecovery returns an error unless all ranges serve, except those that the last recovery may not have continued.
+// ProveRecovery returns an error unless all ranges serve, except those that the last recovery could not continue.
 // It reads from each, because the record may be older than a split whose child only lost nodes have.
 func (pr *prover) ProveRecovery(ctx context.Context) error {
 	p := &proof{recovery: pr.recovery.Load()}

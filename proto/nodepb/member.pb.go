@@ -469,8 +469,7 @@ type RecoveryStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                    // the node gives up the drives that it does not use now
 	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`             // the nodes that take part; with begin
-	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // with begin, the ranges without a majority; with end, those without a usable copy
-	End           bool                   `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // ranges of which they have no usable copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -524,13 +523,6 @@ func (x *RecoveryStep) GetUnrecovered() []uint64 {
 		return x.Unrecovered
 	}
 	return nil
-}
-
-func (x *RecoveryStep) GetEnd() bool {
-	if x != nil {
-		return x.End
-	}
-	return false
 }
 
 type RecordRecoveryResponse struct {
@@ -1775,12 +1767,11 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"in_session\x18F \x01(\bR\tinSession\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12,\n" +
-	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yieldJ\x04\b>\x10?\"v\n" +
+	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yieldJ\x04\b>\x10?\"d\n" +
 	"\fRecoveryStep\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x1c\n" +
 	"\tsurvivors\x18\x02 \x03(\tR\tsurvivors\x12 \n" +
-	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\x12\x10\n" +
-	"\x03end\x18\x04 \x01(\bR\x03end\"\x18\n" +
+	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\"\x18\n" +
 	"\x16RecordRecoveryResponse\"_\n" +
 	"\tKeyBounds\x12*\n" +
 	"\x05start\x18\x01 \x01(\v2\x14.cairn.meta.v1.PosPBR\x05start\x12&\n" +

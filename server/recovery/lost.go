@@ -49,10 +49,8 @@ func (r *assessment) respondingNodes() (names []string) {
 // keepLostOut prepares the recovery of the next group.
 func (c *Coordinator) keepLostOut(ctx context.Context, r *assessment, next cluster.GroupID, bans nodeBans) error {
 	if !r.begun {
-		// If it is interrupted, the lost nodes may bring back the remaining ranges with all their writes.
-		begin := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: groupIDs(r.plan())}
 		// The empty step finds a node that cannot take part before any other has given up a drive.
-		for _, step := range []*nodepb.RecoveryStep{{}, begin} {
+		for _, step := range []*nodepb.RecoveryStep{{}, {Begin: true, Survivors: r.respondingNodes()}} {
 			if err := c.recordStep(ctx, r, step); err != nil {
 				return err
 			}
@@ -82,26 +80,23 @@ func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans
 }
 
 // unrecovered returns the ranges of a plan if the survivors can continue none, and the operator has named all others.
-func (r *assessment) unrecovered(plan status.RecoverPlan, lost []string) []uint64 {
+func (r *assessment) unrecovered(plan status.RecoverPlan, lost []string) (ranges []uint64) {
 	if plan.Next() != nil || plan.Groups[0].ID == uint64(cluster.SystemGroup) || !r.unplaced && len(r.checkLostNames(plan.Lost, lost, false)) > 0 {
 		return nil
 	}
-	return groupIDs(plan)
-}
-
-func groupIDs(plan status.RecoverPlan) (ids []uint64) {
 	for _, g := range plan.Groups {
-		ids = append(ids, g.ID)
+		ranges = append(ranges, g.ID)
 	}
-	return ids
+	return ranges
 }
 
-// recordUnrecovered lets lost nodes and drives bring back these ranges.
+// recordUnrecovered lets lost nodes and drives bring back these ranges. It must not get a range that this recovery may
+// still continue: after a crash, the record would let their old majority replace that range and its new writes.
 func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, ranges []uint64) error {
 	if len(ranges) == 0 {
 		return nil
 	}
-	return c.recordStep(ctx, r, &nodepb.RecoveryStep{End: true, Unrecovered: ranges})
+	return c.recordStep(ctx, r, &nodepb.RecoveryStep{Unrecovered: ranges})
 }
 
 // recordStep stores a step on all survivors.

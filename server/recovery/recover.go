@@ -122,8 +122,8 @@ func (c *Coordinator) withRejected(ctx context.Context, r *assessment, plan stat
 // repeated, after an error and when everything is done. Errors: Conflict (no further group can continue, with the
 // reason), Unavailable (a group has no leader yet: the same command continues).
 //
-// A recovery that has begun does not end with its caller: after half of one, some ranges are unavailable.
-// A repetition waits for it.
+// A recovery that has begun does not end with its caller: after half of one, the lost nodes stay out, and some
+// ranges are unavailable. A repetition waits for it.
 func (c *Coordinator) Recover(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
 	for !c.running.CompareAndSwap(false, true) {
 		if !retry.Sleep(caller, 200*time.Millisecond) {
@@ -180,9 +180,6 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 func (c *Coordinator) finish(ctx context.Context, r *assessment, bans nodeBans) error {
 	if waits := r.leaderless(); waits != 0 {
 		return errs.Newf(errs.Unavailable, "recover", "", "group %d of the metadata finds no leader yet: repeat the command to continue", waits)
-	}
-	if err := c.recordStep(ctx, r, &nodepb.RecoveryStep{End: true}); err != nil {
-		return err
 	}
 	if err := c.Controller.ProveRecovery(ctx); err != nil {
 		return errs.Newf(errs.Unavailable, "recover", "", "some metadata is not available yet (%v). Repeat the command to continue", err)

@@ -20,6 +20,11 @@ func recoverOnImage(t *testing.T) *few {
 	s.mustOpen()
 	t.Cleanup(func() { s.close() })
 	s.put("before", 500)
+	s.continueOnImage()
+	return s
+}
+
+func (s *few) continueOnImage() {
 	time.Sleep(time.Minute)
 	s.close()
 	image := s.fs.KillClone()
@@ -31,7 +36,6 @@ func recoverOnImage(t *testing.T) *few {
 	s.lose(3)
 	s.recover(s.recover().Lost...)
 	s.mustOpen()
-	return s
 }
 
 func TestGivenUpDrivesRejoinOnceWithoutRejectingTheSurvivor(t *testing.T) {
@@ -99,6 +103,27 @@ func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
 		s.fs.Inject(vfsx.Fault{Path: driveDir(3) + "/recovery.json", Ops: vfsx.OpRead, Err: syscall.EIO})
 		s.lose(1)
 		s.mustOpen()
+		s.wantAll()
+	})
+}
+
+func TestDamagedRecordOfAnEarlierRecoveryKeepsAGivenUpDriveOut(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := recoverOnImage(t)
+		s.bring(2)
+		s.bring(3)
+		s.waitHealthy(3)
+		s.continueOnImage()
+		s.put("after", 500)
+		s.close()
+		s.bring(2)
+		s.bring(3)
+		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		s.mustOpen()
+		s.wantAll()
+		testkit.Must(t, s.fs.Remove(driveDir(2)+"/recovery.json"))
+		s.waitHealthy(3)
 		s.wantAll()
 	})
 }

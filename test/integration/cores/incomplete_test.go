@@ -44,6 +44,13 @@ func splitFirstRange(t *testing.T, c *netcluster.Cluster) {
 	})
 }
 
+// stopFirstRange stops the only replica of a recovered range.
+func stopFirstRange(survivor *netcluster.Node) {
+	leader, _ := coreAt(survivor).Groups.LeaderOf(cluster.FirstRange)
+	coreAt(survivor).Groups.Distrust(leader, errors.New("stopped by the test"))
+	time.Sleep(10 * time.Second) // the last proof expires
+}
+
 func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
 	for name, last := range map[string]cluster.GroupID{"system group": cluster.SystemGroup, "range": cluster.FirstRange} {
@@ -52,11 +59,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				lost, survivor := c.Nodes[:2], c.Nodes[2]
 				var w written
 				w.add(t, survivor)
-				loseAfterSnapshot(t, survivor, lost, func() {
-					if replaceReplicas(t, c, lost...); last == cluster.SystemGroup {
-						w.add(t, lost[0]) // the lost nodes bring these back, because their range is not recovered
-					}
-				})
+				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
 				fs, groups := survivor.FS(), coreAt(survivor).Groups
 				cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
 				var image vfs.FS
@@ -78,9 +81,17 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				}
 				if last == cluster.FirstRange {
 					w.add(t, survivor)
+					stopFirstRange(survivor) // it must not pass for a range that was never recovered
 				}
 				startNodes(t, lost)
-				time.Sleep(30 * time.Second)
+				if time.Sleep(time.Minute); putInline(t, lost[0]) == nil {
+					t.Error("a lost node has acknowledged a write, want it to stay out while the range is unavailable")
+				}
+				if last == cluster.SystemGroup {
+					recoverAt(t, survivor)
+				} else {
+					testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
+				}
 				wantOneHistory(t, c, w)
 			})
 		})
@@ -208,9 +219,7 @@ func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
 		testkit.Must(t, putInline(t, survivor))
 		loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
 		recoverAt(t, survivor)
-		leader, _ := coreAt(survivor).Groups.LeaderOf(cluster.FirstRange)
-		coreAt(survivor).Groups.Distrust(leader, errors.New("stopped by the test"))
-		time.Sleep(10 * time.Second) // the last proof expires
+		stopFirstRange(survivor)
 		startNodes(t, lost)
 		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
 			t.Error("a node in quarantine has acknowledged a write, want an error")
