@@ -119,7 +119,7 @@ func (w *slotWatcher) handleReplace(ctx context.Context, s *slot, r replaceReque
 		return "", err
 	}
 	if node := w.cfg.Node; t.Nodes[node].Leaving {
-		return bad(errs.Conflict, "node %s is leaving the cluster, so it gets no new drive. To keep the node, run 'cairn cluster leave %[1]s --cancel'", node)
+		return bad(errs.Conflict, nodeLeavingFormat, node)
 	}
 	old, replaces := w.drives.recordedDrive(t, s)
 	if replaces && old.State != cluster.DriveDown {

@@ -225,8 +225,14 @@ func (w *slotWatcher) mountAwaited(s *slot) bool {
 	return s.problem == "" && w.drives.reg.hasSlot(s.name)
 }
 
+const nodeLeavingFormat = "node %s is leaving the cluster, so it gets no new drive. To keep the node, run 'cairn cluster leave %[1]s --cancel'"
+
 // createDrive creates a new drive in an empty directory, in place of the one recorded there.
 func (w *slotWatcher) createDrive(s *slot, t *cluster.Topology) {
+	if t.Nodes[w.cfg.Node].Leaving {
+		w.drives.setProblem(s, nil, nodeLeavingFormat, w.cfg.Node)
+		return
+	}
 	id, err := w.newID()
 	if err != nil {
 		w.drives.setProblem(s, nil, "%v", err)

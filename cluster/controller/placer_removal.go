@@ -244,7 +244,7 @@ func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *p
 			if to.Drive.IsZero() {
 				continue
 			}
-			if to.Drive == pg.Previous[i] && (plan.IsLeaving(t, to.Drive) || slices.Contains(pg.Drives, to.Drive)) {
+			if to.Drive == pg.Previous[i] && (t.Drives[to.Drive].Leaving || slices.Contains(pg.Drives, to.Drive)) {
 				blocked = noWayBack(t, l, to.Drive)
 				continue
 			}
@@ -268,7 +268,7 @@ func (pl *placer) giveUpPositions(ctx context.Context, t *cluster.Topology, l *p
 func noWayBack(t *cluster.Topology, lost *plan.Removal, source storage.DriveID) error {
 	from := plan.DriveRemoval(t.Drives[source])
 	advice := "Add a drive in zone " + string(from.Zone)
-	if plan.IsLeaving(t, source) {
+	if t.Drives[source].Leaving {
 		advice += ", or cancel the removal of that source"
 	}
 	return errs.Newf(errs.Conflict, "leave", "", "%s was receiving data from %s, and no other drive can take it. %s. Then repeat the command", lost.Name, from.Name, advice)

@@ -305,5 +305,49 @@ func TestLeavingNodeRefusesToReplaceADrive(t *testing.T) {
 		if _, err := ctl.ReplaceDrive(t.Context(), "b1", path, true); !errs.Is(err, errs.Conflict) || !strings.Contains(err.Error(), "leave b1 --cancel") {
 			t.Errorf("want the advice to cancel the removal, got %v", err)
 		}
+		testkit.Must(t, m.n("b1").fs.MkdirAll(path, 0o755))
+		time.Sleep(4 * time.Second)
+		if files, err := m.n("b1").fs.List(path); err != nil || len(files) > 0 {
+			t.Errorf("want a new disk to stay empty, got %v and %v", files, err)
+		}
+	})
+}
+
+func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
+	bubble.TestWithFailedDrive(t, func(t *testing.T) {
+		m := newMesh(t)
+		defer m.stopAll()
+		m.up("a1", "a2", "b1", "b2", "c1", "c2")
+		m.within(2*time.Minute, "six nodes", func() string { return m.settled(5, 2) })
+		ctl := m.n("a1").p.ctl
+		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
+		var target cluster.Drive
+		var group storage.PGID
+		var source storage.DriveID
+		m.within(time.Minute, "a position moves to its only possible target", func() string {
+			top := ctl.Topology()
+			for _, pg := range top.PGs {
+				for i, from := range pg.Previous {
+					if top.Drives[from].Node == "b1" && plan.ReplacementDrive(top, &pg, i).ID.IsZero() && !slices.Contains(pg.Drives, from) {
+						group, source, target = pg.ID, from, top.Drives[pg.Drives[i]]
+						return ""
+					}
+				}
+			}
+			return "none does"
+		})
+		for _, d := range m.n("b2").p.ctl.DriveStatus() {
+			testkit.Must(t, m.n("b2").fs.RemoveTree(d.Path))
+		}
+		time.Sleep(time.Minute) // until they are down
+		testkit.Must(t, ctl.RetireDrive(t.Context(), target.ID, true))
+		time.Sleep(time.Minute) // until its metadata has moved
+		testkit.Must(t, ctl.GiveUp(t.Context(), plan.DriveRemoval(target)))
+		top, err := ctl.readTopology(t.Context())
+		testkit.Must(t, err)
+		pg := top.PGs[group]
+		if all := slices.Concat(pg.Drives, pg.Previous); !slices.Contains(all, source) || slices.Contains(all, target.ID) {
+			t.Errorf("want the group to keep %v and drop %v, got %+v", source, target.ID, pg)
+		}
 	})
 }
