@@ -369,6 +369,7 @@ func (ds *driveStore) close() error {
 		case <-done:
 			return true
 		case <-ds.failed:
+			ds.fail(nil) // only waits for the first call, which releases the lock files
 		case <-patience.C:
 			ds.fail(errors.New("it does not respond while it is being closed"))
 		}

@@ -163,12 +163,32 @@ func TestLostReplicas(t *testing.T) {
 			}
 		}
 	}
+	truncateTables := func(store string) func(c *cell, _ *vfsx.Mem, d int) {
+		return func(c *cell, _ *vfsx.Mem, d int) {
+			dir := c.dir(d) + "/" + store
+			names, err := c.fs.List(dir)
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			for _, name := range names {
+				if strings.HasSuffix(name, ".sst") {
+					f, err := c.fs.Create(dir+"/"+name, "")
+					if err != nil {
+						c.t.Fatal(err)
+					}
+					_ = f.Close()
+				}
+			}
+		}
+	}
 	cases := map[string]func(c *cell, before *vfsx.Mem, d int){
-		"no log":     func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
-		"no state":   func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
-		"old log":    oldImage("raftlog"),
-		"old state":  oldImage("state"),
-		"rotten log": rot("raftlog/0", 100),
+		"truncated log":   truncateTables("raftlog"),
+		"truncated state": truncateTables("state"),
+		"no log":          func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
+		"no state":        func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
+		"old log":         oldImage("raftlog"),
+		"old state":       oldImage("state"),
+		"rotten log":      rot("raftlog/0", 100),
 		"rotten state": func(c *cell, before *vfsx.Mem, d int) {
 			rot("state/MANIFEST", 20)(c, before, d)  // corrupt from its first record on; a crash can only leave one that ends early
 			rot("state/temporary", 20)(c, before, d) // its mirror

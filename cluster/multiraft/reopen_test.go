@@ -5,6 +5,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"cairn/storage/vfsx"
 )
@@ -37,5 +38,23 @@ func TestDriveThatFailsWhileOpeningKeepsNoLock(t *testing.T) {
 	c.fs.SetHook(nil)
 	if err := c.h.AddDrive(c.drive(0)); err != nil {
 		t.Errorf("the drive works again and should open: %v", err)
+	}
+}
+
+func TestDriveThatIsDroppedWhileFailingKeepsNoLock(t *testing.T) {
+	t.Parallel()
+	c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+	defer c.close()
+	for range 10 { // closing notices the failure only by chance
+		d := c.drive(0)
+		ds := c.h.drive(d.ID)
+		ds.opening.Lock() // delays the release of the lock files
+		time.AfterFunc(20*time.Millisecond, ds.opening.Unlock)
+		go ds.fail(syscall.EIO)
+		<-ds.failed
+		<-c.h.DropDrive(d.ID)
+		if err := c.h.AddDrive(d); err != nil {
+			t.Fatalf("the drive works again and should open: %v", err)
+		}
 	}
 }

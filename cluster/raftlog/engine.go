@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,8 +145,10 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 			e.sched.abandon()
 			e.fs.releaseLocks()
 			kind := errs.KindOf(Classify(r.err))
-			if errors.Is(r.err, os.ErrNotExist) {
-				kind = errs.Corrupt // the directory was just found or created, so one of the store's own files is missing
+			// The directory was just found or created, so a missing file is one of the store's own. Pebble has no error
+			// value for a table of the wrong length.
+			if errors.Is(r.err, os.ErrNotExist) || strings.Contains(r.err.Error(), "object size mismatch") {
+				kind = errs.Corrupt
 			}
 			return nil, errs.Wrap(kind, "raftlog.open", o.Dir, r.err)
 		}
