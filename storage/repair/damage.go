@@ -448,7 +448,7 @@ func (x *examiner) examine(ctx context.Context, owner storage.Owner, ref *metapb
 	pg, ok := x.topology.PGs[storage.PGID(ref.Pg)]
 	n := int(ref.K + ref.M)
 	if x.topology.Gone(storage.PGID(ref.Pg)) {
-		d.Lost, d.Why = true, fmt.Sprintf("placement group %d was removed: no drive had anything of it left", ref.Pg)
+		d.Lost, d.Why = true, fmt.Sprintf("placement group %d was removed. A drive that was given up may still have its shards", ref.Pg)
 		return d, nil
 	}
 	if !ok || n > len(pg.Drives) {
