@@ -38,6 +38,9 @@ func roundsHistory(seed uint64) Script {
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
 	}
+	if layout == "three-zones" {
+		add("truncate-tables")
+	}
 	if l := layouts()[layout]; l.cluster && l.drives > 1 {
 		add("give-up-drive")
 	}

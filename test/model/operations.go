@@ -275,6 +275,7 @@ func roundOperations() []operation {
 		{name: "give-up-drive", feature: singleFaults, run: giveUpDrive},
 		{name: "rot-drive", feature: singleFaults, run: rotDrive},
 		{name: "rot-metadata", feature: singleFaults, run: rotMetadata},
+		{name: "truncate-tables", feature: singleFaults, run: truncateTables},
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},

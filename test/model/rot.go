@@ -47,6 +47,30 @@ func rotMetadata(c *call) error {
 	return c.rotAndVerify(d, slices.Max(manifests))
 }
 
+// truncateTables empties the tables of a drive's metadata while its machine is stopped. That costs its replicas, but
+// the drive and its shards must stay in use.
+func truncateTables(c *call) error {
+	d, ok := c.pickDrive()
+	if !ok || !c.site.calm() || !c.site.allowDamage(d) {
+		return errSkip
+	}
+	d.machine.stop()
+	for _, name := range d.files(path.Join(d.mountPoint, oneOf(c, "state", "raftlog"))) {
+		if path.Ext(name) == ".sst" {
+			f, err := d.mem.Create(name, "")
+			if err != nil {
+				return err
+			}
+			_ = f.Close()
+		}
+	}
+	c.site.startAndWait()
+	if !eventually(repairTimeout, func() bool { st, err := c.site.status(); return err == nil && healthy(st) }) {
+		c.violate(NoProgress, "%s does not heal after the tables on %s were truncated", c.site.name, d.mountPoint)
+	}
+	return nil
+}
+
 // rotStoppedManifests damages the manifests and the keys of the metadata files of a stopped machine. Their mirrors are
 // intact, so this excuses no loss.
 func rotStoppedManifests(c *call) (err error) {
