@@ -145,9 +145,8 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 			e.sched.abandon()
 			e.fs.releaseLocks()
 			kind := errs.KindOf(Classify(r.err))
-			// The directory was just found or created, so a missing file is one of the store's own. Pebble has no error
-			// value for a table of the wrong length.
-			if errors.Is(r.err, os.ErrNotExist) || strings.Contains(r.err.Error(), "object size mismatch") {
+			// The directory was just found or created, so a missing file is one of the store's own.
+			if errors.Is(r.err, os.ErrNotExist) || isTruncatedTable(r.err) {
 				kind = errs.Corrupt
 			}
 			return nil, errs.Wrap(kind, "raftlog.open", o.Dir, r.err)
@@ -330,6 +329,15 @@ func Classify(err error) error {
 		kind = errs.Corrupt
 	}
 	return errs.Wrap(kind, "raftlog", "", err)
+}
+
+// isTruncatedTable reports whether Pebble has found a table shorter than recorded, for which it has no error value. A
+// longer one may be intact: without its key, an encrypted file includes its header.
+func isTruncatedTable(err error) bool {
+	var found, recorded int64
+	text := err.Error()
+	_, err = fmt.Sscanf(text[strings.LastIndex(text, ":")+1:], " %d (disk) != %d (MANIFEST)", &found, &recorded)
+	return err == nil && found < recorded
 }
 
 // engineLogger turns Pebble's fatal errors into a failed engine. Pebble's other messages are routine.
