@@ -68,8 +68,8 @@ func (r *recoveryRecord) hasGivenUp(cfg *Config, fsys vfsx.FS, dir string, ident
 		return false, nil
 	}
 	lacks, err := r.lacksStamp(fsys, dir)
-	if errs.Is(err, errs.Corrupt) { // its metadata may be the newest, or given up
-		return false, errs.Newf(errs.DriveFailed, "open", dir, "%s is damaged, so cairn cannot tell whether a recovery has given up the metadata on this drive. If the store serves without the drive, move that file away", stampName)
+	if errs.Is(err, errs.Corrupt) { // it has followed a recovery, and may have the newest metadata
+		return false, nil
 	}
 	return lacks, errs.Wrap(errs.DriveFailed, "open", dir, err)
 }

@@ -107,7 +107,30 @@ func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
 	})
 }
 
-func TestDamagedRecordOfAnEarlierRecoveryKeepsAGivenUpDriveOut(t *testing.T) {
+func TestDriveWithADamagedRecordKeepsItsWritesDespiteAnOldDataDirectory(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		s := recoverOnImage(t)
+		backup := s.fs.KillClone()
+		s.bring(2)
+		s.bring(3)
+		s.waitHealthy(3)
+		s.close()
+		s.lose(1)
+		s.mustOpen()
+		s.put("late", 500)
+		s.close()
+		s.bring(1)
+		s.lose(3)
+		s.revertDataDir(backup)
+		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		s.mustOpen()
+		s.wantAll()
+	})
+}
+
+// This is a workaround in docs/known-issues.md.
+func TestSnapshotThatADriveWithADamagedRecordRejectsCanBeRecoveredAgain(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := recoverOnImage(t)
@@ -120,9 +143,16 @@ func TestDamagedRecordOfAnEarlierRecoveryKeepsAGivenUpDriveOut(t *testing.T) {
 		s.bring(2)
 		s.bring(3)
 		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
-		s.mustOpen()
-		s.wantAll()
+		if s.tryOpen() == nil {
+			t.Fatal("the store starts, want this test and its known issue to be removed")
+		}
 		testkit.Must(t, s.fs.Remove(driveDir(2)+"/recovery.json"))
+		s.lose(2)
+		s.lose(3)
+		s.recover(s.recover().Lost...)
+		s.mustOpen()
+		s.bring(2)
+		s.bring(3)
 		s.waitHealthy(3)
 		s.wantAll()
 	})
