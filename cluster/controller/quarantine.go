@@ -118,6 +118,19 @@ func (q *quarantine) Quarantined() []cluster.NodeID {
 	return slices.Sorted(maps.Keys(peers))
 }
 
+// CheckFollowsRecovery returns Conflict if another node is in an era that this one has not reached.
+func (q *quarantine) CheckFollowsRecovery() error {
+	own := cluster.Era(q.ownEra())
+	q.peersMu.Lock()
+	defer q.peersMu.Unlock()
+	for id, a := range q.peers {
+		if a.era > own && time.Since(a.at) <= refusalLifetime {
+			return errs.Newf(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on node %s", id)
+		}
+	}
+	return nil
+}
+
 // ownEra returns the era for the announcements of this node.
 func (q *quarantine) ownEra() uint64 {
 	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history

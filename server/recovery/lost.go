@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
+	"cairn/cluster/multiraft"
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/server/status"
@@ -85,18 +87,39 @@ func (r *assessment) unrecovered(plan status.RecoverPlan, lost []string) (ranges
 		return nil
 	}
 	for _, g := range plan.Groups {
-		ranges = append(ranges, g.ID)
+		if r.stoppedCopy(cluster.GroupID(g.ID)) == "" {
+			ranges = append(ranges, g.ID)
+		}
 	}
 	return ranges
 }
 
-// recordUnrecovered lets lost nodes and drives bring back these ranges. It must not get a range that this recovery may
-// still continue: after a crash, the record would let their old majority replace that range and its new writes.
-func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, ranges []uint64) error {
-	if len(ranges) == 0 {
-		return nil
+// stoppedCopy names a drive whose replica of a group may run again after a restart, or returns "". An earlier recovery
+// may have continued that replica.
+func (r *assessment) stoppedCopy(id cluster.GroupID) string {
+	for _, n := range r.nodes {
+		for _, g := range n.Groups {
+			for _, rep := range g.Replicas {
+				if g.Group == id && rep.State == multiraft.ReplicaFailed && !rep.Drive.IsZero() && !slices.Contains(r.t.Groups[id].Out, rep.ID) {
+					return r.driveName(rep.Drive)
+				}
+			}
+		}
 	}
-	return c.recordStep(ctx, r, &nodepb.RecoveryStep{Unrecovered: ranges})
+	return ""
+}
+
+// recordUnrecovered lets lost nodes and drives bring back these ranges. It must not get a range that this recovery may
+// still continue: after a crash, the record would let their old majority replace that range and its new writes. It
+// returns the refusal that has ended the recovery, and adds what has changed.
+func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, ranges []uint64, refusal error) error {
+	if len(ranges) == 0 {
+		return refusal
+	}
+	if err := c.recordStep(ctx, r, &nodepb.RecoveryStep{Unrecovered: ranges}); err != nil {
+		return err
+	}
+	return fmt.Errorf("%w. From now on, lost nodes and drives that return can bring back the missing groups, even in an older state", refusal)
 }
 
 // recordStep stores a step on all survivors.

@@ -94,7 +94,12 @@ func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *asses
 // Plan returns the metadata groups that have no quorum, and what is left of them.
 func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	r := c.survivors().assess(ctx, &cluster.Memory{})
-	return c.withRejected(ctx, r, r.plan()), nil
+	r.quarantined = c.Controller.Quarantined()
+	plan := r.plan()
+	if len(plan.Groups) == 0 { // lost nodes may have a majority that cannot serve
+		return plan, c.Controller.CheckFollowsRecovery()
+	}
+	return c.withRejected(ctx, r, plan), nil
 }
 
 // oldImageFault is how releases before 0.5.0 report status.Drive.OldImage.
@@ -152,7 +157,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		if round == 0 {
 			first, bans = c.withRejected(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
 			if err := caller.Err(); err != nil || len(plan.Groups) == 0 {
-				return first, err
+				return first, cmp.Or(err, c.Controller.CheckFollowsRecovery())
 			}
 		}
 		bans.nodes = r.unreachableAmong(lost)
@@ -164,7 +169,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		}
 		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if err != nil {
-			return first, cmp.Or(c.recordUnrecovered(ctx, r, r.unrecovered(plan, lost)), err)
+			return first, c.recordUnrecovered(ctx, r, r.unrecovered(plan, lost), err)
 		}
 		if err := c.keepLostOut(ctx, r, cluster.GroupID(g.ID), bans); err != nil {
 			return first, err
@@ -351,6 +356,9 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 	}
 	if len(p.Groups) > 0 {
 		p.Lost = slices.Sorted(maps.Keys(gone))
+		for _, id := range r.quarantined {
+			p.Quarantined = append(p.Quarantined, string(id))
+		}
 	}
 	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
 		p.Lost = missing
@@ -374,6 +382,9 @@ func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
 func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if len(left) == 0 {
+		if drive := r.stoppedCopy(id); drive != "" {
+			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server. If that does not help, disconnect the drive, and repeat the command", id, drive)
+		}
 		const elsewhere = "A backup has its data, and so may a node or drive that an earlier recovery has given up. See \"Lost nodes and drives that return\" in docs/recovery.md"
 		if silent := r.unreachableNodes(nil); len(silent) > 0 {
 			return fmt.Sprintf("no node that responds has a copy of group %d in use. Bring back %s if you can. %s", id, strings.Join(silent, ", "), elsewhere)

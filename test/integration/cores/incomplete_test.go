@@ -87,9 +87,20 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				if time.Sleep(time.Minute); putInline(t, lost[0]) == nil {
 					t.Error("a lost node has acknowledged a write, want it to stay out while the range is unavailable")
 				}
+				if plan, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil && len(plan.Groups) == 0 {
+					t.Error("a lost node finds nothing to recover, want it to refer to the survivor")
+				}
+				plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+				if err != nil || len(plan.Quarantined) != len(lost) {
+					t.Errorf("the plan is %+v (%v), want it to name the nodes in quarantine", plan, err)
+				}
 				if last == cluster.SystemGroup {
 					recoverAt(t, survivor)
 				} else {
+					if _, err := coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil || !strings.Contains(err.Error(), "Restart its server") {
+						t.Errorf("a repetition returns %v, want the advice to restart the stopped copy", err)
+					}
+					time.Sleep(time.Minute) // the lost nodes would take over the range now
 					testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
 				}
 				wantOneHistory(t, c, w)
