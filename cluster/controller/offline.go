@@ -160,15 +160,6 @@ func (s *OfflineStore) GiveUpOthers() error {
 	return s.writeRegistry()
 }
 
-// RecordUnrecovered lets given-up drives bring back these ranges at a later start.
-func (s *OfflineStore) RecordUnrecovered(ranges []uint64) error {
-	if len(ranges) == 0 || s.lastRecovery() == nil {
-		return nil
-	}
-	s.reg.Recovery.Unrecovered = ranges
-	return s.writeRegistry()
-}
-
 // isHeldImage reports whether only the start counter in drives.json speaks against a drive.
 func (s *OfflineStore) isHeldImage(f SlotState) bool {
 	if s.reg == nil || f.HoldReason == "" {

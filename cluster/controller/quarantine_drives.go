@@ -164,15 +164,6 @@ func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, st
 		return errs.New(errs.Unavailable, "recover", "", "the node is starting")
 	case step.Begin:
 		return q.giveUpOthers(q.drives.stores.Load(), step, 0)
-	case len(step.Unrecovered) > 0:
-		var r recoveryRecord // gives up no drive
-		q.mu.Lock()
-		if last := q.drives.prover.recovery.Load(); last != nil {
-			r = *last
-		}
-		r.Unrecovered = step.Unrecovered
-		q.drives.prover.recovery.Store(&r)
-		q.mu.Unlock()
 	}
 	return q.drives.writeRegistry() // an empty step shows that this is possible
 }

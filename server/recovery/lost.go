@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -37,6 +36,17 @@ func (r *assessment) unreachableAmong(names []string) (nodes []cluster.NodeID) {
 	return nodes
 }
 
+// givenUpNodes returns the nodes that have not rejoined since a recovery has given them up, sorted.
+func (c *Coordinator) givenUpNodes(r *assessment) (names []string) {
+	for id, n := range r.nodes {
+		if n.Err != nil && c.Controller.CheckQuarantine(id) != nil {
+			names = append(names, string(id))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // respondingNodes returns the survivors, sorted.
 func (r *assessment) respondingNodes() (names []string) {
 	for id, n := range r.nodes {
@@ -50,14 +60,6 @@ func (r *assessment) respondingNodes() (names []string) {
 
 // keepLostOut prepares the recovery of the next group.
 func (c *Coordinator) keepLostOut(ctx context.Context, r *assessment, next cluster.GroupID, bans nodeBans) error {
-	if !r.begun {
-		// The empty step finds a node that cannot take part before any other has given up a drive.
-		for _, step := range []*nodepb.RecoveryStep{{}, {Begin: true, Survivors: r.respondingNodes()}} {
-			if err := c.recordStep(ctx, r, step); err != nil {
-				return err
-			}
-		}
-	}
 	if next != cluster.SystemGroup {
 		return c.banNodes(ctx, r, bans)
 	}
@@ -81,13 +83,10 @@ func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans
 	}
 }
 
-// unrecovered returns the ranges of a plan if the survivors can continue none, and the operator has named all others.
-func (r *assessment) unrecovered(plan status.RecoverPlan, lost []string) (ranges []uint64) {
-	if plan.Next() != nil || plan.Groups[0].ID == uint64(cluster.SystemGroup) || !r.unplaced && len(r.checkLostNames(plan.Lost, lost, false)) > 0 {
-		return nil
-	}
+// unrecovered returns the ranges of a plan that the survivors cannot continue.
+func (r *assessment) unrecovered(plan status.RecoverPlan) (ranges []uint64) {
 	for _, g := range plan.Groups {
-		if r.stoppedCopy(cluster.GroupID(g.ID)) == "" {
+		if id := cluster.GroupID(g.ID); g.Refused != "" && id != cluster.SystemGroup && r.stoppedCopy(id) == "" {
 			ranges = append(ranges, g.ID)
 		}
 	}
@@ -109,17 +108,21 @@ func (r *assessment) stoppedCopy(id cluster.GroupID) string {
 	return ""
 }
 
-// recordUnrecovered lets lost nodes and drives bring back these ranges. It must not get a range that this recovery may
-// still continue: after a crash, the record would let their old majority replace that range and its new writes. It
-// returns the refusal that has ended the recovery, and adds what has changed.
-func (c *Coordinator) recordUnrecovered(ctx context.Context, r *assessment, ranges []uint64, refusal error) error {
-	if len(ranges) == 0 {
-		return refusal
+// recordRecovery makes the survivors give up their missing drives, and tells them which ranges lost nodes and drives
+// may bring back. last is what this call has recorded before, or nil.
+//
+// It must precede the recovery of each group: if the record named a recovered range, an old majority could replace that
+// range and its new writes. For the same reason, a call that continues no group must record nothing.
+func (c *Coordinator) recordRecovery(ctx context.Context, r *assessment, plan status.RecoverPlan, last *nodepb.RecoveryStep) (*nodepb.RecoveryStep, error) {
+	step := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: r.unrecovered(plan)}
+	if last != nil && slices.Equal(last.Unrecovered, step.Unrecovered) {
+		return last, nil
 	}
-	if err := c.recordStep(ctx, r, &nodepb.RecoveryStep{Unrecovered: ranges}); err != nil {
-		return err
+	// The empty step finds a node that cannot take part before any other has given up a drive.
+	if err := c.recordStep(ctx, r, &nodepb.RecoveryStep{}); err != nil {
+		return nil, err
 	}
-	return fmt.Errorf("%w. From now on, lost nodes and drives that return can bring back the missing groups, even in an older state", refusal)
+	return step, c.recordStep(ctx, r, step)
 }
 
 // recordStep stores a step on all survivors.

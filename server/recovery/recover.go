@@ -94,7 +94,7 @@ func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *asses
 // Plan returns the metadata groups that have no quorum, and what is left of them.
 func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	r := c.survivors().assess(ctx, &cluster.Memory{})
-	r.quarantined = c.Controller.Quarantined()
+	r.givenUp = c.givenUpNodes(r)
 	plan := r.plan()
 	if len(plan.Groups) == 0 { // lost nodes may have a majority that cannot serve
 		return plan, c.Controller.CheckFollowsRecovery()
@@ -147,12 +147,13 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
 	var bans nodeBans
+	var recorded *nodepb.RecoveryStep
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &evidence)
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
-		r.begun, r.quarantined = round > 0, c.Controller.Quarantined()
+		r.begun, r.quarantined, r.givenUp = round > 0, c.Controller.Quarantined(), c.givenUpNodes(r)
 		plan := r.plan()
 		if round == 0 {
 			first, bans = c.withRejected(ctx, r, plan), nodeBans{era: evidence.Era + 1, nonce: mathrand.Uint64()}
@@ -161,15 +162,20 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 			}
 		}
 		bans.nodes = r.unreachableAmong(lost)
+		g, refusal := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
+		if refusal == nil || r.begun && (r.unplaced || len(r.checkLostNames(plan.Lost, lost, false)) == 0) {
+			if recorded, err = c.recordRecovery(ctx, r, plan, recorded); err != nil {
+				return first, err
+			}
+		}
 		if len(plan.Groups) == 0 {
 			if err := c.finish(ctx, r, bans); err == nil || !retry.Sleep(ctx, 200*time.Millisecond) {
 				return first, err
 			}
 			continue // a range that the system group has just learned of may need a recovery, too
 		}
-		g, err := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
-		if err != nil {
-			return first, c.recordUnrecovered(ctx, r, r.unrecovered(plan, lost), err)
+		if refusal != nil {
+			return first, refusal
 		}
 		if err := c.keepLostOut(ctx, r, cluster.GroupID(g.ID), bans); err != nil {
 			return first, err
@@ -207,6 +213,7 @@ type assessment struct {
 	begun    bool // this call has recovered a group
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
+	givenUp     []string            // the same, whether they run or not
 	nodeBans    []cluster.ReplicaID // that the next group stores with its own bans
 }
 
@@ -355,10 +362,7 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		p.Groups = append(p.Groups, g)
 	}
 	if len(p.Groups) > 0 {
-		p.Lost = slices.Sorted(maps.Keys(gone))
-		for _, id := range r.quarantined {
-			p.Quarantined = append(p.Quarantined, string(id))
-		}
+		p.Lost, p.GivenUp = slices.Sorted(maps.Keys(gone)), r.givenUp
 	}
 	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
 		p.Lost = missing
@@ -382,10 +386,13 @@ func (r *assessment) isUnborn(rep cluster.Replica) (inUse bool) {
 // obstacle returns why a group cannot continue with the newest of the replicas that are left, or "" if it can.
 func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 	if len(left) == 0 {
-		if drive := r.stoppedCopy(id); drive != "" {
-			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server. If that does not help, disconnect the drive, and repeat the command", id, drive)
-		}
 		const elsewhere = "A backup has its data, and so may a node or drive that an earlier recovery has given up. See \"Lost nodes and drives that return\" in docs/recovery.md"
+		if drive := r.stoppedCopy(id); drive != "" {
+			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server first. %s", id, drive, elsewhere)
+		}
+		if id == cluster.SystemGroup && len(r.givenUp) > 0 { // they would learn of their bans, and get no new copy
+			return fmt.Sprintf("no recovered copy of group %d is in use. Do not start %s yet. %s", id, strings.Join(r.givenUp, ", "), elsewhere)
+		}
 		if silent := r.unreachableNodes(nil); len(silent) > 0 {
 			return fmt.Sprintf("no node that responds has a copy of group %d in use. Bring back %s if you can. %s", id, strings.Join(silent, ", "), elsewhere)
 		}

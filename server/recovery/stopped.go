@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -81,7 +80,7 @@ func RecoverStopped(
 		}
 		next, err := r.nextGroup(plan, lost, round == 0)
 		if err != nil {
-			return first, cmp.Or(s.RecordUnrecovered(r.unrecovered(plan, lost)), err)
+			return first, err
 		}
 		g := cluster.GroupID(next.ID)
 		if err := r.recoverGroup(ctx, from, g); err != nil {

@@ -23,8 +23,8 @@ type RecoverPlan struct {
 	Rejected []string `json:"rejected,omitempty"`
 	// Images are old images with which the store continues, because nothing newer is left. They are in Lost, too.
 	Images []string `json:"images,omitempty"`
-	// Quarantined are running nodes whose metadata an earlier recovery has given up.
-	Quarantined []string `json:"quarantined,omitempty"`
+	// GivenUp are nodes whose metadata an earlier recovery has given up.
+	GivenUp []string `json:"given_up,omitempty"`
 }
 
 // RecoverGroup is a metadata group that has no quorum.
@@ -108,13 +108,13 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	if len(missing) > 0 {
 		terminal.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
 	}
-	if len(p.Quarantined) > 0 {
-		terminal.Fprintf(w, "An earlier recovery has given up the metadata on these running nodes, although it may be newer: %s\n", strings.Join(p.Quarantined, ", "))
+	if len(p.GivenUp) > 0 {
+		terminal.Fprintf(w, "An earlier recovery has given up the metadata on these nodes, although it may be newer: %s\n", strings.Join(p.GivenUp, ", "))
 	}
 	switch {
 	case len(present) > 0:
 		p.printImages(w)
-	case len(p.Quarantined) > 0:
+	case len(p.GivenUp) > 0:
 		fmt.Fprintln(w, "If anything else is lost, bring it back if you can.")
 	default:
 		fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,6 +52,25 @@ func stopFirstRange(survivor *netcluster.Node) {
 	time.Sleep(10 * time.Second) // the last proof expires
 }
 
+// crashDuring restarts the survivor as it was at the moment when a recovery continued a group.
+func crashDuring(t *testing.T, survivor *netcluster.Node, last cluster.GroupID, recovery func()) {
+	t.Helper()
+	fs, groups := survivor.FS(), coreAt(survivor).Groups
+	cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
+	var image vfs.FS
+	var crash sync.WaitGroup
+	crash.Go(func() {
+		wait.Poll(time.Minute, time.Millisecond, func() bool { members, _ := groups.Members(last); return len(members) == 1 })
+		image = fs.KillClone()
+	})
+	recovery()
+	crash.Wait()
+	cure()
+	testkit.Must(t, errors.Join(survivor.Stop(), survivor.FS().RemoveTree(survivor.Dir)))
+	_, err := vfs.Clone(image, survivor.FS(), survivor.Dir, survivor.Dir, vfs.CloneSync)
+	testkit.Must(t, errors.Join(err, survivor.Start(t.Context())))
+}
+
 func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 	tier.Integration(t)
 	for name, last := range map[string]cluster.GroupID{"system group": cluster.SystemGroup, "range": cluster.FirstRange} {
@@ -60,20 +80,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 				var w written
 				w.add(t, survivor)
 				loseAfterSnapshot(t, survivor, lost, func() { replaceReplicas(t, c, lost...) })
-				fs, groups := survivor.FS(), coreAt(survivor).Groups
-				cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
-				var image vfs.FS
-				var crash sync.WaitGroup
-				crash.Go(func() {
-					wait.Poll(time.Minute, time.Millisecond, func() bool { members, _ := groups.Members(last); return len(members) == 1 })
-					image = fs.KillClone()
-				})
-				recoverAt(t, survivor)
-				crash.Wait()
-				cure()
-				testkit.Must(t, errors.Join(survivor.Stop(), survivor.FS().RemoveTree(survivor.Dir)))
-				_, err := vfs.Clone(image, survivor.FS(), survivor.Dir, survivor.Dir, vfs.CloneSync)
-				testkit.Must(t, errors.Join(err, survivor.Start(t.Context())))
+				crashDuring(t, survivor, last, func() { recoverAt(t, survivor) })
 				for _, n := range lost {
 					if coreAt(survivor).Controller.CheckQuarantine(n.Name) == nil {
 						t.Errorf("%s is not in quarantine, want that from the first change on", n.Name)
@@ -91,7 +98,7 @@ func TestInterruptedRecoveryKeepsLostNodesOut(t *testing.T) {
 					t.Error("a lost node finds nothing to recover, want it to refer to the survivor")
 				}
 				plan, err := coreAt(survivor).Recovery.Plan(t.Context())
-				if err != nil || len(plan.Quarantined) != len(lost) {
+				if err != nil || len(plan.GivenUp) != len(lost) {
 					t.Errorf("the plan is %+v (%v), want it to name the nodes in quarantine", plan, err)
 				}
 				if last == cluster.SystemGroup {
@@ -235,5 +242,75 @@ func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
 		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
 			t.Error("a node in quarantine has acknowledged a write, want an error")
 		}
+	})
+}
+
+func TestLostNodesBringBackARangeWithoutACopyAfterAnInterruptedRecovery(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		lost := votersOf(c, cluster.FirstRange)
+		survivor := nodesExcept(c.Nodes, lost...)[0]
+		var w written
+		w.add(t, survivor)
+		for _, n := range lost {
+			n.Kill()
+		}
+		time.Sleep(10 * time.Second)
+		crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
+		startNodes(t, lost)
+		time.Sleep(time.Minute)
+		w.add(t, survivor)
+		w.check(t, survivor)
+	})
+}
+
+func wantRefusedRecovery(t *testing.T, survivor *netcluster.Node) error {
+	t.Helper()
+	plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+	testkit.Must(t, err)
+	if _, err = coreAt(survivor).Recovery.Recover(t.Context(), plan.Lost); err == nil {
+		t.Fatal("the recovery succeeds, want it to miss a group")
+	}
+	return err
+}
+
+func TestRecoveryThatContinuesNoGroupRecordsNothing(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		lost := votersOf(c, cluster.FirstRange)
+		survivor := nodesExcept(c.Nodes, lost...)[0]
+		for _, n := range lost {
+			n.Kill()
+		}
+		time.Sleep(10 * time.Second)
+		wantRefusedRecovery(t, survivor) // it continues the system group
+		time.Sleep(10 * time.Second)
+		defer survivor.FS().Inject(vfsx.Fault{Path: survivor.Dir + "/drives.json", Ops: vfsx.OpWrite, Err: syscall.EIO})()
+		if err := wantRefusedRecovery(t, survivor); !strings.Contains(err.Error(), "has a copy of group 2") {
+			t.Errorf("the repetition returns %v, want only the refusal, without a write", err)
+		}
+	})
+}
+
+func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		testkit.Must(t, errors.Join(survivor.Stop(), survivor.FS().RemoveTree(survivor.Dir+"/disk0/state"), survivor.Start(t.Context())))
+		time.Sleep(10 * time.Second)
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		testkit.Must(t, err)
+		var text strings.Builder
+		if plan.Print(&text); !strings.Contains(text.String(), "Do not start a1, a2") || strings.Contains(text.String(), "no data is lost") {
+			t.Errorf("want the advice to keep the lost nodes off, got\n%s", &text)
+		}
+		testkit.Must(t, errors.Join(survivor.Stop(), lost[0].FS().Remove(lost[0].Dir+"/drives.json")))
+		startNodes(t, lost[:1])
+		recoverAt(t, lost[0])
+		testkit.Must(t, putInline(t, lost[0]))
 	})
 }

@@ -43,7 +43,7 @@ func inBothFormatsWith(t *testing.T, drives []int, test func(t *testing.T, c *ne
 				c := startInFormat(t, format, drives...)
 				defer end(t, c)
 				test(t, c)
-				if got := coreAt(c.Nodes[0]).Controller.Topology().Format; got != format {
+				if got := coreAt(running(c)[0]).Controller.Topology().Format; got != format {
 					t.Errorf("the store has format %d, want %d", got, format)
 				}
 			})
