@@ -714,3 +714,20 @@ func BenchmarkStoreLogs(b *testing.B) {
 	}
 	closeStore(b, s)
 }
+
+// The plan of a recovery reads the logs of all replicas, while a merge may remove one of them.
+func TestLateReadOfADeletedLogDoesNotFailTheStore(t *testing.T) {
+	for name, remove := range map[string]func(*View) error{
+		"destroyed": func(v *View) error { return v.Destroy("") },
+		"truncated": func(v *View) error { return v.DeleteRange(1, 2) },
+	} {
+		s := open(t, vfsx.NewMem(), Options{})
+		store(t, view(t, s, "a"), 1, 3, 1)
+		stopped := view(t, s, "a")
+		stopped.Cut()
+		if err := errors.Join(remove(view(t, s, "a")), stopped.GetLog(1, &raft.Log{}), s.Err()); err != nil {
+			t.Fatalf("want the store to work after a read of a %s log, got %v", name, err)
+		}
+		closeStore(t, s)
+	}
+}

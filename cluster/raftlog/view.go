@@ -212,6 +212,10 @@ func (v *View) GetLog(index uint64, l *raft.Log) error {
 			if !has {
 				return raft.ErrLogNotFound // deleted in the meantime
 			}
+			if v.isCut.Load() { // the reader has outlived the replica, whose log another view may have deleted
+				*l = raft.Log{Index: index, Type: raft.LogNoop}
+				return nil
+			}
 			// An entry missing between first and last means damage: the log has no gaps.
 			err = errs.Wrap(errs.Corrupt, "raftlog.get", v.id, err)
 		}
