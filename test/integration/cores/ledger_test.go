@@ -87,12 +87,19 @@ func (l *ledger) addVoters(cores []*core.Core) {
 	for _, c := range cores {
 		for _, g := range c.Groups.Status() {
 			e := ledgerEntry{name: fmt.Sprint("the voters of group ", g.Group)}
+			own := 0 // voters in this process
 			for _, r := range g.Replicas {
 				if r.Member && r.Voter {
 					e.members = append(e.members, drives[r.ID])
+					if !r.Drive.IsZero() {
+						own++
+					}
 				}
 			}
-			if e.need = len(e.members)/2 + 1; g.Local {
+			if e.need = len(e.members)/2 + 1; len(e.members) == 2 && own == 2 && len(cores) == 1 {
+				e.need = 1 // see "Two drives or two machines" in docs/guarantees.md
+			}
+			if g.Local {
 				l.entries = append(l.entries, e)
 			}
 		}
