@@ -130,6 +130,9 @@ func (s *OfflineStore) open() error {
 		return failed
 	}
 	advice := "only a backup has its data"
+	if s.lastRecovery() != nil {
+		advice = "a backup has its data, and so may drives that an earlier recovery has given up. To continue with these, connect only them, and repeat the command"
+	}
 	if len(s.rejected) > 0 {
 		advice = fmt.Sprintf("other drives reject the old images in %s. To continue with these images, disconnect the drives with metadata that were not put back, and repeat the command", strings.Join(s.Rejected(), ", "))
 	}

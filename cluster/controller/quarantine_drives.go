@@ -149,6 +149,13 @@ func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *
 	return q.drives.writeRegistry()
 }
 
+// HasProvisionalRecovery reports whether the last recovery was recorded only before the system group continued. It has
+// then continued no range, and may not have known all of them.
+func (q *quarantine) HasProvisionalRecovery() bool {
+	r := q.drives.prover.recovery.Load()
+	return r != nil && slices.Contains(r.Unrecovered, uint64(cluster.SystemGroup))
+}
+
 // RecordRecovery stores a step of a recovery on a node, which may be this one. Errors: Unavailable, also from a
 // release before 0.5.0 (rpc.IsUnknownMethod), and those of its data directory.
 func (q *quarantine) RecordRecovery(ctx context.Context, node cluster.NodeID, step *nodepb.RecoveryStep) error {

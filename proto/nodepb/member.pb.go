@@ -469,7 +469,7 @@ type RecoveryStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                    // the node gives up the drives that it does not use now
 	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`             // the nodes that take part; with begin
-	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // ranges of which they have no usable copy
+	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // ranges without a usable copy, and the system group until it has continued; with begin
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

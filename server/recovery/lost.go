@@ -36,7 +36,7 @@ func (r *assessment) unreachableAmong(names []string) (nodes []cluster.NodeID) {
 	return nodes
 }
 
-// givenUpNodes returns the nodes that have not rejoined since a recovery has given them up, sorted.
+// givenUpNodes returns the nodes that a recovery has given up, unless they are known to have rejoined, sorted.
 func (c *Coordinator) givenUpNodes(r *assessment) (names []string) {
 	for id, n := range r.nodes {
 		if n.Err != nil && c.Controller.CheckQuarantine(id) != nil {
@@ -83,10 +83,11 @@ func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans
 	}
 }
 
-// unrecovered returns the ranges of a plan that the survivors cannot continue.
+// unrecovered returns the ranges of a plan that the survivors cannot continue. It includes the system group until that
+// has continued, because only then are all ranges known.
 func (r *assessment) unrecovered(plan status.RecoverPlan) (ranges []uint64) {
 	for _, g := range plan.Groups {
-		if id := cluster.GroupID(g.ID); g.Refused != "" && id != cluster.SystemGroup && r.stoppedCopy(id) == "" {
+		if id := cluster.GroupID(g.ID); id == cluster.SystemGroup || g.Refused != "" && (!r.repeated || r.stoppedCopy(id) == "") {
 			ranges = append(ranges, g.ID)
 		}
 	}
@@ -108,11 +109,18 @@ func (r *assessment) stoppedCopy(id cluster.GroupID) string {
 	return ""
 }
 
+// mustRecordRefusal reports whether a refusal ends a recovery that has changed something, and the operator has named
+// all that is lost.
+func (c *Coordinator) mustRecordRefusal(r *assessment, plan status.RecoverPlan, lost []string) bool {
+	resumed := c.Controller.HasProvisionalRecovery() && plan.Next() == nil && !slices.Contains(r.unrecovered(plan), uint64(cluster.SystemGroup))
+	return (r.begun || resumed) && (r.unplaced || len(r.checkLostNames(plan.Lost, lost, false)) == 0)
+}
+
 // recordRecovery makes the survivors give up their missing drives, and tells them which ranges lost nodes and drives
 // may bring back. last is what this call has recorded before, or nil.
 //
 // It must precede the recovery of each group: if the record named a recovered range, an old majority could replace that
-// range and its new writes. For the same reason, a call that continues no group must record nothing.
+// range and its new writes. For the same reason, a call that continues no group may only complete a provisional record.
 func (c *Coordinator) recordRecovery(ctx context.Context, r *assessment, plan status.RecoverPlan, last *nodepb.RecoveryStep) (*nodepb.RecoveryStep, error) {
 	step := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: r.unrecovered(plan)}
 	if last != nil && slices.Equal(last.Unrecovered, step.Unrecovered) {

@@ -161,9 +161,9 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 				return first, cmp.Or(err, c.Controller.CheckFollowsRecovery())
 			}
 		}
-		bans.nodes = r.unreachableAmong(lost)
+		bans.nodes, r.repeated = r.unreachableAmong(lost), len(first.GivenUp) > 0
 		g, refusal := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
-		if refusal == nil || r.begun && (r.unplaced || len(r.checkLostNames(plan.Lost, lost, false)) == 0) {
+		if refusal == nil || c.mustRecordRefusal(r, plan, lost) {
 			if recorded, err = c.recordRecovery(ctx, r, plan, recorded); err != nil {
 				return first, err
 			}
@@ -211,6 +211,7 @@ type assessment struct {
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
 	begun    bool // this call has recovered a group
+	repeated bool // nodes were given up before this call
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
 	givenUp     []string            // the same, whether they run or not
@@ -390,8 +391,8 @@ func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 		if drive := r.stoppedCopy(id); drive != "" {
 			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server first. %s", id, drive, elsewhere)
 		}
-		if id == cluster.SystemGroup && len(r.givenUp) > 0 { // they would learn of their bans, and get no new copy
-			return fmt.Sprintf("no recovered copy of group %d is in use. Do not start %s yet. %s", id, strings.Join(r.givenUp, ", "), elsewhere)
+		if len(r.givenUp) > 0 { // starting them may cost their copies
+			return fmt.Sprintf("no node that responds has a copy of group %d in use. %s", id, elsewhere)
 		}
 		if silent := r.unreachableNodes(nil); len(silent) > 0 {
 			return fmt.Sprintf("no node that responds has a copy of group %d in use. Bring back %s if you can. %s", id, strings.Join(silent, ", "), elsewhere)

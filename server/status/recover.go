@@ -23,7 +23,7 @@ type RecoverPlan struct {
 	Rejected []string `json:"rejected,omitempty"`
 	// Images are old images with which the store continues, because nothing newer is left. They are in Lost, too.
 	Images []string `json:"images,omitempty"`
-	// GivenUp are nodes whose metadata an earlier recovery has given up.
+	// GivenUp are nodes whose metadata an earlier recovery has given up, unless they are known to have rejoined.
 	GivenUp []string `json:"given_up,omitempty"`
 }
 
@@ -109,13 +109,13 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		terminal.Fprintf(w, "lost:  %s\n", strings.Join(missing, ", "))
 	}
 	if len(p.GivenUp) > 0 {
-		terminal.Fprintf(w, "An earlier recovery has given up the metadata on these nodes, although it may be newer: %s\n", strings.Join(p.GivenUp, ", "))
+		terminal.Fprintf(w, "An earlier recovery has given up %s. Unless they have rejoined since, they bring back only the ranges of which it had no copy.\n", strings.Join(p.GivenUp, ", "))
 	}
 	switch {
 	case len(present) > 0:
 		p.printImages(w)
 	case len(p.GivenUp) > 0:
-		fmt.Fprintln(w, "If anything else is lost, bring it back if you can.")
+		fmt.Fprintln(w, `Before you start them or continue, read "Lost nodes and drives that return" in docs/recovery.md. Bring back all else if you can.`)
 	default:
 		fmt.Fprintln(w, "If you can, bring back what is lost: then no data is lost.")
 	}

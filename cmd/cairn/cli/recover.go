@@ -90,6 +90,9 @@ func (r *recoverCmd) Run(ctx context.Context, d Deps) error {
 			told = "done: the store continues with the old images. Start the server, then run 'cairn verify'"
 		}
 	case len(plan.Groups) > 0 && plan.Groups[0].ID == uint64(cluster.SystemGroup) && len(plan.Groups[0].Left) == 0:
+		if len(plan.GivenUp) > 0 { // the plan has the advice
+			return errors.New("no copy of the store's metadata is in use")
+		}
 		return errors.New("no copy of the store's metadata was found: bring back its drives or nodes, or restore a backup")
 	case len(plan.Groups) == 0 && !planned:
 		told = "If an earlier command has recovered the metadata, run 'cairn verify' and 'cairn replication confirm'."

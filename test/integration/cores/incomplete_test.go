@@ -245,24 +245,57 @@ func TestNodesInQuarantineAcknowledgeNoWrite(t *testing.T) {
 	})
 }
 
-func TestLostNodesBringBackARangeWithoutACopyAfterAnInterruptedRecovery(t *testing.T) {
+func TestLostNodesBringBackARangeWithoutACopyAfterAnIncompleteRecovery(t *testing.T) {
 	tier.Integration(t)
-	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
-		time.Sleep(time.Minute)
-		lost := votersOf(c, cluster.FirstRange)
-		survivor := nodesExcept(c.Nodes, lost...)[0]
-		var w written
-		w.add(t, survivor)
-		for _, n := range lost {
+	kill := func(nodes []*netcluster.Node) {
+		for _, n := range nodes {
 			n.Kill()
 		}
 		time.Sleep(10 * time.Second)
-		crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
-		startNodes(t, lost)
-		time.Sleep(time.Minute)
-		w.add(t, survivor)
-		w.check(t, survivor)
-	})
+	}
+	for name, loseAndReturn := range map[string]func(*testing.T, *netcluster.Cluster, *netcluster.Node, []*netcluster.Node){
+		"crash": func(t *testing.T, _ *netcluster.Cluster, survivor *netcluster.Node, voters []*netcluster.Node) {
+			kill(voters)
+			crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
+			startNodes(t, voters)
+		},
+		"crash before a split is known": func(t *testing.T, c *netcluster.Cluster, survivor *netcluster.Node, voters []*netcluster.Node) {
+			testkit.Must(t, errors.Join(survivor.Stop(), survivor.Start(t.Context())))
+			time.Sleep(10 * time.Second)
+			splitFirstRange(t, c)
+			time.Sleep(500 * time.Millisecond)
+			kill(c.Nodes)
+			testkit.Must(t, survivor.Start(t.Context()))
+			time.Sleep(10 * time.Second)
+			crashDuring(t, survivor, cluster.SystemGroup, func() { wantRefusedRecovery(t, survivor) })
+			time.Sleep(10 * time.Second)
+			wantRefusedRecovery(t, survivor)
+			startNodes(t, voters)
+		},
+		"stopped copy": func(t *testing.T, _ *netcluster.Cluster, survivor *netcluster.Node, voters []*netcluster.Node) {
+			kill(voters[:2])
+			for id := range coreAt(voters[2]).Groups.Ends() {
+				coreAt(voters[2]).Groups.Distrust(id, errors.New("stopped by the test"))
+			}
+			time.Sleep(5 * time.Second)
+			wantRefusedRecovery(t, survivor)
+			startNodes(t, voters[:2])
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+				time.Sleep(time.Minute)
+				voters := votersOf(c, cluster.FirstRange)
+				survivor := nodesExcept(c.Nodes, voters...)[0]
+				var w written
+				w.add(t, survivor)
+				loseAndReturn(t, c, survivor, voters)
+				time.Sleep(time.Minute)
+				w.add(t, survivor)
+				w.check(t, survivor)
+			})
+		})
+	}
 }
 
 func wantRefusedRecovery(t *testing.T, survivor *netcluster.Node) error {
@@ -305,8 +338,8 @@ func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
 		testkit.Must(t, err)
 		var text strings.Builder
-		if plan.Print(&text); !strings.Contains(text.String(), "Do not start a1, a2") || strings.Contains(text.String(), "no data is lost") {
-			t.Errorf("want the advice to keep the lost nodes off, got\n%s", &text)
+		if plan.Print(&text); !strings.Contains(text.String(), "has given up a1, a2") || strings.Contains(text.String(), "Bring back a1") || strings.Contains(text.String(), "no data is lost") {
+			t.Errorf("want a warning instead of the advice to start the lost nodes, got\n%s", &text)
 		}
 		testkit.Must(t, errors.Join(survivor.Stop(), lost[0].FS().Remove(lost[0].Dir+"/drives.json")))
 		startNodes(t, lost[:1])
