@@ -317,25 +317,30 @@ func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
 	bubble.TestWithFailedDrive(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stopAll()
-		m.up("a1", "a2", "b1", "b2", "c1", "c2")
+		m.up("a1", "a2", "b1", "c1", "c2")
+		time.Sleep(30 * time.Second) // until there are placement groups with b1, and without b2
+		testkit.Must(t, m.join(m.node("b2", "b", 1), m.n("a1")))
+		m.n("b2").mustStart()
 		m.within(2*time.Minute, "six nodes", func() string { return m.settled(5, 2) })
 		ctl := m.n("a1").p.ctl
-		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
 		var target cluster.Drive
 		var group storage.PGID
 		var source storage.DriveID
 		m.within(time.Minute, "a position moves to its only possible target", func() string {
 			top := ctl.Topology()
 			for _, pg := range top.PGs {
-				for i, from := range pg.Previous {
-					if top.Drives[from].Node == "b1" && plan.ReplacementDrive(top, &pg, i).ID.IsZero() && !slices.Contains(pg.Drives, from) {
-						group, source, target = pg.ID, from, top.Drives[pg.Drives[i]]
+				for i, from := range pg.Drives {
+					to, why := plan.Relocate(top, &pg, i)
+					if top.Drives[from].Node == "b1" && why == plan.NoObstacle && ctl.movePosition(t.Context(), &pg, i, to) == nil {
+						group, source, target = pg.ID, from, top.Drives[to.Drive]
 						return ""
 					}
 				}
 			}
 			return "none does"
 		})
+		testkit.Must(t, ctl.Leave(t.Context(), "b1", true))
+		time.Sleep(30 * time.Second) // until its metadata has moved
 		for _, d := range m.n("b2").p.ctl.DriveStatus() {
 			testkit.Must(t, m.n("b2").fs.RemoveTree(d.Path))
 		}
