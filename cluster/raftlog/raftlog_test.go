@@ -575,7 +575,10 @@ func TestHole(t *testing.T) {
 	if err := v.Check(5); !errs.Is(err, errs.Corrupt) {
 		t.Error(err)
 	}
-	v.Cut()
+	go func() { // as the owner of a failed store does
+		<-s.e.failed
+		v.Cut()
+	}()
 	var l raft.Log
 	if err := v.GetLog(30, &l); err != nil || l.Type != raft.LogNoop || !errs.Is(Classify(s.Err()), errs.Corrupt) {
 		t.Errorf("%+v, %v, %v", l, err, s.Err())

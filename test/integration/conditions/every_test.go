@@ -137,6 +137,8 @@ func untold() map[string]string {
 
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
+		"this node has not rejoined": "TestInterruptedRecoveryKeepsLostNodesOut in test/integration/cores follows it",
+
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
