@@ -57,12 +57,14 @@ type Groups interface {
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 	Out(g cluster.GroupID) []cluster.ReplicaID
 	Copies(serves bool) map[cluster.GroupID]lineage.Copy
+	Compare(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
 	Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict
 	LostNodes() lineage.LostNodes
 	Yield(ctx context.Context, keep multiraft.KeepFunc) error
 	SetTopology(t *cluster.Topology)
 	HoldWrites(why string)
 	WritesHeld() string
+	SetSuspended(suspended bool)
 	Checkpoint(ctx context.Context)
 	Checkpoints() []multiraft.Checkpoint
 	Witness(latest, compared []multiraft.Checkpoint, record bool) (earlier []multiraft.Checkpoint)

@@ -69,6 +69,8 @@ type registry struct {
 	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
 	// Recovery is nil unless the store was recovered. A release that would open given-up drives drops it.
 	Recovery *recoveryRecord `json:"recovery,omitempty"`
+	// LostIn is prover.lostIn. It keeps lost nodes from forming their former majority after a restart.
+	LostIn cluster.Era `json:"lost_in,omitempty"`
 }
 
 // find returns the record of a drive, or nil.

@@ -40,15 +40,15 @@ const (
 // histories is what a node knows about other histories of its store.
 type histories struct {
 	*env
-	view  *clusterView
-	lease *lease
+	view   *clusterView
+	lease  *lease
+	drives *localDrives
 
 	entered atomic.Uint64 // the last cluster.Era to which this process has yielded, or that its drives know
 
 	holdMu    sync.Mutex                 // guards the rest
 	announced bool                       // the first announcement has ended
 	stop      string                     // why the process must stop
-	lostIn    cluster.Era                // of the last recovery that has given up this node, as far as others have said
 	refusals  map[cluster.NodeID]refusal // the latest of each node that this one calls
 	laterCA   time.Time                  // when one of them last showed a pki.LaterAuthorityError
 	losers    map[cluster.NodeID]bool    // nodes that had a second history at their last announcement
@@ -84,8 +84,22 @@ func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.No
 // updateHold changes what is known, and then decides whether this node may commit.
 func (h *histories) updateHold(change func()) {
 	h.holdMu.Lock()
-	defer h.holdMu.Unlock()
+	lostIn := &h.drives.prover.lostIn
+	before := lostIn.Load()
 	change()
+	h.applyHoldLocked()
+	if h.stop != "" { // rejected.txt keeps a second history out, and the operator may start it alone
+		lostIn.Store(0)
+	}
+	changed := lostIn.Load() != before
+	h.holdMu.Unlock()
+	if changed {
+		_ = h.drives.writeRegistry() // it logs an error, and is repeated
+	}
+}
+
+// applyHoldLocked passes the decision to the replicas. The caller holds holdMu.
+func (h *histories) applyHoldLocked() {
 	t, why := h.view.Topology(), ""
 	own := cluster.EraOf(t.Version)
 	for id, r := range h.refusals {
@@ -99,17 +113,24 @@ func (h *histories) updateHold(change func()) {
 			why = fmt.Sprintf("the store has two histories: node %s has removed this node, which was recovered without it. Shut one of them down permanently", id)
 		}
 	}
+	lost := h.hasMissed(cluster.Era(h.drives.prover.lostIn.Load()))
 	switch {
 	case h.stop != "":
 		why = h.stop
-	case h.lostIn > max(cluster.Era(h.entered.Load()), recordedEra(t)): // lost nodes may have a majority of their own
-		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there"
+	case lost: // lost nodes may have a majority of their own
+		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there. If they are lost, see \"Lost nodes and drives that return\" in docs/recovery.md"
 	case !h.announced:
 		why = startHoldReason
 	case time.Since(h.laterCA) < refusalLifetime && !h.lease.isReady(): // an unproven claim must not stop a node that serves
 		why = "another node has a later cluster CA, so the cluster has continued without this one. Run 'cairn status' there. If this node was removed and 'cairn verify' passes there, empty it, and let it join again"
 	}
 	h.cfg.Groups.HoldWrites(why)
+	h.cfg.Groups.SetSuspended(lost || h.stop != "")
+}
+
+// hasMissed reports whether the metadata of this node is from before an era.
+func (h *histories) hasMissed(era cluster.Era) bool {
+	return era > cluster.Era(h.entered.Load()) && era > recordedEra(h.view.Topology())
 }
 
 const startHoldReason = "this node is asking the others whether they were recovered without it"
@@ -140,10 +161,17 @@ func (h *histories) NoteRefusal(err error) {
 }
 
 // meet compares the copies here with those of another node, and reports whether that belongs to this node's history or
-// to a later one.
-func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool) bool {
+// to a later one. A node in quarantine bans nothing here: without the proof that the store serves, its copies may be
+// the last ones.
+func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves, quarantined bool) bool {
 	copies := CopiesFromWire(theirs)
-	verdict := h.cfg.Groups.Meet(copies, serves)
+	lostIn := lineage.LostNodesOf(copies[cluster.SystemGroup].Bans)[h.cfg.Node]
+	var verdict lineage.Verdict
+	if quarantined && h.hasMissed(lostIn) {
+		verdict = h.cfg.Groups.Compare(copies, serves)
+	} else if verdict = h.cfg.Groups.Meet(copies, serves); verdict == lineage.Ancestor {
+		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)
+	}
 	h.holdMu.Lock()
 	if verdict == lineage.Wins {
 		h.losers[cluster.NodeID(node)] = true
@@ -152,16 +180,14 @@ func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves bool
 	}
 	h.holdMu.Unlock()
 	switch verdict {
-	case lineage.Ancestor:
-		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)
 	case lineage.Wins:
 		h.logErrorOnce("history "+node, fmt.Sprintf("node %s has a second history of the store, and stops: see \"Two histories\" in docs/recovery.md", node))
 	case lineage.Loses:
 		h.updateHold(func() { h.stop = twoHistoriesReason })
 	}
 	follows := verdict == lineage.Same || verdict == lineage.Ancestor
-	if era := lineage.LostNodesOf(copies[cluster.SystemGroup].Bans)[h.cfg.Node]; follows && era != 0 {
-		h.updateHold(func() { h.lostIn = max(h.lostIn, era) })
+	if follows && h.hasMissed(lostIn) {
+		h.updateHold(func() { h.drives.prover.lostIn.Store(max(h.drives.prover.lostIn.Load(), uint64(lostIn))) })
 	}
 	return follows
 }

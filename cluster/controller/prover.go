@@ -30,6 +30,7 @@ type proof struct {
 	recovery *recoveryRecord
 	era      cluster.Era
 	unserved []cluster.Bounds // of unrecovered ranges
+	cutoff   cutoff           // the latest of these ranges; older nodes and drives wait
 	at       time.Time
 }
 
@@ -39,6 +40,7 @@ type prover struct {
 	view *clusterView
 
 	recovery atomic.Pointer[recoveryRecord] // the last one, or nil; changed under mu, and kept in drives.json
+	lostIn   atomic.Uint64                  // the cluster.Era of a recovery without this node, as others have said; also in drives.json
 	latest   atomic.Pointer[proof]
 	wanted   chan struct{} // wakes proofLoop
 }
@@ -88,6 +90,8 @@ func (pr *prover) ProveRecovery(ctx context.Context) error {
 			mu.Lock()
 			defer mu.Unlock()
 			p.unserved = append(p.unserved, g.Bounds)
+			c := p.recovery.Cutoffs[uint64(id)]
+			p.cutoff = cutoff{max(p.cutoff.Era, c.Era), max(p.cutoff.Number, c.Number)}
 			return nil
 		})
 	}

@@ -131,6 +131,14 @@ func (q *quarantine) CheckFollowsRecovery() error {
 	return nil
 }
 
+// CheckNotSuspended returns Conflict while this node knows of a recovery without it, and has not yielded.
+func (q *quarantine) CheckNotSuspended() error {
+	if !q.histories.hasMissed(cluster.Era(q.drives.prover.lostIn.Load())) {
+		return nil
+	}
+	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, see \"Lost nodes and drives that return\" in docs/recovery.md")
+}
+
 // ownEra returns the era for the announcements of this node.
 func (q *quarantine) ownEra() uint64 {
 	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history
@@ -141,7 +149,7 @@ func (q *quarantine) ownEra() uint64 {
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
 func (q *quarantine) Memory() cluster.Memory {
-	return q.drives.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(q.view.Topology().Version), q.cfg.Groups.LostNodes().Last())})
+	return q.drives.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(q.view.Topology().Version), q.cfg.Groups.LostNodes().Last(), cluster.Era(q.drives.prover.lostIn.Load()))})
 }
 
 // noteEra takes the era that a node has announced. That of another history means nothing here.

@@ -47,13 +47,13 @@ func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era c
 	return q.drives.Renew(ctx)
 }
 
-// termsForNode returns how a node in quarantine may leave it, or nil if it must wait.
-func (q *quarantine) termsForNode(id cluster.NodeID) *nodepb.YieldTerms {
+// termsForNode returns how a node in quarantine may leave it, or nil if it must wait. era is that of its metadata.
+func (q *quarantine) termsForNode(id cluster.NodeID, era cluster.Era) *nodepb.YieldTerms {
 	missed := q.missedEra(id)
 	if missed == 0 || q.isForgotten(id) || !q.view.LeadsSystem() {
 		return nil
 	}
-	if p := q.drives.prover.freshProof(); p != nil && p.era >= missed {
+	if p := q.drives.prover.freshProof(); p != nil && p.era >= missed && era >= p.cutoff.Era {
 		return &nodepb.YieldTerms{Era: uint64(missed), Recovery: p.recovery.toWire(), Unserved: boundsToWire(p.unserved)}
 	}
 	poke(q.drives.prover.wanted)

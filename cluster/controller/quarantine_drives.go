@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"time"
@@ -31,6 +32,26 @@ type recoveryRecord struct {
 	Survivors   []string `json:"survivors,omitempty"`   // see nodepb.RecoveryStep
 	Unrecovered []uint64 `json:"unrecovered,omitempty"` // likewise
 	Yielded     uint64   `json:"yielded,omitempty"`     // the last cluster.Era to which this node has yielded
+
+	Cutoffs  map[uint64]cutoff `json:"cutoffs,omitempty"`  // for each of Unrecovered
+	Followed map[string]int64  `json:"followed,omitempty"` // by given-up drive: the Number of the last record that listed it
+}
+
+// cutoff is a point since which no recovery has continued a range. Nodes and drives that were given up before it may
+// have a state of the range that a recovery has replaced, so they must not bring it back.
+type cutoff struct {
+	Era    cluster.Era `json:"era"`    // for nodes
+	Number int64       `json:"number"` // of a recoveryRecord, for the drives of this node
+}
+
+// cutoffOf returns the cutoff of a range that the record after r lists as unrecovered. r may be nil.
+func (r *recoveryRecord) cutoffOf(id uint64, current cluster.Era) cutoff {
+	for _, listed := range []uint64{id, uint64(cluster.SystemGroup)} { // no range continues before the system group
+		if r != nil && slices.Contains(r.Unrecovered, listed) {
+			return r.Cutoffs[listed]
+		}
+	}
+	return cutoff{current, r.number()}
 }
 
 // driveStamp names the last recovery that a drive has followed.
@@ -44,6 +65,12 @@ func (r *recoveryRecord) next(now time.Time, drives []string) *recoveryRecord {
 	next := &recoveryRecord{Number: now.UnixMilli(), Drives: slices.Sorted(slices.Values(drives))}
 	if r != nil {
 		next.Number, next.Yielded = max(next.Number, r.Number+1), r.Yielded
+		next.Followed = map[string]int64{}
+		maps.Copy(next.Followed, r.Followed)
+		for _, id := range r.Drives {
+			next.Followed[id] = r.Number
+		}
+		maps.DeleteFunc(next.Followed, func(id string, _ int64) bool { return slices.Contains(drives, id) })
 	}
 	return next
 }
@@ -56,7 +83,11 @@ func (r *recoveryRecord) toWire() *nodepb.RecoveryStep {
 	if r == nil {
 		return nil
 	}
-	return &nodepb.RecoveryStep{Survivors: r.Survivors, Unrecovered: r.Unrecovered}
+	step := &nodepb.RecoveryStep{Survivors: r.Survivors, Unrecovered: r.Unrecovered, Eras: map[uint64]uint64{}}
+	for id, c := range r.Cutoffs {
+		step.Eras[id] = uint64(c.Era)
+	}
+	return step
 }
 
 // hasGivenUp reports whether the drive in dir has yet to yield. r may be nil.
@@ -122,7 +153,7 @@ func (pr *prover) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, 
 		return nil, err
 	}
 	p := pr.freshProof()
-	if p == nil {
+	if p == nil || r.Followed[ident.DriveID.String()] < p.cutoff.Number {
 		return nil, errGivenUp
 	}
 	pr.log.Warn("store was recovered without this drive, replacing its metadata", "drive", ident.DriveID.Short(), "path", dir)
@@ -132,6 +163,7 @@ func (pr *prover) termsForDrive(fsys vfsx.FS, dir string, ident drive.Identity, 
 // giveUpOthers durably gives up all drives except the open ones, provided that these have not changed.
 func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *nodepb.RecoveryStep, yielded uint64) error {
 	var ids []string
+	own := cluster.Era(q.ownEra())
 	q.mu.Lock()
 	for _, s := range q.drives.slots {
 		if s.drv != nil {
@@ -142,8 +174,20 @@ func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *
 		q.mu.Unlock()
 		return errs.New(errs.Unavailable, "recover", "", "a drive has just failed or returned")
 	}
-	r := q.drives.prover.recovery.Load().next(q.cfg.Now(), ids)
+	last := q.drives.prover.recovery.Load()
+	r := last.next(q.cfg.Now(), ids)
 	r.Survivors, r.Unrecovered, r.Yielded = step.GetSurvivors(), step.GetUnrecovered(), max(r.Yielded, yielded)
+	r.Cutoffs = map[uint64]cutoff{}
+	for _, id := range r.Unrecovered {
+		era := cluster.Era(step.Eras[id])
+		r.Cutoffs[id] = last.cutoffOf(id, era)
+		if yielded != 0 && own < era { // last is from before a recovery that may have continued the range
+			r.Cutoffs[id] = cutoff{era, r.Number}
+		}
+	}
+	if yielded != 0 { // it may be a later era, from a recovery that was abandoned
+		q.drives.prover.lostIn.Store(0)
+	}
 	q.drives.prover.recovery.Store(r)
 	q.mu.Unlock()
 	return q.drives.writeRegistry()

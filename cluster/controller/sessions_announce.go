@@ -40,13 +40,13 @@ func (ss *sessions) announce(ctx context.Context) {
 func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	req := &nodepb.AnnounceRequest{Hello: ss.hello(), Era: ss.quarantine.ownEra(), Replicas: ss.localReplicas(), Copies: copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))}
+	hello, era, replicas, copies := ss.hello(), ss.quarantine.ownEra(), ss.localReplicas(), copiesToWire(ss.cfg.Groups.Copies(ss.histories.serves()))
 	var wg sync.WaitGroup
 	for _, id := range nodes {
 		wg.Go(func() {
-			req := req
-			if ss.quarantine.isForgotten(id) {
-				req = &nodepb.AnnounceRequest{Hello: req.Hello, Replicas: req.Replicas, Era: req.Era}
+			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Quarantined: ss.quarantine.missedEra(id) != 0}
+			if !ss.quarantine.isForgotten(id) {
+				req.Copies = copies
 			}
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
@@ -92,7 +92,7 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
 	// Both nodes must decide on the same facts, even if this one has become ready since.
-	follows := ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes))
+	follows := ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes), resp.Quarantined && resp.Yield == nil)
 	ss.quarantine.noteEra(h.Node, resp.Era, follows)
 	if follows && ss.quarantine.missedEra(to) == 0 {
 		ss.quarantine.requestYield(resp.Yield)

@@ -153,6 +153,10 @@ func (c *Controller) startNode(ctx context.Context) error {
 	if r := state.registry; r != nil && r.Recovery != nil { // before format 3, its drives know no era
 		c.histories.entered.Store(r.Recovery.Yielded)
 	}
+	if r := state.registry; r != nil && r.LostIn != 0 {
+		c.localDrives.prover.lostIn.Store(uint64(r.LostIn))
+		c.histories.updateHold(func() {})
+	}
 	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
 	c.clusterView.startZone.Store(&id.Zone)

@@ -43,14 +43,39 @@ func nodeBans(bans []cluster.ReplicaID) (all []NodeBan) {
 // That shows two histories even without a lineage.
 func (c Copy) repeatsEraOf(o Copy) bool {
 	own, other := nodeBans(c.Bans), nodeBans(o.Bans)
-	lacks := func(all []NodeBan, b NodeBan) bool {
-		return !slices.ContainsFunc(all, func(a NodeBan) bool { return a.Nonce == b.Nonce })
-	}
 	onlyOwn := map[cluster.Era]bool{}
 	for _, b := range own {
-		onlyOwn[b.Era] = onlyOwn[b.Era] || lacks(other, b)
+		onlyOwn[b.Era] = onlyOwn[b.Era] || lacksRecovery(other, b)
 	}
-	return slices.ContainsFunc(other, func(b NodeBan) bool { return onlyOwn[b.Era] && lacks(own, b) })
+	return slices.ContainsFunc(other, func(b NodeBan) bool { return onlyOwn[b.Era] && lacksRecovery(own, b) })
+}
+
+func lacksRecovery(all []NodeBan, of NodeBan) bool {
+	return !slices.ContainsFunc(all, func(b NodeBan) bool { return b.Nonce == of.Nonce })
+}
+
+// DecideNodes is Decide for the system groups of two nodes. A node can belong to a second history without a replica of
+// that group. Its bans would then stop the replicas of the other history, and its ranges may have writes of their own.
+func DecideNodes(own, other Copy) Verdict {
+	switch {
+	case own.isAbandonedFor(other):
+		return Loses
+	case other.isAbandonedFor(own):
+		return Wins
+	}
+	verdict, _ := Decide(own, other)
+	return verdict
+}
+
+// isAbandonedFor reports whether c has only the bans of a recovery, and o was recovered without knowing of that one.
+func (c Copy) isAbandonedFor(o Copy) bool {
+	if len(c.Replicas) > 0 || c.Serves || len(o.Replicas) == 0 {
+		return false
+	}
+	known := nodeBans(c.Bans)
+	missed := slices.ContainsFunc(nodeBans(o.Bans), func(b NodeBan) bool { return lacksRecovery(known, b) })
+	bansReplica := slices.ContainsFunc(o.Replicas, func(id cluster.ReplicaID) bool { return slices.Contains(c.Bans, id) })
+	return missed && bansReplica || c.repeatsEraOf(o)
 }
 
 // LostNodes has the era of the last recovery that has given up each node.

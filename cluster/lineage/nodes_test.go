@@ -35,3 +35,24 @@ func TestRecoveriesWithOneEraAreTwoHistories(t *testing.T) {
 		t.Errorf("the verdict against a copy without a lineage is %s, want %s", got, Wins)
 	}
 }
+
+func TestNodeWithoutAReplicaStopsOnlyIfItsRecoveryWasAbandoned(t *testing.T) {
+	type ids = []cluster.ReplicaID
+	first, second := NodeBan{1, 10, "a"}.ID(), NodeBan{1, 11, "b"}.ID()
+	for name, c := range map[string]struct {
+		own       Copy
+		otherBans ids
+		stops     bool
+	}{
+		"one era twice":              {Copy{Bans: ids{first}}, ids{second}, true},
+		"a banned replica continues": {Copy{Bans: ids{"x"}}, ids{second}, true},
+		"its history serves":         {Copy{Bans: ids{"x", first}, Serves: true}, ids{second}, false},
+		"the other node is lost":     {Copy{Bans: ids{"x", first, NodeBan{2, 12, "a"}.ID()}}, ids{first}, false},
+		"it has missed a recovery":   {Copy{Bans: ids{"y"}}, ids{"y", second}, false},
+	} {
+		other := Copy{Replicas: ids{"x"}, Bans: c.otherBans}
+		if own, theirs := DecideNodes(c.own, other), DecideNodes(other, c.own); (own == Loses) != c.stops || (theirs == Wins) != c.stops {
+			t.Errorf("if %s, the verdicts are %s and %s, want a stop to be %t", name, own, theirs, c.stops)
+		}
+	}
+}

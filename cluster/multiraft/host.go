@@ -40,9 +40,10 @@ type Host struct {
 	rejoined     atomic.Bool // see Rejoining
 	closed       atomic.Bool
 
-	topology atomic.Pointer[cluster.Topology] // see SetTopology; never nil
-	sides    atomic.Pointer[mirrorSides]      // by topology; see mirror.go
-	hold     atomic.Pointer[string]           // see HoldWrites; never nil
+	topology  atomic.Pointer[cluster.Topology] // see SetTopology; never nil
+	sides     atomic.Pointer[mirrorSides]      // by topology; see mirror.go
+	hold      atomic.Pointer[string]           // see HoldWrites; never nil
+	suspended atomic.Bool                      // see SetSuspended
 
 	closing chan struct{} // closed as soon as Close has begun
 

@@ -142,13 +142,18 @@ func (h *Host) Copies(serves bool) map[cluster.GroupID]lineage.Copy {
 	return all
 }
 
-// Meet bans the local replicas that the copies of another process have replaced, and returns the verdict on the system
-// group. The ranges follow that, so a store is never made of two histories. After lineage.Loses, nothing is banned,
-// and the caller must stop the process. Meet does not wait.
-func (h *Host) Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict {
+// Compare returns the verdict on the system group when this process meets the copies of another one.
+func (h *Host) Compare(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict {
 	system := h.copyOf(cluster.SystemGroup)
 	system.Serves, system.Unshared = serves, h.hasUnshared()
-	store, _ := lineage.Decide(system, theirs[cluster.SystemGroup])
+	return lineage.DecideNodes(system, theirs[cluster.SystemGroup])
+}
+
+// Meet bans the local replicas that the copies of another process have replaced, and returns the verdict of Compare.
+// The ranges follow that, so a store is never made of two histories. After lineage.Loses, nothing is banned,
+// and the caller must stop the process. Meet does not wait.
+func (h *Host) Meet(theirs map[cluster.GroupID]lineage.Copy, serves bool) lineage.Verdict {
+	store := h.Compare(theirs, serves)
 	if store != lineage.Same && store != lineage.Ancestor {
 		return store
 	}
@@ -306,6 +311,10 @@ func (h *Host) HoldWrites(why string) { h.hold.Store(&why) }
 
 // WritesHeld returns the reason that HoldWrites has got.
 func (h *Host) WritesHeld() string { return *h.hold.Load() }
+
+// SetSuspended extends a hold: the replicas also serve no reads, and count towards no other replica's majority. Unlike
+// a ban, this can be undone.
+func (h *Host) SetSuspended(suspended bool) { h.suspended.Store(suspended) }
 
 func (h *Host) checkNotHeld() error {
 	if why := h.WritesHeld(); why != "" {

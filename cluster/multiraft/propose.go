@@ -115,6 +115,9 @@ func (h *Host) leader(op string, id cluster.GroupID) (*replica, error) {
 	if h.closed.Load() {
 		return nil, errs.New(errs.Closed, op, "", "")
 	}
+	if h.suspended.Load() {
+		return nil, errs.New(errs.NotLeader, op, "", h.WritesHeld())
+	}
 	g := h.group(id, false)
 	if g != nil {
 		if r := g.leader.Load(); r != nil {

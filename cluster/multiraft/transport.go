@@ -116,7 +116,7 @@ func (t receiver) to(ctx context.Context, op string, e Envelope) (*replica, erro
 		return nil, errPutOut(e.From)
 	}
 	r := t.h.replica(e.To)
-	if r == nil || r.g.id != e.Group {
+	if r == nil || r.g.id != e.Group || t.h.suspended.Load() {
 		return nil, errGone(op, e.To)
 	}
 	if err := r.hears(ctx, &e); err != nil {

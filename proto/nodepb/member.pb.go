@@ -285,7 +285,8 @@ type AnnounceRequest struct {
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`
-	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"` // to which the caller's replicas belong; from 0.5.0 on
+	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                 // to which the caller's replicas belong; from 0.5.0 on
+	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"` // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,6 +349,13 @@ func (x *AnnounceRequest) GetEra() uint64 {
 	return 0
 }
 
+func (x *AnnounceRequest) GetQuarantined() bool {
+	if x != nil {
+		return x.Quarantined
+	}
+	return false
+}
+
 type AnnounceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -360,6 +368,7 @@ type AnnounceResponse struct {
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`                                // from 0.5.0 on; they replace out
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                                     // as in the request
 	Yield         *YieldTerms            `protobuf:"bytes,63,opt,name=yield,proto3" json:"yield,omitempty"`                                  // the store was recovered without the caller, which must now ban its replicas
+	Quarantined   bool                   `protobuf:"varint,64,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                     // as in the request
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -464,12 +473,20 @@ func (x *AnnounceResponse) GetYield() *YieldTerms {
 	return nil
 }
 
+func (x *AnnounceResponse) GetQuarantined() bool {
+	if x != nil {
+		return x.Quarantined
+	}
+	return false
+}
+
 // RecoveryStep changes nothing if it is empty.
 type RecoveryStep struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                    // the node gives up the drives that it does not use now
-	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`             // the nodes that take part; with begin
-	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"` // ranges without a usable copy, and the system group until it has continued; with begin
+	Begin         bool                   `protobuf:"varint,1,opt,name=begin,proto3" json:"begin,omitempty"`                                                                          // the node gives up the drives that it does not use now
+	Survivors     []string               `protobuf:"bytes,2,rep,name=survivors,proto3" json:"survivors,omitempty"`                                                                   // the nodes that take part; with begin
+	Unrecovered   []uint64               `protobuf:"varint,3,rep,packed,name=unrecovered,proto3" json:"unrecovered,omitempty"`                                                       // ranges without a usable copy, and the system group until it has continued; with begin
+	Eras          map[uint64]uint64      `protobuf:"bytes,4,rep,name=eras,proto3" json:"eras,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // of each of these: nodes from an earlier era may have missed a recovery of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +538,13 @@ func (x *RecoveryStep) GetSurvivors() []string {
 func (x *RecoveryStep) GetUnrecovered() []uint64 {
 	if x != nil {
 		return x.Unrecovered
+	}
+	return nil
+}
+
+func (x *RecoveryStep) GetEras() map[uint64]uint64 {
+	if x != nil {
+		return x.Eras
 	}
 	return nil
 }
@@ -1750,12 +1774,13 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
 	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\"\xb4\x01\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\xd6\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
-	"\x03era\x18= \x01(\x04R\x03era\"\x9e\x03\n" +
+	"\x03era\x18= \x01(\x04R\x03era\x12 \n" +
+	"\vquarantined\x18> \x01(\bR\vquarantined\"\xc0\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
@@ -1767,11 +1792,16 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"in_session\x18F \x01(\bR\tinSession\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12,\n" +
-	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yieldJ\x04\b>\x10?\"d\n" +
+	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yield\x12 \n" +
+	"\vquarantined\x18@ \x01(\bR\vquarantinedJ\x04\b>\x10?\"\xd5\x01\n" +
 	"\fRecoveryStep\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x1c\n" +
 	"\tsurvivors\x18\x02 \x03(\tR\tsurvivors\x12 \n" +
-	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\"\x18\n" +
+	"\vunrecovered\x18\x03 \x03(\x04R\vunrecovered\x126\n" +
+	"\x04eras\x18\x04 \x03(\v2\".cairn.node.RecoveryStep.ErasEntryR\x04eras\x1a7\n" +
+	"\tErasEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x18\n" +
 	"\x16RecordRecoveryResponse\"_\n" +
 	"\tKeyBounds\x12*\n" +
 	"\x05start\x18\x01 \x01(\v2\x14.cairn.meta.v1.PosPBR\x05start\x12&\n" +
@@ -1887,7 +1917,7 @@ func file_proto_nodepb_member_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_member_proto_rawDescData
 }
 
-var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_proto_nodepb_member_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Hello)(nil),                  // 0: cairn.node.Hello
 	(*HelloReplica)(nil),           // 1: cairn.node.HelloReplica
@@ -1913,8 +1943,9 @@ var file_proto_nodepb_member_proto_goTypes = []any{
 	(*Checkpoint)(nil),             // 21: cairn.node.Checkpoint
 	(*WitnessRequest)(nil),         // 22: cairn.node.WitnessRequest
 	(*WitnessResponse)(nil),        // 23: cairn.node.WitnessResponse
-	nil,                            // 24: cairn.node.SessionResponse.ClocksMsEntry
-	(*metapb.PosPB)(nil),           // 25: cairn.meta.v1.PosPB
+	nil,                            // 24: cairn.node.RecoveryStep.ErasEntry
+	nil,                            // 25: cairn.node.SessionResponse.ClocksMsEntry
+	(*metapb.PosPB)(nil),           // 26: cairn.meta.v1.PosPB
 }
 var file_proto_nodepb_member_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.AnnounceRequest.hello:type_name -> cairn.node.Hello
@@ -1926,41 +1957,42 @@ var file_proto_nodepb_member_proto_depIdxs = []int32{
 	1,  // 6: cairn.node.AnnounceResponse.out:type_name -> cairn.node.HelloReplica
 	2,  // 7: cairn.node.AnnounceResponse.copies:type_name -> cairn.node.MetadataCopy
 	8,  // 8: cairn.node.AnnounceResponse.yield:type_name -> cairn.node.YieldTerms
-	25, // 9: cairn.node.KeyBounds.start:type_name -> cairn.meta.v1.PosPB
-	25, // 10: cairn.node.KeyBounds.end:type_name -> cairn.meta.v1.PosPB
-	5,  // 11: cairn.node.YieldTerms.recovery:type_name -> cairn.node.RecoveryStep
-	7,  // 12: cairn.node.YieldTerms.unserved:type_name -> cairn.node.KeyBounds
-	0,  // 13: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
-	12, // 14: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
-	10, // 15: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
-	12, // 16: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
-	24, // 17: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
-	0,  // 18: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
-	0,  // 19: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
-	21, // 20: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
-	21, // 21: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
-	21, // 22: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
-	3,  // 23: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
-	9,  // 24: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
-	13, // 25: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
-	15, // 26: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
-	17, // 27: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
-	19, // 28: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
-	22, // 29: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
-	5,  // 30: cairn.node.Member.RecordRecovery:input_type -> cairn.node.RecoveryStep
-	4,  // 31: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
-	11, // 32: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
-	14, // 33: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
-	16, // 34: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
-	18, // 35: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
-	20, // 36: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
-	23, // 37: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
-	6,  // 38: cairn.node.Member.RecordRecovery:output_type -> cairn.node.RecordRecoveryResponse
-	31, // [31:39] is the sub-list for method output_type
-	23, // [23:31] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	24, // 9: cairn.node.RecoveryStep.eras:type_name -> cairn.node.RecoveryStep.ErasEntry
+	26, // 10: cairn.node.KeyBounds.start:type_name -> cairn.meta.v1.PosPB
+	26, // 11: cairn.node.KeyBounds.end:type_name -> cairn.meta.v1.PosPB
+	5,  // 12: cairn.node.YieldTerms.recovery:type_name -> cairn.node.RecoveryStep
+	7,  // 13: cairn.node.YieldTerms.unserved:type_name -> cairn.node.KeyBounds
+	0,  // 14: cairn.node.SessionRequest.hello:type_name -> cairn.node.Hello
+	12, // 15: cairn.node.SessionRequest.drives:type_name -> cairn.node.DriveSpace
+	10, // 16: cairn.node.SessionRequest.links:type_name -> cairn.node.LinkFinding
+	12, // 17: cairn.node.SessionResponse.drives:type_name -> cairn.node.DriveSpace
+	25, // 18: cairn.node.SessionResponse.clocks_ms:type_name -> cairn.node.SessionResponse.ClocksMsEntry
+	0,  // 19: cairn.node.ReplaceDriveRequest.hello:type_name -> cairn.node.Hello
+	0,  // 20: cairn.node.WitnessRequest.hello:type_name -> cairn.node.Hello
+	21, // 21: cairn.node.WitnessRequest.latest:type_name -> cairn.node.Checkpoint
+	21, // 22: cairn.node.WitnessRequest.compared:type_name -> cairn.node.Checkpoint
+	21, // 23: cairn.node.WitnessResponse.earlier:type_name -> cairn.node.Checkpoint
+	3,  // 24: cairn.node.Member.Announce:input_type -> cairn.node.AnnounceRequest
+	9,  // 25: cairn.node.Member.Session:input_type -> cairn.node.SessionRequest
+	13, // 26: cairn.node.Member.Topology:input_type -> cairn.node.TopologyRequest
+	15, // 27: cairn.node.Member.AwaitConfig:input_type -> cairn.node.AwaitConfigRequest
+	17, // 28: cairn.node.Member.Notify:input_type -> cairn.node.NotifyRequest
+	19, // 29: cairn.node.Member.ReplaceDrive:input_type -> cairn.node.ReplaceDriveRequest
+	22, // 30: cairn.node.Member.Witness:input_type -> cairn.node.WitnessRequest
+	5,  // 31: cairn.node.Member.RecordRecovery:input_type -> cairn.node.RecoveryStep
+	4,  // 32: cairn.node.Member.Announce:output_type -> cairn.node.AnnounceResponse
+	11, // 33: cairn.node.Member.Session:output_type -> cairn.node.SessionResponse
+	14, // 34: cairn.node.Member.Topology:output_type -> cairn.node.TopologyResponse
+	16, // 35: cairn.node.Member.AwaitConfig:output_type -> cairn.node.AwaitConfigResponse
+	18, // 36: cairn.node.Member.Notify:output_type -> cairn.node.NotifyResponse
+	20, // 37: cairn.node.Member.ReplaceDrive:output_type -> cairn.node.ReplaceDriveResponse
+	23, // 38: cairn.node.Member.Witness:output_type -> cairn.node.WitnessResponse
+	6,  // 39: cairn.node.Member.RecordRecovery:output_type -> cairn.node.RecordRecoveryResponse
+	32, // [32:40] is the sub-list for method output_type
+	24, // [24:32] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_member_proto_init() }
@@ -1974,7 +2006,7 @@ func file_proto_nodepb_member_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_member_proto_rawDesc), len(file_proto_nodepb_member_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -85,17 +85,16 @@ func (c *Coordinator) banNodes(ctx context.Context, r *assessment, bans nodeBans
 
 // unrecovered returns the ranges of a plan that the survivors cannot continue. It includes the system group until that
 // has continued, because only then are all ranges known.
-func (r *assessment) unrecovered(plan status.RecoverPlan) (ranges []uint64) {
+func unrecovered(plan status.RecoverPlan) (ranges []uint64) {
 	for _, g := range plan.Groups {
-		if id := cluster.GroupID(g.ID); id == cluster.SystemGroup || g.Refused != "" && (!r.repeated || r.stoppedCopy(id) == "") {
+		if g.ID == uint64(cluster.SystemGroup) || g.Refused != "" {
 			ranges = append(ranges, g.ID)
 		}
 	}
 	return ranges
 }
 
-// stoppedCopy names a drive whose replica of a group may run again after a restart, or returns "". An earlier recovery
-// may have continued that replica.
+// stoppedCopy names a drive whose replica of a group may run again after a restart, or returns "".
 func (r *assessment) stoppedCopy(id cluster.GroupID) string {
 	for _, n := range r.nodes {
 		for _, g := range n.Groups {
@@ -112,7 +111,7 @@ func (r *assessment) stoppedCopy(id cluster.GroupID) string {
 // mustRecordRefusal reports whether a refusal ends a recovery that has changed something, and the operator has named
 // all that is lost.
 func (c *Coordinator) mustRecordRefusal(r *assessment, plan status.RecoverPlan, lost []string) bool {
-	resumed := c.Controller.HasProvisionalRecovery() && plan.Next() == nil && !slices.Contains(r.unrecovered(plan), uint64(cluster.SystemGroup))
+	resumed := c.Controller.HasProvisionalRecovery() && plan.Next() == nil && !slices.Contains(unrecovered(plan), uint64(cluster.SystemGroup))
 	return (r.begun || resumed) && (r.unplaced || len(r.checkLostNames(plan.Lost, lost, false)) == 0)
 }
 
@@ -120,9 +119,13 @@ func (c *Coordinator) mustRecordRefusal(r *assessment, plan status.RecoverPlan, 
 // may bring back. last is what this call has recorded before, or nil.
 //
 // It must precede the recovery of each group: if the record named a recovered range, an old majority could replace that
-// range and its new writes. For the same reason, a call that continues no group may only complete a provisional record.
+// range and its new writes. A call that continues no group only completes a provisional record, because each
+// record gives up drives.
 func (c *Coordinator) recordRecovery(ctx context.Context, r *assessment, plan status.RecoverPlan, last *nodepb.RecoveryStep) (*nodepb.RecoveryStep, error) {
-	step := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: r.unrecovered(plan)}
+	step := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: unrecovered(plan), Eras: map[uint64]uint64{}}
+	for _, id := range step.Unrecovered {
+		step.Eras[id] = uint64(r.evidence.Era)
+	}
 	if last != nil && slices.Equal(last.Unrecovered, step.Unrecovered) {
 		return last, nil
 	}

@@ -93,6 +93,9 @@ func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *asses
 
 // Plan returns the metadata groups that have no quorum, and what is left of them.
 func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
+	if err := c.Controller.CheckNotSuspended(); err != nil {
+		return status.RecoverPlan{}, err
+	}
 	r := c.survivors().assess(ctx, &cluster.Memory{})
 	r.givenUp = c.givenUpNodes(r)
 	plan := r.plan()
@@ -143,6 +146,9 @@ func (c *Coordinator) Recover(caller context.Context, lost []string) (first stat
 }
 
 func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first status.RecoverPlan, err error) {
+	if err := c.Controller.CheckNotSuspended(); err != nil {
+		return first, err
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(caller), recoverTimeout)
 	defer cancel()
 	from, evidence := c.survivors(), c.Controller.Memory()
@@ -161,7 +167,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 				return first, cmp.Or(err, c.Controller.CheckFollowsRecovery())
 			}
 		}
-		bans.nodes, r.repeated = r.unreachableAmong(lost), len(first.GivenUp) > 0
+		bans.nodes = r.unreachableAmong(lost)
 		g, refusal := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if refusal == nil || c.mustRecordRefusal(r, plan, lost) {
 			if recorded, err = c.recordRecovery(ctx, r, plan, recorded); err != nil {
@@ -211,7 +217,6 @@ type assessment struct {
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
 	begun    bool // this call has recovered a group
-	repeated bool // nodes were given up before this call
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
 	givenUp     []string            // the same, whether they run or not
@@ -391,7 +396,7 @@ func (r *assessment) obstacle(id cluster.GroupID, left []replicaState) string {
 		if drive := r.stoppedCopy(id); drive != "" {
 			return fmt.Sprintf("the copy of group %d on %s has stopped. Restart its server first. %s", id, drive, elsewhere)
 		}
-		if len(r.givenUp) > 0 { // starting them may cost their copies
+		if len(r.givenUp) > 0 { // starting them may not help
 			return fmt.Sprintf("no node that responds has a copy of group %d in use. %s", id, elsewhere)
 		}
 		if silent := r.unreachableNodes(nil); len(silent) > 0 {

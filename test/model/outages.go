@@ -159,7 +159,10 @@ func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate
 	primary.lost, s.snapshot = true, savepoint{}
 	err := s.recoverMetadata(draw(c, false, true))
 	eventually(startTimeout, other.ready)
-	if primary.lost = false; drivesLate {
+	if primary.lost = false; err == nil && !drivesLate && draw(c, false, true) {
+		c.returnWithoutProof(primary, other, bucket)
+	}
+	if drivesLate {
 		for _, d := range primary.drives {
 			d.unplug(0)
 		}
@@ -179,6 +182,32 @@ func (c *call) recoverWithout(primary, other *machine, bucket string, drivesLate
 		c.violate(Forked, "%s has returned after recovery %d, but %v", primary.name, s.primariesGivenUp, err)
 	}
 	return nil
+}
+
+// returnWithoutProof starts a lost primary while the recovered copy is away. Its own copy may then be the last one, so
+// it must keep that, but not serve from it, even after a restart alone.
+func (c *call) returnWithoutProof(primary, other *machine, bucket string) {
+	for _, d := range other.drives {
+		d.unplug(0)
+	}
+	time.Sleep(time.Minute)
+	primary.start()
+	time.Sleep(takeoverTime)
+	other.stop()
+	primary.stop()
+	primary.start()
+	time.Sleep(takeoverTime)
+	if _, err := c.site.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: "forked", body: content(100)}); err == nil {
+		c.violate(Forked, "%s knows of a recovery without it, but has acknowledged a write", primary.name)
+	}
+	var st status.Status
+	err := primary.runJSON(&st, "status") // it reports an unavailable store as an error
+	if !primary.hasRangeReplica(&st, "leader") && !primary.hasRangeReplica(&st, "follower") {
+		c.violate(Forked, "%s has given up its metadata although the recovered copy is away (%v)", primary.name, err)
+	}
+	for _, d := range other.drives {
+		d.plug()
+	}
 }
 
 // leadsAll reports whether a machine leads every metadata group, and another one follows it.

@@ -121,7 +121,7 @@ func Groups(t *cluster.Topology, reports map[cluster.NodeID]*NodeReport) (out []
 		}
 		if g.Leader == "" {
 			row.Trouble = explainNoLeader(&row)
-			if hasUnrecordedVoter(&g, reports) {
+			if row.Voters == 0 || hasUnrecordedVoter(&g, reports) {
 				row.Trouble = "It has no leader, and this status lacks some of its voters. Bring back all nodes and drives. After a permanent loss, 'cairn recover' shows how to continue"
 			}
 		}

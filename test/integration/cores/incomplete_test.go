@@ -333,8 +333,12 @@ func TestPlanWarnsOfGivenUpNodesIfTheRecoveredCopyIsLost(t *testing.T) {
 		lost, survivor := c.Nodes[:2], c.Nodes[2]
 		stopNodes(t, lost)
 		recoverAt(t, survivor)
-		testkit.Must(t, errors.Join(survivor.Stop(), survivor.FS().RemoveTree(survivor.Dir+"/disk0/state"), survivor.Start(t.Context())))
-		time.Sleep(10 * time.Second)
+		restartWithoutState(t, survivor)
+		for _, g := range coreAt(survivor).Status(t.Context()).Groups {
+			if strings.Contains(g.Trouble, "Bring back .") {
+				t.Errorf("the status says %q, want no empty list", g.Trouble)
+			}
+		}
 		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
 		testkit.Must(t, err)
 		var text strings.Builder

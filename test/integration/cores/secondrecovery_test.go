@@ -1,0 +1,167 @@
+package cores
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/test/testkit"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+)
+
+func restartWithoutState(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir+"/disk0/state"), n.Start(t.Context())))
+	time.Sleep(10 * time.Second)
+}
+
+// recoverOnGivenUp follows docs/recovery.md. All nodes must be stopped.
+func recoverOnGivenUp(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	testkit.Must(t, errors.Join(n.FS().Remove(n.Dir+"/drives.json"), n.Start(t.Context())))
+	recoverAt(t, n)
+}
+
+func TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost(t *testing.T) {
+	tier.Integration(t)
+	for name, loseCopy := range map[string]func(*testing.T, *netcluster.Node){
+		"all groups": restartWithoutState,
+		"a range":    func(_ *testing.T, n *netcluster.Node) { stopFirstRange(n) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+				lost, survivor := c.Nodes[:2], c.Nodes[2]
+				var w written
+				w.add(t, survivor)
+				time.Sleep(followerLag)
+				stopNodes(t, lost)
+				recoverAt(t, survivor)
+				loseCopy(t, survivor)
+				startNodes(t, lost[:1])
+				time.Sleep(30 * time.Second)
+
+				stopNodes(t, running(c))
+				startNodes(t, lost)
+				time.Sleep(30 * time.Second)
+				for _, n := range lost {
+					if putInline(t, n) == nil {
+						t.Errorf("%s has acknowledged a write, want no majority with a node that knows of the recovery", n.Name)
+					}
+				}
+				if _, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "Lost nodes and drives that return") {
+					t.Errorf("the plan on a lost node returns %v, want it to refer to the manual", err)
+				}
+
+				stopNodes(t, lost)
+				recoverOnGivenUp(t, lost[0])
+				startNodes(t, lost[1:])
+				w.add(t, lost[1])
+				w.check(t, lost[1])
+			})
+		})
+	}
+}
+
+func TestSuspendedPrimaryServesNoOutdatedReads(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		testkit.Must(t, putInline(t, a))
+		a.Kill()
+		recoverAt(t, b)
+		stopFirstRange(b)
+		testkit.Must(t, a.Start(t.Context()))
+		time.Sleep(30 * time.Second)
+		if _, err := a.Process().Gateway().Get(t.Context(), "inline"); err == nil {
+			t.Error("the former primary has served a read, want an error")
+		}
+	})
+}
+
+func TestSurvivorOfAnAbandonedRecoveryStopsEvenWithoutACopy(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		restartWithoutState(t, survivor)
+		testkit.Must(t, survivor.Stop())
+		recoverOnGivenUp(t, lost[0])
+		startNodes(t, []*netcluster.Node{survivor, lost[1]})
+		time.Sleep(2 * time.Minute)
+		if len(coreAt(survivor).Controller.Rejected()) == 0 {
+			t.Error("the first survivor keeps running, want it to stop as a second history")
+		}
+		survivor.Kill()
+		var w written
+		w.add(t, lost[1])
+		if ends := coreAt(lost[1]).Groups.Ends(); len(ends) != 2 {
+			t.Errorf("%s runs the replicas %v, want one of each group", lost[1].Name, ends)
+		}
+		lost[0].Kill()
+		recoverAt(t, lost[1])
+		testkit.Must(t, lost[0].Start(t.Context()))
+		w.check(t, lost[0])
+	})
+}
+
+func TestOnlyTheLatestLostNodesBringBackARangeThatWasRecoveredBefore(t *testing.T) {
+	tier.Integration(t)
+	for name, lose := range map[string]func(*testing.T, *netcluster.Node) (bringBack func()){"nodes": loseNode, "drives": loseOnlyDrive} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+				time.Sleep(time.Minute)
+				voters := votersOf(c, cluster.FirstRange)
+				lostFirst, lostLast, survivor := voters[:2], voters[2], nodesExcept(c.Nodes, voters...)[0]
+				stopNodes(t, lostFirst)
+				returns := []func(){lose(t, lostFirst[0]), lose(t, lostFirst[1])}
+				recoverAt(t, lostLast)
+				time.Sleep(3 * time.Minute)
+				testkit.Must(t, putInline(t, survivor))
+
+				lostLast.Kill()
+				for _, r := range coreAt(survivor).Controller.Topology().Groups[cluster.FirstRange].Replicas {
+					if _, here := coreAt(survivor).Groups.Ends()[r.ID]; here {
+						coreAt(survivor).Groups.PutOut(cluster.FirstRange, []cluster.ReplicaID{r.ID})
+					}
+				}
+				time.Sleep(10 * time.Second)
+				wantRefusedRecovery(t, survivor)
+				for _, bringBack := range returns {
+					bringBack()
+				}
+				time.Sleep(time.Minute)
+				for _, n := range lostFirst {
+					if coreAt(survivor).Controller.CheckQuarantine(n.Name) == nil && len(coreAt(n).Controller.Drives()) > 0 {
+						t.Errorf("%s uses its metadata, want it to wait, because the first recovery has replaced its state of the range", n.Name)
+					}
+				}
+				testkit.Must(t, lostLast.Start(t.Context()))
+				time.Sleep(time.Minute)
+				recoverAt(t, survivor) // only one of the range's two voters is left
+				time.Sleep(time.Minute)
+				for _, n := range c.Nodes {
+					written{"inline"}.check(t, n)
+					if len(coreAt(n).Controller.Drives()) == 0 {
+						t.Errorf("%s has no drive, want it back once the range serves", n.Name)
+					}
+				}
+			})
+		})
+	}
+}
+
+// loseNode leaves a stopped node off.
+func loseNode(t *testing.T, n *netcluster.Node) (bringBack func()) {
+	return func() { testkit.Must(t, n.Start(t.Context())) }
+}
+
+// loseOnlyDrive starts a stopped node without its drive.
+func loseOnlyDrive(t *testing.T, n *netcluster.Node) (bringBack func()) {
+	testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+	return func() {
+		testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0"), n.Start(t.Context())))
+	}
+}
