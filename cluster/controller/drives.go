@@ -22,10 +22,11 @@ import (
 // the drives must get its epochs first.
 type localDrives struct {
 	*env
-	view   *clusterView
-	lease  *lease
-	speed  *speedMonitor
-	prover *prover
+	view       *clusterView
+	lease      *lease
+	speed      *speedMonitor
+	prover     *prover
+	suspension *suspension
 
 	slots  []*slot
 	stores atomic.Pointer[map[storage.DriveID]*drive.Drive] // open drives; replaced, never changed
@@ -63,6 +64,7 @@ func newLocalDrives(e *env, view *clusterView, l *lease) *localDrives {
 	}
 	ld.speed = &speedMonitor{env: e, view: view, slots: ld.slots}
 	ld.prover = &prover{env: e, view: view, wanted: make(chan struct{}, 1)}
+	ld.suspension = &suspension{env: e, view: view}
 	return ld
 }
 

@@ -125,7 +125,7 @@ func (ld *localDrives) writeRegistry() error {
 	ld.mu.Lock()
 	reg := ld.reg
 	reg.Drives, reg.Recovery = slices.Clone(reg.Drives), ld.prover.recovery.Load()
-	reg.LostIn = cluster.Era(ld.prover.lostIn.Load())
+	reg.LostNodes = ld.suspension.lostNodes()
 	ld.regDirty = false
 	ld.mu.Unlock()
 	if err := writeJSON(ld.cfg.FS, filepath.Join(ld.cfg.DataDir, registryName), &reg); err != nil {

@@ -68,9 +68,8 @@ type registry struct {
 	Tried  int   `json:"tried,omitempty"`
 	TriedS int64 `json:"tried_s,omitempty"` // seconds, in steps of Config.trialSaveInterval
 	// Recovery is nil unless the store was recovered. A release that would open given-up drives drops it.
-	Recovery *recoveryRecord `json:"recovery,omitempty"`
-	// LostIn is prover.lostIn. It keeps lost nodes from forming their former majority after a restart.
-	LostIn cluster.Era `json:"lost_in,omitempty"`
+	Recovery  *recoveryRecord `json:"recovery,omitempty"`
+	LostNodes lostNodes       `json:"lost_nodes,omitzero"`
 }
 
 // find returns the record of a drive, or nil.

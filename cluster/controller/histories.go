@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"cairn/cluster"
@@ -44,8 +43,6 @@ type histories struct {
 	lease  *lease
 	drives *localDrives
 
-	entered atomic.Uint64 // the last cluster.Era to which this process has yielded, or that its drives know
-
 	holdMu    sync.Mutex                 // guards the rest
 	announced bool                       // the first announcement has ended
 	stop      string                     // why the process must stop
@@ -65,6 +62,9 @@ func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.No
 	h.updateHold(func() { h.announced = ctx.Err() == nil })
 	for worker.Report(ctx, nil); retry.Sleep(ctx, pulse.Within(h.cfg.Cluster.SessionEvery)); worker.Report(ctx, nil) {
 		ask := slices.DeleteFunc(h.view.OtherNodes(), func(id cluster.NodeID) bool {
+			if h.drives.suspension.isActive() { // other lost nodes may not know yet
+				return false
+			}
 			if h.view.isNodeUp(id) {
 				return quarantined(id) == nil // otherwise, this node may have missed its return
 			}
@@ -84,14 +84,15 @@ func (h *histories) historyLoop(ctx context.Context, quarantined func(cluster.No
 // updateHold changes what is known, and then decides whether this node may commit.
 func (h *histories) updateHold(change func()) {
 	h.holdMu.Lock()
-	lostIn := &h.drives.prover.lostIn
-	before := lostIn.Load()
+	lost := &h.drives.suspension.lost
+	before := lost.Load()
 	change()
 	h.applyHoldLocked()
-	if h.stop != "" { // rejected.txt keeps a second history out, and the operator may start it alone
-		lostIn.Store(0)
+	// After a stop, rejected.txt keeps the node out instead, and the operator may start it alone.
+	if h.stop != "" || h.announced && !h.drives.suspension.isActive() {
+		h.drives.suspension.followReplicas(h.serves())
 	}
-	changed := lostIn.Load() != before
+	changed := lost.Load() != before
 	h.holdMu.Unlock()
 	if changed {
 		_ = h.drives.writeRegistry() // it logs an error, and is repeated
@@ -113,7 +114,7 @@ func (h *histories) applyHoldLocked() {
 			why = fmt.Sprintf("the store has two histories: node %s has removed this node, which was recovered without it. Shut one of them down permanently", id)
 		}
 	}
-	lost := h.hasMissed(cluster.Era(h.drives.prover.lostIn.Load()))
+	lost := h.drives.suspension.isActive()
 	switch {
 	case h.stop != "":
 		why = h.stop
@@ -126,11 +127,6 @@ func (h *histories) applyHoldLocked() {
 	}
 	h.cfg.Groups.HoldWrites(why)
 	h.cfg.Groups.SetSuspended(lost || h.stop != "")
-}
-
-// hasMissed reports whether the metadata of this node is from before an era.
-func (h *histories) hasMissed(era cluster.Era) bool {
-	return era > cluster.Era(h.entered.Load()) && era > recordedEra(h.view.Topology())
 }
 
 const startHoldReason = "this node is asking the others whether they were recovered without it"
@@ -160,14 +156,23 @@ func (h *histories) NoteRefusal(err error) {
 	h.updateHold(func() { h.refusals[r.Node] = refusal{r, time.Now()} })
 }
 
+// announcement is what the request and the response have in common.
+type announcement interface {
+	GetHello() *nodepb.Hello
+	GetCopies() []*nodepb.MetadataCopy
+	GetNodeBans() []string
+}
+
 // meet compares the copies here with those of another node, and reports whether that belongs to this node's history or
 // to a later one. A node in quarantine bans nothing here: without the proof that the store serves, its copies may be
 // the last ones.
-func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves, quarantined bool) bool {
-	copies := CopiesFromWire(theirs)
-	lostIn := lineage.LostNodesOf(copies[cluster.SystemGroup].Bans)[h.cfg.Node]
+func (h *histories) meet(from announcement, serves, quarantined bool) bool {
+	node, copies := from.GetHello().GetNode(), CopiesFromWire(from.GetCopies())
+	suspension := h.drives.suspension
+	lost := suspension.announcedBy(from, copies[cluster.SystemGroup])
+	missed := suspension.hasMissed(lost.SuspendedIn)
 	var verdict lineage.Verdict
-	if quarantined && h.hasMissed(lostIn) {
+	if quarantined && missed {
 		verdict = h.cfg.Groups.Compare(copies, serves)
 	} else if verdict = h.cfg.Groups.Meet(copies, serves); verdict == lineage.Ancestor {
 		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)
@@ -186,8 +191,12 @@ func (h *histories) meet(node string, theirs []*nodepb.MetadataCopy, serves, qua
 		h.updateHold(func() { h.stop = twoHistoriesReason })
 	}
 	follows := verdict == lineage.Same || verdict == lineage.Ancestor
-	if follows && h.hasMissed(lostIn) {
-		h.updateHold(func() { h.drives.prover.lostIn.Store(max(h.drives.prover.lostIn.Load(), uint64(lostIn))) })
+	if follows && missed {
+		h.updateHold(func() {
+			if lost.SuspendedIn > suspension.lostNodes().SuspendedIn {
+				suspension.lost.Store(&lost)
+			}
+		})
 	}
 	return follows
 }

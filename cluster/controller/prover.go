@@ -40,7 +40,6 @@ type prover struct {
 	view *clusterView
 
 	recovery atomic.Pointer[recoveryRecord] // the last one, or nil; changed under mu, and kept in drives.json
-	lostIn   atomic.Uint64                  // the cluster.Era of a recovery without this node, as others have said; also in drives.json
 	latest   atomic.Pointer[proof]
 	wanted   chan struct{} // wakes proofLoop
 }

@@ -133,7 +133,7 @@ func (q *quarantine) CheckFollowsRecovery() error {
 
 // CheckNotSuspended returns Conflict while this node knows of a recovery without it, and has not yielded.
 func (q *quarantine) CheckNotSuspended() error {
-	if !q.histories.hasMissed(cluster.Era(q.drives.prover.lostIn.Load())) {
+	if !q.drives.suspension.isActive() {
 		return nil
 	}
 	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, see \"Lost nodes and drives that return\" in docs/recovery.md")
@@ -144,12 +144,12 @@ func (q *quarantine) ownEra() uint64 {
 	if q.histories.stopReason() != "" { // without its copies, it would no longer look like a second history
 		return 0
 	}
-	return max(q.histories.entered.Load(), uint64(q.recorded().era))
+	return max(q.drives.suspension.entered.Load(), uint64(q.recorded().era))
 }
 
 // Memory returns the state of the store that this node's drives remember, and the last era that it has heard of.
 func (q *quarantine) Memory() cluster.Memory {
-	return q.drives.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(q.view.Topology().Version), q.cfg.Groups.LostNodes().Last(), cluster.Era(q.drives.prover.lostIn.Load()))})
+	return q.drives.storedMemory().Join(cluster.Memory{Era: max(cluster.EraOf(q.view.Topology().Version), q.cfg.Groups.LostNodes().Last(), q.drives.suspension.lostNodes().SuspendedIn)})
 }
 
 // noteEra takes the era that a node has announced. That of another history means nothing here.
@@ -192,7 +192,7 @@ func (q *quarantine) quarantineLoop(ctx context.Context, announce func(context.C
 
 // readDriveEras lets a node that has rejoined before show that without its replica of the system group.
 func (q *quarantine) readDriveEras() {
-	q.histories.entered.Store(max(q.histories.entered.Load(), uint64(q.drives.storedMemory().Era)))
+	q.drives.suspension.entered.Store(max(q.drives.suspension.entered.Load(), uint64(q.drives.storedMemory().Era)))
 }
 
 // yield gives up the metadata that this node had before an era.
@@ -214,6 +214,6 @@ func (q *quarantine) yield(ctx context.Context, terms *nodepb.YieldTerms) error 
 		return fmt.Errorf("cannot give up the metadata from before the recovery: %w", err)
 	}
 	q.log.Warn("gave up the metadata from before the recovery, rejoining the store")
-	q.histories.updateHold(func() { q.histories.entered.Store(terms.Era) })
+	q.histories.updateHold(func() { q.drives.suspension.entered.Store(terms.Era) })
 	return nil
 }

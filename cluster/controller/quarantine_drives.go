@@ -186,7 +186,7 @@ func (q *quarantine) giveUpOthers(open *map[storage.DriveID]*drive.Drive, step *
 		}
 	}
 	if yielded != 0 { // it may be a later era, from a recovery that was abandoned
-		q.drives.prover.lostIn.Store(0)
+		q.drives.suspension.lost.Store(nil)
 	}
 	q.drives.prover.recovery.Store(r)
 	q.mu.Unlock()

@@ -46,7 +46,7 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 		wg.Go(func() {
 			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Quarantined: ss.quarantine.missedEra(id) != 0}
 			if !ss.quarantine.isForgotten(id) {
-				req.Copies = copies
+				req.Copies, req.NodeBans = copies, convertAll[string](ss.drives.suspension.lostNodes().Bans)
 			}
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)
@@ -92,7 +92,7 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 	}
 	ss.view.peers.addDirect(h, resp.Replicas)
 	// Both nodes must decide on the same facts, even if this one has become ready since.
-	follows := ss.histories.meet(h.Node, resp.Copies, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes), resp.Quarantined && resp.Yield == nil)
+	follows := ss.histories.meet(resp, slices.ContainsFunc(req.Copies, (*nodepb.MetadataCopy).GetServes), resp.Quarantined && resp.Yield == nil)
 	ss.quarantine.noteEra(h.Node, resp.Era, follows)
 	if follows && ss.quarantine.missedEra(to) == 0 {
 		ss.quarantine.requestYield(resp.Yield)

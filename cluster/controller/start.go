@@ -151,10 +151,10 @@ func (c *Controller) startNode(ctx context.Context) error {
 	c.dropIntent(state)
 	c.cfg.Groups.HoldWrites(startHoldReason)                // until historyLoop has asked
 	if r := state.registry; r != nil && r.Recovery != nil { // before format 3, its drives know no era
-		c.histories.entered.Store(r.Recovery.Yielded)
+		c.localDrives.suspension.entered.Store(r.Recovery.Yielded)
 	}
-	if r := state.registry; r != nil && r.LostIn != 0 {
-		c.localDrives.prover.lostIn.Store(uint64(r.LostIn))
+	if r := state.registry; r != nil {
+		c.localDrives.suspension.lost.Store(&r.LostNodes)
 		c.histories.updateHold(func() {})
 	}
 	c.clusterView.peers.addSaved(id.Peers)

@@ -58,17 +58,19 @@ func lacksRecovery(all []NodeBan, of NodeBan) bool {
 // that group. Its bans would then stop the replicas of the other history, and its ranges may have writes of their own.
 func DecideNodes(own, other Copy) Verdict {
 	switch {
-	case own.isAbandonedFor(other):
+	case own.contradicts(other) && other.Serves:
 		return Loses
-	case other.isAbandonedFor(own):
+	case other.contradicts(own) && own.Serves:
 		return Wins
+	case own.contradicts(other), other.contradicts(own): // either history may win, so both continue and learn nothing
+		return Descendant
 	}
 	verdict, _ := Decide(own, other)
 	return verdict
 }
 
-// isAbandonedFor reports whether c has only the bans of a recovery, and o was recovered without knowing of that one.
-func (c Copy) isAbandonedFor(o Copy) bool {
+// contradicts reports whether c has only the bans of a recovery, and o was recovered without knowing of that one.
+func (c Copy) contradicts(o Copy) bool {
 	if len(c.Replicas) > 0 || c.Serves || len(o.Replicas) == 0 {
 		return false
 	}
@@ -96,4 +98,18 @@ func (l LostNodes) Last() (last cluster.Era) {
 		last = max(last, n)
 	}
 	return last
+}
+
+// OnlyNodeBans returns the bans of nodes among those of the system group.
+func OnlyNodeBans(bans []cluster.ReplicaID) (ids []cluster.ReplicaID) {
+	for _, b := range nodeBans(bans) {
+		ids = append(ids, b.ID())
+	}
+	return ids
+}
+
+// MissedOwnBan reports whether a node that knows some bans was given up by a recovery that only other bans show.
+func MissedOwnBan(node cluster.NodeID, knows, other []cluster.ReplicaID) bool {
+	known := nodeBans(knows)
+	return slices.ContainsFunc(nodeBans(other), func(b NodeBan) bool { return b.Node == node && lacksRecovery(known, b) })
 }

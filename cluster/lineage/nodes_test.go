@@ -51,6 +51,10 @@ func TestNodeWithoutAReplicaStopsOnlyIfItsRecoveryWasAbandoned(t *testing.T) {
 		"it has missed a recovery":   {Copy{Bans: ids{"y"}}, ids{"y", second}, false},
 	} {
 		other := Copy{Replicas: ids{"x"}, Bans: c.otherBans}
+		if DecideNodes(c.own, other) == Loses {
+			t.Errorf("if %s, the node stops for a copy that does not serve, want it to wait", name)
+		}
+		other.Serves = true
 		if own, theirs := DecideNodes(c.own, other), DecideNodes(other, c.own); (own == Loses) != c.stops || (theirs == Wins) != c.stops {
 			t.Errorf("if %s, the verdicts are %s and %s, want a stop to be %t", name, own, theirs, c.stops)
 		}

@@ -22,6 +22,7 @@ const recoverTimeout = time.Minute
 // addEnds adds the ends of their logs to the replicas.
 func addEnds(ans *nodepb.GroupStatusAnswer, host Host) {
 	s := StandingHere(host)
+	ans.Suspended = host.Suspended()
 	for _, g := range ans.Groups {
 		for _, r := range g.Replicas {
 			id := cluster.ReplicaID(r.Id)
@@ -126,6 +127,7 @@ type Standing struct {
 	Generations map[cluster.ReplicaID]uint64
 	Outlooks    map[cluster.ReplicaID]*nodepb.RangeOutlook // of ranges; a node of format 3 reports only generations
 	Memory      cluster.Memory                             // of its drives; a node of format 2 reports nothing
+	Suspended   bool                                       // of another node: a recovery has given up its replicas
 	Err         error                                      // the node does not respond
 	Denies      bool                                       // with Err: the node runs, but one of the two rejects the other's certificate
 }
@@ -158,6 +160,7 @@ func (r *Router) standing(ctx context.Context, node cluster.NodeID) (s Standing)
 	if err != nil {
 		return Standing{Err: errs.Wrap(errs.Unavailable, "metarpc.status", string(node), err), Denies: errs.Is(err, errs.AccessDenied)}
 	}
+	s.Suspended = ans.Suspended
 	s.Memory = cluster.Memory{Era: cluster.Era(ans.Era), BornMS: ans.BornMs}
 	s.Ends, s.Generations = map[cluster.ReplicaID]multiraft.End{}, map[cluster.ReplicaID]uint64{}
 	s.Outlooks = map[cluster.ReplicaID]*nodepb.RangeOutlook{}

@@ -32,6 +32,7 @@ type Host interface {
 	Ends() map[cluster.ReplicaID]multiraft.End
 	Recover(ctx context.Context, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error
 	PreviewState(id cluster.ReplicaID, matters func(command []byte) bool, fn func(pebble.Reader) error) error
+	Suspended() bool
 	PutOut(g cluster.GroupID, ids []cluster.ReplicaID)
 }
 

@@ -316,6 +316,9 @@ func (h *Host) WritesHeld() string { return *h.hold.Load() }
 // a ban, this can be undone.
 func (h *Host) SetSuspended(suspended bool) { h.suspended.Store(suspended) }
 
+// Suspended returns what SetSuspended has got.
+func (h *Host) Suspended() bool { return h.suspended.Load() }
+
 func (h *Host) checkNotHeld() error {
 	if why := h.WritesHeld(); why != "" {
 		return errs.New(errs.NotLeader, "multiraft.propose", "", why)

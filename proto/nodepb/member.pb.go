@@ -285,8 +285,9 @@ type AnnounceRequest struct {
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	Replicas      []*HelloReplica        `protobuf:"bytes,2,rep,name=replicas,proto3" json:"replicas,omitempty"`
 	Copies        []*MetadataCopy        `protobuf:"bytes,60,rep,name=copies,proto3" json:"copies,omitempty"`
-	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                 // to which the caller's replicas belong; from 0.5.0 on
-	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"` // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
+	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                          // to which the caller's replicas belong; from 0.5.0 on
+	Quarantined   bool                   `protobuf:"varint,62,opt,name=quarantined,proto3" json:"quarantined,omitempty"`          // the caller keeps the other node out, so that bans nothing before it gets YieldTerms
+	NodeBans      []string               `protobuf:"bytes,63,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"` // from its data directory; they suspend replicas, but ban none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +357,13 @@ func (x *AnnounceRequest) GetQuarantined() bool {
 	return false
 }
 
+func (x *AnnounceRequest) GetNodeBans() []string {
+	if x != nil {
+		return x.NodeBans
+	}
+	return nil
+}
+
 type AnnounceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hello         *Hello                 `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
@@ -369,6 +377,7 @@ type AnnounceResponse struct {
 	Era           uint64                 `protobuf:"varint,61,opt,name=era,proto3" json:"era,omitempty"`                                     // as in the request
 	Yield         *YieldTerms            `protobuf:"bytes,63,opt,name=yield,proto3" json:"yield,omitempty"`                                  // the store was recovered without the caller, which must now ban its replicas
 	Quarantined   bool                   `protobuf:"varint,64,opt,name=quarantined,proto3" json:"quarantined,omitempty"`                     // as in the request
+	NodeBans      []string               `protobuf:"bytes,65,rep,name=node_bans,json=nodeBans,proto3" json:"node_bans,omitempty"`            // likewise
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -478,6 +487,13 @@ func (x *AnnounceResponse) GetQuarantined() bool {
 		return x.Quarantined
 	}
 	return false
+}
+
+func (x *AnnounceResponse) GetNodeBans() []string {
+	if x != nil {
+		return x.NodeBans
+	}
+	return nil
 }
 
 // RecoveryStep changes nothing if it is empty.
@@ -1774,13 +1790,14 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"recoveries\x18\x05 \x03(\x06R\n" +
 	"recoveries\x12\x16\n" +
 	"\x06serves\x18\x06 \x01(\bR\x06serves\x12\x1a\n" +
-	"\bunshared\x18\a \x01(\bR\bunshared\"\xd6\x01\n" +
+	"\bunshared\x18\a \x01(\bR\bunshared\"\xf3\x01\n" +
 	"\x0fAnnounceRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x120\n" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12 \n" +
-	"\vquarantined\x18> \x01(\bR\vquarantined\"\xc0\x03\n" +
+	"\vquarantined\x18> \x01(\bR\vquarantined\x12\x1b\n" +
+	"\tnode_bans\x18? \x03(\tR\bnodeBans\"\xdd\x03\n" +
 	"\x10AnnounceResponse\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.cairn.node.HelloR\x05hello\x124\n" +
 	"\breplicas\x18\x02 \x03(\v2\x18.cairn.node.HelloReplicaR\breplicas\x12'\n" +
@@ -1793,7 +1810,8 @@ const file_proto_nodepb_member_proto_rawDesc = "" +
 	"\x06copies\x18< \x03(\v2\x18.cairn.node.MetadataCopyR\x06copies\x12\x10\n" +
 	"\x03era\x18= \x01(\x04R\x03era\x12,\n" +
 	"\x05yield\x18? \x01(\v2\x16.cairn.node.YieldTermsR\x05yield\x12 \n" +
-	"\vquarantined\x18@ \x01(\bR\vquarantinedJ\x04\b>\x10?\"\xd5\x01\n" +
+	"\vquarantined\x18@ \x01(\bR\vquarantined\x12\x1b\n" +
+	"\tnode_bans\x18A \x03(\tR\bnodeBansJ\x04\b>\x10?\"\xd5\x01\n" +
 	"\fRecoveryStep\x12\x14\n" +
 	"\x05begin\x18\x01 \x01(\bR\x05begin\x12\x1c\n" +
 	"\tsurvivors\x18\x02 \x03(\tR\tsurvivors\x12 \n" +

@@ -284,6 +284,17 @@ func (m *AnnounceRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.NodeBans) > 0 {
+		for iNdEx := len(m.NodeBans) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.NodeBans[iNdEx])
+			copy(dAtA[i:], m.NodeBans[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.NodeBans[iNdEx])))
+			i--
+			dAtA[i] = 0x3
+			i--
+			dAtA[i] = 0xfa
+		}
+	}
 	if m.Quarantined {
 		i--
 		if m.Quarantined {
@@ -383,6 +394,17 @@ func (m *AnnounceResponse) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x4
 		i--
 		dAtA[i] = 0xb0
+	}
+	if len(m.NodeBans) > 0 {
+		for iNdEx := len(m.NodeBans) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.NodeBans[iNdEx])
+			copy(dAtA[i:], m.NodeBans[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.NodeBans[iNdEx])))
+			i--
+			dAtA[i] = 0x4
+			i--
+			dAtA[i] = 0x8a
+		}
 	}
 	if m.Quarantined {
 		i--
@@ -1914,6 +1936,12 @@ func (m *AnnounceRequest) SizeVT() (n int) {
 	if m.Quarantined {
 		n += 3
 	}
+	if len(m.NodeBans) > 0 {
+		for _, s := range m.NodeBans {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1969,6 +1997,12 @@ func (m *AnnounceResponse) SizeVT() (n int) {
 	}
 	if m.Quarantined {
 		n += 3
+	}
+	if len(m.NodeBans) > 0 {
+		for _, s := range m.NodeBans {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	if m.InSession {
 		n += 3
@@ -3289,6 +3323,38 @@ func (m *AnnounceRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Quarantined = bool(v != 0)
+		case 63:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field NodeBans", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.NodeBans = append(m.NodeBans, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3651,6 +3717,38 @@ func (m *AnnounceResponse) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Quarantined = bool(v != 0)
+		case 65:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field NodeBans", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.NodeBans = append(m.NodeBans, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		case 70:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field InSession", wireType)

@@ -4531,6 +4531,7 @@ type GroupStatusAnswer struct {
 	// What the node's drives remember of the store, if GroupStatusRequest.ends.
 	Era           uint64 `protobuf:"varint,40,opt,name=era,proto3" json:"era,omitempty"`                     // cluster.Era
 	BornMs        int64  `protobuf:"varint,41,opt,name=born_ms,json=bornMs,proto3" json:"born_ms,omitempty"` // the latest birth of a chunk, range time
+	Suspended     bool   `protobuf:"varint,60,opt,name=suspended,proto3" json:"suspended,omitempty"`         // a recovery has given up these replicas; with ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4584,6 +4585,13 @@ func (x *GroupStatusAnswer) GetBornMs() int64 {
 		return x.BornMs
 	}
 	return 0
+}
+
+func (x *GroupStatusAnswer) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
 }
 
 type RecoverRequest struct {
@@ -5119,11 +5127,12 @@ const file_proto_nodepb_meta_proto_rawDesc = "" +
 	"\breplicas\x18\x01 \x03(\v2\x19.cairn.node.ReplicaStatusR\breplicas\">\n" +
 	"\x12GroupStatusRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
-	"\x04ends\x18( \x01(\bR\x04ends\"n\n" +
+	"\x04ends\x18( \x01(\bR\x04ends\"\x8c\x01\n" +
 	"\x11GroupStatusAnswer\x12.\n" +
 	"\x06groups\x18\x01 \x03(\v2\x16.cairn.node.GroupStateR\x06groups\x12\x10\n" +
 	"\x03era\x18( \x01(\x04R\x03era\x12\x17\n" +
-	"\aborn_ms\x18) \x01(\x03R\x06bornMs\"n\n" +
+	"\aborn_ms\x18) \x01(\x03R\x06bornMs\x12\x1c\n" +
+	"\tsuspended\x18< \x01(\bR\tsuspended\"n\n" +
 	"\x0eRecoverRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x18\n" +
 	"\areplica\x18\x02 \x01(\tR\areplica\x12\x10\n" +

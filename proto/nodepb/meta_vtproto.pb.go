@@ -5351,6 +5351,18 @@ func (m *GroupStatusAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Suspended {
+		i--
+		if m.Suspended {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xe0
+	}
 	if m.BornMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.BornMs))
 		i--
@@ -7878,6 +7890,9 @@ func (m *GroupStatusAnswer) SizeVT() (n int) {
 	}
 	if m.BornMs != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.BornMs))
+	}
+	if m.Suspended {
+		n += 3
 	}
 	n += len(m.unknownFields)
 	return n
@@ -19196,6 +19211,26 @@ func (m *GroupStatusAnswer) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 60:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Suspended", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Suspended = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

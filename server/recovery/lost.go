@@ -39,7 +39,7 @@ func (r *assessment) unreachableAmong(names []string) (nodes []cluster.NodeID) {
 // givenUpNodes returns the nodes that a recovery has given up, unless they are known to have rejoined, sorted.
 func (c *Coordinator) givenUpNodes(r *assessment) (names []string) {
 	for id, n := range r.nodes {
-		if n.Err != nil && c.Controller.CheckQuarantine(id) != nil {
+		if n.Suspended || n.Err != nil && c.Controller.CheckQuarantine(id) != nil {
 			names = append(names, string(id))
 		}
 	}

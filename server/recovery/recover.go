@@ -87,6 +87,11 @@ func singleNodeSurvivors(host *multiraft.Host, topology func() *cluster.Topology
 // assess returns what the survivors know now.
 func (s *survivors) assess(ctx context.Context, evidence *cluster.Memory) *assessment {
 	r := &assessment{t: s.topology(), self: s.self, nodes: s.standings(ctx), driveDir: s.driveDir, evidence: evidence}
+	for id, n := range r.nodes {
+		if n.Suspended { // this node may have lost the bans that keep it in quarantine
+			r.nodes[id] = metarpc.Standing{Suspended: true, Memory: n.Memory, Err: errs.New(errs.Unavailable, "recover", string(id), "its replicas are suspended")}
+		}
+	}
 	r.mergeEvidence()
 	return r
 }
@@ -265,7 +270,7 @@ func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, vote
 			if g.Group != id {
 				continue
 			}
-			led = led || g.Local
+			led = led || g.Local && !n.Suspended
 			var vs []cluster.ReplicaID
 			for _, rep := range g.Replicas {
 				if rep.Member && rep.Voter {
@@ -276,7 +281,9 @@ func (r *assessment) examineGroup(id cluster.GroupID) (left []replicaState, vote
 				if rep.Drive.IsZero() {
 					continue
 				}
-				state[rep.ID], config[rep.ID] = rep.State, vs
+				if config[rep.ID] = vs; !n.Suspended {
+					state[rep.ID] = rep.State
+				}
 				if end, ok := n.Ends[rep.ID]; ok && rep.State == multiraft.ReplicaRunning {
 					left = append(left, replicaState{rep, end, n.Generations[rep.ID], n.Outlooks[rep.ID]})
 				}

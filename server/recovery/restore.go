@@ -168,7 +168,11 @@ func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[clu
 		if led || available > len(voters)/2 {
 			return nil, errs.Newf(errs.Conflict, "restore", "", "the cluster still has its metadata: the other nodes have a majority of the copies of group %d. Nothing is to be restored: start this node again", id)
 		}
-		if len(left) > 0 && !opts.Replace {
+		switch {
+		case len(left) == 0 || opts.Replace:
+		case r.nodes[r.nodeOf(left[0].ID)].Suspended:
+			why = append(why, fmt.Sprintf("node %s has a copy of group %d from before the last recovery. If the backup is newer, add --replace. Otherwise, see \"Lost nodes and drives that return\" in docs/recovery.md", r.nodeOf(left[0].ID), id))
+		default:
 			d := r.t.Drives[left[0].Drive]
 			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' continues with that copy, which loses less. To restore the backup anyway and discard all later changes, add --replace", d.Node, id))
 		}

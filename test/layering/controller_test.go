@@ -22,7 +22,7 @@ type controllerPart struct {
 // controllerParts are in the order of the package's documentation.
 var controllerParts = []controllerPart{
 	{"env", 5}, {"clusterView", 35}, {"lease", 20},
-	{"speedMonitor", 10}, {"prover", 10}, {"localDrives", 62}, {"restManager", 15}, {"slotWatcher", 20}, {"hardwareReporter", 5}, {"reconciler", 15},
+	{"speedMonitor", 10}, {"prover", 10}, {"suspension", 10}, {"localDrives", 62}, {"restManager", 15}, {"slotWatcher", 20}, {"hardwareReporter", 5}, {"reconciler", 15},
 	{"linkWatcher", 10}, {"excluder", 10},
 	{"histories", 10}, {"quarantine", 20}, {"sessions", 45}, {"witnesses", 10},
 	{"placer", 40}, {"replicaManager", 30}, {"membership", 20},

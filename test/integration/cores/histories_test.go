@@ -322,7 +322,7 @@ func restoreMachine(t *testing.T, c *netcluster.Cluster, n *netcluster.Node, fro
 	cfg := config.Default()
 	cfg.DataDir, cfg.Reserve = n.Dir, 1
 	cfg.Node, cfg.Zone, cfg.ClusterListen, cfg.ClusterAdvertise = string(n.Name), string(n.Zone), n.Address, n.Address
-	machines(t, false, 1, 1).Config(&cfg)
+	machines(t, false, slices.Repeat([]int{1}, len(c.Nodes))...).Config(&cfg)
 	_, err := core.RestoreMetadata(t.Context(), cfg, core.Env{FS: n.FS(), Dial: host.Dial}, from, opts, nil)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/server/recovery/backup"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
@@ -50,9 +51,9 @@ func TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost(t *testing.T) {
 					if putInline(t, n) == nil {
 						t.Errorf("%s has acknowledged a write, want no majority with a node that knows of the recovery", n.Name)
 					}
-				}
-				if _, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "Lost nodes and drives that return") {
-					t.Errorf("the plan on a lost node returns %v, want it to refer to the manual", err)
+					if _, err := coreAt(n).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "Lost nodes and drives that return") {
+						t.Errorf("the plan on %s returns %v, want it to refer to the manual", n.Name, err)
+					}
 				}
 
 				stopNodes(t, lost)
@@ -164,4 +165,79 @@ func loseOnlyDrive(t *testing.T, n *netcluster.Node) (bringBack func()) {
 	return func() {
 		testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0"), n.Start(t.Context())))
 	}
+}
+
+func TestSurvivorWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		var w written
+		w.add(t, survivor)
+		survivor.Kill()
+		bringBack := loseOnlyDrive(t, survivor)
+		startNodes(t, lost)
+		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
+			t.Error("a lost node has acknowledged a write beside a running survivor, want an error")
+		}
+		if plan, err := coreAt(survivor).Recovery.Plan(t.Context()); err != nil || len(plan.GivenUp) != len(lost) {
+			t.Errorf("the plan is %+v (%v), want it to name the suspended nodes", plan, err)
+		}
+		bringBack()
+		wantOneHistory(t, c, w)
+	})
+}
+
+// These are the steps in docs/recovery.md.
+func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
+	tier.Integration(t)
+	for _, machines := range []int{2, 3} {
+		inBothFormats(t, machines, func(t *testing.T, c *netcluster.Cluster) {
+			lost, survivor := c.Nodes[:machines-1], c.Nodes[machines-1]
+			var w written
+			w.add(t, survivor)
+			time.Sleep(followerLag)
+			for _, n := range lost {
+				n.Kill()
+			}
+			recoverAt(t, survivor)
+			restartWithoutState(t, survivor)
+			startNodes(t, lost)
+			time.Sleep(30 * time.Second)
+			stopNodes(t, c.Nodes)
+			testkit.Must(t, errors.Join(lost[0].FS().Remove(lost[0].Dir+"/drives.json"), lost[0].Start(t.Context())))
+			if machines > 2 {
+				recoverAt(t, lost[0])
+			}
+			w.add(t, lost[0])
+			for _, name := range []string{"drives.json", "disk0/state", "disk0/raftlog"} {
+				testkit.Must(t, survivor.FS().RemoveTree(survivor.Dir+"/"+name))
+			}
+			startNodes(t, c.Nodes[1:])
+			time.Sleep(5 * time.Minute)
+			wantOneHistory(t, c, w)
+		})
+	}
+}
+
+func TestRestoreReplacesSuspendedCopies(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		var w written
+		w.add(t, survivor)
+		from := backedUp(t, survivor)
+		restartWithoutState(t, survivor)
+		startNodes(t, lost)
+		time.Sleep(30 * time.Second)
+		testkit.Must(t, survivor.Stop())
+		if err := restoreMachine(t, c, survivor, from, backup.RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "from before the last recovery") {
+			t.Fatalf("the restore returns %v, want it to name the older copies", err)
+		}
+		testkit.Must(t, errors.Join(restoreMachine(t, c, survivor, from, backup.RestoreOptions{Replace: true}), survivor.Start(t.Context())))
+		wantOneHistory(t, c, w)
+	})
 }
