@@ -21,6 +21,7 @@ type Controller struct {
 	*linkWatcher
 	*excluder
 	*prover
+	*suspension
 	*histories
 	*quarantine
 	*sessions
@@ -61,7 +62,7 @@ func New(cfg Config) (*Controller, error) {
 	hardware := &hardwareReporter{env: e, view: view, drives: drives}
 	return &Controller{
 		env: e, clusterView: view, lease: lease, localDrives: drives, restManager: newRestManager(drives), hardwareReporter: hardware, sessions: sessions,
-		prover: drives.prover, linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
+		prover: drives.prover, suspension: drives.suspension, linkWatcher: sessions.links, excluder: sessions.excluder, histories: sessions.histories, quarantine: sessions.quarantine,
 		placer:         &placer{env: e, view: view, drives: drives},
 		replicaManager: newReplicaManager(e, view, lease, drives, sessions.quarantine),
 		membership:     &membership{env: e, view: view, drives: drives, sessions: sessions},

@@ -20,7 +20,7 @@ import (
 
 // After a restore or a recovery, the metadata is older than the epochs that the drives have received. So the node that
 // begins an era asks the drives of all reachable nodes for their epochs. Drives that could not be asked may remember
-// later epochs and would reject writes. Therefore each drive that is opened is compared with the table once per era,
+// later epochs and would reject writes. Therefore each drive that is opened is compared with the table in each era,
 // and the placement groups advance beyond its epochs (advanceEpochs).
 
 // storedMemory returns the state of the store in which this node's drives have taken part.
@@ -138,20 +138,27 @@ func (ld *localDrives) enterEra(fsys vfsx.FS, s *slot, ident *drive.Identity) er
 
 // epochCheck is a drive whose memory was compared with the table, and the era of then.
 type epochCheck struct {
-	drv *drive.Drive
-	era cluster.Era
+	drv    *drive.Drive
+	era    cluster.Era
+	lastPG storage.PGID // a recovery that knew nothing of another one issues its IDs again
 }
 
 // advanceEpochs advances placement groups beyond the epochs that this node's drives remember. It returns false if not
 // everything could be recorded.
 func (rc *reconciler) advanceEpochs(ctx context.Context) bool {
 	era := cluster.EraOf(rc.view.Topology().Version)
+	var lastPG storage.PGID
+	if era > 0 {
+		for id := range rc.view.Topology().PGs {
+			lastPG = max(lastPG, id)
+		}
+	}
 	var table *cluster.Topology // read linearizably: this node's topology may be older than the drives' epochs
 	for _, s := range rc.drives.slots {
 		rc.mu.Lock()
 		d, done := s.drv, s.epochsChecked
 		rc.mu.Unlock()
-		if d == nil || done == (epochCheck{d, era}) || !rc.drives.isStartRecorded(s) {
+		if d == nil || done == (epochCheck{d, era, lastPG}) || !rc.drives.isStartRecorded(s) {
 			continue
 		}
 		if table == nil {
@@ -165,7 +172,7 @@ func (rc *reconciler) advanceEpochs(ctx context.Context) bool {
 			return false
 		}
 		rc.mu.Lock()
-		s.epochsChecked = epochCheck{d, era}
+		s.epochsChecked = epochCheck{d, era, lastPG}
 		rc.mu.Unlock()
 	}
 	return true

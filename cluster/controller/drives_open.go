@@ -164,7 +164,8 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	recovery := ld.prover.recovery.Load()
-	yield, err := ld.prover.termsForDrive(fsys, s.Path, ident, recovery)
+	follows := ld.suspension.recordForDrives(recovery)
+	yield, err := ld.prover.termsForDrive(fsys, s.Path, ident, follows)
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		d.Close()
 		return err
 	}
-	err = ld.prover.recordFollowed(fsys, s.Path, ident.DriveID, recovery)
+	err = ld.prover.recordFollowed(fsys, s.Path, ident.DriveID, follows)
 	if ld.prover.recovery.Load() != recovery {
 		_ = ld.writeRegistry() // the drive has its own record, and registryLoop retries
 	}

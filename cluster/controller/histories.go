@@ -118,6 +118,8 @@ func (h *histories) applyHoldLocked() {
 	switch {
 	case h.stop != "":
 		why = h.stop
+	case h.drives.suspension.again.Load():
+		why = "this node waits for a second recovery. Run 'cairn recover' on it, or delete " + againName + " in its data directory and restart it"
 	case lost: // lost nodes may have a majority of their own
 		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there. If they are lost, see \"Lost nodes and drives that return\" in docs/recovery.md"
 	case !h.announced:
@@ -154,6 +156,17 @@ func (h *histories) NoteRefusal(err error) {
 		r.Removed = err == nil
 	}
 	h.updateHold(func() { h.refusals[r.Node] = refusal{r, time.Now()} })
+}
+
+// storedNodeBans returns nothing while the drives open or close, because their copies may show a history that loses.
+func (h *histories) storedNodeBans() []string {
+	h.mu.Lock()
+	closed := h.drives.closed
+	h.mu.Unlock()
+	if closed || !h.drives.opened.Load() || h.stopReason() != "" {
+		return nil
+	}
+	return convertAll[string](h.drives.suspension.lostNodes().Bans)
 }
 
 // announcement is what the request and the response have in common.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -131,12 +132,16 @@ func (q *quarantine) CheckFollowsRecovery() error {
 	return nil
 }
 
-// CheckNotSuspended returns Conflict while this node knows of a recovery without it, and has not yielded.
-func (q *quarantine) CheckNotSuspended() error {
-	if !q.drives.suspension.isActive() {
-		return nil
+// Resume ends the wait for a second recovery, once the system group has that in its log. Errors: DriveFailed.
+func (q *quarantine) Resume() error {
+	s := q.drives.suspension
+	s.lost.Store(nil)
+	err := q.drives.writeRegistry()
+	if err == nil {
+		err = removeFile(q.cfg.FS, filepath.Join(q.cfg.DataDir, againName))
 	}
-	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, see \"Lost nodes and drives that return\" in docs/recovery.md")
+	q.histories.updateHold(func() { s.again.Store(err != nil) })
+	return errs.Wrap(errs.DriveFailed, "recover", q.cfg.DataDir, err)
 }
 
 // ownEra returns the era for the announcements of this node.

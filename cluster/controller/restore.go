@@ -89,10 +89,11 @@ type RestoreResult struct {
 
 // restoreMarker is restore.json.
 type restoreMarker struct {
-	Format int    `json:"format"`
-	Aside  string `json:"aside"`          // the entry for the previous metadata of the drives
-	Era    uint64 `json:"era,omitempty"`  // cluster.Era that begins
-	Done   bool   `json:"done,omitempty"` // the file stays if needsEra: the data directory remembers the era even if other drives are mounted by the next restore
+	Format int              `json:"format"`
+	Aside  string           `json:"aside"`          // the entry for the previous metadata of the drives
+	Era    uint64           `json:"era,omitempty"`  // cluster.Era that begins
+	Lost   []cluster.NodeID `json:"lost,omitempty"` // see PeerState
+	Done   bool             `json:"done,omitempty"` // the file stays if needsEra: the data directory remembers the era even if other drives are mounted by the next restore
 }
 
 // checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last
@@ -540,7 +541,7 @@ func (r *restore) swap() error {
 	if r.before == nil {
 		r.before = &restoreMarker{Format: 1, Aside: aside.Name(aside.Restore, r.cfg.Now())}
 	}
-	r.before.Era = uint64(r.era)
+	r.before.Era, r.before.Lost = uint64(r.era), r.others.Lost
 	if err := writeJSON(fsys, marker, r.before); err != nil {
 		return errs.Wrap(errs.DriveFailed, "restore", marker, err)
 	}

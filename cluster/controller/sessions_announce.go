@@ -46,7 +46,7 @@ func (ss *sessions) announceToAll(ctx context.Context, nodes []cluster.NodeID, t
 		wg.Go(func() {
 			req := &nodepb.AnnounceRequest{Hello: hello, Era: era, Replicas: replicas, Quarantined: ss.quarantine.missedEra(id) != 0}
 			if !ss.quarantine.isForgotten(id) {
-				req.Copies, req.NodeBans = copies, convertAll[string](ss.drives.suspension.lostNodes().Bans)
+				req.Copies, req.NodeBans = copies, ss.histories.storedNodeBans()
 			}
 			if conn, err := ss.cfg.Cluster.Conn(id); err == nil {
 				ss.announceTo(ctx, conn, req, id)

@@ -63,7 +63,7 @@ func (s memberServer) Announce(ctx context.Context, req *nodepb.AnnounceRequest)
 	resp := &nodepb.AnnounceResponse{Hello: s.sessions.hello(), Replicas: s.sessions.localReplicas(), SystemLeader: string(s.view.systemLeader())}
 	resp.InSession = s.lease.isEstablished()
 	serves := s.sessions.histories.serves()
-	resp.Copies, resp.NodeBans = copiesToWire(s.cfg.Groups.Copies(serves)), convertAll[string](s.drives.suspension.lostNodes().Bans)
+	resp.Copies, resp.NodeBans = copiesToWire(s.cfg.Groups.Copies(serves)), s.sessions.histories.storedNodeBans()
 	q.noteEra(req.Hello.Node, req.Era, s.sessions.histories.meet(req, serves, req.Quarantined))
 	resp.Era, resp.Quarantined, resp.Yield = q.ownEra(), q.missedEra(caller) != 0, q.termsForNode(caller, cluster.Era(req.Era))
 	resp.Out = s.sessions.bannedAmong(req.Replicas)

@@ -149,14 +149,10 @@ func (c *Controller) startNode(ctx context.Context) error {
 		state.intent = nil
 	}
 	c.dropIntent(state)
-	c.cfg.Groups.HoldWrites(startHoldReason)                // until historyLoop has asked
-	if r := state.registry; r != nil && r.Recovery != nil { // before format 3, its drives know no era
-		c.localDrives.suspension.entered.Store(r.Recovery.Yielded)
+	if err := c.localDrives.suspension.load(state.registry); err != nil {
+		return err
 	}
-	if r := state.registry; r != nil {
-		c.localDrives.suspension.lost.Store(&r.LostNodes)
-		c.histories.updateHold(func() {})
-	}
+	c.histories.updateHold(func() {}) // holds writes until historyLoop has asked
 	c.clusterView.peers.addSaved(id.Peers)
 	c.clusterView.identity = *id
 	c.clusterView.startZone.Store(&id.Zone)

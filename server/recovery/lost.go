@@ -123,8 +123,12 @@ func (c *Coordinator) mustRecordRefusal(r *assessment, plan status.RecoverPlan, 
 // record gives up drives.
 func (c *Coordinator) recordRecovery(ctx context.Context, r *assessment, plan status.RecoverPlan, last *nodepb.RecoveryStep) (*nodepb.RecoveryStep, error) {
 	step := &nodepb.RecoveryStep{Begin: true, Survivors: r.respondingNodes(), Unrecovered: unrecovered(plan), Eras: map[uint64]uint64{}}
+	era := r.evidence.Era
+	if c.Controller.AwaitsSecondRecovery() { // the later eras are abandoned
+		era = cluster.EraOf(r.t.Version)
+	}
 	for _, id := range step.Unrecovered {
-		step.Eras[id] = uint64(r.evidence.Era)
+		step.Eras[id] = uint64(era)
 	}
 	if last != nil && slices.Equal(last.Unrecovered, step.Unrecovered) {
 		return last, nil

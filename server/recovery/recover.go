@@ -103,6 +103,11 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	}
 	r := c.survivors().assess(ctx, &cluster.Memory{})
 	r.givenUp = c.givenUpNodes(r)
+	if c.Controller.AwaitsSecondRecovery() {
+		if err := r.blockAllGroups(); err != nil {
+			return status.RecoverPlan{}, err
+		}
+	}
 	plan := r.plan()
 	if len(plan.Groups) == 0 { // lost nodes may have a majority that cannot serve
 		return plan, c.Controller.CheckFollowsRecovery()
@@ -159,8 +164,13 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	from, evidence := c.survivors(), c.Controller.Memory()
 	var bans nodeBans
 	var recorded *nodepb.RecoveryStep
+	blocked, err := c.prepareSecondRecovery(ctx, from, &evidence)
+	if err != nil {
+		return first, err
+	}
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &evidence)
+		r.blocked = blocked
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
@@ -194,6 +204,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		if err := r.recoverGroup(ctx, from, cluster.GroupID(g.ID)); err != nil {
 			return first, err
 		}
+		delete(blocked, cluster.GroupID(g.ID))
 		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
 	}
 }
@@ -216,8 +227,8 @@ type assessment struct {
 	nodes    map[cluster.NodeID]metarpc.Standing
 	driveDir func(cluster.Drive) string // names a drive of a single-node store
 	evidence *cluster.Memory            // of all drives that were asked, and of what was recovered already
-	// blocked are groups of a stopped store that seem to have a majority and still prevent its start, each with the drives
-	// that the operator must give up.
+	// blocked are groups that need a recovery even if they seem to have a majority, each with the drives that the
+	// operator must give up.
 	blocked map[cluster.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool

@@ -278,6 +278,7 @@ func roundOperations() []operation {
 		{name: "truncate-tables", feature: singleFaults, run: truncateTables},
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
+		{name: "recover-again", feature: singleFaults, run: recoverAgain},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 		{name: "recover-drive-snapshot", feature: singleFaults, run: recoverDriveSnapshot},
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster"
 	"cairn/server/status"
 	"cairn/storage/vfsx"
@@ -150,6 +152,39 @@ func recoverSnapshot(c *call) error {
 		c.violate(Forked, "%s has returned after a recovery on a snapshot, but gets no new copies of the metadata", primary.name)
 	}
 	return errors.Join(other.readAndDelete(bucket, "a", 100), other.readAndDelete(bucket, "z", 100), s.confirmAccess())
+}
+
+// recoverAgain recovers two machines without their primary, loses the recovered copy, and goes back to the primary as
+// docs/recovery.md describes.
+func recoverAgain(c *call) error {
+	s := c.site
+	primary, other, bucket, err := c.prepareTwoMachines()
+	if err != nil {
+		return err
+	}
+	primary.kill((*vfsx.Mem).KillClone)
+	time.Sleep(takeoverTime)
+	primary.lost = true
+	err = s.recoverMetadata(false)
+	if primary.lost = false; err != nil {
+		return err
+	}
+	other.stop()
+	for _, d := range other.drives {
+		must(errors.Join(d.mem.RemoveTree(d.mountPoint+"/state"), d.mem.RemoveTree(d.mountPoint+"/raftlog")))
+	}
+	marker, err := primary.system.mem.Create(primary.dataDir()+"/recover.again", vfs.WriteCategoryUnspecified)
+	must(err)
+	must(marker.Close())
+	primary.start()
+	if time.Sleep(takeoverTime); primary.ready() {
+		c.violate(Forked, "%s serves before its second recovery", primary.name)
+	}
+	if err := c.recoverWithout(other, primary, bucket, true); err != nil {
+		return err
+	}
+	s.checkRulesHeld(versionedBucket)
+	return s.confirmAccess()
 }
 
 // recoverWithout recovers two machines without their primary, starts that again, and checks that it follows the other.

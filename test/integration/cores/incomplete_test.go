@@ -218,9 +218,7 @@ func TestClusterGoesBackToGivenUpDrivesIfTheSurvivorIsLost(t *testing.T) {
 		for _, n := range bare {
 			testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0")))
 		}
-		testkit.Must(t, bare[0].FS().Remove(bare[0].Dir+"/drives.json"))
-		startNodes(t, bare[:1])
-		recoverAt(t, bare[0])
+		recoverOnGivenUp(t, bare[0])
 		startNodes(t, bare[1:])
 		w.add(t, bare[1])
 		testkit.Must(t, survivor.Start(t.Context()))

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"cairn/cluster"
 	"cairn/server/recovery/backup"
 	"cairn/test/testkit"
@@ -22,8 +24,23 @@ func restartWithoutState(t *testing.T, n *netcluster.Node) {
 // recoverOnGivenUp follows docs/recovery.md. All nodes must be stopped.
 func recoverOnGivenUp(t *testing.T, n *netcluster.Node) {
 	t.Helper()
-	testkit.Must(t, errors.Join(n.FS().Remove(n.Dir+"/drives.json"), n.Start(t.Context())))
+	startForSecondRecovery(t, n)
 	recoverAt(t, n)
+}
+
+func startForSecondRecovery(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	f, err := n.FS().Create(n.Dir+"/recover.again", vfs.WriteCategoryUnspecified)
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(f.Close(), n.Start(t.Context())))
+	if time.Sleep(10 * time.Second); putInline(t, n) == nil {
+		t.Errorf("%s has acknowledged a write, want it to wait for the recovery", n.Name)
+	}
+}
+
+func removeMetadata(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0/state"), n.FS().RemoveTree(n.Dir+"/disk0/raftlog")))
 }
 
 func TestLostNodesKeepTheirCopiesIfTheRecoveredOneIsLost(t *testing.T) {
@@ -206,16 +223,14 @@ func TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata(t *testing.T) {
 			startNodes(t, lost)
 			time.Sleep(30 * time.Second)
 			stopNodes(t, c.Nodes)
-			testkit.Must(t, errors.Join(lost[0].FS().Remove(lost[0].Dir+"/drives.json"), lost[0].Start(t.Context())))
-			if machines > 2 {
-				recoverAt(t, lost[0])
+			recoverOnGivenUp(t, lost[0])
+			if top := coreAt(lost[0]).Controller.Topology(); top.KeepMS == 0 || cluster.EraOf(top.Version) < 2 {
+				t.Errorf("the store keeps data until %d in era %d, want a hold and an era of its own", top.KeepMS, cluster.EraOf(top.Version))
 			}
+			testkit.Must(t, errors.Join(lost[0].Stop(), lost[0].Start(t.Context())))
 			w.add(t, lost[0])
-			for _, name := range []string{"drives.json", "disk0/state", "disk0/raftlog"} {
-				testkit.Must(t, survivor.FS().RemoveTree(survivor.Dir+"/"+name))
-			}
+			removeMetadata(t, survivor)
 			startNodes(t, c.Nodes[1:])
-			time.Sleep(5 * time.Minute)
 			wantOneHistory(t, c, w)
 		})
 	}
@@ -239,5 +254,79 @@ func TestRestoreReplacesSuspendedCopies(t *testing.T) {
 		}
 		testkit.Must(t, errors.Join(restoreMachine(t, c, survivor, from, backup.RestoreOptions{Replace: true}), survivor.Start(t.Context())))
 		wantOneHistory(t, c, w)
+	})
+}
+
+func TestRestoredNodeWithoutItsDriveKeepsLostNodesOut(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, n := c.Nodes[:2], c.Nodes[2]
+		from := backedUp(t, n)
+		stopNodes(t, c.Nodes)
+		opts := backup.RestoreOptions{Replace: true, Lost: []string{string(lost[0].Name), string(lost[1].Name)}}
+		testkit.Must(t, errors.Join(restoreMachine(t, c, n, from, opts), n.Start(t.Context())))
+		var w written
+		w.add(t, n)
+		time.Sleep(5 * time.Second)
+		n.Kill()
+		bringBack := loseOnlyDrive(t, n)
+		startNodes(t, lost)
+		if time.Sleep(30 * time.Second); putInline(t, lost[0]) == nil {
+			t.Error("a lost node has acknowledged a write beside the restored one, want an error")
+		}
+		bringBack()
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestDrivesFromAbandonedErasTakeWrites(t *testing.T) {
+	tier.Integration(t)
+	unaware := func(t *testing.T, n *netcluster.Node) { testkit.Must(t, n.Start(t.Context())); recoverAt(t, n) }
+	for name, recoverAgain := range map[string]func(*testing.T, *netcluster.Node){"as documented": recoverOnGivenUp, "unaware": unaware} {
+		t.Run(name, func(t *testing.T) {
+			inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+				a, b, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+				for _, lost := range [][]*netcluster.Node{{a, b}, {survivor}} {
+					stopNodes(t, lost)
+					recoverAt(t, running(c)[0])
+					startNodes(t, nodesExcept(lost, a))
+					time.Sleep(3 * time.Minute)
+				}
+				stopNodes(t, running(c))
+				recoverAgain(t, a)
+				removeMetadata(t, b)
+				removeMetadata(t, survivor)
+				startNodes(t, c.Nodes[1:])
+				time.Sleep(10 * time.Minute)
+				var w written
+				for range 5 {
+					w.add(t, a)
+				}
+				wantOneHistory(t, c, w)
+			})
+		})
+	}
+}
+
+func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		voters := votersOf(c, cluster.FirstRange)
+		chosen, survivor := nodesExcept(c.Nodes, voters...)[0], voters[2]
+		testkit.Must(t, putInline(t, chosen))
+		stopNodes(t, nodesExcept(c.Nodes, survivor))
+		recoverAt(t, survivor)
+		survivor.Kill()
+		startNodes(t, voters[:1])
+		startForSecondRecovery(t, chosen)
+		if _, err := coreAt(chosen).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "needs this node alone") {
+			t.Errorf("the plan returns %v, want the advice to stop the other node", err)
+		}
+		stopNodes(t, voters[:1])
+		wantRefusedRecovery(t, chosen)
+		startNodes(t, voters[:2])
+		time.Sleep(time.Minute)
+		written{"inline"}.check(t, chosen)
 	})
 }
