@@ -14,7 +14,7 @@
 //	Drives of this node
 //	  speedMonitor    drives_speed.go      finds slow drives
 //	  prover          prover.go            proves that the store serves without lost nodes and drives
-//	  suspension      suspension.go        remembers lost nodes, and whether this is one
+//	  suspension      suspension*.go       remembers lost nodes, and whether this is one
 //	  localDrives     drives*.go           opens and closes drives, keeps drives.json, publishes topologies
 //	  restManager     drives_rest.go       lets hard disks rest, and wakes them
 //	  slotWatcher     drives_watch.go      decides what to do with the contents of each slot

@@ -118,7 +118,7 @@ func (h *histories) applyHoldLocked() {
 	switch {
 	case h.stop != "":
 		why = h.stop
-	case h.drives.suspension.again.Load():
+	case h.drives.suspension.holdsForRecovery():
 		why = "this node waits for a second recovery. Run 'cairn recover' on it, or delete " + againName + " in its data directory and restart it"
 	case lost: // lost nodes may have a majority of their own
 		why = "the store was recovered without this node, which rejoins once the other nodes serve all metadata. Run 'cairn status' there. If they are lost, see \"Lost nodes and drives that return\" in docs/recovery.md"
@@ -185,7 +185,7 @@ func (h *histories) meet(from announcement, serves, quarantined bool) bool {
 	lost := suspension.announcedBy(from, copies[cluster.SystemGroup])
 	missed := suspension.hasMissed(lost.SuspendedIn)
 	var verdict lineage.Verdict
-	if quarantined && missed {
+	if quarantined && missed || suspension.holdsForRecovery() {
 		verdict = h.cfg.Groups.Compare(copies, serves)
 	} else if verdict = h.cfg.Groups.Meet(copies, serves); verdict == lineage.Ancestor {
 		h.log.Warn("store was recovered without this node, replacing its metadata", "by", node)

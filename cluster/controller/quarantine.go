@@ -132,16 +132,24 @@ func (q *quarantine) CheckFollowsRecovery() error {
 	return nil
 }
 
-// Resume ends the wait for a second recovery, once the system group has that in its log. Errors: DriveFailed.
-func (q *quarantine) Resume() error {
-	s := q.drives.suspension
-	s.lost.Store(nil)
-	err := q.drives.writeRegistry()
-	if err == nil {
-		err = removeFile(q.cfg.FS, filepath.Join(q.cfg.DataDir, againName))
+// Resume ends the suspension, once the system group has the second recovery in its log.
+func (q *quarantine) Resume() {
+	q.histories.updateHold(func() {
+		q.drives.suspension.lost.Store(nil)
+		q.drives.suspension.resumed.Store(true)
+	})
+}
+
+// EndSecondRecovery records that no further group can continue. Until then, a repetition begins anew. Errors:
+// DriveFailed.
+func (q *quarantine) EndSecondRecovery() error {
+	s, marker := q.drives.suspension, filepath.Join(q.cfg.DataDir, againName)
+	if !s.again.Load() || !s.resumed.Load() {
+		return nil
 	}
-	q.histories.updateHold(func() { s.again.Store(err != nil) })
-	return errs.Wrap(errs.DriveFailed, "recover", q.cfg.DataDir, err)
+	err := removeFile(q.cfg.FS, marker)
+	s.again.Store(err != nil)
+	return errs.Wrap(errs.DriveFailed, "recover", marker, err)
 }
 
 // ownEra returns the era for the announcements of this node.
@@ -202,7 +210,7 @@ func (q *quarantine) readDriveEras() {
 
 // yield gives up the metadata that this node had before an era.
 func (q *quarantine) yield(ctx context.Context, terms *nodepb.YieldTerms) error {
-	if q.readDriveEras(); terms.Era <= q.ownEra() || q.histories.stopReason() != "" {
+	if q.readDriveEras(); terms.Era <= q.ownEra() || q.drives.suspension.holdsForRecovery() || q.histories.stopReason() != "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, yieldTimeout)

@@ -554,7 +554,7 @@ func (r *restore) swap() error {
 			return errs.Newf(errs.DriveFailed, "restore", f.Path, "the new metadata cannot be put in its place: repair the drive, and run the same command again (%v)", err)
 		}
 	}
-	for _, name := range []string{registryName, intentName, copiesName} { // they are about replicas that are gone
+	for _, name := range []string{registryName, intentName, copiesName, againName} { // they are about replicas that are gone
 		if err := removeFile(fsys, filepath.Join(r.cfg.DataDir, name)); err != nil {
 			return errs.Wrap(errs.DriveFailed, "restore", r.cfg.DataDir, err)
 		}

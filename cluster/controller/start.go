@@ -149,7 +149,7 @@ func (c *Controller) startNode(ctx context.Context) error {
 		state.intent = nil
 	}
 	c.dropIntent(state)
-	if err := c.localDrives.suspension.load(state.registry); err != nil {
+	if err := c.localDrives.suspension.load(state); err != nil {
 		return err
 	}
 	c.histories.updateHold(func() {}) // holds writes until historyLoop has asked

@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -16,24 +14,21 @@ import (
 // lost nodes announce its bans from their data directories, because no drive with them may be left.
 type suspension struct {
 	*env
+	secondRecovery
 	view *clusterView
 
 	entered  atomic.Uint64             // the last cluster.Era to which this process has yielded, or that its drives know
 	lost     atomic.Pointer[lostNodes] // may be nil; kept in drives.json
-	again    atomic.Bool               // the data directory had againName at the start, and no recovery has followed
 	restored []cluster.ReplicaID       // bans of the nodes that the last restore here has given up; set by load
 }
 
-// againName is a file with which an operator abandons the recoveries that have given up this node or its drives. The
-// node then serves nothing until it is recovered itself, even if it has a majority.
-const againName = "recover.again"
-
-// load reads the data directory, before any drive is opened. reg may be nil.
-func (s *suspension) load(reg *registry) error {
-	if reg != nil {
+// load reads the data directory, before any drive is opened.
+func (s *suspension) load(state *StartupState) error {
+	var last *recoveryRecord
+	if reg := state.registry; reg != nil {
 		s.lost.Store(&reg.LostNodes)
-		if reg.Recovery != nil { // before format 3, its drives know no era
-			s.entered.Store(reg.Recovery.Yielded)
+		if last = reg.Recovery; last != nil { // before format 3, its drives know no era
+			s.entered.Store(last.Yielded)
 		}
 	}
 	var marker restoreMarker
@@ -41,13 +36,9 @@ func (s *suspension) load(reg *registry) error {
 		return err
 	}
 	for _, id := range marker.Lost {
-		s.restored = append(s.restored, lineage.NodeBan{Era: cluster.Era(marker.Era), Node: id}.ID())
+		s.restored = append(s.restored, lineage.NodeBan{Era: cluster.Era(marker.Era), Nonce: marker.Era, Node: id}.ID())
 	}
-	_, err := s.cfg.FS.Stat(filepath.Join(s.cfg.DataDir, againName))
-	if s.again.Store(err == nil); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return errs.Wrap(errs.DriveFailed, "start", againName, err)
+	return s.findMarker(&s.cfg, state, last)
 }
 
 // lostNodes is never changed, only replaced.
@@ -69,18 +60,26 @@ func (s *suspension) hasMissed(era cluster.Era) bool {
 }
 
 func (s *suspension) isActive() bool {
-	return s.again.Load() || s.hasMissed(s.lostNodes().SuspendedIn)
+	return s.holdsForRecovery() || s.hasMissed(s.lostNodes().SuspendedIn)
 }
 
 // announcedBy returns what another node says about lost nodes. system has the bans on its drives.
 func (s *suspension) announcedBy(from announcement, system lineage.Copy) lostNodes {
 	bans, stored := lineage.OnlyNodeBans(system.Bans), convertAll[cluster.ReplicaID](from.GetNodeBans())
-	// The stored bans of a node that a second recovery has given up are void.
-	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] &&
-		!lineage.MissedOwnBan(cluster.NodeID(from.GetHello().GetNode()), stored, s.cfg.Groups.Out(cluster.SystemGroup)) {
+	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] && !s.areVoid(cluster.NodeID(from.GetHello().GetNode()), stored) {
 		bans = stored
 	}
 	return lostNodes{bans, lineage.LostNodesOf(bans)[s.cfg.Node]}
+}
+
+// areVoid reports whether a recovery or restore here has given up a node together with its stored bans.
+func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bool {
+	t, own := s.view.Topology(), s.cfg.Groups.Out(cluster.SystemGroup)
+	// A node never learns the ban of a restore, so only its new replica shows that it has rejoined.
+	if !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }) {
+		own = append(own, s.restored...)
+	}
+	return lineage.MissedOwnBan(node, stored, own)
 }
 
 // followReplicas ends a suspension, and copies the bans from the replicas. Unless the node serves, these may lack some.
@@ -100,16 +99,4 @@ func (s *suspension) CheckNotSuspended() error {
 		return nil
 	}
 	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, see \"Lost nodes and drives that return\" in docs/recovery.md")
-}
-
-// AwaitsSecondRecovery reports whether the operator has chosen the metadata of this node over a recovery without it.
-func (s *suspension) AwaitsSecondRecovery() bool { return s.again.Load() }
-
-// recordForDrives returns the record that drives must follow when they open, or nil. Before a second recovery, a
-// given-up drive opens as it is, and stays given up unless that recovery takes place.
-func (s *suspension) recordForDrives(last *recoveryRecord) *recoveryRecord {
-	if s.AwaitsSecondRecovery() {
-		return nil
-	}
-	return last
 }

@@ -170,7 +170,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	}
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &evidence)
-		r.blocked = blocked
+		r.blocked, r.second = blocked, blocked != nil
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}
@@ -186,6 +186,11 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 		g, refusal := r.nextGroup(plan, lost, round == 0) // the system group comes first, and a range before those that were split off it
 		if refusal == nil || c.mustRecordRefusal(r, plan, lost) {
 			if recorded, err = c.recordRecovery(ctx, r, plan, recorded); err != nil {
+				return first, err
+			}
+		}
+		if r.begun && plan.Next() == nil {
+			if err := c.Controller.EndSecondRecovery(); err != nil {
 				return first, err
 			}
 		}
@@ -232,6 +237,7 @@ type assessment struct {
 	blocked map[cluster.GroupID][]string
 	// unplaced means that the last plan names replicas as lost, because it knows none of their drives.
 	unplaced bool
+	second   bool // see status.RecoverPlan
 	begun    bool // this call has recovered a group
 	// quarantined are running nodes that count as unreachable, because an earlier recovery has given them up.
 	quarantined []cluster.NodeID
@@ -386,7 +392,7 @@ func (r *assessment) plan() (p status.RecoverPlan) {
 		p.Groups = append(p.Groups, g)
 	}
 	if len(p.Groups) > 0 {
-		p.Lost, p.GivenUp = slices.Sorted(maps.Keys(gone)), r.givenUp
+		p.Lost, p.GivenUp, p.Second = slices.Sorted(maps.Keys(gone)), r.givenUp, r.second
 	}
 	if r.unplaced = len(p.Lost) == 0; r.unplaced { // an outdated topology does not know their drives, and a recovery needs a name
 		p.Lost = missing

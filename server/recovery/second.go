@@ -11,8 +11,8 @@ import (
 
 // A second recovery continues with the metadata of one node that an earlier recovery has given up.
 
-// abandonedErasMax is how many eras a second recovery skips. The node may not have heard of those that it abandons, and
-// their bans, epochs and IDs are harmless only if they are lower than its own.
+// abandonedErasMax is how many eras a second recovery skips at least. The node may not have heard of those that it
+// abandons, and their bans, epochs and IDs are harmless only if they are lower than its own.
 const abandonedErasMax = 64
 
 // prepareSecondRecovery returns assessment.blocked, and adjusts its arguments. It does nothing for other recoveries.
@@ -21,8 +21,8 @@ func (c *Coordinator) prepareSecondRecovery(ctx context.Context, from *survivors
 		return nil, nil
 	}
 	r := from.assess(ctx, evidence)
-	evidence.Era += abandonedErasMax
-	elsewhere := from.recover // lost nodes can rejoin before the last group has continued
+	evidence.Era = (evidence.Era/abandonedErasMax + 2) * abandonedErasMax // the same whether or not it has heard of them
+	elsewhere := from.recover                                             // lost nodes can rejoin before the last group has continued
 	from.recover = func(ctx context.Context, node cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 		if node != c.Self || id == "" {
 			return elsewhere(ctx, node, g, id, out, commands...)
@@ -30,7 +30,8 @@ func (c *Coordinator) prepareSecondRecovery(ctx context.Context, from *survivors
 		if err := c.Groups.Overrule(g, id, out, commands...); err != nil || g != cluster.SystemGroup {
 			return err
 		}
-		return c.Controller.Resume()
+		c.Controller.Resume()
+		return nil
 	}
 	err := r.blockAllGroups()
 	return r.blocked, err
@@ -40,9 +41,9 @@ func (c *Coordinator) prepareSecondRecovery(ctx context.Context, from *survivors
 // Conflict.
 func (r *assessment) blockAllGroups() error {
 	if others := slices.DeleteFunc(r.respondingNodes(), func(name string) bool { return name == string(r.self) }); len(others) > 0 {
-		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. Stop %s, and repeat the command", strings.Join(others, ", "))
+		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command", strings.Join(others, ", "))
 	}
-	r.blocked = map[cluster.GroupID][]string{}
+	r.second, r.blocked = true, map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {
 		r.blocked[id] = []string{}
 	}

@@ -25,6 +25,8 @@ type RecoverPlan struct {
 	Images []string `json:"images,omitempty"`
 	// GivenUp are nodes whose metadata an earlier recovery has given up, unless they are known to have rejoined.
 	GivenUp []string `json:"given_up,omitempty"`
+	// Second means that the node continues alone with metadata that an earlier recovery has given up.
+	Second bool `json:"second,omitempty"`
 }
 
 // RecoverGroup is a metadata group that has no quorum.
@@ -114,6 +116,9 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	switch {
 	case len(present) > 0:
 		p.printImages(w)
+	case p.Second:
+		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes.")
+		fmt.Fprintln(w, `A node that failed later has newer ones. To compare them, see "Lost nodes and drives that return" in docs/recovery.md.`)
 	case len(p.GivenUp) > 0:
 		fmt.Fprintln(w, `Before you start them or continue, read "Lost nodes and drives that return" in docs/recovery.md. Bring back all else if you can.`)
 	default:

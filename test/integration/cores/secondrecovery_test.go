@@ -28,11 +28,17 @@ func recoverOnGivenUp(t *testing.T, n *netcluster.Node) {
 	recoverAt(t, n)
 }
 
-func startForSecondRecovery(t *testing.T, n *netcluster.Node) {
+func markForSecondRecovery(t *testing.T, n *netcluster.Node) {
 	t.Helper()
 	f, err := n.FS().Create(n.Dir+"/recover.again", vfs.WriteCategoryUnspecified)
 	testkit.Must(t, err)
-	testkit.Must(t, errors.Join(f.Close(), n.Start(t.Context())))
+	testkit.Must(t, f.Close())
+}
+
+func startForSecondRecovery(t *testing.T, n *netcluster.Node) {
+	t.Helper()
+	markForSecondRecovery(t, n)
+	testkit.Must(t, n.Start(t.Context()))
 	if time.Sleep(10 * time.Second); putInline(t, n) == nil {
 		t.Errorf("%s has acknowledged a write, want it to wait for the recovery", n.Name)
 	}
@@ -324,9 +330,75 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 			t.Errorf("the plan returns %v, want the advice to stop the other node", err)
 		}
 		stopNodes(t, voters[:1])
+		var text strings.Builder
+		plan, err := coreAt(chosen).Recovery.Plan(t.Context())
+		if plan.Print(&text); err != nil || !strings.Contains(text.String(), "only the copies of this node") {
+			t.Errorf("want a warning that other nodes may have newer copies, got %v and\n%s", err, &text)
+		}
 		wantRefusedRecovery(t, chosen)
 		startNodes(t, voters[:2])
 		time.Sleep(time.Minute)
 		written{"inline"}.check(t, chosen)
+	})
+}
+
+func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		testkit.Must(t, putInline(t, a))
+		a.Kill()
+		recoverAt(t, b)
+		startForSecondRecovery(t, a) // it must not yield to the survivor either
+		b.Kill()
+		crashDuring(t, a, cluster.SystemGroup, func() { recoverAt(t, a) })
+		if time.Sleep(10 * time.Second); putInline(t, a) == nil {
+			t.Error("the node serves after half of a recovery, want it to wait for the repetition")
+		}
+		recoverAt(t, a)
+		written{"inline"}.check(t, a)
+	})
+}
+
+func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(2 * time.Minute)
+		n := c.Nodes[1]
+		stopNodes(t, c.Nodes)
+		testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk1", "/away"), n.Start(t.Context()), c.Nodes[2].Start(t.Context())))
+		recoverAt(t, c.Nodes[2])
+		stopNodes(t, running(c))
+		testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk1"), n.FS().Rename("/away", n.Dir+"/disk1")))
+		markForSecondRecovery(t, n)
+		if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "given-up drives ("+n.Dir+"/disk1)") {
+			t.Fatalf("the start returns %v, want it to name the given-up drive", err)
+		}
+		testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk0", "/away"), n.Start(t.Context())))
+		if len(coreAt(n).Groups.Ends()) == 0 {
+			t.Error("no replica runs, want those of the given-up drive")
+		}
+		testkit.Must(t, errors.Join(n.Stop(), c.Nodes[0].Start(t.Context())))
+	})
+}
+
+func TestRestoreOutlastsTheBansOfASecondRecoveryWithoutACopy(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		a.Kill()
+		recoverAt(t, b)
+		var w written
+		w.add(t, b)
+		from := backedUp(t, b)
+		testkit.Must(t, b.Stop())
+		recoverOnGivenUp(t, a)
+		testkit.Must(t, a.Stop())
+		removeMetadata(t, a)
+		removeMetadata(t, b)
+		markForSecondRecovery(t, b) // the restore takes its place
+		testkit.Must(t, errors.Join(restoreMachine(t, c, b, from, backup.RestoreOptions{Lost: []string{string(a.Name)}}), b.Start(t.Context())))
+		w.add(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		time.Sleep(time.Minute)
+		wantOneHistory(t, c, w)
 	})
 }
