@@ -20,7 +20,9 @@ func recordedEra(t *cluster.Topology) cluster.Era {
 // that has kept its majority may consist of snapshots. It may be repeated. Errors: Conflict (the group has just
 // changed), Unavailable, Timeout.
 func (q *quarantine) BanNodes(ctx context.Context, nodes []cluster.NodeID, era cluster.Era, nonce uint64) error {
-	defer q.histories.updateHold(func() {}) // stores the bans in the data directory
+	if q.cfg.Cluster != nil { // a single node announces nothing, so its hold would never end
+		defer q.histories.updateHold(func() {}) // stores the bans in the data directory
+	}
 	t, err := q.view.readTopology(ctx)
 	if err != nil {
 		return err
