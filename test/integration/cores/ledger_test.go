@@ -96,7 +96,7 @@ func (l *ledger) addVoters(cores []*core.Core) {
 					}
 				}
 			}
-			if e.need = len(e.members)/2 + 1; len(e.members) == 2 && own == 2 && len(cores) == 1 {
+			if e.need = len(e.members)/2 + 1; len(e.members) == 2 && own == 2 {
 				e.need = 1 // see "Two drives or two machines" in docs/guarantees.md
 			}
 			if g.Local {
