@@ -90,6 +90,25 @@ func TestLogIsTruncated(t *testing.T) {
 	})
 }
 
+func TestDuplicateRequestDoesNotDelayTheNextSnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+		defer c.close()
+		c.birth(testGroup(1, 0))
+		r := c.h.group(1, false).replicas()[0]
+		for _, command := range []string{"a", "b"} {
+			c.propose(1, command)
+			for range 2 {
+				r.pokeSnapshot()
+				time.Sleep(100 * time.Millisecond)
+			}
+			if got, want := r.markerPoint().Index, r.applied.Load(); got != want {
+				t.Fatalf("the marker is at %d, want %d", got, want)
+			}
+		}
+	})
+}
+
 func TestManyGroupsShareDrives(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCell(t, vfsx.NewMem(), 3, fastConfig())

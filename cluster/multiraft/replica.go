@@ -573,7 +573,7 @@ func (r *replica) snapshotLoop() {
 		err := r.raft.Snapshot().Error()
 		r.compacting.Store(false)
 		r.snapMu.Unlock()
-		if err == nil || r.isCut.Load() {
+		if err == nil || r.isCut.Load() || r.markerPoint().Index >= r.applied.Load() { // a duplicate request fails too
 			continue
 		}
 		r.h.cfg.Logger.Debug("failed to take snapshot, will retry", "replica", string(r.id), "err", err)

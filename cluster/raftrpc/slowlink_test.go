@@ -64,7 +64,6 @@ func leaveBehind(t *testing.T, cfg func(int, *multiraft.Config, *Config)) *world
 	time.Sleep(time.Second) // until it no longer holds the log
 	for i := range 300 {
 		w.put(1, fmt.Sprint("k", i), strings.Repeat("x", 4<<10), 2)
-		time.Sleep(time.Millisecond) // overlapping requests for markers can pause the truncation for a second
 	}
 	time.Sleep(300 * time.Millisecond) // until no heartbeat from before the writes waits for its tick
 	w.nodes[0].bytesPerSecond.Store(100 << 10)
