@@ -27,10 +27,7 @@ import (
 	"cairn/storage/retry"
 )
 
-const (
-	replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
-	recoverTimeout      = 2 * time.Minute // for groups to elect their leaders afterwards
-)
+const replicaStateTimeout = 3 * time.Second // for nodes to report the state of their replicas
 
 // Coordinator recovers the metadata groups of a running store.
 type Coordinator struct {
@@ -159,8 +156,8 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 	if err := c.Controller.CheckNotSuspended(); err != nil {
 		return first, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(caller), recoverTimeout)
-	defer cancel()
+	ctx, deadline := withGroupDeadline(context.WithoutCancel(caller))
+	defer deadline.stop()
 	from, evidence := c.survivors(), c.Controller.Memory()
 	var bans nodeBans
 	var recorded *nodepb.RecoveryStep
@@ -210,6 +207,7 @@ func (c *Coordinator) recoverAll(caller context.Context, lost []string) (first s
 			return first, err
 		}
 		delete(blocked, cluster.GroupID(g.ID))
+		ctx = deadline.extend(cluster.GroupID(g.ID))
 		c.Logger.Warn("metadata group continues with one replica", "group", g.ID, "drive", g.Left[0].Drive, "replica", g.Left[0].Replica, "lost", strings.Join(lost, ","))
 	}
 }

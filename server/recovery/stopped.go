@@ -30,8 +30,8 @@ func RecoverStopped(
 		return first, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
-	defer cancel()
+	ctx, deadline := withGroupDeadline(ctx)
+	defer deadline.stop()
 	from := singleNodeSurvivors(host, func() *cluster.Topology { return s.Topology }, s.DriveDir)
 	from.recover = func(_ context.Context, _ cluster.NodeID, g cluster.GroupID, id cluster.ReplicaID, out []cluster.ReplicaID, commands ...[]byte) error {
 		host.SetTopology(s.Topology)
@@ -90,6 +90,7 @@ func RecoverStopped(
 			return first, err
 		}
 		delete(blocked, g)
+		ctx = deadline.extend(g)
 	}
 }
 
