@@ -2,14 +2,14 @@ package recovery
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"cairn/cluster"
+	"cairn/test/testkit/bubble"
 )
 
 func TestOnlyAnotherGroupExtendsTheDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, deadline := withGroupDeadline(t.Context())
 		defer deadline.stop()
 		for _, g := range []cluster.GroupID{1, 2, 3, 2} {

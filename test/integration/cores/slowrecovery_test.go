@@ -1,0 +1,50 @@
+package cores
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/storage"
+	"cairn/test/testkit"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// slowLog delays a recovery after each group. A slow drive would sleep with a mutex, which stops the simulated clock.
+type slowLog struct{}
+
+func (slowLog) Write(line []byte) (int, error) {
+	time.Sleep(50 * time.Second)
+	return len(line), nil
+}
+
+func TestSlowRecoveriesFinish(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		testkit.Must(t, putInline(t, a))
+		for _, key := range []storage.Key{"x", "m", "c"} {
+			wait.NoError(t, time.Minute, func() error {
+				_, err := coreAt(a).Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key})
+				return err
+			})
+		}
+		time.Sleep(followerLag)
+		recoverSlowly := func(n *netcluster.Node) {
+			coreAt(n).Recovery.Logger = slog.New(slog.NewTextHandler(slowLog{}, nil))
+			began := time.Now()
+			recoverAt(t, n)
+			if took := time.Since(began); took < 4*time.Minute {
+				t.Errorf("the recovery on %s took %v, want it to outlast the limit for one group", n.Name, took)
+			}
+			written{"inline"}.check(t, n)
+		}
+		a.Kill()
+		recoverSlowly(b)
+		b.Kill()
+		startForSecondRecovery(t, a)
+		recoverSlowly(a)
+	})
+}
