@@ -184,6 +184,7 @@ func (h *histories) meet(from announcement, serves, quarantined bool) bool {
 	suspension := h.drives.suspension
 	lost := suspension.announcedBy(from, copies[cluster.SystemGroup])
 	missed := suspension.hasMissed(lost.SuspendedIn)
+	suspension.noteReturn(from)
 	var verdict lineage.Verdict
 	if quarantined && missed || suspension.holdsForRecovery() {
 		verdict = h.cfg.Groups.Compare(copies, serves)

@@ -57,6 +57,9 @@ func newQuarantine(e *env, view *clusterView, drives *localDrives, h *histories)
 
 // CheckQuarantine returns Unavailable if a node is in quarantine. It is quick enough for every call.
 func (q *quarantine) CheckQuarantine(id cluster.NodeID) error {
+	if id != q.cfg.Node && q.drives.suspension.holdsForRecovery() { // any node may know the bans of the copies here
+		return errs.Newf(errs.Unavailable, "member", "", "node %s waits for a second recovery", q.cfg.Node)
+	}
 	if q.missedEra(id) == 0 {
 		return nil
 	}
@@ -114,7 +117,7 @@ func (q *quarantine) Quarantined() []cluster.NodeID {
 	peers := maps.Clone(q.peers)
 	q.peersMu.Unlock()
 	maps.DeleteFunc(peers, func(id cluster.NodeID, a announcedEra) bool {
-		return time.Since(a.at) > refusalLifetime || q.missedEra(id) == 0 || q.isForgotten(id)
+		return time.Since(a.at) > refusalLifetime || q.CheckQuarantine(id) == nil || q.isForgotten(id)
 	})
 	return slices.Sorted(maps.Keys(peers))
 }

@@ -75,7 +75,8 @@ func (ss *sessions) announceTo(ctx context.Context, conn grpc.ClientConnInterfac
 		return
 	}
 	ss.logOnce("announce "+string(to), slog.LevelInfo, "")
-	if formatSupportOf(h).newest < cluster.Format5 { // it sends no copies, and never yields to a second history
+	// An earlier release sends no copies, and never yields to a second history.
+	if formatSupportOf(h).newest < cluster.Format5 && !ss.drives.suspension.holdsForRecovery() {
 		for _, r := range resp.Out {
 			ss.cfg.Groups.PutOut(cluster.GroupID(r.Group), []cluster.ReplicaID{cluster.ReplicaID(r.Id)})
 		}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -17,9 +16,9 @@ type suspension struct {
 	secondRecovery
 	view *clusterView
 
-	entered  atomic.Uint64             // the last cluster.Era to which this process has yielded, or that its drives know
-	lost     atomic.Pointer[lostNodes] // may be nil; kept in drives.json
-	restored []cluster.ReplicaID       // bans of the nodes that the last restore here has given up; set by load
+	entered atomic.Uint64             // the last cluster.Era to which this process has yielded, or that its drives know
+	lost    atomic.Pointer[lostNodes] // may be nil; kept in drives.json
+	restore lastRestore
 }
 
 // load reads the data directory, before any drive is opened.
@@ -31,12 +30,8 @@ func (s *suspension) load(state *StartupState) error {
 			s.entered.Store(last.Yielded)
 		}
 	}
-	var marker restoreMarker
-	if _, err := readJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, restoreName), &marker); err != nil {
+	if err := s.restore.load(&s.cfg); err != nil {
 		return err
-	}
-	for _, id := range marker.Lost {
-		s.restored = append(s.restored, lineage.NodeBan{Era: cluster.Era(marker.Era), Nonce: marker.Era, Node: id}.ID())
 	}
 	return s.findMarker(&s.cfg, state, last)
 }
@@ -72,12 +67,23 @@ func (s *suspension) announcedBy(from announcement, system lineage.Copy) lostNod
 	return lostNodes{bans, lineage.LostNodesOf(bans)[s.cfg.Node]}
 }
 
+// noteReturn must get each announcement of another node.
+func (s *suspension) noteReturn(from announcement) {
+	if s.hasMissed(lineage.LostNodesOf(convertAll[cluster.ReplicaID](from.GetNodeBans()))[s.cfg.Node]) {
+		return
+	}
+	if err := s.restore.recordReturn(&s.cfg, cluster.NodeID(from.GetHello().GetNode())); err != nil {
+		s.logErrorOnce(restoreName, "cannot record that a lost node has returned: "+err.Error())
+	}
+}
+
 // areVoid reports whether a recovery or restore here has given up a node together with its stored bans.
 func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bool {
 	t, own := s.view.Topology(), s.cfg.Groups.Out(cluster.SystemGroup)
-	// A node never learns the ban of a restore, so only its new replica shows that it has rejoined.
-	if !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }) {
-		own = append(own, s.restored...)
+	// A node never learns the ban of a restore, so its own bans cannot show that it has rejoined.
+	onNode := func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }
+	if !s.restore.hasReturned(node) && !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, onNode) {
+		own = append(own, s.restore.bans...)
 	}
 	return lineage.MissedOwnBan(node, stored, own)
 }
@@ -86,7 +92,7 @@ func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bo
 func (s *suspension) followReplicas(serves bool) {
 	lost, bans := s.lostNodes(), lineage.OnlyNodeBans(s.cfg.Groups.Out(cluster.SystemGroup))
 	if serves { // until then, the operator may abandon a restore
-		bans = append(bans, s.restored...)
+		bans = append(bans, s.restore.bans...)
 	}
 	if lost.SuspendedIn != 0 || len(bans) > len(lost.Bans) || serves && !slices.Equal(bans, lost.Bans) {
 		s.lost.Store(&lostNodes{Bans: bans})

@@ -38,6 +38,9 @@ func (r *assessment) unreachableAmong(names []string) (nodes []cluster.NodeID) {
 
 // givenUpNodes returns the nodes that a recovery has given up, unless they are known to have rejoined, sorted.
 func (c *Coordinator) givenUpNodes(r *assessment) (names []string) {
+	if c.Controller.AwaitsSecondRecovery() { // it keeps all nodes out
+		return nil
+	}
 	for id, n := range r.nodes {
 		if n.Suspended || n.Err != nil && c.Controller.CheckQuarantine(id) != nil {
 			names = append(names, string(id))

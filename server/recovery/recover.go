@@ -101,7 +101,7 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	r := c.survivors().assess(ctx, &cluster.Memory{})
 	r.givenUp = c.givenUpNodes(r)
 	if c.Controller.AwaitsSecondRecovery() {
-		if err := r.blockAllGroups(); err != nil {
+		if err := r.blockAllGroups(c.Controller.Quarantined()); err != nil {
 			return status.RecoverPlan{}, err
 		}
 	}

@@ -33,15 +33,19 @@ func (c *Coordinator) prepareSecondRecovery(ctx context.Context, from *survivors
 		c.Controller.Resume()
 		return nil
 	}
-	err := r.blockAllGroups()
+	err := r.blockAllGroups(c.Controller.Quarantined())
 	return r.blocked, err
 }
 
 // blockAllGroups puts each group into the plan, because even one with a majority lacks the abandoned changes. Errors:
 // Conflict.
-func (r *assessment) blockAllGroups() error {
-	if others := slices.DeleteFunc(r.respondingNodes(), func(name string) bool { return name == string(r.self) }); len(others) > 0 {
-		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command", strings.Join(others, ", "))
+func (r *assessment) blockAllGroups(quarantined []cluster.NodeID) error {
+	others := slices.DeleteFunc(r.respondingNodes(), func(name string) bool { return name == string(r.self) })
+	for _, id := range quarantined {
+		others = append(others, string(id))
+	}
+	if slices.Sort(others); len(others) > 0 {
+		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command after ten seconds", strings.Join(others, ", "))
 	}
 	r.second, r.blocked = true, map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {

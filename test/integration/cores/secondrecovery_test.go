@@ -2,6 +2,7 @@ package cores
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -330,6 +331,7 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 			t.Errorf("the plan returns %v, want the advice to stop the other node", err)
 		}
 		stopNodes(t, voters[:1])
+		time.Sleep(10 * time.Second)
 		var text strings.Builder
 		plan, err := coreAt(chosen).Recovery.Plan(t.Context())
 		if plan.Print(&text); err != nil || !strings.Contains(text.String(), "only the copies of this node") {
@@ -350,6 +352,7 @@ func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
 		recoverAt(t, b)
 		startForSecondRecovery(t, a) // it must not yield to the survivor either
 		b.Kill()
+		time.Sleep(5 * time.Second)
 		crashDuring(t, a, cluster.SystemGroup, func() { recoverAt(t, a) })
 		if time.Sleep(10 * time.Second); putInline(t, a) == nil {
 			t.Error("the node serves after half of a recovery, want it to wait for the repetition")
@@ -359,16 +362,53 @@ func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
 	})
 }
 
+// giveUpSecondDrive recovers without the first node and without disk1 of the second, which it returns. Afterwards, all
+// nodes are stopped, and that drive is mounted again.
+func giveUpSecondDrive(t *testing.T, c *netcluster.Cluster) *netcluster.Node {
+	t.Helper()
+	testkit.Must(t, putInline(t, c.Nodes[0]))
+	time.Sleep(2 * time.Minute)
+	n := c.Nodes[1]
+	stopNodes(t, c.Nodes)
+	testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk1", "/away"), n.Start(t.Context()), c.Nodes[2].Start(t.Context())))
+	recoverAt(t, c.Nodes[2])
+	stopNodes(t, running(c))
+	testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk1"), n.FS().Rename("/away", n.Dir+"/disk1")))
+	return n
+}
+
+func TestGivenUpDriveKeepsItsCopiesUntilTheSecondRecovery(t *testing.T) {
+	tier.Integration(t)
+	for _, bansFrom := range []string{"node", "drive"} {
+		t.Run(bansFrom, func(t *testing.T) {
+			inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
+				n := giveUpSecondDrive(t, c)
+				testkit.Must(t, n.FS().Rename(n.Dir+"/disk0", "/away"))
+				startForSecondRecovery(t, n)
+				before := coreAt(n).Groups.Ends()
+				if bansFrom == "node" {
+					startNodes(t, c.Nodes[2:])
+				} else {
+					testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk0"), n.FS().Rename("/away", n.Dir+"/disk0")))
+				}
+				time.Sleep(time.Minute)
+				stopNodes(t, nodesExcept(running(c), n))
+				time.Sleep(10 * time.Second)
+				if after := coreAt(n).Groups.Ends(); !maps.Equal(before, after) {
+					t.Fatalf("the node runs the replicas %v, want %v", after, before)
+				}
+				recoverAt(t, n)
+				time.Sleep(time.Minute)
+				written{"inline"}.check(t, n)
+			})
+		})
+	}
+}
+
 func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
 	tier.Integration(t)
 	inBothFormatsWith(t, []int{2, 2, 2}, func(t *testing.T, c *netcluster.Cluster) {
-		time.Sleep(2 * time.Minute)
-		n := c.Nodes[1]
-		stopNodes(t, c.Nodes)
-		testkit.Must(t, errors.Join(n.FS().Rename(n.Dir+"/disk1", "/away"), n.Start(t.Context()), c.Nodes[2].Start(t.Context())))
-		recoverAt(t, c.Nodes[2])
-		stopNodes(t, running(c))
-		testkit.Must(t, errors.Join(n.FS().RemoveTree(n.Dir+"/disk1"), n.FS().Rename("/away", n.Dir+"/disk1")))
+		n := giveUpSecondDrive(t, c)
 		markForSecondRecovery(t, n)
 		if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "given-up drives ("+n.Dir+"/disk1)") {
 			t.Fatalf("the start returns %v, want it to name the given-up drive", err)
@@ -399,6 +439,31 @@ func TestRestoreOutlastsTheBansOfASecondRecoveryWithoutACopy(t *testing.T) {
 		w.add(t, b)
 		testkit.Must(t, a.Start(t.Context()))
 		time.Sleep(time.Minute)
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestRestoredNodeFollowsALaterRecoveryOnANodeThatHasRejoined(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		from := backedUp(t, a)
+		stopNodes(t, c.Nodes)
+		testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(b.Name)}}))
+		testkit.Must(t, a.Start(t.Context()))
+		var w written
+		w.add(t, a)
+		testkit.Must(t, b.Start(t.Context()))
+		awaitSecondary(t, b)
+		a.Kill()
+		recoverAt(t, b)
+		w.add(t, b)
+		b.Kill()
+		bringBack := loseOnlyDrive(t, b)
+		testkit.Must(t, a.Start(t.Context()))
+		if time.Sleep(30 * time.Second); putInline(t, a) == nil {
+			t.Error("the restored node has acknowledged a write after a recovery without it, want an error")
+		}
+		bringBack()
 		wantOneHistory(t, c, w)
 	})
 }
