@@ -52,7 +52,7 @@ func RecoverStopped(
 	blocked := blockedGroups(ctx, s, from)
 	for round := 0; ; round++ {
 		r := from.assess(ctx, &s.Memory)
-		r.blocked = blocked
+		r.blocked, r.second = blocked, s.UsesGivenUp()
 		if err := from.catchUp(ctx, r); err != nil {
 			return first, err
 		}

@@ -117,8 +117,8 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	case len(present) > 0:
 		p.printImages(w)
 	case p.Second:
-		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes.")
-		fmt.Fprintln(w, `A node that failed later has newer ones. To compare them, see "Lost nodes and drives that return" in docs/recovery.md.`)
+		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes, including those since the first recovery.")
+		fmt.Fprintln(w, `Nodes and drives that failed later have newer copies. Before you continue, read "Lost nodes and drives that return" in docs/recovery.md.`)
 	case len(p.GivenUp) > 0:
 		fmt.Fprintln(w, `Before you start them or continue, read "Lost nodes and drives that return" in docs/recovery.md. Bring back all else if you can.`)
 	default:

@@ -85,6 +85,9 @@ func TestGivenUpDrivesCanBeRecoveredIfTheSurvivorIsLost(t *testing.T) {
 		if err == nil || len(plan.Groups) != 2 {
 			t.Fatalf("the first command returns %+v and %v when it is repeated, want a refusal, and a plan that recovers both groups", plan, err)
 		}
+		if !plan.Second {
+			t.Error("the plan looks like a first recovery, want it to warn that the writes since then are lost")
+		}
 		s.recover(s.recover().Lost...)
 		s.mustOpen()
 		s.wantAll()
