@@ -73,7 +73,7 @@ func (s *suspension) noteReturn(from announcement) {
 		return
 	}
 	if err := s.restore.recordReturn(&s.cfg, cluster.NodeID(from.GetHello().GetNode())); err != nil {
-		s.logErrorOnce(restoreName, "cannot record that a lost node has returned: "+err.Error())
+		s.logErrorOnce(restoreName, "a lost node stays out until its return can be recorded: "+err.Error())
 	}
 }
 

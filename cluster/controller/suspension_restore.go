@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"cairn/cluster"
 	"cairn/cluster/lineage"
@@ -12,10 +13,12 @@ import (
 // lastRestore knows the nodes that the last restore on this node has given up.
 type lastRestore struct {
 	bans []cluster.ReplicaID // set by load
+	// unsaved are the returned nodes that the file lacks, or nil. They stay in quarantine, because this node would ignore
+	// their recoveries after a restart. Readers do not wait for the file.
+	unsaved atomic.Pointer[[]cluster.NodeID]
 
-	mu      sync.Mutex // guards the rest, and the file
-	marker  restoreMarker
-	unsaved bool
+	mu     sync.Mutex // guards marker, the file, and changes of unsaved
+	marker restoreMarker
 }
 
 func (r *lastRestore) load(cfg *Config) error {
@@ -39,11 +42,20 @@ func (r *lastRestore) recordReturn(cfg *Config, node cluster.NodeID) (err error)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if slices.Contains(r.marker.Lost, node) && !slices.Contains(r.marker.Returned, node) {
-		r.marker.Returned, r.unsaved = append(r.marker.Returned, node), true
+		r.marker.Returned = append(r.marker.Returned, node)
+		r.unsaved.Store(new(append(slices.Clone(r.unsavedReturns()), node)))
 	}
-	if r.unsaved {
-		err = writeJSON(cfg.FS, filepath.Join(cfg.DataDir, restoreName), r.marker)
-		r.unsaved = err != nil
+	if r.unsaved.Load() != nil {
+		if err = writeJSON(cfg.FS, filepath.Join(cfg.DataDir, restoreName), r.marker); err == nil {
+			r.unsaved.Store(nil)
+		}
 	}
 	return err
+}
+
+func (r *lastRestore) unsavedReturns() []cluster.NodeID {
+	if nodes := r.unsaved.Load(); nodes != nil {
+		return *nodes
+	}
+	return nil
 }
