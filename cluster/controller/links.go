@@ -19,7 +19,7 @@ type Network interface {
 	LinkTraffic(cluster.NodeID) cluster.LinkTraffic
 	Probe(context.Context, cluster.NodeID) cluster.LinkState
 	ProbeTransfer(context.Context, cluster.NodeID) cluster.LinkState
-	Ping(context.Context, cluster.NodeID)
+	Ping(context.Context, cluster.NodeID) error
 }
 
 // linkWatcher runs a links.Monitor for each other node.
@@ -83,7 +83,7 @@ func (lw *linkWatcher) observe(ctx context.Context) {
 				p.Record(action, now, time.Now(), state)
 			})
 		case links.Ping:
-			lw.loops.Go(func() { network.Ping(ctx, id) })
+			lw.loops.Go(func() { _ = network.Ping(ctx, id) }) // its traffic is the result
 		}
 	}
 }

@@ -144,11 +144,13 @@ func (co *conn) noteReset(err error) {
 	}
 }
 
-// Ping sends a small message to a node, so that LinkTraffic shows whether an idle link still works.
-func (c *Client) Ping(ctx context.Context, node cluster.NodeID) {
-	if conn, err := c.Conn(node, Meta); err == nil {
-		_ = conn.Invoke(ctx, methodPing, &nodepb.PingRequest{}, &nodepb.PingResponse{})
+// Ping sends a small message to a node, even in quarantine. LinkTraffic then shows whether an idle link still works.
+func (c *Client) Ping(ctx context.Context, node cluster.NodeID) error {
+	conn, err := c.Conn(node, Meta)
+	if err != nil {
+		return err
 	}
+	return conn.Invoke(ctx, methodPing, &nodepb.PingRequest{}, &nodepb.PingResponse{})
 }
 
 // lastAddress returns the one of addrs at which a node has last responded, or otherwise the first.

@@ -101,7 +101,7 @@ func (c *Coordinator) Plan(ctx context.Context) (status.RecoverPlan, error) {
 	r := c.survivors().assess(ctx, &cluster.Memory{})
 	r.givenUp = c.givenUpNodes(r)
 	if c.Controller.AwaitsSecondRecovery() {
-		if err := r.blockAllGroups(c.Controller.Quarantined()); err != nil {
+		if err := r.blockAllGroups(c.runningNodes(ctx)); err != nil {
 			return status.RecoverPlan{}, err
 		}
 	}
@@ -455,6 +455,8 @@ func (r *assessment) checkLostNames(gone, named []string, first bool) (why []str
 	for _, name := range gone {
 		switch {
 		case slices.Contains(named, name):
+		case r.second && r.nodes[cluster.NodeID(name)].Err != nil:
+			why = append(why, fmt.Sprintf("a second recovery also gives up the metadata of %s, so name that node too (--lost %s)", name, strings.Join(gone, ",")))
 		case slices.Contains(r.quarantined, cluster.NodeID(name)):
 			why = append(why, fmt.Sprintf("%s is running, but an earlier recovery has given up its metadata. Name it again (--lost %s), and it rejoins afterwards", name, strings.Join(gone, ",")))
 		default:

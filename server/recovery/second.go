@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"cairn/cluster"
 	"cairn/storage/errs"
@@ -33,19 +34,33 @@ func (c *Coordinator) prepareSecondRecovery(ctx context.Context, from *survivors
 		c.Controller.Resume()
 		return nil
 	}
-	err := r.blockAllGroups(c.Controller.Quarantined())
+	err := r.blockAllGroups(c.runningNodes(ctx))
 	return r.blocked, err
+}
+
+// runningNodes returns the other nodes that respond, sorted. An assessment misses them, because they are in quarantine.
+func (c *Coordinator) runningNodes(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, replicaStateTimeout)
+	defer cancel()
+	nodes := c.Controller.OtherNodes()
+	names := make([]string, len(nodes))
+	var wg sync.WaitGroup
+	for i, id := range nodes {
+		wg.Go(func() {
+			if c.Peers.Ping(ctx, id) == nil {
+				names[i] = string(id)
+			}
+		})
+	}
+	wg.Wait()
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
 // blockAllGroups puts each group into the plan, because even one with a majority lacks the abandoned changes. Errors:
 // Conflict.
-func (r *assessment) blockAllGroups(quarantined []cluster.NodeID) error {
-	others := slices.DeleteFunc(r.respondingNodes(), func(name string) bool { return name == string(r.self) })
-	for _, id := range quarantined {
-		others = append(others, string(id))
-	}
-	if slices.Sort(others); len(others) > 0 {
-		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command after ten seconds", strings.Join(others, ", "))
+func (r *assessment) blockAllGroups(running []string) error {
+	if len(running) > 0 {
+		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command", strings.Join(running, ", "))
 	}
 	r.second, r.blocked = true, map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {

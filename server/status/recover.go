@@ -113,12 +113,14 @@ func (p *RecoverPlan) Print(w io.Writer) {
 	if len(p.GivenUp) > 0 {
 		terminal.Fprintf(w, "An earlier recovery has given up %s. Unless they have rejoined since, they bring back only the ranges of which it had no copy.\n", strings.Join(p.GivenUp, ", "))
 	}
-	switch {
-	case len(present) > 0:
+	if len(present) > 0 {
 		p.printImages(w)
+	}
+	switch {
 	case p.Second:
 		fmt.Fprintln(w, "CAUTION: this second recovery uses only the copies of this node, and gives up all later writes, including those since the first recovery.")
 		fmt.Fprintln(w, `Nodes and drives that failed later have newer copies. Before you continue, read "Lost nodes and drives that return" in docs/recovery.md.`)
+	case len(present) > 0: // printImages has given the advice
 	case len(p.GivenUp) > 0:
 		fmt.Fprintln(w, `Before you start them or continue, read "Lost nodes and drives that return" in docs/recovery.md. Bring back all else if you can.`)
 	default:

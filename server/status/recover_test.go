@@ -18,3 +18,11 @@ func TestRecoverPlanPromisesOnlyWhatIsLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
+	var out strings.Builder
+	(&RecoverPlan{Images: []string{"/mnt/1"}, Second: true}).Print(&out)
+	if text := out.String(); !strings.Contains(text, "only old images") || !strings.Contains(text, "this second recovery") {
+		t.Errorf("want both warnings, got\n%s", text)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/recovery/backup"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
@@ -331,7 +333,9 @@ func TestLostNodesBringBackARangeThatASecondRecoveryLacks(t *testing.T) {
 			t.Errorf("the plan returns %v, want the advice to stop the other node", err)
 		}
 		stopNodes(t, voters[:1])
-		time.Sleep(10 * time.Second)
+		if _, err := coreAt(chosen).Recovery.Recover(t.Context(), []string{string(survivor.Name)}); err == nil || !strings.Contains(err.Error(), "also gives up the metadata of "+string(voters[0].Name)) {
+			t.Errorf("the recovery returns %v, want the advice to name the other nodes", err)
+		}
 		var text strings.Builder
 		plan, err := coreAt(chosen).Recovery.Plan(t.Context())
 		if plan.Print(&text); err != nil || !strings.Contains(text.String(), "only the copies of this node") {
@@ -352,7 +356,6 @@ func TestInterruptedSecondRecoveryBeginsAnew(t *testing.T) {
 		recoverAt(t, b)
 		startForSecondRecovery(t, a) // it must not yield to the survivor either
 		b.Kill()
-		time.Sleep(5 * time.Second)
 		crashDuring(t, a, cluster.SystemGroup, func() { recoverAt(t, a) })
 		if time.Sleep(10 * time.Second); putInline(t, a) == nil {
 			t.Error("the node serves after half of a recovery, want it to wait for the repetition")
@@ -464,6 +467,44 @@ func TestRestoredNodeFollowsALaterRecoveryOnANodeThatHasRejoined(t *testing.T) {
 			t.Error("the restored node has acknowledged a write after a recovery without it, want an error")
 		}
 		bringBack()
+		wantOneHistory(t, c, w)
+	})
+}
+
+func TestSecondRecoveryFindsARunningNodeBesideASilentOne(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		c.CutNode(lost[1], true) // each round of announcements waits for it
+		markForSecondRecovery(t, lost[0])
+		testkit.Must(t, lost[0].Start(t.Context()))
+		for start := time.Now(); time.Since(start) < time.Minute; time.Sleep(100 * time.Millisecond) {
+			if _, err := coreAt(lost[0]).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "stop "+string(survivor.Name)) {
+				t.Fatalf("after %v, the plan returns %v, want the advice to stop %s", time.Since(start), err, survivor.Name)
+			}
+		}
+	})
+}
+
+func TestNodeRejoinsAfterARestoreOnlyOnceThatIsRecorded(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+		from := backedUp(t, a)
+		stopNodes(t, c.Nodes)
+		testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(b.Name)}}))
+		testkit.Must(t, a.Start(t.Context()))
+		var w written
+		w.add(t, a)
+		repair := a.FS().Inject(vfsx.Fault{Path: a.Dir + "/restore.json", Ops: vfsx.OpWrite, Err: syscall.EIO})
+		testkit.Must(t, b.Start(t.Context()))
+		if time.Sleep(2 * time.Minute); putInline(t, b) == nil {
+			t.Error("the lost node has rejoined, want it to wait, because the restored one would ignore a recovery there")
+		}
+		w.add(t, a)
+		repair()
+		awaitSecondary(t, b)
 		wantOneHistory(t, c, w)
 	})
 }
