@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -258,7 +259,7 @@ func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
 // openSlot is openBlocking, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
 // drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
 func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
-	if ld.opened.Load() && ld.suspension.holdsForRecovery() { // findMarker has not checked it
+	if ld.opened.Load() && ld.suspension.holdsForRecovery() && !slices.Contains(ld.suspension.checked, ident.DriveID) {
 		return errs.New(errs.Unavailable, "open", s.Path, "this node waits for a second recovery. Restart it if that needs this drive")
 	}
 	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})

@@ -182,9 +182,8 @@ type announcement interface {
 func (h *histories) meet(from announcement, serves, quarantined bool) bool {
 	node, copies := from.GetHello().GetNode(), CopiesFromWire(from.GetCopies())
 	suspension := h.drives.suspension
-	lost := suspension.announcedBy(from, copies[cluster.SystemGroup])
+	lost := suspension.announcedBy(from, copies[cluster.SystemGroup], serves)
 	missed := suspension.hasMissed(lost.SuspendedIn)
-	suspension.noteReturn(from)
 	var verdict lineage.Verdict
 	if quarantined && missed || suspension.holdsForRecovery() {
 		verdict = h.cfg.Groups.Compare(copies, serves)

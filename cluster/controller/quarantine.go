@@ -60,9 +60,6 @@ func (q *quarantine) CheckQuarantine(id cluster.NodeID) error {
 	if id != q.cfg.Node && q.drives.suspension.holdsForRecovery() { // any node may know the bans of the copies here
 		return errs.Newf(errs.Unavailable, "member", "", "node %s waits for a second recovery", q.cfg.Node)
 	}
-	if slices.Contains(q.drives.suspension.restore.unsavedReturns(), id) {
-		return errs.Newf(errs.Unavailable, "member", "", "node %s has not recorded the return of node %s in %s. If this lasts, repair its data directory", q.cfg.Node, id, restoreName)
-	}
 	if q.missedEra(id) == 0 {
 		return nil
 	}

@@ -94,8 +94,6 @@ type restoreMarker struct {
 	Era    uint64           `json:"era,omitempty"`  // cluster.Era that begins
 	Lost   []cluster.NodeID `json:"lost,omitempty"` // see PeerState
 	Done   bool             `json:"done,omitempty"` // the file stays if needsEra: the data directory remembers the era even if other drives are mounted by the next restore
-
-	Returned []cluster.NodeID `json:"returned,omitempty"` // see lastRestore.hasReturned
 }
 
 // checkRestored refuses a start on metadata that is only half in place. It returns the era that began with the last

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -16,9 +17,9 @@ type suspension struct {
 	secondRecovery
 	view *clusterView
 
-	entered atomic.Uint64             // the last cluster.Era to which this process has yielded, or that its drives know
-	lost    atomic.Pointer[lostNodes] // may be nil; kept in drives.json
-	restore lastRestore
+	entered  atomic.Uint64             // the last cluster.Era to which this process has yielded, or that its drives know
+	lost     atomic.Pointer[lostNodes] // may be nil; kept in drives.json
+	restored []cluster.ReplicaID       // bans of the nodes that the last restore here has given up; set by load
 }
 
 // load reads the data directory, before any drive is opened.
@@ -30,8 +31,12 @@ func (s *suspension) load(state *StartupState) error {
 			s.entered.Store(last.Yielded)
 		}
 	}
-	if err := s.restore.load(&s.cfg); err != nil {
+	var marker restoreMarker
+	if _, err := readJSON(s.cfg.FS, filepath.Join(s.cfg.DataDir, restoreName), &marker); err != nil {
 		return err
+	}
+	for _, id := range marker.Lost {
+		s.restored = append(s.restored, lineage.NodeBan{Era: cluster.Era(marker.Era), Nonce: marker.Era, Node: id}.ID())
 	}
 	return s.findMarker(&s.cfg, state, last)
 }
@@ -59,31 +64,22 @@ func (s *suspension) isActive() bool {
 }
 
 // announcedBy returns what another node says about lost nodes. system has the bans on its drives.
-func (s *suspension) announcedBy(from announcement, system lineage.Copy) lostNodes {
+func (s *suspension) announcedBy(from announcement, system lineage.Copy, serves bool) lostNodes {
 	bans, stored := lineage.OnlyNodeBans(system.Bans), convertAll[cluster.ReplicaID](from.GetNodeBans())
-	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] && !s.areVoid(cluster.NodeID(from.GetHello().GetNode()), stored) {
+	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] && !s.areVoid(cluster.NodeID(from.GetHello().GetNode()), stored, serves) {
 		bans = stored
 	}
 	return lostNodes{bans, lineage.LostNodesOf(bans)[s.cfg.Node]}
 }
 
-// noteReturn must get each announcement of another node.
-func (s *suspension) noteReturn(from announcement) {
-	if s.hasMissed(lineage.LostNodesOf(convertAll[cluster.ReplicaID](from.GetNodeBans()))[s.cfg.Node]) {
-		return
-	}
-	if err := s.restore.recordReturn(&s.cfg, cluster.NodeID(from.GetHello().GetNode())); err != nil {
-		s.logErrorOnce(restoreName, "a lost node stays out until its return can be recorded: "+err.Error())
-	}
-}
-
 // areVoid reports whether a recovery or restore here has given up a node together with its stored bans.
-func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bool {
+func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID, serves bool) bool {
 	t, own := s.view.Topology(), s.cfg.Groups.Out(cluster.SystemGroup)
-	// A node never learns the ban of a restore, so its own bans cannot show that it has rejoined.
-	onNode := func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }
-	if !s.restore.hasReturned(node) && !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, onNode) {
-		own = append(own, s.restore.bans...)
+	// A node never learns the ban of a restore, so only its new replica shows that it has rejoined. Unless this node
+	// serves, its topology may be too old to show that. A needless suspension loses nothing, but a missed one forks the
+	// store.
+	if serves && !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }) {
+		own = append(own, s.restored...)
 	}
 	return lineage.MissedOwnBan(node, stored, own)
 }
@@ -92,7 +88,7 @@ func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bo
 func (s *suspension) followReplicas(serves bool) {
 	lost, bans := s.lostNodes(), lineage.OnlyNodeBans(s.cfg.Groups.Out(cluster.SystemGroup))
 	if serves { // until then, the operator may abandon a restore
-		bans = append(bans, s.restore.bans...)
+		bans = append(bans, s.restored...)
 	}
 	if lost.SuspendedIn != 0 || len(bans) > len(lost.Bans) || serves && !slices.Equal(bans, lost.Bans) {
 		s.lost.Store(&lostNodes{Bans: bans})

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 )
@@ -20,6 +21,8 @@ type secondRecovery struct {
 	again     atomic.Bool // the data directory had againName at the start, and no recovery has ended since
 	resumed   atomic.Bool // the system group has had that recovery
 	onGivenUp bool        // that recovery uses given-up drives; set by findMarker
+
+	checked []storage.DriveID // by findMarker; any other drive might ban their replicas
 }
 
 // findMarker looks for againName. last may be nil. Errors: InvalidArgument (with the solution), DriveFailed.
@@ -34,6 +37,7 @@ func (s *secondRecovery) findMarker(cfg *Config, state *StartupState, last *reco
 	for _, f := range state.Slots {
 		if givenUp, err := last.hasGivenUp(cfg, cfg.FS, f.Path, f.Identity); err == nil && f.Err == nil && f.State == drive.Formatted {
 			paths[givenUp] = append(paths[givenUp], f.Path)
+			s.checked = append(s.checked, f.Identity.DriveID)
 		}
 	}
 	if s.onGivenUp = paths[true] != nil; len(paths) > 1 { // the others would ban their replicas

@@ -424,24 +424,52 @@ func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
 	})
 }
 
+// restoreAfterSecondRecovery leaves both machines stopped. b is restored, and a has only its outdated ban of b.
+func restoreAfterSecondRecovery(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) (w written) {
+	t.Helper()
+	a.Kill()
+	recoverAt(t, b)
+	w.add(t, b)
+	from := backedUp(t, b)
+	testkit.Must(t, b.Stop())
+	recoverOnGivenUp(t, a)
+	testkit.Must(t, a.Stop())
+	removeMetadata(t, a)
+	removeMetadata(t, b)
+	markForSecondRecovery(t, b) // the restore takes its place
+	testkit.Must(t, restoreMachine(t, c, b, from, backup.RestoreOptions{Lost: []string{string(a.Name)}}))
+	return w
+}
+
 func TestRestoreOutlastsTheBansOfASecondRecoveryWithoutACopy(t *testing.T) {
 	tier.Integration(t)
+	for _, slowDrive := range []bool{false, true} {
+		onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
+			w := restoreAfterSecondRecovery(t, c, a, b)
+			testkit.Must(t, b.Start(t.Context()))
+			w.add(t, b)
+			if slowDrive { // its first announcements have no bans
+				a.FS().Inject(vfsx.Fault{Path: a.Dir + "/disk0/drive.json", Ops: vfsx.OpWrite, Times: 1, Delay: time.Second})
+			}
+			testkit.Must(t, a.Start(t.Context()))
+			time.Sleep(time.Minute)
+			wantOneHistory(t, c, w)
+		})
+	}
+}
+
+// These are the steps in docs/known-issues.md.
+func TestSecondRecoveryKeepsTheWritesOfASuspendedRestore(t *testing.T) {
+	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
-		a.Kill()
-		recoverAt(t, b)
-		var w written
+		w := restoreAfterSecondRecovery(t, c, a, b)
+		testkit.Must(t, b.Start(t.Context()))
 		w.add(t, b)
-		from := backedUp(t, b)
-		testkit.Must(t, b.Stop())
-		recoverOnGivenUp(t, a)
-		testkit.Must(t, a.Stop())
-		removeMetadata(t, a)
-		removeMetadata(t, b)
-		markForSecondRecovery(t, b) // the restore takes its place
-		testkit.Must(t, errors.Join(restoreMachine(t, c, b, from, backup.RestoreOptions{Lost: []string{string(a.Name)}}), b.Start(t.Context())))
-		w.add(t, b)
-		testkit.Must(t, a.Start(t.Context()))
+		testkit.Must(t, errors.Join(b.Stop(), a.Start(t.Context()), b.Start(t.Context())))
 		time.Sleep(time.Minute)
+		stopNodes(t, c.Nodes)
+		recoverOnGivenUp(t, b)
+		testkit.Must(t, a.Start(t.Context()))
 		wantOneHistory(t, c, w)
 	})
 }
@@ -488,23 +516,19 @@ func TestSecondRecoveryFindsARunningNodeBesideASilentOne(t *testing.T) {
 	})
 }
 
-func TestNodeRejoinsAfterARestoreOnlyOnceThatIsRecorded(t *testing.T) {
+func TestDriveReopensWhileItsNodeWaitsForASecondRecovery(t *testing.T) {
 	tier.Integration(t)
-	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
-		from := backedUp(t, a)
-		stopNodes(t, c.Nodes)
-		testkit.Must(t, restoreMachine(t, c, a, from, backup.RestoreOptions{Replace: true, Lost: []string{string(b.Name)}}))
-		testkit.Must(t, a.Start(t.Context()))
-		var w written
-		w.add(t, a)
-		repair := a.FS().Inject(vfsx.Fault{Path: a.Dir + "/restore.json", Ops: vfsx.OpWrite, Err: syscall.EIO})
-		testkit.Must(t, b.Start(t.Context()))
-		if time.Sleep(2 * time.Minute); putInline(t, b) == nil {
-			t.Error("the lost node has rejoined, want it to wait, because the restored one would ignore a recovery there")
-		}
-		w.add(t, a)
+	onTwoMachines(t, func(t *testing.T, _ *netcluster.Cluster, a, b *netcluster.Node) {
+		testkit.Must(t, putInline(t, a))
+		a.Kill()
+		recoverAt(t, b)
+		b.Kill()
+		startForSecondRecovery(t, a)
+		repair := a.FS().Inject(vfsx.Fault{Path: a.Dir + "/disk0", Err: syscall.EIO})
+		time.Sleep(30 * time.Second)
 		repair()
-		awaitSecondary(t, b)
-		wantOneHistory(t, c, w)
+		time.Sleep(5 * time.Minute)
+		recoverAt(t, a)
+		written{"inline"}.check(t, a)
 	})
 }
