@@ -279,6 +279,7 @@ func roundOperations() []operation {
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "recover-again", feature: singleFaults, run: recoverAgain},
+		{name: "restore-alone", feature: singleFaults, run: restoreAlone},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 		{name: "recover-drive-snapshot", feature: singleFaults, run: recoverDriveSnapshot},
 	}

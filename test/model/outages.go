@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -180,10 +181,45 @@ func recoverAgain(c *call) error {
 	if time.Sleep(takeoverTime); primary.ready() {
 		c.violate(Forked, "%s serves before its second recovery", primary.name)
 	}
+	other.start()
+	time.Sleep(takeoverTime)
+	if _, err := primary.run("recover", "--lost", other.name); err == nil || !strings.Contains(err.Error(), "stop "+other.name) {
+		c.violate(Forked, "a second recovery must ask to stop %s, which runs, but it returns %v", other.name, err)
+	}
+	other.stop()
 	if err := c.recoverWithout(other, primary, bucket, true); err != nil {
 		return err
 	}
 	s.checkRulesHeld(versionedBucket)
+	return s.confirmAccess()
+}
+
+// restoreAlone restores a new backup on the primary of two machines, and names the other one as lost. That returns
+// anyway, and must rejoin.
+func restoreAlone(c *call) error {
+	s := c.site
+	primary, other, bucket, err := c.prepareTwoMachines()
+	if err != nil {
+		return err
+	}
+	if err := s.backUp(); err != nil {
+		return err
+	}
+	c.beforeRollBack()
+	other.stop()
+	primary.stop()
+	c.ref.rollBack(s.name, s.backup.at, false)
+	s.damage.dataLost, s.snapshot = true, savepoint{}
+	if _, err := primary.run("restore metadata", "--from", s.backupDir(), "--replace", "--lost", other.name); err != nil {
+		return err
+	}
+	s.restored = true
+	primary.start()
+	eventually(startTimeout, primary.ready)
+	other.start()
+	if c.count(Forked); !eventually(startTimeout, func() bool { err = other.seesWriteOf(primary, bucket); return err == nil }) {
+		c.violate(Forked, "%s has returned after a restore, but %v", other.name, err)
+	}
 	return s.confirmAccess()
 }
 
