@@ -260,7 +260,7 @@ func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
 // drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
 func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
 	if ld.opened.Load() && ld.suspension.holdsForRecovery() && !slices.Contains(ld.suspension.checked, ident.DriveID) {
-		return errs.New(errs.Unavailable, "open", s.Path, "this node waits for a second recovery. Restart it if that needs this drive")
+		return errs.New(errs.Unavailable, "open", s.Path, "this node waits for a second recovery. If this drive has the metadata of the first one, delete "+againName+" to keep its writes. Restart the node to use the drive")
 	}
 	began, opened, ended := time.Now(), make(chan error, 1), make(chan struct{})
 	ld.closes.Go(func() {

@@ -117,7 +117,7 @@ func (q *quarantine) Quarantined() []cluster.NodeID {
 	peers := maps.Clone(q.peers)
 	q.peersMu.Unlock()
 	maps.DeleteFunc(peers, func(id cluster.NodeID, a announcedEra) bool {
-		return time.Since(a.at) > refusalLifetime || q.CheckQuarantine(id) == nil || q.isForgotten(id)
+		return time.Since(a.at) > refusalLifetime || q.missedEra(id) == 0 || q.isForgotten(id)
 	})
 	return slices.Sorted(maps.Keys(peers))
 }

@@ -60,7 +60,7 @@ func (c *Coordinator) runningNodes(ctx context.Context) []string {
 // Conflict.
 func (r *assessment) blockAllGroups(running []string) error {
 	if len(running) > 0 {
-		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, stop %s, and repeat the command", strings.Join(running, ", "))
+		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, or 'cairn recover' on another node can continue all groups, keep their newer writes: delete recover.again and restart this node. Otherwise, stop %s, and repeat the command", strings.Join(running, ", "))
 	}
 	r.second, r.blocked = true, map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {

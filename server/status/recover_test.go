@@ -26,3 +26,11 @@ func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
 		t.Errorf("want both warnings, got\n%s", text)
 	}
 }
+
+func TestSecondRecoveryDoesNotUnderstateItsLoss(t *testing.T) {
+	var out strings.Builder
+	(&RecoverPlan{Groups: []RecoverGroup{{ID: 1}}, Second: true}).Print(&out)
+	if text := out.String(); !strings.Contains(text, "all later writes") || strings.Contains(text, "The last writes") {
+		t.Errorf("want only the warning about all later writes, got\n%s", text)
+	}
+}

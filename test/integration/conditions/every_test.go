@@ -138,6 +138,7 @@ func untold() map[string]string {
 		"has disabled only the keys": "it needs a store of an earlier release: TestPartlyDisabledUsersAreReportedUntilADecision",
 
 		"this node waits for a second recovery": "TestSurvivorOfAnAbandonedRecoveryRejoinsWithoutItsMetadata in test/integration/cores follows it",
+		"needs this node alone":                 "TestRefusedSecondRecoveryLeadsToTheNewerCopy in test/integration/cores follows it",
 		"this node has not rejoined":            "TestInterruptedRecoveryKeepsLostNodesOut in test/integration/cores follows it",
 
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",

@@ -513,6 +513,9 @@ func TestSecondRecoveryFindsARunningNodeBesideASilentOne(t *testing.T) {
 				t.Fatalf("after %v, the plan returns %v, want the advice to stop %s", time.Since(start), err, survivor.Name)
 			}
 		}
+		if out := coreAt(lost[0]).Controller.Quarantined(); len(out) > 0 {
+			t.Errorf("the waiting node reports a recovery without %v, want no such alarm", out)
+		}
 	})
 }
 
@@ -530,5 +533,27 @@ func TestDriveReopensWhileItsNodeWaitsForASecondRecovery(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		recoverAt(t, a)
 		written{"inline"}.check(t, a)
+	})
+}
+
+func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		waiting, newer, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		stopNodes(t, c.Nodes[:2])
+		recoverAt(t, survivor)
+		var w written
+		w.add(t, survivor)
+		testkit.Must(t, newer.Start(t.Context()))
+		time.Sleep(3 * time.Minute)
+		survivor.Kill()
+		startForSecondRecovery(t, waiting)
+		if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "'cairn recover' on another node") {
+			t.Fatalf("the plan returns %v, want the advice to try the other node", err)
+		}
+		recoverAt(t, newer)
+		testkit.Must(t, errors.Join(waiting.Stop(), waiting.FS().Remove(waiting.Dir+"/recover.again")))
+		startNodes(t, []*netcluster.Node{waiting, survivor})
+		wantOneHistory(t, c, w)
 	})
 }
