@@ -182,7 +182,7 @@ type announcement interface {
 func (h *histories) meet(from announcement, serves, quarantined bool) bool {
 	node, copies := from.GetHello().GetNode(), CopiesFromWire(from.GetCopies())
 	suspension := h.drives.suspension
-	lost := suspension.announcedBy(from, copies[cluster.SystemGroup], serves)
+	lost := suspension.announcedBy(from, copies[cluster.SystemGroup])
 	missed := suspension.hasMissed(lost.SuspendedIn)
 	var verdict lineage.Verdict
 	if quarantined && missed || suspension.holdsForRecovery() {

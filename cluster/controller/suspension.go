@@ -64,24 +64,18 @@ func (s *suspension) isActive() bool {
 }
 
 // announcedBy returns what another node says about lost nodes. system has the bans on its drives.
-func (s *suspension) announcedBy(from announcement, system lineage.Copy, serves bool) lostNodes {
+func (s *suspension) announcedBy(from announcement, system lineage.Copy) lostNodes {
 	bans, stored := lineage.OnlyNodeBans(system.Bans), convertAll[cluster.ReplicaID](from.GetNodeBans())
-	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] && !s.areVoid(cluster.NodeID(from.GetHello().GetNode()), stored, serves) {
+	if lineage.LostNodesOf(stored)[s.cfg.Node] > lineage.LostNodesOf(bans)[s.cfg.Node] && !s.areVoid(cluster.NodeID(from.GetHello().GetNode()), stored) {
 		bans = stored
 	}
 	return lostNodes{bans, lineage.LostNodesOf(bans)[s.cfg.Node]}
 }
 
-// areVoid reports whether a recovery or restore here has given up a node together with its stored bans.
-func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID, serves bool) bool {
-	t, own := s.view.Topology(), s.cfg.Groups.Out(cluster.SystemGroup)
-	// A node never learns the ban of a restore, so only its new replica shows that it has rejoined. Unless this node
-	// serves, its topology may be too old to show that. A needless suspension loses nothing, but a missed one forks the
-	// store.
-	if serves && !slices.ContainsFunc(t.Groups[cluster.SystemGroup].Replicas, func(r cluster.Replica) bool { return t.Drives[r.Drive].Node == node }) {
-		own = append(own, s.restored...)
-	}
-	return lineage.MissedOwnBan(node, stored, own)
+// areVoid reports whether a recovery here has given up a node together with its stored bans. A restore voids none: no
+// node learns its bans, so nothing shows which came first. A needless suspension loses no write, unlike a missed one.
+func (s *suspension) areVoid(node cluster.NodeID, stored []cluster.ReplicaID) bool {
+	return lineage.MissedOwnBan(node, stored, s.cfg.Groups.Out(cluster.SystemGroup))
 }
 
 // followReplicas ends a suspension, and copies the bans from the replicas. Unless the node serves, these may lack some.

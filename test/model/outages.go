@@ -215,7 +215,9 @@ func restoreAlone(c *call) error {
 	}
 	s.restored = true
 	primary.start()
-	eventually(startTimeout, primary.ready)
+	if !eventually(startTimeout, primary.ready) {
+		c.violate(Forked, "%s was restored without %s, but does not serve alone", primary.name, other.name)
+	}
 	other.start()
 	if c.count(Forked); !eventually(startTimeout, func() bool { err = other.seesWriteOf(primary, bucket); return err == nil }) {
 		c.violate(Forked, "%s has returned after a restore, but %v", other.name, err)

@@ -424,53 +424,64 @@ func TestSecondRecoveryRefusesGivenUpDrivesBesideTheirBans(t *testing.T) {
 	})
 }
 
-// restoreAfterSecondRecovery leaves both machines stopped. b is restored, and a has only its outdated ban of b.
-func restoreAfterSecondRecovery(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) (w written) {
-	t.Helper()
-	a.Kill()
-	recoverAt(t, b)
-	w.add(t, b)
-	from := backedUp(t, b)
-	testkit.Must(t, b.Stop())
-	recoverOnGivenUp(t, a)
-	testkit.Must(t, a.Stop())
-	removeMetadata(t, a)
-	removeMetadata(t, b)
-	markForSecondRecovery(t, b) // the restore takes its place
-	testkit.Must(t, restoreMachine(t, c, b, from, backup.RestoreOptions{Lost: []string{string(a.Name)}}))
-	return w
-}
-
-func TestRestoreOutlastsTheBansOfASecondRecoveryWithoutACopy(t *testing.T) {
+// These are the steps in docs/recovery.md.
+func TestRestoreKeepsItsWritesIfALostNodeRemembersALaterEra(t *testing.T) {
 	tier.Integration(t)
-	for _, slowDrive := range []bool{false, true} {
-		onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
-			w := restoreAfterSecondRecovery(t, c, a, b)
-			testkit.Must(t, b.Start(t.Context()))
-			w.add(t, b)
-			if slowDrive { // its first announcements have no bans
-				a.FS().Inject(vfsx.Fault{Path: a.Dir + "/disk0/drive.json", Ops: vfsx.OpWrite, Times: 1, Delay: time.Second})
+	for _, machines := range []int{2, 3} {
+		inBothFormats(t, machines, func(t *testing.T, c *netcluster.Cluster) {
+			lost, restored := c.Nodes[0], c.Nodes[1]
+			var w written
+			w.add(t, restored)
+			from := backedUp(t, restored)
+			stopNodes(t, c.Nodes)
+			recoverOnGivenUp(t, lost)
+			testkit.Must(t, lost.Stop())
+			for _, n := range c.Nodes {
+				removeMetadata(t, n)
 			}
-			testkit.Must(t, a.Start(t.Context()))
+			startNodes(t, c.Nodes[2:])
+			markForSecondRecovery(t, restored) // the restore takes its place
+			opts := backup.RestoreOptions{Lost: []string{string(lost.Name)}}
+			testkit.Must(t, errors.Join(restoreMachine(t, c, restored, from, opts), restored.Start(t.Context())))
 			time.Sleep(time.Minute)
+			w.add(t, restored)
+			time.Sleep(followerLag)
+
+			testkit.Must(t, lost.Start(t.Context()))
+			if time.Sleep(time.Minute); coreAt(restored).Controller.CheckNotSuspended() == nil {
+				t.Fatal("the restored node continues, want it to wait, because the recovery might be newer")
+			}
+			stopNodes(t, c.Nodes)
+			recoverOnGivenUp(t, restored)
+			startNodes(t, nodesExcept(c.Nodes, restored))
 			wantOneHistory(t, c, w)
 		})
 	}
 }
 
-// These are the steps in docs/known-issues.md.
-func TestSecondRecoveryKeepsTheWritesOfASuspendedRestore(t *testing.T) {
+func TestSnapshotOfARestoredDriveFollowsALaterRecovery(t *testing.T) {
 	tier.Integration(t)
 	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, a, b *netcluster.Node) {
-		w := restoreAfterSecondRecovery(t, c, a, b)
-		testkit.Must(t, b.Start(t.Context()))
-		w.add(t, b)
-		testkit.Must(t, errors.Join(b.Stop(), a.Start(t.Context()), b.Start(t.Context())))
-		time.Sleep(time.Minute)
+		from := backedUp(t, a)
 		stopNodes(t, c.Nodes)
-		recoverOnGivenUp(t, b)
-		testkit.Must(t, a.Start(t.Context()))
-		wantOneHistory(t, c, w)
+		opts := backup.RestoreOptions{Replace: true, Lost: []string{string(b.Name)}}
+		testkit.Must(t, errors.Join(restoreMachine(t, c, a, from, opts), a.Start(t.Context())))
+		time.Sleep(10 * time.Second)
+		image, dir := a.FS().KillClone(), a.Dir+"/disk0"
+		testkit.Must(t, b.Start(t.Context()))
+		awaitSecondary(t, b)
+		a.Kill()
+		recoverAt(t, b)
+		time.Sleep(5 * time.Second)
+		b.Kill()
+		testkit.Must(t, a.FS().RemoveTree(dir))
+		_, err := vfs.Clone(image, a.FS(), dir, dir, vfs.CloneSync)
+		testkit.Must(t, errors.Join(err, a.Start(t.Context())))
+		time.Sleep(30 * time.Second)
+		loseOnlyDrive(t, b)
+		if time.Sleep(time.Minute); putInline(t, a) == nil {
+			t.Error("the restored node has acknowledged a write beside the survivor of a recovery, want an error")
+		}
 	})
 }
 
