@@ -111,6 +111,7 @@ func TestRangeThatARecoveredSnapshotNeverKnewIsReplaced(t *testing.T) {
 				}
 				testkit.Must(t, a.Start(t.Context()))
 				wantOneHistory(t, c, w)
+				awaitSecondary(t, a) // until then, it can lack the shards that were written without it
 				b.Kill()
 				recoverAt(t, a)
 				w.check(t, a)
