@@ -60,6 +60,9 @@ type doomed struct {
 	changed int             // counts requests that change something
 	at      map[string]int  // the last change of a key
 	backups []doomedBackup
+	// late are the nodes whose disks were late in the last fault. These disks are only directories, so cairn takes them
+	// for emptied ones, and replaces them until shortly after their return.
+	late []*netcluster.Node
 }
 
 // doomedBackup is a backup and what it contains.
@@ -67,6 +70,7 @@ type doomedBackup struct {
 	from   *backup.Backup
 	want   map[string][]byte
 	change int
+	late   []*netcluster.Node
 }
 
 func newDoomed(t *testing.T, from uint64) *doomed {
@@ -103,6 +107,7 @@ func (d *doomed) run() {
 	d.backUp()
 	faults := []func(){d.clocksJump, d.disksAreLate, d.disksAreFull, d.filesAreLost, d.powerCut, d.metadataIsLost}
 	for range 4 {
+		d.late = nil
 		faults[d.rnd.IntN(len(faults))]()
 		d.recovers()
 		d.clients()
@@ -267,6 +272,7 @@ func (d *doomed) clocksJump() {
 func (d *doomed) disksAreLate() {
 	down := d.some()
 	late := down[:1+d.rnd.IntN(len(down))]
+	d.late = late
 	d.note("%s lose power, the disks of %s are mounted late", names(down), names(late))
 	for _, n := range down {
 		n.Kill()
@@ -361,7 +367,7 @@ func (d *doomed) powerCut() {
 func (d *doomed) backUp() {
 	d.Helper()
 	d.note("backup %d", len(d.backups))
-	d.backups = append(d.backups, doomedBackup{backedUp(d.T, d.c.Nodes[d.rnd.IntN(len(d.c.Nodes))]), maps.Clone(d.want), d.changed})
+	d.backups = append(d.backups, doomedBackup{backedUp(d.T, d.c.Nodes[d.rnd.IntN(len(d.c.Nodes))]), maps.Clone(d.want), d.changed, d.late})
 }
 
 // metadataIsLost takes the metadata of all nodes away and restores one of the backups at one of them. Later changes may
@@ -379,7 +385,17 @@ func (d *doomed) metadataIsLost() {
 			d.must(n.Start(d.Context()))
 		}
 	}
-	d.must(restore(d.T, d.c, at, from.from, backup.RestoreOptions{}))
+	err := restore(d.T, d.c, at, from.from, backup.RestoreOptions{})
+	if err != nil && slices.Contains(from.late, at) && strings.Contains(err.Error(), "none of these drives was in the store") {
+		for _, other := range nodesExcept(d.c.Nodes, from.late...) { // as docs/known-issues.md advises
+			d.note("the backup has a replacement for that drive, so it is restored at %s", other.Name)
+			d.must(errors.Join(other.Stop(), at.Start(d.Context())))
+			if err, at = restore(d.T, d.c, other, from.from, backup.RestoreOptions{}), other; err == nil {
+				break
+			}
+		}
+	}
+	d.must(err)
 	d.start()
 	d.want = map[string][]byte{}
 	for key, body := range from.want {
