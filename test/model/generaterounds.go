@@ -45,7 +45,7 @@ func roundsHistory(seed uint64) Script {
 		add("give-up-drive")
 	}
 	if len(layouts()[layout].zones) == 2 { // last, because a site is never calm after a recovery
-		add("give-up-primary exact-requests recover-snapshot recover-again restore-alone")
+		add("give-up-primary exact-requests recover-snapshot recover-again restore-alone restore-behind-recovery")
 	}
 	return g.script
 }

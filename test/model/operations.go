@@ -280,6 +280,7 @@ func roundOperations() []operation {
 		{name: "rot-key-file", feature: singleFaults, run: rotKeyFile},
 		{name: "recover-again", feature: singleFaults, run: recoverAgain},
 		{name: "restore-alone", feature: singleFaults, run: restoreAlone},
+		{name: "restore-behind-recovery", feature: singleFaults, run: restoreBehindRecovery},
 		{name: "recover-snapshot", feature: singleFaults, run: recoverSnapshot},
 		{name: "recover-drive-snapshot", feature: singleFaults, run: recoverDriveSnapshot},
 	}

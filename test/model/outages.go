@@ -5,10 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
 	"cairn/server/status"
@@ -77,13 +74,15 @@ func (c *call) prepareTwoMachines() (primary, other *machine, bucket string, err
 	if len(c.site.machines) != 2 {
 		return nil, nil, "", errSkip
 	}
-	st, bucket, err := c.prepareOutage()
-	if err != nil {
+	if _, bucket, err = c.prepareOutage(); err != nil {
 		return nil, nil, "", err
 	}
-	machines := c.site.machines
-	i := slices.IndexFunc(machines, func(m *machine) bool { return m.leadsAll(st) })
-	if i < 0 {
+	machines, i := c.site.machines, -1
+	if !eventually(repairTimeout, func() bool { // a machine that has just returned may have no copies yet
+		st, err := c.site.status()
+		i = slices.IndexFunc(machines, func(m *machine) bool { return err == nil && m.leadsAll(st) })
+		return i >= 0
+	}) {
 		return nil, nil, "", errors.New("no machine is the primary")
 	}
 	return machines[i], machines[1-i], bucket, nil
@@ -153,76 +152,6 @@ func recoverSnapshot(c *call) error {
 		c.violate(Forked, "%s has returned after a recovery on a snapshot, but gets no new copies of the metadata", primary.name)
 	}
 	return errors.Join(other.readAndDelete(bucket, "a", 100), other.readAndDelete(bucket, "z", 100), s.confirmAccess())
-}
-
-// recoverAgain recovers two machines without their primary, loses the recovered copy, and goes back to the primary as
-// docs/recovery.md describes.
-func recoverAgain(c *call) error {
-	s := c.site
-	primary, other, bucket, err := c.prepareTwoMachines()
-	if err != nil {
-		return err
-	}
-	primary.kill((*vfsx.Mem).KillClone)
-	time.Sleep(takeoverTime)
-	primary.lost = true
-	err = s.recoverMetadata(false)
-	if primary.lost = false; err != nil {
-		return err
-	}
-	other.stop()
-	for _, d := range other.drives {
-		must(errors.Join(d.mem.RemoveTree(d.mountPoint+"/state"), d.mem.RemoveTree(d.mountPoint+"/raftlog")))
-	}
-	marker, err := primary.system.mem.Create(primary.dataDir()+"/recover.again", vfs.WriteCategoryUnspecified)
-	must(err)
-	must(marker.Close())
-	primary.start()
-	if time.Sleep(takeoverTime); primary.ready() {
-		c.violate(Forked, "%s serves before its second recovery", primary.name)
-	}
-	other.start()
-	time.Sleep(takeoverTime)
-	if _, err := primary.run("recover", "--lost", other.name); err == nil || !strings.Contains(err.Error(), "stop "+other.name) {
-		c.violate(Forked, "a second recovery must ask to stop %s, which runs, but it returns %v", other.name, err)
-	}
-	other.stop()
-	if err := c.recoverWithout(other, primary, bucket, true); err != nil {
-		return err
-	}
-	s.checkRulesHeld(versionedBucket)
-	return s.confirmAccess()
-}
-
-// restoreAlone restores a new backup on the primary of two machines, and names the other one as lost. That returns
-// anyway, and must rejoin.
-func restoreAlone(c *call) error {
-	s := c.site
-	primary, other, bucket, err := c.prepareTwoMachines()
-	if err != nil {
-		return err
-	}
-	if err := s.backUp(); err != nil {
-		return err
-	}
-	c.beforeRollBack()
-	other.stop()
-	primary.stop()
-	c.ref.rollBack(s.name, s.backup.at, false)
-	s.damage.dataLost, s.snapshot = true, savepoint{}
-	if _, err := primary.run("restore metadata", "--from", s.backupDir(), "--replace", "--lost", other.name); err != nil {
-		return err
-	}
-	s.restored = true
-	primary.start()
-	if !eventually(startTimeout, primary.ready) {
-		c.violate(Forked, "%s was restored without %s, but does not serve alone", primary.name, other.name)
-	}
-	other.start()
-	if c.count(Forked); !eventually(startTimeout, func() bool { err = other.seesWriteOf(primary, bucket); return err == nil }) {
-		c.violate(Forked, "%s has returned after a restore, but %v", other.name, err)
-	}
-	return s.confirmAccess()
 }
 
 // recoverWithout recovers two machines without their primary, starts that again, and checks that it follows the other.

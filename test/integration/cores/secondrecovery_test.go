@@ -477,7 +477,9 @@ func TestSnapshotOfARestoredDriveFollowsALaterRecovery(t *testing.T) {
 		testkit.Must(t, a.FS().RemoveTree(dir))
 		_, err := vfs.Clone(image, a.FS(), dir, dir, vfs.CloneSync)
 		testkit.Must(t, errors.Join(err, a.Start(t.Context())))
-		time.Sleep(30 * time.Second)
+		if time.Sleep(30 * time.Second); putInline(t, a) != nil {
+			t.Fatal("the snapshot accepts no write alone, want a node that serves until it hears of the recovery")
+		}
 		loseOnlyDrive(t, b)
 		if time.Sleep(time.Minute); putInline(t, a) == nil {
 			t.Error("the restored node has acknowledged a write beside the survivor of a recovery, want an error")
