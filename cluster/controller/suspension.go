@@ -94,5 +94,5 @@ func (s *suspension) CheckNotSuspended() error {
 	if !s.isActive() || s.AwaitsSecondRecovery() {
 		return nil
 	}
-	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, see \"Lost nodes and drives that return\" in docs/recovery.md")
+	return errs.New(errs.Conflict, "recover", "", "this node has not rejoined since the last recovery. Run 'cairn recover' on a node that took part in it. If their metadata is lost, a second recovery can keep the writes on this node, even those since a restore. See \"Lost nodes and drives that return\" in docs/recovery.md")
 }

@@ -171,7 +171,7 @@ func (r *assessment) checkRemainingReplicas(opts backup.RestoreOptions) (map[clu
 		switch {
 		case len(left) == 0 || opts.Replace:
 		case r.nodes[r.nodeOf(left[0].ID)].Suspended:
-			why = append(why, fmt.Sprintf("node %s has a copy of group %d from before the last recovery. If the backup is newer, add --replace. Otherwise, see \"Lost nodes and drives that return\" in docs/recovery.md", r.nodeOf(left[0].ID), id))
+			why = append(why, fmt.Sprintf("node %s has a copy of group %d that has missed a recovery, but may have writes that the backup lacks. Add --replace only if the backup is newer than its last write. Otherwise, see \"Lost nodes and drives that return\" in docs/recovery.md", r.nodeOf(left[0].ID), id))
 		default:
 			d := r.t.Drives[left[0].Drive]
 			why = append(why, fmt.Sprintf("node %s still has a copy of group %d of the metadata: start this node again, and 'cairn recover' continues with that copy, which loses less. To restore the backup anyway and discard all later changes, add --replace", d.Node, id))

@@ -132,7 +132,7 @@ func (p *RecoverPlan) Print(w io.Writer) {
 		fmt.Fprintln(w, "Otherwise, restore a backup: cairn cannot recover any of these groups.")
 	case refused:
 		fmt.Fprintln(w, "Otherwise, restore a backup: cairn can recover only some of these groups, and the data of the others stays unavailable.")
-		fmt.Fprintln(w, "The groups that it can recover may lack the last writes before the loss.")
+		fmt.Fprintln(w, "The groups that it can recover lack all writes after the times shown above.")
 	case p.Second: // its caution has described the loss
 	case len(present) > 0:
 		fmt.Fprintln(w, "Otherwise, cairn recovers the groups from the replicas shown above.")

@@ -28,9 +28,11 @@ func TestOldImagesDoNotHideTheCautionOfASecondRecovery(t *testing.T) {
 }
 
 func TestSecondRecoveryDoesNotUnderstateItsLoss(t *testing.T) {
-	var out strings.Builder
-	(&RecoverPlan{Groups: []RecoverGroup{{ID: 1}}, Second: true}).Print(&out)
-	if text := out.String(); !strings.Contains(text, "all later writes") || strings.Contains(text, "The last writes") {
-		t.Errorf("want only the warning about all later writes, got\n%s", text)
+	for _, refused := range []string{"", "no copy is left"} {
+		var out strings.Builder
+		(&RecoverPlan{Groups: []RecoverGroup{{ID: 1}, {ID: 2, Refused: refused}}, Second: true}).Print(&out)
+		if text := out.String(); !strings.Contains(text, "all later writes") || strings.Contains(text, "last writes") {
+			t.Errorf("want only the warning about all later writes, got\n%s", text)
+		}
 	}
 }

@@ -258,7 +258,7 @@ func TestRestoreReplacesSuspendedCopies(t *testing.T) {
 		startNodes(t, lost)
 		time.Sleep(30 * time.Second)
 		testkit.Must(t, survivor.Stop())
-		if err := restoreMachine(t, c, survivor, from, backup.RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "from before the last recovery") {
+		if err := restoreMachine(t, c, survivor, from, backup.RestoreOptions{}); err == nil || !strings.Contains(err.Error(), "may have writes that the backup lacks") {
 			t.Fatalf("the restore returns %v, want it to name the older copies", err)
 		}
 		testkit.Must(t, errors.Join(restoreMachine(t, c, survivor, from, backup.RestoreOptions{Replace: true}), survivor.Start(t.Context())))
@@ -561,12 +561,65 @@ func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		survivor.Kill()
 		startForSecondRecovery(t, waiting)
-		if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "'cairn recover' on another node") {
-			t.Fatalf("the plan returns %v, want the advice to try the other node", err)
+		if chooseByPlans(t, waiting, newer) != newer {
+			t.Fatal("the times lead to the given-up node, want the one that has rejoined")
 		}
+		testkit.Must(t, newer.Start(t.Context()))
 		recoverAt(t, newer)
 		testkit.Must(t, errors.Join(waiting.Stop(), waiting.FS().Remove(waiting.Dir+"/recover.again")))
 		startNodes(t, []*netcluster.Node{waiting, survivor})
 		wantOneHistory(t, c, w)
 	})
+}
+
+func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		older, waiting, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		var w written
+		w.add(t, waiting)
+		time.Sleep(followerLag)
+		older.Kill()
+		time.Sleep(time.Minute)
+		w.add(t, waiting)
+		time.Sleep(followerLag)
+		waiting.Kill()
+		recoverAt(t, survivor)
+		survivor.Kill()
+		removeMetadata(t, survivor)
+		startForSecondRecovery(t, waiting)
+		testkit.Must(t, older.Start(t.Context()))
+		if time.Sleep(20 * time.Second); chooseByPlans(t, waiting, older) != waiting {
+			t.Fatal("the times lead to the node that failed first, want the one that failed last")
+		}
+		recoverAt(t, waiting)
+		startNodes(t, nodesExcept(c.Nodes, waiting))
+		wantOneHistory(t, c, w)
+	})
+}
+
+// chooseByPlans follows the advice of a node that refuses a second recovery beside another one, which it stops.
+func chooseByPlans(t *testing.T, waiting, other *netcluster.Node) *netcluster.Node {
+	t.Helper()
+	if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "compare the times") {
+		t.Fatalf("the plan returns %v, want the advice to compare the copies", err)
+	}
+	lastChange := func(n *netcluster.Node) (last time.Time) {
+		plan, err := coreAt(n).Recovery.Plan(t.Context())
+		testkit.Must(t, err)
+		for _, g := range plan.Groups {
+			if until := g.Left[0].Until; until != nil && until.After(last) {
+				last = *until
+			}
+		}
+		if last.IsZero() {
+			t.Fatalf("the plan of %s is %+v, want times in it", n.Name, plan)
+		}
+		return last
+	}
+	there := lastChange(other)
+	if testkit.Must(t, other.Stop()); lastChange(waiting).After(there) {
+		return waiting
+	}
+	return other
 }
