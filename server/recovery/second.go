@@ -60,7 +60,7 @@ func (c *Coordinator) runningNodes(ctx context.Context) []string {
 // Conflict.
 func (r *assessment) blockAllGroups(running []string) error {
 	if len(running) > 0 {
-		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, keep that file, and note the times in the plans of the other nodes, whose copies may be older or newer. Then stop %s, run 'cairn recover' here, and compare the times before you choose a node", strings.Join(running, ", "))
+		return errs.Newf(errs.Conflict, "recover", "", "a second recovery needs this node alone. If the store works, delete recover.again and restart this node. Otherwise, choose the node as described under \"Lost nodes and drives that return\" in docs/recovery.md, because the wrong one loses writes. To continue here, stop %s, and repeat the command", strings.Join(running, ", "))
 	}
 	r.second, r.blocked = true, map[cluster.GroupID][]string{}
 	for _, id := range r.groups() {

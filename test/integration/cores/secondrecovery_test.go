@@ -3,6 +3,7 @@ package cores
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -562,11 +563,9 @@ func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 		survivor.Kill()
 		startForSecondRecovery(t, waiting)
 		if chooseByPlans(t, waiting, newer) != newer {
-			t.Fatal("the times lead to the given-up node, want the one that has rejoined")
+			t.Fatal("the plans lead to the given-up node, want the one that has rejoined")
 		}
-		testkit.Must(t, newer.Start(t.Context()))
 		recoverAt(t, newer)
-		testkit.Must(t, errors.Join(waiting.Stop(), waiting.FS().Remove(waiting.Dir+"/recover.again")))
 		startNodes(t, []*netcluster.Node{waiting, survivor})
 		wantOneHistory(t, c, w)
 	})
@@ -590,7 +589,7 @@ func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 		startForSecondRecovery(t, waiting)
 		testkit.Must(t, older.Start(t.Context()))
 		if time.Sleep(20 * time.Second); chooseByPlans(t, waiting, older) != waiting {
-			t.Fatal("the times lead to the node that failed first, want the one that failed last")
+			t.Fatal("the plans lead to the node that failed first, want the one that failed last")
 		}
 		recoverAt(t, waiting)
 		startNodes(t, nodesExcept(c.Nodes, waiting))
@@ -598,28 +597,54 @@ func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 	})
 }
 
-// chooseByPlans follows the advice of a node that refuses a second recovery beside another one, which it stops.
+func TestRefusedSecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(5 * time.Minute)
+		voters := votersOf(c, cluster.SystemGroup)
+		lost := voters[:len(voters)/2+1]
+		survivors := nodesExcept(c.Nodes, lost...)
+		stopNodes(t, lost)
+		recoverAt(t, survivors[0])
+		time.Sleep(3 * time.Minute)
+		testkit.Must(t, putInline(t, survivors[0]))
+		time.Sleep(followerLag)
+		for _, n := range survivors {
+			n.Kill()
+		}
+		startNodes(t, lost) // as the former majority, they record later times without any client
+		time.Sleep(2 * time.Minute)
+		stopNodes(t, lost)
+		startForSecondRecovery(t, lost[0])
+		testkit.Must(t, survivors[1].Start(t.Context()))
+		if time.Sleep(20 * time.Second); chooseByPlans(t, lost[0], survivors[1]) != survivors[1] {
+			t.Fatal("the plans lead to the lost node, want the survivor")
+		}
+		recoverAt(t, survivors[1])
+		written{"inline"}.check(t, survivors[1])
+	})
+}
+
+// chooseByPlans chooses as docs/recovery.md describes, after a node has refused a second recovery beside another one.
+// It stops the node that it has not chosen.
 func chooseByPlans(t *testing.T, waiting, other *netcluster.Node) *netcluster.Node {
 	t.Helper()
-	if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "compare the times") {
-		t.Fatalf("the plan returns %v, want the advice to compare the copies", err)
+	if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "choose the node") {
+		t.Fatalf("the plan returns %v, want the advice to choose a node", err)
 	}
-	lastChange := func(n *netcluster.Node) (last time.Time) {
-		plan, err := coreAt(n).Recovery.Plan(t.Context())
-		testkit.Must(t, err)
-		for _, g := range plan.Groups {
-			if until := g.Left[0].Until; until != nil && until.After(last) {
-				last = *until
-			}
-		}
-		if last.IsZero() {
-			t.Fatalf("the plan of %s is %+v, want times in it", n.Name, plan)
-		}
-		return last
+	testkit.Must(t, waiting.Stop())
+	time.Sleep(20 * time.Second)
+	plan, err := coreAt(other).Recovery.Plan(t.Context())
+	if testkit.Must(t, err); slices.Contains(plan.GivenUp, string(waiting.Name)) {
+		testkit.Must(t, waiting.FS().Remove(waiting.Dir+"/recover.again"))
+		return other
 	}
-	there := lastChange(other)
-	if testkit.Must(t, other.Stop()); lastChange(waiting).After(there) {
-		return waiting
+	testkit.Must(t, other.Stop())
+	startForSecondRecovery(t, waiting)
+	own, err := coreAt(waiting).Recovery.Plan(t.Context())
+	testkit.Must(t, err)
+	if here, there := own.Groups[1].Left[0].Until, plan.Groups[1].Left[0].Until; here == nil || there == nil || !here.After(*there) {
+		t.Fatalf("the objects end at %v on the waiting node and at %v on the other, want a later time on the first", here, there)
 	}
-	return other
+	return waiting
 }
