@@ -48,7 +48,8 @@ func (t *tx) recordChange(e *cluster.Entry, offset int) error {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(slices.Clone(t.cmd.Id), e.Index), uint64(t.now)))
 	row := slices.Concat(binary.BigEndian.AppendUint64(nil, t.store.Version), sum[:tagLen-8], []byte{1})
 	written := batchrepr.Reader(t.b.Repr()[offset:])
-	for count := 0; len(written) > 0; {
+	var keys [][]byte
+	for len(written) > 0 {
 		op, k, _, _, err := written.Next()
 		if err != nil {
 			return err
@@ -57,10 +58,14 @@ func (t *tx) recordChange(e *cluster.Entry, offset int) error {
 			continue
 		}
 		// A replica of the system group may be replaced because it is damaged, so readers must forget what they have read.
-		if count++; op != pebble.InternalKeyKindSet || count > changeKeysMax || bytes.Equal(k, groupKey(uint64(cluster.SystemGroup))) {
-			row = append(row[:tagLen], 0)
+		if op != pebble.InternalKeyKindSet || len(keys) == changeKeysMax || bytes.Equal(k, groupKey(uint64(cluster.SystemGroup))) {
+			row[tagLen], keys = 0, nil
 			break
 		}
+		keys = append(keys, k)
+	}
+	slices.SortFunc(keys, bytes.Compare) // replicas may write the same rows in different orders
+	for _, k := range keys {
 		row = append(binary.BigEndian.AppendUint16(row, uint16(len(k))), k...)
 	}
 	return t.b.Set(changeKey(t.store.Version), row, nil)

@@ -97,8 +97,10 @@ func (s *sim) apply(cmd *metapb.SysCommand) *metapb.SysResult {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	entries := []cluster.Entry{{Index: 1, TimeMS: s.ms, Data: data}}
+	s.wantDeterministic(entries)
 	b := s.db.NewIndexedBatch()
-	out, err := s.m.Apply(b, []cluster.Entry{{Index: 1, TimeMS: s.ms, Data: data}})
+	out, err := s.m.Apply(b, entries)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -28,8 +28,7 @@ func verify(c *call) error {
 	if !s.faultless() {
 		return errSkip
 	}
-	var report status.Report
-	if err := s.runJSON(&report, "verify", oneOf(c, nil, []string{"--repair"})...); err != nil || report.Found > report.Repaired {
+	if report, err := s.verifyReport(oneOf(c, nil, []string{"--repair"})...); err != nil || report.Found > report.Repaired {
 		return err
 	}
 	var failed error
@@ -42,6 +41,17 @@ func verify(c *call) error {
 		c.refute(FalseHealthy, "verify finds no problem at %s, but %v", s.name, err)
 	}
 	return nil
+}
+
+// verifyReport runs 'cairn verify'. Faults excuse most of its problems, but none makes replicas apply a log differently.
+func (s *site) verifyReport(args ...string) (report status.Report, err error) {
+	err = s.runJSON(&report, "verify", args...)
+	for _, p := range report.Problems {
+		if strings.Contains(p.Detail, "holds other rows") {
+			s.world.violate(Forked, "the replicas of %s differ in %s", s.name, p.Detail)
+		}
+	}
+	return report, err
 }
 
 // bypassRemovedNodes takes the machines that have left the cluster out of the load balancer. They reject all requests.

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"cairn/server/status"
 	"cairn/storage/vfsx"
 )
 
@@ -17,8 +16,7 @@ type unusedShards struct {
 }
 
 func (s *site) countUnusedShards() (n unusedShards, err error) {
-	var report status.Report
-	err = s.runJSON(&report, "verify")
+	report, err := s.verifyReport()
 	for _, c := range report.Counts {
 		switch c.What {
 		case "shards awaiting removal":
