@@ -93,6 +93,7 @@ func (s *site) drill(st *status.Status, seed uint64) {
 	w.count(check)
 	var err error
 	if !eventually(startTimeout, func() bool {
+		copied.bypassRemovedNodes()
 		versions = slices.DeleteFunc(versions, func(v *version) bool { return !w.ref.required(v, s.name) })
 		for ; len(versions) > 0; versions = versions[1:] {
 			if _, err = copied.read(versions[0]); err != nil && !errors.Is(err, errArchived) {

@@ -45,6 +45,7 @@ func (c *call) runAndCutPower(run func(*call) error) error {
 
 // auditCopy audits the access to a copy, and one of its buckets. Only STANDARD must survive the loss of the drives.
 func (s *site) auditCopy(bucket string) error {
+	s.bypassRemovedNodes()
 	r := s.world.ref
 	found, err := s.auditBucket(bucket)
 	if err != nil && !errors.Is(err, errAbandoned) {

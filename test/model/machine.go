@@ -267,7 +267,7 @@ func (m *machine) stop() {
 
 // clone returns a machine of a site that is off, and has what survivor leaves of m's disks. They must be frozen.
 func (m *machine) clone(s *site, host string, survivor func(*vfsx.Mem) *vfsx.Mem) *machine {
-	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir}
+	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir, leaving: m.leaving}
 	for _, d := range m.disks() {
 		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: survivor(d.mem), unplugged: !d.present()}
 		if d == m.system {
