@@ -3,7 +3,6 @@ package cores
 import (
 	"errors"
 	"maps"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -562,11 +561,9 @@ func TestRefusedSecondRecoveryLeadsToTheNewerCopy(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		survivor.Kill()
 		startForSecondRecovery(t, waiting)
-		if chooseByPlans(t, waiting, newer) != newer {
-			t.Fatal("the plans lead to the given-up node, want the one that has rejoined")
-		}
-		recoverAt(t, newer)
-		startNodes(t, []*netcluster.Node{waiting, survivor})
+		abandonRefusedRecovery(t, waiting, newer)
+		recoverWithAll(t, newer, waiting)
+		testkit.Must(t, survivor.Start(t.Context()))
 		wantOneHistory(t, c, w)
 	})
 }
@@ -588,10 +585,12 @@ func TestRefusedSecondRecoveryLeadsAwayFromAnOlderCopy(t *testing.T) {
 		removeMetadata(t, survivor)
 		startForSecondRecovery(t, waiting)
 		testkit.Must(t, older.Start(t.Context()))
-		if time.Sleep(20 * time.Second); chooseByPlans(t, waiting, older) != waiting {
+		time.Sleep(20 * time.Second)
+		abandonRefusedRecovery(t, waiting, older)
+		if !lastWriteOn(t, waiting).After(lastWriteOn(t, older)) {
 			t.Fatal("the plans lead to the node that failed first, want the one that failed last")
 		}
-		recoverAt(t, waiting)
+		recoverOnGivenUp(t, waiting)
 		startNodes(t, nodesExcept(c.Nodes, waiting))
 		wantOneHistory(t, c, w)
 	})
@@ -617,34 +616,61 @@ func TestRefusedSecondRecoveryPrefersASurvivorToLaterTimes(t *testing.T) {
 		stopNodes(t, lost)
 		startForSecondRecovery(t, lost[0])
 		testkit.Must(t, survivors[1].Start(t.Context()))
-		if time.Sleep(20 * time.Second); chooseByPlans(t, lost[0], survivors[1]) != survivors[1] {
-			t.Fatal("the plans lead to the lost node, want the survivor")
-		}
-		recoverAt(t, survivors[1])
+		time.Sleep(20 * time.Second)
+		abandonRefusedRecovery(t, lost[0], survivors[1])
+		recoverWithAll(t, append(survivors[1:], lost...)...)
 		written{"inline"}.check(t, survivors[1])
 	})
 }
 
-// chooseByPlans chooses as docs/recovery.md describes, after a node has refused a second recovery beside another one.
-// It stops the node that it has not chosen.
-func chooseByPlans(t *testing.T, waiting, other *netcluster.Node) *netcluster.Node {
+func TestStartingAllNodesFindsOneThatRejoinedUnnoticed(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(time.Minute)
+		lost := votersOf(c, cluster.SystemGroup)[:3]
+		survivors := nodesExcept(c.Nodes, lost...)
+		stopNodes(t, lost)
+		recoverAt(t, survivors[0])
+		testkit.Must(t, lost[0].Start(t.Context()))
+		time.Sleep(2 * time.Minute)
+		survivors[1].Kill()
+		testkit.Must(t, lost[1].Start(t.Context()))
+		time.Sleep(5 * time.Minute)
+		testkit.Must(t, putInline(t, survivors[0]))
+		time.Sleep(followerLag)
+		for _, n := range []*netcluster.Node{survivors[0], lost[0], lost[1]} {
+			n.Kill()
+		}
+		recoverWithAll(t, survivors[1], lost[2], lost[1])
+		written{"inline"}.check(t, survivors[1])
+	})
+}
+
+// recoverWithAll follows docs/recovery.md after the failure of a recovered store. The first node knows the recovery.
+func recoverWithAll(t *testing.T, nodes ...*netcluster.Node) {
+	t.Helper()
+	for _, n := range nodes {
+		testkit.Must(t, n.Start(t.Context()))
+		time.Sleep(time.Minute)
+	}
+	recoverAt(t, nodes[0])
+}
+
+// abandonRefusedRecovery requires that a node refuses a second recovery beside another one. It stops both, and deletes
+// the marker.
+func abandonRefusedRecovery(t *testing.T, waiting, other *netcluster.Node) {
 	t.Helper()
 	if _, err := coreAt(waiting).Recovery.Plan(t.Context()); err == nil || !strings.Contains(err.Error(), "choose the node") {
 		t.Fatalf("the plan returns %v, want the advice to choose a node", err)
 	}
-	testkit.Must(t, waiting.Stop())
-	time.Sleep(20 * time.Second)
-	plan, err := coreAt(other).Recovery.Plan(t.Context())
-	if testkit.Must(t, err); slices.Contains(plan.GivenUp, string(waiting.Name)) {
-		testkit.Must(t, waiting.FS().Remove(waiting.Dir+"/recover.again"))
-		return other
-	}
-	testkit.Must(t, other.Stop())
-	startForSecondRecovery(t, waiting)
-	own, err := coreAt(waiting).Recovery.Plan(t.Context())
-	testkit.Must(t, err)
-	if here, there := own.Groups[1].Left[0].Until, plan.Groups[1].Left[0].Until; here == nil || there == nil || !here.After(*there) {
-		t.Fatalf("the objects end at %v on the waiting node and at %v on the other, want a later time on the first", here, there)
-	}
-	return waiting
+	testkit.Must(t, errors.Join(waiting.Stop(), other.Stop(), waiting.FS().Remove(waiting.Dir+"/recover.again")))
+}
+
+// lastWriteOn returns the time that the plan of a second recovery shows for the objects of a stopped node.
+func lastWriteOn(t *testing.T, n *netcluster.Node) time.Time {
+	t.Helper()
+	startForSecondRecovery(t, n)
+	plan, err := coreAt(n).Recovery.Plan(t.Context())
+	testkit.Must(t, errors.Join(err, n.Stop(), n.FS().Remove(n.Dir+"/recover.again")))
+	return *plan.Groups[1].Left[0].Until
 }
