@@ -43,7 +43,7 @@ func verify(c *call) error {
 	return nil
 }
 
-// verifyReport runs 'cairn verify'. Faults excuse most of its problems, but none makes replicas apply a log differently.
+// verifyReport runs 'cairn verify'. Faults excuse most of its problems, but none makes replicas differ.
 func (s *site) verifyReport(args ...string) (report status.Report, err error) {
 	err = s.runJSON(&report, "verify", args...)
 	for _, p := range report.Problems {
