@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,8 +13,8 @@ import (
 	"cairn/s3api/s3err"
 )
 
-// parties is how many clients can be distinguished, by a hash. Clients with the same hash count as one.
-const parties = 1024
+// partyID identifies an address, an account or a user. It is a hash with a random seed, and too long to collide.
+type partyID uint64
 
 // Shares: a client can use at most this many times what is still free. So a single client gets nearly all capacity, two
 // that want everything get nearly half each, and a new one finds capacity whatever the others use. All clients may come
@@ -35,7 +36,9 @@ type admission struct {
 	workMax, allMax int64
 	seed            maphash.Seed
 	total           atomic.Uint64 // of all: those at work, and from bit 32 on those that wait
-	of              [parties]atomic.Uint64
+
+	mu      sync.Mutex
+	byParty map[partyID]uint64 // counts like total, only of parties with a request in progress
 }
 
 const (
@@ -44,7 +47,7 @@ const (
 )
 
 func newAdmission(workMax int) *admission {
-	return &admission{workMax: int64(workMax), allMax: int64(workMax) * (1 + waitingPerWorking), seed: maphash.MakeSeed()}
+	return &admission{workMax: int64(workMax), allMax: int64(workMax) * (1 + waitingPerWorking), seed: maphash.MakeSeed(), byParty: map[partyID]uint64{}}
 }
 
 // counts returns the number of requests at work, and of all requests.
@@ -62,20 +65,33 @@ func (c *admission) running() int64 {
 // dense reports whether other requests may soon be rejected for lack of capacity.
 func (c *admission) dense() bool { return c.running() > c.allMax/2 }
 
-// party returns the number of a client. kind separates addresses and accounts.
-func (c *admission) party(kind byte, name string) uint32 {
-	return uint32(maphash.String(c.seed, name)+uint64(kind)) % parties
+// add changes the counts of a party, and returns the new ones.
+func (c *admission) add(party partyID, delta uint64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.byParty[party] + delta
+	if v == 0 {
+		delete(c.byParty, party)
+	} else {
+		c.byParty[party] = v
+	}
+	return v
+}
+
+// party returns the ID of a client. kind separates addresses, accounts and users.
+func (c *admission) party(kind byte, name string) partyID {
+	return partyID(maphash.String(c.seed, name) + uint64(kind))
 }
 
 // addressParty returns the party of a request's RemoteAddr.
-func (c *admission) addressParty(remote string) uint32 { return c.party('@', iam.Network(remote)) }
+func (c *admission) addressParty(remote string) partyID { return c.party('@', iam.Network(remote)) }
 
 // ticket is a request's entry in the admission counts. It belongs to the request's goroutine.
 type ticket struct {
 	admission *admission
-	state     uint64    // atWork, waiting, or 0: no place
-	of        [3]uint32 // address, account and user
-	n         int       // number of parties that it counts for
+	state     uint64     // atWork, waiting, or 0: no place
+	of        [3]partyID // address, account and user
+	n         int        // number of parties that it counts for
 }
 
 // acquire takes a place at work.
@@ -85,9 +101,9 @@ func (s *ticket) acquire(c *admission) {
 }
 
 // join also counts the request for a party, and reports whether that party can have it.
-func (s *ticket) join(party uint32, share int64) bool {
+func (s *ticket) join(party partyID, share int64) bool {
 	c := s.admission
-	myWork, mine := counts(c.of[party].Add(s.state))
+	myWork, mine := counts(c.add(party, s.state))
 	s.of[s.n] = party
 	s.n++
 	work, all := counts(c.total.Load())
@@ -96,9 +112,9 @@ func (s *ticket) join(party uint32, share int64) bool {
 
 // joinUser also counts the request for a user of the account that it has joined last. As in routing.Budget, the user's
 // other requests count twice, so that the user leaves places for the rest of the account.
-func (s *ticket) joinUser(party uint32) bool {
+func (s *ticket) joinUser(party partyID) bool {
 	c := s.admission
-	myWork, mine := counts(c.of[s.of[s.n-1]].Load() + c.of[party].Add(s.state) - s.state)
+	myWork, mine := counts(c.add(s.of[s.n-1], 0) + c.add(party, s.state) - s.state)
 	s.of[s.n] = party
 	s.n++
 	work, all := counts(c.total.Load())
@@ -108,7 +124,7 @@ func (s *ticket) joinUser(party uint32) bool {
 // undoJoin reverses the last join.
 func (s *ticket) undoJoin() {
 	s.n--
-	s.admission.of[s.of[s.n]].Add(-s.state)
+	s.admission.add(s.of[s.n], -s.state)
 }
 
 // fits reports whether a party can use mine of a room. free is what was free without its last addition.
@@ -122,7 +138,7 @@ func (s *ticket) move(to uint64) {
 	s.state = to
 	s.admission.total.Add(delta)
 	for _, p := range s.of[:s.n] {
-		s.admission.of[p].Add(delta)
+		s.admission.add(p, delta)
 	}
 }
 
@@ -155,7 +171,7 @@ func (q *request) joinAccount() error {
 	return nil
 }
 
-func (q *request) accountParty() (party uint32, share int64) {
+func (q *request) accountParty() (party partyID, share int64) {
 	if q.acct.ID == "" {
 		return q.h.admission.party('?', ""), anonymousShare
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http/httptest"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -60,10 +59,8 @@ func TestSlowClientsHoldNoPlace(t *testing.T) {
 				t.Errorf("%s: %d places are still taken", name, n)
 			}
 		}
-		for i := range h.handler.admission.of {
-			if v := h.handler.admission.of[i].Load(); v != 0 {
-				t.Errorf("party %d still counts %x", i, v)
-			}
+		if left := h.handler.admission.byParty; len(left) != 0 {
+			t.Errorf("parties still have the counts %x, want none", left)
 		}
 		time.Sleep(time.Second) // net/http waits a little after a rejected request
 	})
@@ -73,7 +70,7 @@ func TestSlowClientsHoldNoPlace(t *testing.T) {
 // everything.
 func TestShares(t *testing.T) {
 	c := newAdmission(512)
-	fill := func(party uint32, share int64) (n int) {
+	fill := func(party partyID, share int64) (n int) {
 		for ; ; n++ {
 			var s ticket
 			if s.acquire(c); !s.join(party, share) {
@@ -82,13 +79,7 @@ func TestShares(t *testing.T) {
 			}
 		}
 	}
-	var parties []uint32 // of three accounts: by chance two can be one party
-	for i := 0; len(parties) < 3; i++ {
-		if p := c.party('#', strconv.Itoa(i)); !slices.Contains(parties, p) {
-			parties = append(parties, p)
-		}
-	}
-	a, b, other := fill(parties[0], accountShare), fill(parties[1], accountShare), fill(parties[2], accountShare)
+	a, b, other := fill(0, accountShare), fill(1, accountShare), fill(2, accountShare)
 	if a < 512*8/9 || b < 40 || other < 4 {
 		t.Errorf("one account alone got %d of 512 places, the next %d, the third %d", a, b, other)
 	}
@@ -103,7 +94,7 @@ func TestShares(t *testing.T) {
 
 func TestUserLeavesPlacesForTheRestOfItsAccount(t *testing.T) {
 	c := newAdmission(512)
-	fill := func(user uint32) (n int) {
+	fill := func(user partyID) (n int) {
 		for ; ; n++ {
 			var s ticket
 			if s.acquire(c); !s.join(0, accountShare) || !s.joinUser(user) {
@@ -114,6 +105,30 @@ func TestUserLeavesPlacesForTheRestOfItsAccount(t *testing.T) {
 	}
 	if first, second := fill(1), fill(2); first < 400 || second < 32 {
 		t.Errorf("two users got %d and %d of 512 places, want at least 400 and 32", first, second)
+	}
+}
+
+func TestNoUserIsRejectedForTheRequestsOfAnother(t *testing.T) {
+	c := newAdmission(512)
+	admit := func(s *ticket, user string) bool {
+		s.acquire(c)
+		return s.join(c.addressParty("192.0.2.1:1"), addressShare) && s.join(c.party('#', "team"), accountShare) && s.joinUser(c.party('/', user))
+	}
+	var s ticket
+	for admit(&s, "greedy") {
+		s.wait()
+	}
+	s.release()
+	const users = 100_000
+	rejected := 0
+	for i := range users {
+		if !admit(&s, strconv.Itoa(i)) {
+			rejected++
+		}
+		s.release()
+	}
+	if rejected != 0 {
+		t.Errorf("the first request of %d of %d users was rejected, want none", rejected, users)
 	}
 }
 

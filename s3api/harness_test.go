@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"encoding/xml"
 	"fmt"
-	"hash/maphash"
 	"io"
 	"net"
 	"net/http"
@@ -94,13 +93,7 @@ func newHandler(t *testing.T, change ...func(*Config)) *harness {
 		t.Fatal(err)
 	}
 	h.handler = hh.(*handler)
-	for c := h.handler.admission; ; c.seed = maphash.MakeSeed() { // by chance, two clients can count as one
-		all := []uint32{c.party('#', "alice-id"), c.party('#', "bob-id"), c.party('?', ""), c.addressParty("pipe"), c.addressParty("127.0.0.1:1")}
-		slices.Sort(all)
-		if len(slices.Compact(all)) == 5 {
-			return h
-		}
-	}
+	return h
 }
 
 // newBubble returns a harness for synctest. Its connections are pipes without a buffer, so no part of a response has
