@@ -14,6 +14,8 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/cores"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 )
@@ -643,6 +645,69 @@ func TestStartingAllNodesFindsOneThatRejoinedUnnoticed(t *testing.T) {
 		}
 		recoverWithAll(t, survivors[1], lost[2], lost[1])
 		written{"inline"}.check(t, survivors[1])
+	})
+}
+
+func TestPlansIdentifyANodeThatWasAddedAfterARecovery(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := newMachines(t, machines(t, false, 1, 1, 1, 1))
+		defer end(t, c)
+		all := c.Nodes
+		survivor, lost, added := all[0], all[1:3], all[3]
+		c.Nodes = all[:3]
+		testkit.Must(t, cores.Start(t.Context(), c))
+		awaitCopies(t, c)
+		time.Sleep(time.Minute)
+		stopNodes(t, lost)
+		recoverAt(t, survivor)
+		awaitReady(t, survivor)
+		c.Nodes = all
+		testkit.Must(t, added.Start(t.Context()))
+		time.Sleep(5 * time.Minute)
+		testkit.Must(t, putInline(t, survivor))
+		time.Sleep(followerLag)
+		survivor.Kill()
+		added.Kill()
+		for _, n := range all[1:] {
+			testkit.Must(t, n.Start(t.Context()))
+			time.Sleep(time.Minute)
+			plan, err := coreAt(n).Recovery.Plan(t.Context())
+			testkit.Must(t, errors.Join(err, n.Stop()))
+			if (len(plan.GivenUp) > 0) != (n == added) {
+				t.Errorf("the plan on %s calls %v given up, want names only on %s", n.Name, plan.GivenUp, added.Name)
+			}
+		}
+		recoverWithAll(t, added, lost[0], lost[1])
+		written{"inline"}.check(t, added)
+	})
+}
+
+func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		givenUp, rejoined, survivor := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		stopNodes(t, c.Nodes[:2])
+		recoverAt(t, survivor)
+		testkit.Must(t, rejoined.Start(t.Context()))
+		time.Sleep(3 * time.Minute)
+		testkit.Must(t, putInline(t, survivor))
+		time.Sleep(followerLag)
+		survivor.Kill()
+		rejoined.Kill()
+		removeMetadata(t, survivor)
+		for _, n := range []*netcluster.Node{survivor, givenUp, rejoined} {
+			testkit.Must(t, n.Start(t.Context()))
+			time.Sleep(time.Minute)
+		}
+		plan, err := coreAt(survivor).Recovery.Plan(t.Context())
+		testkit.Must(t, err)
+		var text strings.Builder
+		if plan.Print(&text); !strings.Contains(text.String(), "node "+string(rejoined.Name)+" has a copy") {
+			t.Fatalf("the plan is %q, want it to refer to %s", &text, rejoined.Name)
+		}
+		recoverAt(t, rejoined)
+		written{"inline"}.check(t, rejoined)
 	})
 }
 
