@@ -109,12 +109,17 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return c.each(c.Nodes[1:], func(n *Node) error { return n.Start(ctx) })
 }
 
+// connectionCloseMax covers the five seconds in which gRPC tries to send GOAWAY on a broken connection. Nothing can
+// wait for that goroutine, and the fake clock stops when the test returns.
+const connectionCloseMax = 6 * time.Second
+
 // Close stops all nodes that run and waits for the killed ones to be gone.
 func (c *Cluster) Close() error {
 	c.Heal()
 	err := c.each(c.Nodes, (*Node).Stop)
 	c.end()
 	c.dying.Wait()
+	time.Sleep(connectionCloseMax)
 	return err
 }
 
