@@ -648,7 +648,7 @@ func TestStartingAllNodesFindsOneThatRejoinedUnnoticed(t *testing.T) {
 	})
 }
 
-func TestPlansIdentifyANodeThatWasAddedAfterARecovery(t *testing.T) {
+func TestNodeThatWasAddedAfterARecoveryKeepsItsWrites(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := newMachines(t, machines(t, false, 1, 1, 1, 1))
@@ -669,15 +669,6 @@ func TestPlansIdentifyANodeThatWasAddedAfterARecovery(t *testing.T) {
 		time.Sleep(followerLag)
 		survivor.Kill()
 		added.Kill()
-		for _, n := range all[1:] {
-			testkit.Must(t, n.Start(t.Context()))
-			time.Sleep(time.Minute)
-			plan, err := coreAt(n).Recovery.Plan(t.Context())
-			testkit.Must(t, errors.Join(err, n.Stop()))
-			if (len(plan.GivenUp) > 0) != (n == added) {
-				t.Errorf("the plan on %s calls %v given up, want names only on %s", n.Name, plan.GivenUp, added.Name)
-			}
-		}
 		recoverWithAll(t, added, lost[0], lost[1])
 		written{"inline"}.check(t, added)
 	})
@@ -714,11 +705,16 @@ func TestSurvivorWithoutMetadataRefersToARejoinedNode(t *testing.T) {
 // recoverWithAll follows docs/recovery.md after the failure of a recovered store. The first node knows the recovery.
 func recoverWithAll(t *testing.T, nodes ...*netcluster.Node) {
 	t.Helper()
+	startOneByOne(t, nodes...)
+	recoverAt(t, nodes[0])
+}
+
+func startOneByOne(t *testing.T, nodes ...*netcluster.Node) {
+	t.Helper()
 	for _, n := range nodes {
 		testkit.Must(t, n.Start(t.Context()))
 		time.Sleep(time.Minute)
 	}
-	recoverAt(t, nodes[0])
 }
 
 // abandonRefusedRecovery requires that a node refuses a second recovery beside another one. It stops both, and deletes

@@ -1,0 +1,114 @@
+package cores
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"cairn/cluster"
+	"cairn/test/testkit"
+	"cairn/test/testkit/netcluster"
+	"cairn/test/testkit/tier"
+)
+
+// These tests follow the steps in docs/recovery.md for a recovered cluster that fails too.
+
+func writeAndKillAll(t *testing.T, c *netcluster.Cluster) {
+	t.Helper()
+	testkit.Must(t, putInline(t, running(c)[0]))
+	time.Sleep(followerLag)
+	for _, n := range running(c) {
+		n.Kill()
+	}
+}
+
+// wantRecoveryRecordedOn requires that the files of exactly these nodes show a recovery at or after since.
+func wantRecoveryRecordedOn(t *testing.T, c *netcluster.Cluster, since time.Time, want ...*netcluster.Node) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		var registry struct{ Recovery struct{ Number int64 } }
+		f, err := n.FS().Open(n.Dir + "/drives.json")
+		testkit.Must(t, err)
+		testkit.Must(t, errors.Join(json.NewDecoder(f).Decode(&registry), f.Close()))
+		if number := registry.Recovery.Number; (number >= since.UnixMilli()) != slices.Contains(want, n) {
+			t.Fatalf("%s has the number %d, want at least %d only on %v", n.Name, number, since.UnixMilli(), names(want))
+		}
+	}
+}
+
+func TestFilesTellTheSurvivorFromAFormerPrimary(t *testing.T) {
+	tier.Integration(t)
+	onTwoMachines(t, func(t *testing.T, c *netcluster.Cluster, primary, survivor *netcluster.Node) {
+		primary.Kill()
+		began := time.Now()
+		recoverAt(t, survivor)
+		writeAndKillAll(t, c)
+		wantRecoveryRecordedOn(t, c, began, survivor)
+		startOneByOne(t, survivor, primary)
+		written{"inline"}.check(t, primary)
+	})
+}
+
+func TestFilesShowTheRecoveryAfterAllNodesHaveRejoined(t *testing.T) {
+	tier.Integration(t)
+	inBothFormats(t, 3, func(t *testing.T, c *netcluster.Cluster) {
+		lost, survivor := c.Nodes[:2], c.Nodes[2]
+		stopNodes(t, lost)
+		began := time.Now()
+		recoverAt(t, survivor)
+		startOneByOne(t, lost...)
+		time.Sleep(3 * time.Minute)
+		writeAndKillAll(t, c)
+		wantRecoveryRecordedOn(t, c, began, c.Nodes...)
+		recoverWithAll(t, lost[1])
+		written{"inline"}.check(t, lost[1])
+	})
+}
+
+func TestFilesTellTheLastRecoveryFromAnEarlierOne(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(2 * time.Minute)
+		lost := votersOf(c, cluster.SystemGroup)[:3]
+		stopNodes(t, lost)
+		outdated := running(c)
+		recoverAt(t, outdated[0])
+		startNodes(t, lost[:1])
+		time.Sleep(5 * time.Minute)
+		stopNodes(t, outdated)
+		began := time.Now()
+		recoverAt(t, lost[0])
+		startNodes(t, lost[1:2])
+		time.Sleep(5 * time.Minute)
+		writeAndKillAll(t, c)
+		wantRecoveryRecordedOn(t, c, began, lost[:2]...)
+		recoverWithAll(t, lost[1], outdated[0], outdated[1], lost[2])
+		written{"inline"}.check(t, lost[1])
+	})
+}
+
+func TestFilesTellASecondRecoveryFromTheAbandonedOne(t *testing.T) {
+	tier.Integration(t)
+	inBothFormatsWith(t, []int{1, 1, 1, 1, 1}, func(t *testing.T, c *netcluster.Cluster) {
+		time.Sleep(2 * time.Minute)
+		lost := votersOf(c, cluster.FirstRange)[:3]
+		stopNodes(t, lost)
+		abandoned := running(c)
+		recoverAt(t, abandoned[0])
+		time.Sleep(3 * time.Minute)
+		stopNodes(t, abandoned)
+		began := time.Now()
+		recoverOnGivenUp(t, lost[0])
+		startNodes(t, lost[1:])
+		time.Sleep(3 * time.Minute)
+		writeAndKillAll(t, c)
+		for _, n := range abandoned {
+			removeMetadata(t, n)
+		}
+		wantRecoveryRecordedOn(t, c, began, lost...)
+		recoverWithAll(t, lost[1], abandoned[0], abandoned[1])
+		written{"inline"}.check(t, lost[1])
+	})
+}
