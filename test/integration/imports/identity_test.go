@@ -2,6 +2,7 @@ package imports
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -169,5 +170,21 @@ func TestImportFromALostStoreCanBeCancelled(t *testing.T) {
 			t.Fatalf("cancel returns %v, want success", err)
 		}
 		w.until("ended", func(s *importer.Status) bool { return s.Phase.Ended() })
+	})
+}
+
+// The store of inPlace closes before the import that sends requests to it.
+func TestClosedStoreInPlaceRespondsWithAnOutage(t *testing.T) {
+	tier.Integration(t)
+	bubble.Test(t, func(t *testing.T) {
+		var w *world
+		t.Cleanup(func() {
+			response := httptest.NewRecorder()
+			w.old.inPlace(response, httptest.NewRequest(http.MethodGet, "/", nil), nil)
+			if response.Code != http.StatusServiceUnavailable {
+				t.Errorf("the closed store responds with %d, want 503", response.Code)
+			}
+		})
+		w = newWorld(t, 115, 1)
 	})
 }

@@ -76,7 +76,7 @@ func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, n
 }
 
 // core returns a running node.
-func (p *place) core() *core.Core { return cores.AnyRunning(p.cluster) }
+func (p *place) core() *core.Core { return cores.AnyRunning(p.T, p.cluster) }
 
 func root() objects.Account {
 	return objects.Account{ID: config.AccountID(config.RootName), DisplayName: config.RootName}
@@ -84,6 +84,10 @@ func root() objects.Account {
 
 func (p *place) serve(w http.ResponseWriter, r *http.Request, ahead time.Duration) {
 	c := p.core()
+	if c == nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
 	p.mu.Lock()
 	if p.handlers[c] == nil {
 		p.handlers[c], _ = s3api.New(s3api.Config{

@@ -79,7 +79,7 @@ func (p *place) must(err error) {
 }
 
 // core returns a running node.
-func (p *place) core() *core.Core { return cores.AnyRunning(p.cluster) }
+func (p *place) core() *core.Core { return cores.AnyRunning(p.T, p.cluster) }
 
 // awaitReady waits until every node serves clients. In a new cluster, the first node is the only voter, so the others
 // lose their sessions while it is down, and rightly refuse requests until they have reconnected.
@@ -93,6 +93,10 @@ func (p *place) awaitReady() {
 // ServeHTTP passes a request of the other site to any node.
 func (p *place) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := p.core()
+	if c == nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
 	p.mu.Lock()
 	if p.handlers[c] == nil {
 		now := func() time.Time { return time.Now().Add(time.Duration(p.s3Ahead.Load())) }

@@ -51,11 +51,15 @@ func NewSite(t testing.TB, name string, network *netsim.Network, front http.Hand
 	return c, host
 }
 
-// AnyRunning returns a random running node. It waits until there is one.
-func AnyRunning(c *netcluster.Cluster) *core.Core {
+// AnyRunning returns a random running node. It waits until there is one, or returns nil when the test has ended:
+// sites close one after another, so a request can still arrive when no node will start again.
+func AnyRunning(t testing.TB, c *netcluster.Cluster) *core.Core {
 	for ; ; time.Sleep(100 * time.Millisecond) {
 		if n := c.Nodes[rand.IntN(len(c.Nodes))].Process(); n != nil {
 			return n.(Node).Core
+		}
+		if t.Context().Err() != nil {
+			return nil
 		}
 	}
 }
