@@ -33,10 +33,11 @@ func startMinIO(b *bench, env ...string) (endpoint string, mc func(args ...strin
 	b.must(cmd.Start())
 	b.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if text, status := send(b.link("http://"+addr, oldRoot), "GET ", ""); status == 200 {
+		// MinIO serves S3 requests before it can add users. Its health check waits for both.
+		if text, status := send(b.link("http://"+addr, oldRoot), "GET minio/health/cluster", ""); status == 200 {
 			break
 		} else if time.Now().After(deadline) {
-			b.Fatalf("want MinIO to respond within two minutes, got %s", text)
+			b.Fatalf("want MinIO to be ready within two minutes, got %s", text)
 		}
 	}
 	return "http://" + addr, func(args ...string) {
