@@ -30,6 +30,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/wait"
 )
 
 const rootUser, rootPassword = "minio-root", "password-of-minio"
@@ -231,9 +232,8 @@ func migrate(m *migration, many int) {
 	m.old.put("plain/secret-kms", testkit.Content(5, 3000), "Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "aws:kms", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", "test")
 	m.old.putParts("plain/secret-parts", []string{"Content-Type", "a/b", "X-Amz-Server-Side-Encryption", "AES256"}, testkit.Content(6, 5<<20), testkit.Content(7, 10))
 	m.old.makeBucket("changing", versioned)
-	for _, key := range []string{"deleted", "retagged"} {
-		m.old.put("changing/"+key, []byte(key))
-	}
+	deletedID := m.old.put("changing/deleted", []byte("deleted"))
+	m.old.put("changing/retagged", []byte("retagged"))
 	began := time.Now()
 	m.old.fillMany("many", many, 600)
 	t.Logf("%d objects written to MinIO in %v", many, time.Since(began).Round(time.Second))
@@ -274,7 +274,11 @@ func migrate(m *migration, many int) {
 	m.step("cairn import status --wait", 0)
 	t.Logf("copied after %v", time.Since(m.status().Started).Round(time.Second))
 
-	m.old.delete("changing/deleted", m.old.list("changing", true, "", 1)[0].VersionId)
+	// After a node has restarted, a MinIO cluster may acknowledge a delete and keep the version.
+	wait.Until(t, 2*time.Minute, "MinIO to delete changing/deleted", func() bool {
+		m.old.delete("changing/deleted", deletedID)
+		return m.old.text("changing/deleted", deletedID) == absent && len(m.old.list("changing", true, "&prefix=deleted", 1000)) == 0
+	})
 	m.old.tag("changing/retagged", "", "late")
 	m.old.put("changing/late", []byte("late"))
 	began = time.Now()
