@@ -51,7 +51,8 @@ func (s *site) backUp() error {
 	}
 	must(os.RemoveAll(s.backupDir()))
 	must(os.Rename(dir, s.backupDir()))
-	s.backup = savepoint{at: began, changes: s.damage.changes}
+	// A restore of the previous backup may have brought back nodes that had left.
+	s.backup = savepoint{at: began, changes: s.damage.changes, nodes: s.backup.nodes}
 	s.backupFormat = st.Format.Store
 	for _, d := range s.drives() { // a new drive is recorded some seconds after its start
 		if slices.ContainsFunc(st.Drives, func(r status.Drive) bool { return r.Path == d.mountPoint && r.State == "active" }) {
@@ -59,7 +60,9 @@ func (s *site) backUp() error {
 		}
 	}
 	for _, m := range s.machines {
-		s.backup.nodes = append(s.backup.nodes, m.name)
+		if !slices.Contains(s.backup.nodes, m.name) {
+			s.backup.nodes = append(s.backup.nodes, m.name)
+		}
 	}
 	return nil
 }

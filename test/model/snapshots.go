@@ -14,7 +14,7 @@ type savepoint struct {
 	changes int       // damage.changes at that time
 	format  int       // of a snapshot: the format of the store
 	devices uint64    // disks with higher numbers were added later
-	nodes   []string  // of a backup: the machines at that time
+	nodes   []string  // of a backup: the machines that it may know
 	drives  []uint64  // of a backup: the devices that it certainly knows
 }
 
