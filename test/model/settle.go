@@ -170,6 +170,9 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	if st.Paused {
 		_, _ = s.run("cluster resume") // errors show in the next status, here and below
 	}
+	if slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, "it begins when the upgrade is final") }) {
+		_ = s.finalize() // formats 1 and 2 cannot record what the search after a restore finds
+	}
 	s.confirmLayout(st)
 	for _, m := range slices.Clone(s.machines) {
 		switch {

@@ -144,10 +144,15 @@ func finalize(c *call) (err error) {
 		return errSkip
 	}
 	for _, s := range old {
-		_, failed := s.run("cluster finalize")
-		if err = errors.Join(err, failed); failed == nil {
-			s.format = newestFormat
-		}
+		err = errors.Join(err, s.finalize())
+	}
+	return err
+}
+
+func (s *site) finalize() error {
+	_, err := s.run("cluster finalize")
+	if err == nil {
+		s.format = newestFormat
 	}
 	return err
 }
