@@ -75,6 +75,7 @@ type migration struct {
 	dir          string
 	env          []string // of commands
 	minio        []*program
+	minioDrives  []string
 	cairn        *program
 	old, new     client
 	oldAt, newAt site.Site
@@ -93,9 +94,10 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 	}
 	testkit.Must(t, os.Symlink(mc, filepath.Join(m.dir, "mc")))
 	var addrs, drives []string
-	for range nodes {
+	for i := range nodes {
+		m.minioDrives = append(m.minioDrives, t.TempDir())
 		addrs = append(addrs, ports.Reserve(t))
-		if drives = append(drives, t.TempDir()); nodes > 1 {
+		if drives = append(drives, m.minioDrives[i]); nodes > 1 {
 			// In a container, MinIO forms no cluster on 127.0.0.1. .ci/steps provides another address in a network namespace.
 			addrs[len(addrs)-1] = strings.Replace(addrs[len(addrs)-1], "127.0.0.1", cmp.Or(os.Getenv("MINIO_HOST"), "127.0.0.1"), 1)
 			drives[len(drives)-1] = "http://" + addrs[len(addrs)-1] + drives[len(drives)-1]
@@ -182,6 +184,21 @@ func (m *migration) report(code int) (r importer.Report) {
 	m.Helper()
 	testkit.Must(m.T, json.Unmarshal(m.run("cairn import report --json", code), &r))
 	return r
+}
+
+// tagOnAllDrives tags an object in MinIO. A restarted node may leave out a drive, and MinIO then serves the tags of any
+// one drive.
+func (m *migration) tagOnAllDrives(path, value string) {
+	wait.Until(m.T, 2*time.Minute, "all drives of MinIO to have the tag of "+path, func() bool {
+		m.old.tag(path, "", value)
+		for i, drive := range m.minioDrives {
+			if meta, err := os.ReadFile(filepath.Join(drive, path, "xl.meta")); err == nil && !bytes.Contains(meta, []byte("t="+value)) {
+				m.Logf("MinIO has acknowledged a tag that its drive %d lacks", i+1)
+				return false
+			}
+		}
+		return true
+	})
 }
 
 func documented(t *testing.T) (blocks []string) {
@@ -279,7 +296,7 @@ func migrate(m *migration, many int) {
 		m.old.delete("changing/deleted", deletedID)
 		return m.old.text("changing/deleted", deletedID) == absent && len(m.old.list("changing", true, "&prefix=deleted", 1000)) == 0
 	})
-	m.old.tag("changing/retagged", "", "late")
+	m.tagOnAllDrives("changing/retagged", "late")
 	m.old.put("changing/late", []byte("late"))
 	began = time.Now()
 	m.step("cairn import finish", 3)
