@@ -6,7 +6,7 @@ import (
 )
 
 // forecast estimates how long the remaining work will take, from the amounts that were left at several times. It uses
-// the last third of the time so far, or half a minute. This is long enough to be stable while the load from clients
+// the last third of the time so far, or a minute. This is long enough to be stable while the load from clients
 // varies, and short enough to follow a drive that has become slower. The zero value has no data. A forecast is not safe
 // for concurrent use.
 type forecast struct {
@@ -21,8 +21,8 @@ type progressSample struct {
 }
 
 const (
-	samplesMax        = 128 // above this number, every second one is removed
-	forecastWindowMin = 30 * time.Second
+	samplesMax        = 128         // above this number, every second one is removed
+	forecastWindowMin = time.Minute // data moves in batches, and a late one must not distort the rate by a fifth
 	forecastPart      = 3
 )
 
@@ -70,7 +70,7 @@ func (f *forecast) rate() float64 {
 }
 
 // eta returns the approximate time that the rest will take. It returns 0 if no estimate is possible: within the first
-// half minute, until a quarter of the work is done, the rate describes the start rather than the rest.
+// minute, until a quarter of the work is done, the rate describes the start rather than the rest.
 func (f *forecast) eta() time.Duration {
 	rate := f.rate()
 	if rate <= 0 || f.samples[len(f.samples)-1].at.Sub(f.samples[0].at) < forecastWindowMin && f.done() < (f.done()+f.left)/4 {

@@ -61,6 +61,26 @@ func TestForecast(t *testing.T) {
 	}
 }
 
+// Data moves in batches, so two samples in a row can each show only a small part of the work.
+func TestEarlyEstimatesTolerateALateBatch(t *testing.T) {
+	const total, interval = 10 * time.Minute, 5 * time.Second
+	for late := 3 * interval; late < total/4; late += interval {
+		f, start, left := &forecast{}, time.Now(), total
+		for at := time.Duration(0); at <= late; at += interval {
+			f.record(start.Add(at), left.Seconds())
+			if at < late-2*interval {
+				left -= interval
+			} else {
+				left -= interval / 5
+			}
+		}
+		got, want := f.eta(), total-late
+		if unknown := got == 0 && late < time.Minute; !unknown && (got-want).Abs() > total/5 {
+			t.Errorf("after %v, the estimate is %v; want %v, within a fifth of %v", late, got, want, total)
+		}
+	}
+}
+
 // TestForecastOfMoreWork: work that is added in the meantime increases the remaining work, and there is no estimate
 // without progress.
 func TestForecastOfMoreWork(t *testing.T) {
