@@ -487,7 +487,9 @@ func TestResyncComparesOnlyTheDaysThatDiffer(t *testing.T) {
 			w.SetState(2, cluster.DriveDown)
 			c.meanwhile(w, pg)
 			w.SetState(2, cluster.DriveActive)
-			if compared, _, err := resyncer(w).Step(t.Context()); err != nil || compared != c.compared || w.dirty() != 0 {
+			// A second goroutine with an older topology may repeat a part of the pass, which is harmless but would count.
+			r := NewResync(ResyncConfig{Slots: w, Stores: w.Store, Plane: w, Refers: w, PageMax: 16, Parallel: 3, Groups: 1})
+			if compared, _, err := r.Step(t.Context()); err != nil || compared != c.compared || w.dirty() != 0 {
 				t.Errorf("%s: compared %d chunks and left %d dirty slots (%v), want %d and none", name, compared, w.dirty(), err, c.compared)
 			}
 			w.wantWhole(t)
