@@ -49,17 +49,20 @@ func (s *site) require(check Check, attempt func() error) {
 	s.world.count(check)
 }
 
+// writableBuckets leaves out the buckets in which the site rejects all writes for a reason that the history explains.
+func (s *site) writableBuckets() []string {
+	r := s.world.ref
+	return filter(s.world.buckets(), func(bucket string) bool {
+		_, err := s.send(request{method: http.MethodPut, bucket: bucket, key: probeSuffix})
+		return !r.abandoned[[2]string{s.name, bucket}] && !r.mayRejectAllWrites(bucket, codeOf(err))
+	})
+}
+
 // checkWrites writes through each node. It also writes next to each key, and so in each range that has had data.
 func (s *site) checkWrites() {
-	r := s.world.ref
-	var buckets []string
-	for _, bucket := range s.world.buckets() {
-		_, err := s.send(request{method: http.MethodPut, bucket: bucket, key: probeSuffix})
-		if !r.abandoned[[2]string{s.name, bucket}] && !r.mayRejectAllWrites(bucket, codeOf(err)) {
-			buckets = append(buckets, bucket)
-		}
-	}
-	if s.world.excused(NoProgress, "no bucket is writable", len(buckets) == 0) {
+	r, buckets := s.world.ref, s.writableBuckets()
+	noneWritable := func() bool { return s.world.excused(NoProgress, "no bucket is writable", len(buckets) == 0) }
+	if noneWritable() {
 		return
 	}
 	s.require(NoProgress, func() (err error) {
@@ -77,6 +80,10 @@ func (s *site) checkWrites() {
 		if err != nil { // the operator gives up the drives of a degraded store only now
 			st, _ := s.status() // without it, there is no advice
 			s.followAdvice(st, repairTimeout)
+			// A full store can record that it has become a secondary only once it has room.
+			if buckets = s.writableBuckets(); noneWritable() {
+				return nil
+			}
 		}
 		return err
 	})
