@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // lines is a log that calls then when a line contains until.
@@ -44,7 +44,7 @@ func TestStoreWithOneDriveHasNoWarning(t *testing.T) {
 			}
 		}()
 	}}
-	s, err := New(cfg, Env{FS: vfsx.NewMem(), Logger: slog.New(slog.NewTextHandler(log, nil))})
+	s, err := New(cfg, Env{FS: memfs.New(), Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}

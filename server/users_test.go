@@ -15,7 +15,7 @@ import (
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/servertest"
 )
@@ -36,7 +36,7 @@ func run(t *testing.T, change ...func(*config.Config)) *running {
 	for _, fn := range change {
 		fn(&cfg)
 	}
-	at, adminAt := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
+	at, adminAt := servertest.Start(t, cfg, server.Env{FS: memfs.New(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
 	return &running{t, "http://" + at.String(), &admin.Client{Base: "http://" + adminAt.String(), AccessKey: "ROOTKEY", SecretKey: "root-secret-key"}}
 }
 

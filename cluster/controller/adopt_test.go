@@ -15,6 +15,7 @@ import (
 	"cairn/storage/placement"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // sole makes a store of one process with drives in zones, and the node a1 that is to take it over.
@@ -64,7 +65,7 @@ func TestAdopt(t *testing.T) {
 		one.mustStart() // it is what it was
 		one.stop()
 
-		heal := a1.fs.Inject(vfsx.Fault{Ops: vfsx.OpRename, Path: "/data/node.json", Err: cut})
+		heal := a1.fs.Inject(memfs.Fault{Ops: memfs.OpRename, Path: "/data/node.json", Err: cut})
 		if err := a1.adopt(nil); !errors.Is(err, cut) {
 			t.Fatal(err)
 		}

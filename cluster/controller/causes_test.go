@@ -11,31 +11,31 @@ import (
 	"cairn/cluster"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // outage is a way in which a drive goes out of use.
 type outage struct {
-	cause string     // row of causes
-	fault vfsx.Fault // as long as the cause lasts
-	err   error      // that the drive fails with
+	cause string      // row of causes
+	fault memfs.Fault // as long as the cause lasts
+	err   error       // that the drive fails with
 }
 
 var outages = []outage{
 	{cause: "other copy", err: errs.New(errs.Foreign, "test", "", "an old image was put back")},
-	{cause: "files gone", fault: vfsx.Fault{Err: fs.ErrNotExist}, err: fs.ErrNotExist},
-	{cause: "no space", fault: vfsx.Fault{Ops: vfsx.OpWrite | vfsx.OpCreate, Err: syscall.ENOSPC}, err: syscall.ENOSPC},
-	{cause: "no space", fault: vfsx.Fault{Ops: vfsx.OpSync, Err: syscall.EDQUOT}, err: syscall.EDQUOT},
-	{cause: "no descriptors or memory", fault: vfsx.Fault{Ops: vfsx.OpCreate | vfsx.OpOpen, Err: syscall.EMFILE}, err: syscall.EMFILE},
-	{cause: "no answer", fault: vfsx.Fault{Ops: vfsx.OpCreate, Err: syscall.ETIMEDOUT}, err: errs.New(errs.Timeout, "test", "", "it did not answer")},
-	{cause: "read-only", fault: vfsx.Fault{Ops: vfsx.OpMutate, Err: syscall.EROFS}, err: syscall.EROFS},
-	{cause: "read-only", fault: vfsx.Fault{Ops: vfsx.OpCreate, Err: fs.ErrPermission}, err: fs.ErrPermission},
+	{cause: "files gone", fault: memfs.Fault{Err: fs.ErrNotExist}, err: fs.ErrNotExist},
+	{cause: "no space", fault: memfs.Fault{Ops: memfs.OpWrite | memfs.OpCreate, Err: syscall.ENOSPC}, err: syscall.ENOSPC},
+	{cause: "no space", fault: memfs.Fault{Ops: memfs.OpSync, Err: syscall.EDQUOT}, err: syscall.EDQUOT},
+	{cause: "no descriptors or memory", fault: memfs.Fault{Ops: memfs.OpCreate | memfs.OpOpen, Err: syscall.EMFILE}, err: syscall.EMFILE},
+	{cause: "no answer", fault: memfs.Fault{Ops: memfs.OpCreate, Err: syscall.ETIMEDOUT}, err: errs.New(errs.Timeout, "test", "", "it did not answer")},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpMutate, Err: syscall.EROFS}, err: syscall.EROFS},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpCreate, Err: fs.ErrPermission}, err: fs.ErrPermission},
 	{cause: "corrupt metadata or index", err: errs.New(errs.Corrupt, "test", "", "a block of the index is damaged")},
 	{cause: "refused by the store", err: errs.New(errs.Conflict, "test", "", "another drive is recorded there")},
-	{cause: "I/O error", fault: vfsx.Fault{Ops: vfsx.OpSync, Err: syscall.EIO}, err: syscall.EIO},
-	{cause: "I/O error", fault: vfsx.Fault{Ops: vfsx.OpRead, Err: syscall.EIO}, err: syscall.EIO},
-	{cause: "I/O error", fault: vfsx.Fault{Err: syscall.EIO}, err: syscall.EIO}, // XFS after its shutdown
+	{cause: "I/O error", fault: memfs.Fault{Ops: memfs.OpSync, Err: syscall.EIO}, err: syscall.EIO},
+	{cause: "I/O error", fault: memfs.Fault{Ops: memfs.OpRead, Err: syscall.EIO}, err: syscall.EIO},
+	{cause: "I/O error", fault: memfs.Fault{Err: syscall.EIO}, err: syscall.EIO}, // XFS after its shutdown
 }
 
 // TestDrivesReturnWhenTheCauseEnds takes one drive of three out of use for every cause there is. The store must go on

@@ -29,9 +29,9 @@ import (
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/rafttest"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -56,7 +56,7 @@ type member1 struct {
 	id   cluster.NodeID
 	zone cluster.Zone
 	addr string
-	fs   *vfsx.Mem
+	fs   *memfs.Mem
 	cfg  Config
 	log  *testkit.LogBuffer
 	p    *process
@@ -260,7 +260,7 @@ func newMesh(t *testing.T) *mesh {
 
 // node makes a node with so many drives, which is not started yet.
 func (m *mesh) node(id cluster.NodeID, zone cluster.Zone, drives int) *member1 {
-	n := &member1{m: m, id: id, zone: zone, addr: string(id) + ":9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}, cfg: m.base}
+	n := &member1{m: m, id: id, zone: zone, addr: string(id) + ":9002", fs: memfs.New(), log: &testkit.LogBuffer{}, cfg: m.base}
 	for i := range drives {
 		n.cfg.Slots = append(n.cfg.Slots, Slot{Path: fmt.Sprintf("/data/d%d", i+1), Zone: zone})
 	}
@@ -769,7 +769,7 @@ func TestNodeRefusals(t *testing.T) {
 			}
 		}
 		// Names and zones.
-		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}}
+		twin := &member1{m: m, id: "b1", zone: "b", addr: "twin:9002", fs: memfs.New(), log: &testkit.LogBuffer{}}
 		twin.cfg.Slots = m.n("b1").cfg.Slots
 		refused("a known name", m.join(twin, m.n("a1")), "already")
 		refused("no token", twin.start(), "join one with a join token")
@@ -810,7 +810,7 @@ func TestNodeRefusals(t *testing.T) {
 		m.within(10*time.Second, "the twin's goodbye is not b1's", func() string { return m.settled(3, 1) })
 
 		// A node of another store, and making a store where one is.
-		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: vfsx.NewMem(), log: &testkit.LogBuffer{}}
+		foreign := &member1{m: m, id: "c1", zone: "c", addr: "foreign:9002", fs: memfs.New(), log: &testkit.LogBuffer{}}
 		foreign.cfg.Slots = m.n("c1").cfg.Slots
 		if err := WriteNode(foreign.fs, "/data", NodeIdentity{StoreID: strings.Repeat("7", 32), Node: "c1", Zone: "c", Peers: map[cluster.NodeID][]string{"a1": {"a1:9002"}, "b1": {"b1:9002"}}}); err != nil {
 			t.Fatal(err)

@@ -24,8 +24,8 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -33,7 +33,7 @@ import (
 // node is a configured process that can be started and stopped.
 type node struct {
 	t    *testing.T
-	fs   *vfsx.Mem
+	fs   *memfs.Mem
 	cfg  Config
 	host *multiraft.Host
 	ctl  *Controller
@@ -71,7 +71,7 @@ func (f *faults) Propose(ctx context.Context, g cluster.GroupID, data []byte) ([
 }
 
 func newNode(t *testing.T, perZone ...int) *node {
-	n := &node{t: t, fs: vfsx.NewMem(), log: &testkit.LogBuffer{}, now: time.Now}
+	n := &node{t: t, fs: memfs.New(), log: &testkit.LogBuffer{}, now: time.Now}
 	n.cfg.Slots = slotsIn(perZone...)
 	return n
 }
@@ -763,8 +763,8 @@ func TestCrashInBootstrap(t *testing.T) {
 	n := newNode(t, 1, 1, 1)
 	ops := 0
 	var mu sync.Mutex
-	n.fs.SetHook(func(op vfsx.Op, path string) error {
-		if op&vfsx.OpMutate != 0 {
+	n.fs.SetHook(func(op memfs.Op, path string) error {
+		if op&memfs.OpMutate != 0 {
 			mu.Lock()
 			ops++
 			mu.Unlock()
@@ -784,9 +784,9 @@ func TestCrashInBootstrap(t *testing.T) {
 			n := newNode(t, 1, 1, 1)
 			var mu sync.Mutex
 			seen := 0
-			var after *vfsx.Mem
-			n.fs.SetHook(func(op vfsx.Op, path string) error {
-				if op&vfsx.OpMutate == 0 {
+			var after *memfs.Mem
+			n.fs.SetHook(func(op memfs.Op, path string) error {
+				if op&memfs.OpMutate == 0 {
 					return nil
 				}
 				mu.Lock()
@@ -824,12 +824,12 @@ func TestCrashBeforeTheIntentIsRemoved(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, 1, 1, 1)
 	var mu sync.Mutex
-	var left *vfsx.Mem
+	var left *memfs.Mem
 	complete := false
-	n.fs.SetHook(func(op vfsx.Op, path string) error {
+	n.fs.SetHook(func(op memfs.Op, path string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if op&vfsx.OpMutate == 0 {
+		if op&memfs.OpMutate == 0 {
 			return nil
 		}
 		complete = complete || strings.HasPrefix(path, "/data/"+registryName)
@@ -924,14 +924,14 @@ func TestCrashWhileReplacing(t *testing.T) {
 			n := newNode(t, 1, 1, 1).mustStart()
 			var mu sync.Mutex
 			seen := 0
-			var after *vfsx.Mem
+			var after *memfs.Mem
 			before := n.drive(2)
 			n.empty(2)
-			n.fs.SetHook(func(op vfsx.Op, path string) error {
+			n.fs.SetHook(func(op memfs.Op, path string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				// From the first change in the emptied folder on.
-				if op&vfsx.OpMutate == 0 || seen == 0 && path != n.path(2)+"/drive.json.tmp" {
+				if op&memfs.OpMutate == 0 || seen == 0 && path != n.path(2)+"/drive.json.tmp" {
 					return nil
 				}
 				if seen++; seen == at {
@@ -1128,7 +1128,7 @@ func TestLeaderChangesWhileReplacing(t *testing.T) {
 	n := newNode(t, 1, 1, 1)
 	n.faults = &faults{}
 	var calls atomic.Int64
-	var left atomic.Pointer[vfsx.Mem]
+	var left atomic.Pointer[memfs.Mem]
 	n.faults.add = func(_ context.Context, g cluster.GroupID, r cluster.Replica) (error, bool) {
 		if calls.Add(1) > 1 {
 			return nil, false
@@ -1254,8 +1254,8 @@ func TestHungDrive(t *testing.T) {
 	release := sync.OnceFunc(func() { close(answer) })
 	t.Cleanup(release)
 	var hit atomic.Bool
-	n.fs.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpStat && path == n.path(6)+"/drive.json" && hit.CompareAndSwap(false, true) {
+	n.fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpStat && path == n.path(6)+"/drive.json" && hit.CompareAndSwap(false, true) {
 			<-answer
 		}
 		return nil
@@ -1286,7 +1286,7 @@ func TestHungDataDirectory(t *testing.T) {
 	free := func() { once.Do(func() { close(release) }) }
 	t.Cleanup(free) // before the node stops
 	var hung atomic.Int64
-	n.fs.SetHook(func(_ vfsx.Op, path string) error {
+	n.fs.SetHook(func(_ memfs.Op, path string) error {
 		if strings.HasPrefix(path, "/data/"+registryName) {
 			hung.Add(1)
 			<-release

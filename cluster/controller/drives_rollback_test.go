@@ -12,8 +12,8 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/plan"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 // three starts three nodes, and waits until nothing changes any more.
@@ -98,7 +98,7 @@ func TestRolledBackNodeCatchesUpWithNewReplicas(t *testing.T) {
 func TestRolledBackMajorityKeepsItsMetadataAndWaits(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.three()
-		images := map[*member1]*vfsx.Mem{m.n("b1"): m.n("b1").fs.KillClone(), m.n("c1"): m.n("c1").fs.KillClone()}
+		images := map[*member1]*memfs.Mem{m.n("b1"): m.n("b1").fs.KillClone(), m.n("c1"): m.n("c1").fs.KillClone()}
 		m.change()
 		for n, image := range images {
 			n.kill()

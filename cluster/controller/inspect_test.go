@@ -17,6 +17,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 const testStore = "5a5a"
@@ -39,14 +40,14 @@ func slotsIn(perZone ...int) (slots []Slot) {
 // scene is a file system with drives on it and a configuration.
 type scene struct {
 	t   *testing.T
-	fs  *vfsx.Mem
+	fs  *memfs.Mem
 	cfg Config
 	reg registry
 }
 
 // newScene configures so many drives in each zone a, b, ... below /data and formats nothing.
 func newScene(t *testing.T, perZone ...int) *scene {
-	s := &scene{t: t, fs: vfsx.NewMem()}
+	s := &scene{t: t, fs: memfs.New()}
 	s.cfg = Config{DataDir: "/data", FS: s.fs, Now: time.Now}
 	s.cfg.Slots = slotsIn(perZone...)
 	s.must(s.fs.MkdirAll("/data", 0o755))
@@ -214,17 +215,17 @@ func TestInspect(t *testing.T) {
 		"no permission for one drive": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.fs.Inject(vfsx.Fault{Ops: vfsx.OpList | vfsx.OpOpen, Path: "/data/zone-b/drive-1", Err: fs.ErrPermission})
+			s.fs.Inject(memfs.Fault{Ops: memfs.OpList | memfs.OpOpen, Path: "/data/zone-b/drive-1", Err: fs.ErrPermission})
 		}, ExistingStore, nil},
 		"no permission": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.fs.Inject(vfsx.Fault{Ops: vfsx.OpList | vfsx.OpOpen, Path: "/data/zone", Err: fs.ErrPermission})
+			s.fs.Inject(memfs.Fault{Ops: memfs.OpList | memfs.OpOpen, Path: "/data/zone", Err: fs.ErrPermission})
 		}, ExistingStore, []string{"/data/zone-b/drive-1", "no permission", "user"}},
 		"a drive that cannot be read, a majority left": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.fs.Inject(vfsx.Fault{Ops: vfsx.OpList | vfsx.OpOpen, Path: "/data/zone-b/drive-1", Err: errors.New("input/output error")})
+			s.fs.Inject(memfs.Fault{Ops: memfs.OpList | memfs.OpOpen, Path: "/data/zone-b/drive-1", Err: errors.New("input/output error")})
 		}, ExistingStore, nil},
 		"a rotten identity, a majority left": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
@@ -481,7 +482,7 @@ func TestUnmounted(t *testing.T) {
 }
 
 func TestConfigRefusals(t *testing.T) {
-	fsys := vfsx.NewMem()
+	fsys := memfs.New()
 	for want, cfg := range map[string]Config{
 		"no drive":           {DataDir: "/data"},
 		"not an absolute":    {DataDir: "data", Slots: []Slot{{Path: "/a", Zone: "a"}}},
@@ -500,7 +501,7 @@ func TestConfigRefusals(t *testing.T) {
 }
 
 func TestLock(t *testing.T) {
-	fsys := vfsx.NewMem()
+	fsys := memfs.New()
 	if err := fsys.MkdirAll("/d", 0o755); err != nil {
 		t.Fatal(err)
 	}

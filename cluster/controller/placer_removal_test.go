@@ -13,9 +13,9 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // gone says why a drive has not left. What was moved counts as filled.
@@ -32,7 +32,7 @@ func (n *node) gone(id storage.DriveID) string {
 }
 
 // without is a process on the same disks with one slot less.
-func (n *node) without(slot int, fs *vfsx.Mem) *node {
+func (n *node) without(slot int, fs *memfs.Mem) *node {
 	o := newNode(n.t, 3, 2, 2)
 	o.fs = fs
 	o.cfg.Slots = slices.Delete(o.cfg.Slots, slot-1, slot)
@@ -61,12 +61,12 @@ func TestDriveRetires(t *testing.T) {
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
-	var cuts []*vfsx.Mem
+	var cuts []*memfs.Mem
 	changes := 0
-	n.fs.SetHook(func(op vfsx.Op, _ string) error {
+	n.fs.SetHook(func(op memfs.Op, _ string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if changes++; op&vfsx.OpMutate != 0 && len(cuts) < 5 && changes >= 10<<(2*len(cuts)) {
+		if changes++; op&memfs.OpMutate != 0 && len(cuts) < 5 && changes >= 10<<(2*len(cuts)) {
 			cuts = append(cuts, n.fs.CrashClone(uint64(changes)))
 		}
 		return nil

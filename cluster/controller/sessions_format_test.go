@@ -14,7 +14,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // A store of the first release takes the newest format by itself once its nodes could for a while: not before, however
@@ -81,7 +81,7 @@ func TestFormatWaitsForFiles(t *testing.T) {
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.base = Config{Format: cluster.Format1, FinalizeAfter: time.Minute}
 		m.up("a1", "b1", "c1")
-		full := m.n("b1").fs.Inject(vfsx.Fault{Ops: vfsx.OpRename, Path: "/data/" + registryName, Err: syscall.ENOSPC})
+		full := m.n("b1").fs.Inject(memfs.Fault{Ops: memfs.OpRename, Path: "/data/" + registryName, Err: syscall.ENOSPC})
 		format := func() cluster.Format { return m.n("a1").p.ctl.Topology().Format }
 		time.Sleep(5 * time.Minute)
 		if f := format(); f != cluster.Format1 {

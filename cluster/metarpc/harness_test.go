@@ -28,7 +28,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/rafttest"
 )
 
@@ -142,7 +142,7 @@ func birth(b *pebble.Batch, t *cluster.Topology, g cluster.GroupID) error {
 func (c *nodes) newNode(i int) *node {
 	t := c.t
 	a := &node{c: c, id: nodeID(i), conns: map[cluster.NodeID]*grpc.ClientConn{}}
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	if err := fs.MkdirAll("d", 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -18,9 +18,9 @@ import (
 	"cairn/cluster/rpc"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // newNetwork is like newNodes, but over a simulated network and with the settings of a real node: connections with
@@ -46,7 +46,7 @@ func (c *nodes) newReal(i int, net *netsim.Network) *node {
 	server := rpc.NewServer(rpc.ServerConfig{Self: id, StoreID: storeID})
 	trans, err := raftrpc.New(raftrpc.Config{Self: id, Conn: client.Conn, Resolve: resolve, Caller: rpc.Caller})
 	testkit.Must(t, err)
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	testkit.Must(t, fs.MkdirAll("d", 0o755))
 	a := &node{c: c, id: id}
 	a.host, err = multiraft.New(multiraft.Config{Node: id, NewStateMachine: newStateMachine, Remote: trans})

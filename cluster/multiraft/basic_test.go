@@ -10,14 +10,14 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 func TestGroup(t *testing.T) {
 	for _, voters := range []int{1, 3, 5} {
 		bubble.Test(t, func(t *testing.T) {
-			c := newCell(t, vfsx.NewMem(), voters, fastConfig())
+			c := newCell(t, memfs.New(), voters, fastConfig())
 			g := testGroup(7, []int{0, 1, 2, 3, 4}[:voters]...)
 			poked, end := c.h.Subscribe(7)
 			defer end()
@@ -68,7 +68,7 @@ func TestLogIsTruncated(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		cfg := fastConfig()
 		cfg.SnapshotEntries = 100
-		c := newCell(t, vfsx.NewMem(), 3, cfg)
+		c := newCell(t, memfs.New(), 3, cfg)
 		defer c.close()
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 1500)
@@ -92,7 +92,7 @@ func TestLogIsTruncated(t *testing.T) {
 
 func TestDuplicateRequestDoesNotDelayTheNextSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newCell(t, memfs.New(), 1, fastConfig())
 		defer c.close()
 		c.birth(testGroup(1, 0))
 		r := c.h.group(1, false).replicas()[0]
@@ -111,7 +111,7 @@ func TestDuplicateRequestDoesNotDelayTheNextSnapshot(t *testing.T) {
 
 func TestManyGroupsShareDrives(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		for id := cluster.GroupID(1); id <= 5; id++ {
 			c.birth(testGroup(id, 0, 1, 2))
 		}
@@ -135,7 +135,7 @@ func TestErrors(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		cfg := fastConfig()
 		cfg.CommandBytesMax = 100
-		c := newCell(t, vfsx.NewMem(), 1, cfg)
+		c := newCell(t, memfs.New(), 1, cfg)
 		ctx := context.Background()
 		if _, err := c.h.Propose(ctx, 9, nil); !errs.Is(err, errs.NotLeader) {
 			t.Errorf("unknown group: %v", err)
@@ -178,7 +178,7 @@ func TestBusy(t *testing.T) {
 		cfg.NewStateMachine = func(g cluster.GroupID) StateMachine {
 			return &tape{g: g, spoil: func(cluster.Entry) error { <-held; return nil }}
 		}
-		c := newCell(t, vfsx.NewMem(), 1, cfg)
+		c := newCell(t, memfs.New(), 1, cfg)
 		c.birth(testGroup(1, 0))
 		busy, unknown := 0, 0
 		results := make(chan error, 30)
@@ -216,7 +216,7 @@ func TestBusyAltogether(t *testing.T) {
 		cfg.NewStateMachine = func(g cluster.GroupID) StateMachine {
 			return &tape{g: g, spoil: func(cluster.Entry) error { <-held; return nil }}
 		}
-		c := newCell(t, vfsx.NewMem(), 1, cfg)
+		c := newCell(t, memfs.New(), 1, cfg)
 		for g := range cluster.GroupID(6) {
 			c.birth(testGroup(g+1, 0))
 		}

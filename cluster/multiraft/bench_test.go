@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // cpu returns the processor time that this process has used so far.
@@ -132,7 +132,7 @@ func BenchmarkIdle(b *testing.B) {
 
 // BenchmarkRestart measures the time from a power failure under load until all 5 voters have replayed their logs.
 func BenchmarkRestart(b *testing.B) {
-	c := newCell(b, vfsx.NewMem(), 5, Config{ProposalsMax: 64})
+	c := newCell(b, memfs.New(), 5, Config{ProposalsMax: 64})
 	c.birth(testGroup(1, 0, 1, 2, 3, 4))
 	c.fill(1, 0, 15000)
 	fs := c.fs.CrashClone(2)

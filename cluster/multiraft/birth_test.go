@@ -20,8 +20,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -35,7 +35,7 @@ type rangeCell struct {
 
 const firstRange = cluster.FirstRange
 
-func newRangeCell(t testing.TB, fs *vfsx.Mem, drives int, cfg Config) *rangeCell {
+func newRangeCell(t testing.TB, fs *memfs.Mem, drives int, cfg Config) *rangeCell {
 	cfg.NewStateMachine = func(g cluster.GroupID) StateMachine { return rangestate.New(g) }
 	return &rangeCell{cell: newCell(t, fs, drives, cfg), mu: &sync.Mutex{}, ids: new(uint64)}
 }
@@ -219,7 +219,7 @@ func (c *rangeCell) same(n int, groups ...cluster.GroupID) {
 
 func TestSplitBearsAGroup(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newRangeCell(t, memfs.New(), 3, fastConfig())
 		c.bear()
 		ctx := testCtx(t, 30*time.Second)
 		for i := range 50 {
@@ -260,7 +260,7 @@ func TestSplitBearsAGroup(t *testing.T) {
 // the same drive is filled by its own snapshot.
 func TestSplitPassedBySnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newRangeCell(t, memfs.New(), 3, fastConfig())
 		defer c.close()
 		c.bear()
 		ctx := testCtx(t, 30*time.Second)
@@ -309,7 +309,7 @@ func TestSplitPassedBySnapshot(t *testing.T) {
 // A replica of the child that was removed from its group is not created again, whatever happens to the parent.
 func TestChildIsBornOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newRangeCell(t, memfs.New(), 3, fastConfig())
 		c.bear()
 		ctx := testCtx(t, 30*time.Second)
 		if err := c.put(ctx, "z", "1"); err != nil {
@@ -356,7 +356,7 @@ func TestSplitsAndPowerCuts(t *testing.T) {
 
 func splitsAndPowerCuts(t *testing.T, seed uint64) {
 	rnd := rand.New(rand.NewPCG(seed, 9))
-	c := newRangeCell(t, vfsx.NewMem(), 3, fastConfig())
+	c := newRangeCell(t, memfs.New(), 3, fastConfig())
 	c.bear()
 	acked := map[string]string{}
 	groups := []cluster.GroupID{firstRange}
@@ -437,7 +437,7 @@ func later(a, b string) bool { return len(a) > len(b) || len(a) == len(b) && a >
 // A replica of the parent for which the split names no child replica keeps none of the child's rows.
 func TestNoRowsWithoutAChild(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newRangeCell(t, memfs.New(), 3, fastConfig())
 		defer c.close()
 		c.bear()
 		ctx := testCtx(t, 20*time.Second)
@@ -498,7 +498,7 @@ func (c *rangeCell) currentRows(drive int) (n int) {
 
 func TestInstallsKeepOffOthersRows(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newRangeCell(t, memfs.New(), 1, fastConfig())
 		defer c.close()
 		c.bear()
 		if err := c.h.CreateReplica(3, testGroup(3, 0).Replicas[0]); err != nil {
@@ -552,7 +552,7 @@ func TestInstallsKeepOffOthersRows(t *testing.T) {
 // split by a snapshot. This does not apply if it has acknowledged anything, or without its parent.
 func TestHeldChildren(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newRangeCell(t, memfs.New(), 1, fastConfig())
 		defer c.close()
 		c.bear()
 		parent := c.waitLeader(firstRange)
@@ -652,7 +652,7 @@ func readWhileSplitting(t *testing.T) bool {
 		made++
 		return slowSplit{m, &stops[made-1]} // created in the order of the drives
 	}
-	c := &rangeCell{cell: newCell(t, vfsx.NewMem(), 3, cfg), mu: &sync.Mutex{}, ids: new(uint64)}
+	c := &rangeCell{cell: newCell(t, memfs.New(), 3, cfg), mu: &sync.Mutex{}, ids: new(uint64)}
 	defer c.close()
 	c.bear()
 	ctx := testCtx(t, 20*time.Second)
@@ -715,7 +715,7 @@ func readWhileSplitting(t *testing.T) bool {
 // outside its own spans is rejected too.
 func TestSnapshotsAreRefusedEarly(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newRangeCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newRangeCell(t, memfs.New(), 1, fastConfig())
 		defer c.close()
 		c.bear()
 		id := testGroup(3, 0).Replicas[0]

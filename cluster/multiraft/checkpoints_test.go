@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // checkpoint lets the drives count a checkpoint, and the witnesses store it.
@@ -38,7 +38,7 @@ func TestImageOfARunningDriveIsRejected(t *testing.T) {
 	for old := range 3 { // it is opened before, between and after the others
 		t.Run(fmt.Sprint("drive ", old), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+				c := newCell(t, memfs.New(), 3, fastConfig())
 				c.birth(testGroup(1, 0, 1, 2))
 				c.checkpoint()
 				image := c.fs.KillClone()
@@ -65,7 +65,7 @@ func TestImageOfARunningDriveIsRejected(t *testing.T) {
 
 func TestPowerCutsAndIdleTimeAreNoRollback(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		for round := range uint64(5) {
 			c.propose(1, "something")

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -27,7 +27,7 @@ func churn(t *testing.T) {
 	seed := seed(t)
 	cfg := fastConfig()
 	cfg.SnapshotEntries, cfg.TrailingLogs, cfg.ProposalsMax = 20, 8, 8
-	c := newCell(t, vfsx.NewMem(), 5, cfg)
+	c := newCell(t, memfs.New(), 5, cfg)
 	const groups = 3
 	load := map[cluster.GroupID]*writers{}
 	for g := cluster.GroupID(1); g <= groups; g++ {

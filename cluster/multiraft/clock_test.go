@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // timed is a tape that also maintains its group's time, like the store's state machines.
@@ -41,7 +41,7 @@ func (m *timed) TimeMS(r pebble.Reader) (int64, error) {
 
 // timedCell returns a store with one drive that uses this clock.
 func timedCell(t *testing.T, clock *bubble.Clock) *cell {
-	c := newCell(t, vfsx.NewMem(), 1, Config{
+	c := newCell(t, memfs.New(), 1, Config{
 		Now:             clock.Now,
 		NewStateMachine: func(g cluster.GroupID) StateMachine { return &timed{tape{g: g}} },
 	})

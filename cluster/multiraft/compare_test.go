@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // Two callers that request snapshots at future indexes do not interfere with each other.
 func TestTwoCaptures(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, Config{})
+		c := newCell(t, memfs.New(), 3, Config{})
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		time.Sleep(5 * time.Second)
@@ -58,7 +58,7 @@ func TestTwoCaptures(t *testing.T) {
 // A comparison of replicas in progress does not delay the closing of a host.
 func TestCloseEndsContents(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, Config{})
+		c := newCell(t, memfs.New(), 3, Config{})
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		time.Sleep(5 * time.Second)
@@ -93,7 +93,7 @@ func TestCloseEndsContents(t *testing.T) {
 // TestContentsWhileAReplicaLeaves: the removal of one replica must not end the comparison of the others.
 func TestContentsWhileAReplicaLeaves(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, Config{})
+		c := newCell(t, memfs.New(), 3, Config{})
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		defer c.close()

@@ -9,11 +9,12 @@ import (
 	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // TestEveryCorruptStoreIsKept: any of them may have the only copy of something.
 func TestEveryCorruptStoreIsKept(t *testing.T) {
-	fs, now := vfsx.NewMem(), time.Now()
+	fs, now := memfs.New(), time.Now()
 	ds := &driveStore{h: &Host{cfg: Config{Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler)}}, d: Drive{FS: fs, Dir: "/drive"}}
 	for _, content := range []string{"first", "second", "third"} {
 		if err := vfsx.MakeDir(fs, "/drive/state"); err != nil {

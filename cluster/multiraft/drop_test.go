@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestDropDriveWhileReplicasComeAndGo removes a drive during every step of creating and removing a replica on it. Its
@@ -16,12 +16,12 @@ import (
 func TestDropDriveWhileReplicasComeAndGo(t *testing.T) {
 	for step := int64(1); step < 60; step += 3 {
 		bubble.Test(t, func(t *testing.T) {
-			c := newCell(t, vfsx.NewMem(), 4, Config{})
+			c := newCell(t, memfs.New(), 4, Config{})
 			c.birth(testGroup(1, 0, 1, 2))
 			c.propose(1, "first")
 			var ops atomic.Int64
 			dropped := make(chan struct{})
-			c.fs.SetHook(func(_ vfsx.Op, name string) error {
+			c.fs.SetHook(func(_ memfs.Op, name string) error {
 				if strings.HasPrefix(name, c.dir(3)) && ops.Add(1) == step {
 					go func() {
 						c.h.DropDrive(driveID(3))

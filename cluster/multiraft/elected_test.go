@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // Two replicas of one process are elected shortly after each other, and the goroutine of the first one is delayed
@@ -14,7 +14,7 @@ import (
 // long as that one leads.
 func TestElectionIsToldLate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		g := c.h.group(1, false)

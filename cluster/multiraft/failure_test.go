@@ -16,8 +16,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -104,7 +104,7 @@ func TestCrashes(t *testing.T) {
 			cfg.SnapshotEntries = 50
 			cfg.StateMemTableBytes = 256 << 10
 			cfg.LogMemTableBytes = 256 << 10
-			c := newCell(t, vfsx.NewMem(), drives, cfg)
+			c := newCell(t, memfs.New(), drives, cfg)
 			c.birth(testGroup(1, []int{0, 1, 2, 3, 4}[:drives]...))
 			var past []string
 			for round := range 5 {
@@ -138,13 +138,13 @@ func TestLeaderDriveFails(t *testing.T) {
 	var heal func()
 	cases := map[string]func(c *cell, dir string){
 		"sync": func(c *cell, dir string) {
-			c.fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: dir + "/", Err: syscall.EIO})
+			c.fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: dir + "/", Err: syscall.EIO})
 		},
 		"write": func(c *cell, dir string) {
-			c.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: dir + "/", Err: syscall.EIO})
+			c.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: dir + "/", Err: syscall.EIO})
 		},
 		"all": func(c *cell, dir string) {
-			c.fs.Inject(vfsx.Fault{Ops: vfsx.OpAny, Path: dir + "/", Err: syscall.EIO})
+			c.fs.Inject(memfs.Fault{Ops: memfs.OpAny, Path: dir + "/", Err: syscall.EIO})
 		},
 		"remove": func(c *cell, dir string) {
 			if err := c.fs.RemoveTree(dir); err != nil {
@@ -158,10 +158,10 @@ func TestLeaderDriveFails(t *testing.T) {
 			_ = c.fs.MkdirAll(dir, 0o755)
 		},
 		"rotate": func(c *cell, dir string) {
-			c.fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate | vfsx.OpRename, Path: dir + "/", Err: syscall.EIO})
+			c.fs.Inject(memfs.Fault{Ops: memfs.OpCreate | memfs.OpRename, Path: dir + "/", Err: syscall.EIO})
 		},
 		"hang": func(c *cell, dir string) {
-			heal = c.fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: dir + "/raftlog", Delay: time.Second})
+			heal = c.fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: dir + "/raftlog", Delay: time.Second})
 		},
 	}
 	for name, fail := range cases {
@@ -170,7 +170,7 @@ func TestLeaderDriveFails(t *testing.T) {
 			cfg := fastConfig()
 			cfg.LogMemTableBytes = 128 << 10 // frequent rotation
 			cfg.StateMemTableBytes = 128 << 10
-			c := newCell(t, vfsx.NewMem(), 3, cfg)
+			c := newCell(t, memfs.New(), 3, cfg)
 			c.birth(testGroup(1, 0, 1, 2))
 			w := c.writers(1, "w", 8)
 			time.Sleep(50 * time.Millisecond)
@@ -222,7 +222,7 @@ func TestLeaderDriveFails(t *testing.T) {
 // for too long.
 func TestDriveReturns(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 100)
 		away := func() int {
@@ -270,7 +270,7 @@ func TestDriveReturns(t *testing.T) {
 // Nothing is acknowledged without a quorum, and no acknowledged command is lost when the quorum returns.
 func TestNoQuorum(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 10)
 		lead := c.waitLeader(1)
@@ -315,7 +315,7 @@ func TestCorruptState(t *testing.T) {
 			}
 			return m
 		}
-		c := newCell(t, vfsx.NewMem(), 3, cfg)
+		c := newCell(t, memfs.New(), 3, cfg)
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 10)
 		lead := c.waitLeader(1)

@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // Everything works in a bubble with fake time: minutes pass, leaders change, and drives are removed and added.
 func TestFakeTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, Config{})
+		c := newCell(t, memfs.New(), 3, Config{})
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		start := time.Now()

@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Operations that hold the host's lock end when their drive is dropped, whichever call to the drive hangs. Otherwise,
@@ -21,7 +21,7 @@ func TestHangingDriveReleasesTheLock(t *testing.T) {
 	cfg := fastConfig()
 	cfg.Cache = pebble.NewCache(1) // every read reaches the drive
 	t.Cleanup(cfg.Cache.Unref)
-	stored := newCell(t, vfsx.NewMem(), 1, cfg)
+	stored := newCell(t, memfs.New(), 1, cfg)
 	stored.birth(testGroup(1, 0))
 	stored.fill(1, 0, 5)
 	stored.close()
@@ -65,9 +65,9 @@ func hangsAt(t *testing.T, c *cell, n int64, operation func() error) bool {
 	var where atomic.Value
 	hang := sync.OnceFunc(func() { close(hung) })
 	// Changes of the stores are left out: they are many, and Pebble makes them in its own goroutines.
-	c.fs.SetHook(func(op vfsx.Op, path string) error {
+	c.fs.SetHook(func(op memfs.Op, path string) error {
 		inStore := strings.Contains(path, "/raftlog") || strings.Contains(path, "/state")
-		if strings.Contains(path, c.dir(0)) && (op == vfsx.OpRead || !inStore) && calls.Add(1) > n {
+		if strings.Contains(path, c.dir(0)) && (op == memfs.OpRead || !inStore) && calls.Add(1) > n {
 			where.CompareAndSwap(nil, fmt.Sprint(op, " ", path))
 			hang()
 			<-respond

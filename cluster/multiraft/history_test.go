@@ -12,12 +12,12 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/aside"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // revert stops the process, puts drive 0 back from an image, and opens drives. Each gets the time to elect itself.
-func (d *duo) revert(image *vfsx.Mem, drives ...int) *duo {
+func (d *duo) revert(image *memfs.Mem, drives ...int) *duo {
 	d.t.Helper()
 	d.close()
 	if err := d.fs.RemoveTree(d.dir(0)); err != nil {
@@ -191,7 +191,7 @@ func TestLastOtherReplicaIsSetAside(t *testing.T) {
 			d := startDuo(t)
 			defer d.close()
 			if !links {
-				d.fs.Inject(vfsx.Fault{Ops: vfsx.OpLink, Err: syscall.EPERM})
+				d.fs.Inject(memfs.Fault{Ops: memfs.OpLink, Err: syscall.EPERM})
 			}
 			d.propose(1, "both")
 			third := cluster.Replica{ID: cluster.MakeReplicaID(1, 9), Drive: driveID(2), Voter: true}

@@ -14,8 +14,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // tap is a Transport that counts queries and drops selected messages.
@@ -68,7 +68,7 @@ func newTrioOver(t testing.TB, cfg Config, over func(i int, t *tap) Transport) *
 	o := &trio{t: t, over: over, n: &net{cut: map[[2]int]bool{}, hosts: make([]*Host, 3)}, g: testGroup(1, 0, 1, 2), cfg: cfg}
 	for i := range 3 {
 		o.taps[i] = &tap{end: end{o.n, i}}
-		o.start(i, vfsx.NewMem())
+		o.start(i, memfs.New())
 	}
 	for _, c := range o.cells {
 		if err := c.h.Birth(o.g, noBirth); err != nil {
@@ -85,7 +85,7 @@ func newTrioOver(t testing.TB, cfg Config, over func(i int, t *tap) Transport) *
 }
 
 // start starts process i on a file system.
-func (o *trio) start(i int, fs *vfsx.Mem) {
+func (o *trio) start(i int, fs *memfs.Mem) {
 	o.t.Helper()
 	cfg := o.cfg
 	cfg.Remote = o.taps[i]

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // slowAppends is a Transport on which a round trip with entries, including the follower's sync, takes a fixed time.
@@ -33,7 +33,7 @@ func TestCommandsPerRoundAreLimitedByMessageSize(t *testing.T) {
 		n := &net{cut: map[[2]int]bool{}}
 		var cells []*cell
 		for i := range 2 {
-			c := newCell(t, vfsx.NewMem(), 0, Config{Remote: slowAppends{end{n, i}, round}})
+			c := newCell(t, memfs.New(), 0, Config{Remote: slowAppends{end{n, i}, round}})
 			defer c.close()
 			if err := c.h.AddDrive(c.drive(i)); err != nil {
 				t.Fatal(err)

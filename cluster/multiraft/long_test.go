@@ -6,15 +6,15 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // The reader of a snapshot does not delay changes of the state, sees none of them, and is informed when the replica
 // stops.
 func TestReadSnapshot(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		defer c.close()
 		g := testGroup(1, 0, 1, 2)
 		c.birth(g)

@@ -20,8 +20,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 func replicaOn(g cluster.GroupID, drive int, n uint64) cluster.Replica {
@@ -47,7 +47,7 @@ func (c *cell) retry(fn func(ctx context.Context) error) {
 // Every voter is replaced by one on a new drive, under load. The rows on the old drives are deleted.
 func TestReplaceVoters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 6, fastConfig())
+		c := newCell(t, memfs.New(), 6, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.birth(testGroup(2, 0, 1, 2))
 		c.fill(2, 5000, 20)
@@ -95,7 +95,7 @@ func TestReplaceVoters(t *testing.T) {
 // A drive that returns empty gets a new replica. The old ID is never used again.
 func TestEmptyDriveGetsNewReplica(t *testing.T) {
 	t.Parallel()
-	c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+	c := newCell(t, memfs.New(), 3, fastConfig())
 	c.birth(testGroup(1, 0, 1, 2))
 	c.fill(1, 0, 300)
 	lead := c.waitLeader(1)
@@ -126,15 +126,15 @@ func TestEmptyDriveGetsNewReplica(t *testing.T) {
 // replaced by one with a new ID.
 func TestLostReplicas(t *testing.T) {
 	t.Parallel()
-	oldImage := func(store string) func(c *cell, before *vfsx.Mem, d int) {
-		return func(c *cell, before *vfsx.Mem, d int) {
+	oldImage := func(store string) func(c *cell, before *memfs.Mem, d int) {
+		return func(c *cell, before *memfs.Mem, d int) {
 			dir := c.dir(d) + "/" + store
 			_ = c.fs.RemoveAll(dir)
 			copyTree(c.t, before, c.fs, dir)
 		}
 	}
-	rot := func(match string, from int64) func(c *cell, _ *vfsx.Mem, d int) {
-		return func(c *cell, _ *vfsx.Mem, d int) {
+	rot := func(match string, from int64) func(c *cell, _ *memfs.Mem, d int) {
+		return func(c *cell, _ *memfs.Mem, d int) {
 			hit := false
 			for _, store := range []string{"raftlog", "state"} {
 				dir := c.dir(d) + "/" + store
@@ -163,8 +163,8 @@ func TestLostReplicas(t *testing.T) {
 			}
 		}
 	}
-	truncateTables := func(store string) func(c *cell, _ *vfsx.Mem, d int) {
-		return func(c *cell, _ *vfsx.Mem, d int) {
+	truncateTables := func(store string) func(c *cell, _ *memfs.Mem, d int) {
+		return func(c *cell, _ *memfs.Mem, d int) {
 			dir := c.dir(d) + "/" + store
 			names, err := c.fs.List(dir)
 			if err != nil {
@@ -181,15 +181,15 @@ func TestLostReplicas(t *testing.T) {
 			}
 		}
 	}
-	cases := map[string]func(c *cell, before *vfsx.Mem, d int){
+	cases := map[string]func(c *cell, before *memfs.Mem, d int){
 		"truncated log":   truncateTables("raftlog"),
 		"truncated state": truncateTables("state"),
-		"no log":          func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
-		"no state":        func(c *cell, _ *vfsx.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
+		"no log":          func(c *cell, _ *memfs.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/raftlog") },
+		"no state":        func(c *cell, _ *memfs.Mem, d int) { _ = c.fs.RemoveAll(c.dir(d) + "/state") },
 		"old log":         oldImage("raftlog"),
 		"old state":       oldImage("state"),
 		"rotten log":      rot("raftlog/0", 100),
-		"rotten state": func(c *cell, before *vfsx.Mem, d int) {
+		"rotten state": func(c *cell, before *memfs.Mem, d int) {
 			rot("state/MANIFEST", 20)(c, before, d)  // corrupt from its first record on; a crash can only leave one that ends early
 			rot("state/temporary", 20)(c, before, d) // its mirror
 		},
@@ -197,7 +197,7 @@ func TestLostReplicas(t *testing.T) {
 	for name, spoil := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+			c := newCell(t, memfs.New(), 3, fastConfig())
 			c.birth(testGroup(1, 0, 1, 2))
 			c.fill(1, 0, 50)
 			c.close()
@@ -248,7 +248,7 @@ func TestLostReplicas(t *testing.T) {
 	}
 }
 
-func copyTree(t testing.TB, from, to *vfsx.Mem, dir string) {
+func copyTree(t testing.TB, from, to *memfs.Mem, dir string) {
 	t.Helper()
 	if err := to.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -293,7 +293,7 @@ func TestCrashInInstall(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed(t), 3))
 	cfg := fastConfig()
 	cfg.StateMemTableBytes = 256 << 10 // part of the install is flushed before the rest is written
-	c := newCell(t, vfsx.NewMem(), 3, cfg)
+	c := newCell(t, memfs.New(), 3, cfg)
 	c.birth(testGroup(1, 0, 1, 2))
 	c.fill(1, 0, 50)
 	lead := c.waitLeader(1)
@@ -307,18 +307,18 @@ func TestCrashInInstall(t *testing.T) {
 
 	// Copies of the file system at random operations of the drive while the snapshot is received.
 	var mu sync.Mutex
-	var clones []*vfsx.Mem
+	var clones []*memfs.Mem
 	var on atomic.Bool
 	on.Store(true)
 	var spooled atomic.Bool
 	n := 0
-	c.fs.SetHook(func(op vfsx.Op, path string) error {
-		if on.Load() && op&vfsx.OpMutate != 0 && strings.Contains(path, c.dir(d)+"/") && !strings.Contains(path, "/raftlog/") {
+	c.fs.SetHook(func(op memfs.Op, path string) error {
+		if on.Load() && op&memfs.OpMutate != 0 && strings.Contains(path, c.dir(d)+"/") && !strings.Contains(path, "/raftlog/") {
 			one := 50 // one operation in this number is copied
-			if spooled.Load() && op != vfsx.OpWrite {
+			if spooled.Load() && op != memfs.OpWrite {
 				one = 2
 			}
-			if op == vfsx.OpSyncDir && strings.Contains(path, spoolDir) {
+			if op == memfs.OpSyncDir && strings.Contains(path, spoolDir) {
 				spooled.Store(true) // the stream is complete, and the rows are replaced from now on
 			}
 			mu.Lock()
@@ -380,7 +380,7 @@ func TestCrashInInstall(t *testing.T) {
 // A late or repeated snapshot is not installed over a newer state.
 func TestLateSnapshotIsIgnored(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 300)
 		c.waitEqual(1, 3)
@@ -459,7 +459,7 @@ func TestVoterAcknowledgesEarly(t *testing.T) {
 		var cells []*cell
 		for i := range 2 {
 			cfg := Config{Remote: lateAppends{end{n, i}, sink}}
-			c := newCell(t, vfsx.NewMem(), 0, cfg)
+			c := newCell(t, memfs.New(), 0, cfg)
 			defer c.close()
 			if err := c.h.AddDrive(c.drive(i)); err != nil {
 				t.Fatal(err)
@@ -545,7 +545,7 @@ func TestSlowCopy(t *testing.T) {
 				var sent atomic.Int64
 				var cells []*cell
 				for i := range 2 {
-					c := newCell(t, vfsx.NewMem(), 0, Config{Remote: slowCopy{end{n, i}, c.piece, c.install, &sent}})
+					c := newCell(t, memfs.New(), 0, Config{Remote: slowCopy{end{n, i}, c.piece, c.install, &sent}})
 					defer c.close()
 					if err := c.h.AddDrive(c.drive(i)); err != nil {
 						t.Fatal(err)
@@ -586,7 +586,7 @@ func TestSlowCopy(t *testing.T) {
 // A stream that is incomplete or was changed on the way is rejected.
 func TestBadStream(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newCell(t, memfs.New(), 1, fastConfig())
 		c.birth(testGroup(1, 0))
 		c.fill(1, 0, 300)
 		lead := c.waitLeader(1)
@@ -633,7 +633,7 @@ func TestReplicaElsewhere(t *testing.T) {
 		for i := range 2 {
 			cfg := fastConfig()
 			cfg.Remote = end{n, i}
-			c := newCell(t, vfsx.NewMem(), 0, cfg)
+			c := newCell(t, memfs.New(), 0, cfg)
 			if err := c.h.AddDrive(c.drive(i)); err != nil {
 				t.Fatal(err)
 			}
@@ -688,7 +688,7 @@ func TestReplicaElsewhere(t *testing.T) {
 // A peer that needs the same snapshot again gets it after a pause.
 func TestSnapshotAgain(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.fill(1, 0, 100)
 		lead := c.waitLeader(1)

@@ -16,8 +16,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -28,7 +28,7 @@ type duo struct {
 }
 
 // newDuo opens the existing drives, like a start.
-func newDuo(t *testing.T, fs *vfsx.Mem, drives ...int) *duo {
+func newDuo(t *testing.T, fs *memfs.Mem, drives ...int) *duo {
 	t.Helper()
 	d := &duo{cell: newCell(t, fs, 0, fastConfig())}
 	for _, i := range drives {
@@ -145,7 +145,7 @@ func (d *duo) wantWaiting() {
 
 func startDuo(t *testing.T) *duo {
 	t.Helper()
-	d := newDuo(t, vfsx.NewMem(), 0, 1)
+	d := newDuo(t, memfs.New(), 0, 1)
 	d.birth(testGroup(1, 0, 1))
 	d.h.ContinueAlone()
 	d.waitCurrent(0, 1)
@@ -262,11 +262,11 @@ func TestPairRecoveryCutAtEveryStep(t *testing.T) {
 		d.leave(1)
 		d = d.restart(1, 1)
 		var mu sync.Mutex
-		var cuts []*vfsx.Mem
-		d.fs.SetHook(func(op vfsx.Op, _ string) error {
+		var cuts []*memfs.Mem
+		d.fs.SetHook(func(op memfs.Op, _ string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if op&vfsx.OpMutate != 0 {
+			if op&memfs.OpMutate != 0 {
 				cuts = append(cuts, d.fs.KillClone())
 			}
 			return nil
@@ -400,14 +400,14 @@ func cutDuring(t *testing.T, act func(*duo), alone bool, at int) {
 		time.Sleep(time.Second)
 	}
 	var mu sync.Mutex
-	var left *vfsx.Mem
+	var left *memfs.Mem
 	var acked map[string]uint64
 	w := d.writers(1, "w", 3)
 	time.Sleep(5 * time.Millisecond)
-	d.fs.SetHook(func(op vfsx.Op, _ string) error {
+	d.fs.SetHook(func(op memfs.Op, _ string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if op&vfsx.OpMutate != 0 {
+		if op&memfs.OpMutate != 0 {
 			if at--; at == 0 {
 				acked = w.soFar()
 				left = d.fs.CrashClone(1)

@@ -15,8 +15,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 type registerOp struct {
@@ -145,7 +145,7 @@ func history(t *testing.T, hosts func() []*Host, d time.Duration, disturb func(s
 
 // Reads and writes while leaders move and drives fail and return.
 func TestLinearizable(t *testing.T) {
-	c := newCell(t, vfsx.NewMem(), 5, hastyConfig())
+	c := newCell(t, memfs.New(), 5, hastyConfig())
 	c.birth(testGroup(1, 0, 1, 2, 3, 4))
 	history(t, func() []*Host { return []*Host{c.h} }, time.Second, func(stop <-chan struct{}) {
 		rng := rand.New(rand.NewPCG(4, 4))
@@ -281,7 +281,7 @@ func TestLinearizableOverNetwork(t *testing.T) {
 		cfg := hastyConfig()
 		cfg.ReadLease = -1
 		cfg.Remote = end{n, i}
-		c := newCell(t, vfsx.NewMem(), 0, cfg)
+		c := newCell(t, memfs.New(), 0, cfg)
 		if err := c.h.AddDrive(c.drive(i)); err != nil {
 			t.Fatal(err)
 		}
@@ -337,7 +337,7 @@ func TestNewLeaderKnowsThePast(t *testing.T) {
 		cfg := fastConfig()
 		cfg.HeartbeatTimeout = time.Second
 		cfg.CommitTimeout = 10 * time.Second
-		c := newCell(t, vfsx.NewMem(), 3, cfg)
+		c := newCell(t, memfs.New(), 3, cfg)
 		c.birth(testGroup(1, 0, 1, 2))
 		ctx := testCtx(t, 20*time.Second)
 		for i := range 10 {
@@ -389,7 +389,7 @@ func TestDeposedLeaderServesNothing(t *testing.T) {
 			cfg.HeartbeatTimeout = time.Second
 			cfg.ReadLease = -1
 			cfg.Remote = end{n, i}
-			c := newCell(t, vfsx.NewMem(), 0, cfg)
+			c := newCell(t, memfs.New(), 0, cfg)
 			if err := c.h.AddDrive(c.drive(i)); err != nil {
 				t.Fatal(err)
 			}
@@ -457,7 +457,7 @@ func TestVoteHold(t *testing.T) {
 		cfg := fastConfig()
 		cfg.Remote = end{n, 0}
 		cfg.VoteHold, cfg.ReadLease = 300*time.Millisecond, 100*time.Millisecond
-		c := newCell(t, vfsx.NewMem(), 1, cfg)
+		c := newCell(t, memfs.New(), 1, cfg)
 		g := testGroup(1, 0)
 		g.Replicas = append(g.Replicas, cluster.Replica{ID: "elsewhere", Drive: driveID(9), Voter: true})
 		if err := c.h.Birth(g, noBirth); err != nil {

@@ -11,12 +11,12 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // lose kills process i and returns the data that remains on its disk.
-func (o *trio) lose(i int, seed uint64) *vfsx.Mem {
+func (o *trio) lose(i int, seed uint64) *memfs.Mem {
 	o.t.Helper()
 	old := o.cells[i]
 	o.n.mu.Lock()
@@ -49,7 +49,7 @@ func TestRecover(t *testing.T) {
 			t.Fatalf("with a majority: %v", err)
 		}
 		time.Sleep(time.Second) // the follower has all data
-		lost := map[int]*vfsx.Mem{}
+		lost := map[int]*memfs.Mem{}
 		for i := range 3 {
 			if i != left {
 				lost[i] = o.lose(i, 1)

@@ -8,8 +8,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -20,14 +20,14 @@ func TestRemovalThatIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	cfg := fastConfig()
 	cfg.StallTimeout = time.Minute
-	c := newCell(t, vfsx.NewMem(), 3, cfg)
+	c := newCell(t, memfs.New(), 3, cfg)
 	c.birth(testGroup(1, 0, 1, 2))
 	c.fill(1, 0, 100)
 	lead := c.driveOf(c.waitLeader(1))
 	slow, leaving := (lead+1)%3, (lead+2)%3
 	heal := make(chan struct{})
-	c.fs.SetHook(func(op vfsx.Op, name string) error {
-		if op&vfsx.OpSync != 0 && strings.HasPrefix(name, c.dir(slow)+"/") {
+	c.fs.SetHook(func(op memfs.Op, name string) error {
+		if op&memfs.OpSync != 0 && strings.HasPrefix(name, c.dir(slow)+"/") {
 			<-heal
 		}
 		return nil
@@ -121,7 +121,7 @@ func TestProofOfARemoval(t *testing.T) {
 			t.Errorf("%s: %+v, %v", c.what, out, err)
 		}
 	}
-	h := newCell(t, vfsx.NewMem(), 1, fastConfig())
+	h := newCell(t, memfs.New(), 1, fastConfig())
 	if err := h.h.DestroyReplica(Removal{}); !errs.Is(err, errs.InvalidArgument) {
 		t.Error("without proof:", err)
 	}

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Pebble reads the tables of the log in the background, so the drive can fail before its state is open.
 func TestDriveThatFailsWhileOpeningKeepsNoLock(t *testing.T) {
 	t.Parallel()
-	c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+	c := newCell(t, memfs.New(), 1, fastConfig())
 	defer c.close()
 	d := c.drive(0)
 	<-c.h.DropDrive(d.ID)
@@ -21,9 +21,9 @@ func TestDriveThatFailsWhileOpeningKeepsNoLock(t *testing.T) {
 	logOpen, failed := make(chan struct{}), make(chan struct{})
 	reportLogOpen := sync.OnceFunc(func() { close(logOpen) })
 	d.Fail = func(error) { close(failed) }
-	c.fs.SetHook(func(op vfsx.Op, path string) error {
+	c.fs.SetHook(func(op memfs.Op, path string) error {
 		switch {
-		case op == vfsx.OpRead && strings.Contains(path, "/raftlog/") && strings.HasSuffix(path, ".sst"):
+		case op == memfs.OpRead && strings.Contains(path, "/raftlog/") && strings.HasSuffix(path, ".sst"):
 			<-logOpen
 			return syscall.EIO
 		case strings.HasSuffix(path, "/state"):
@@ -43,7 +43,7 @@ func TestDriveThatFailsWhileOpeningKeepsNoLock(t *testing.T) {
 
 func TestDriveThatIsDroppedWhileFailingKeepsNoLock(t *testing.T) {
 	t.Parallel()
-	c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+	c := newCell(t, memfs.New(), 1, fastConfig())
 	defer c.close()
 	for range 10 { // closing notices the failure only by chance
 		d := c.drive(0)

@@ -9,8 +9,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // A new leader can be stopped while its barrier is committed but not applied yet. If raft is shut down at that moment,
@@ -18,7 +18,7 @@ import (
 func TestStoppedBeforeItsBarrierIsApplied(t *testing.T) {
 	for _, destroy := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
-			c := newCell(t, vfsx.NewMem(), 1, Config{AppendEntriesMax: 1})
+			c := newCell(t, memfs.New(), 1, Config{AppendEntriesMax: 1})
 			g := testGroup(1, 0)
 			c.birth(g)
 			for i := range 30 {
@@ -74,7 +74,7 @@ func TestDestroyIsNotForEver(t *testing.T) {
 				return nil
 			}}
 		}}
-		c := newCell(t, vfsx.NewMem(), 1, cfg)
+		c := newCell(t, memfs.New(), 1, cfg)
 		g := testGroup(1, 0)
 		c.birth(g)
 		c.propose(1, "first")
@@ -97,7 +97,7 @@ func TestDestroyIsNotForEver(t *testing.T) {
 // raft leaves a goroutine that reads the log. Late reads cause no harm.
 func TestLogAfterClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newCell(t, memfs.New(), 1, fastConfig())
 		c.birth(testGroup(1, 0))
 		c.fill(1, 0, 3*64)
 		r := c.waitLeader(1)
@@ -116,7 +116,7 @@ func TestLogAfterClose(t *testing.T) {
 // The sender's goroutine receives a snapshot, and may find that the drive has been closed in the meantime.
 func TestSnapshotAfterClose(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 1, fastConfig())
+		c := newCell(t, memfs.New(), 1, fastConfig())
 		c.birth(testGroup(1, 0))
 		r := c.waitLeader(1)
 		h := streamHeader{Group: 1, Point: point{Index: 1 << 20, Term: 1}}

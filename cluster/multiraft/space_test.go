@@ -11,8 +11,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // growingTape is a tape that reports growth depending on the first letter of a command.
@@ -35,7 +35,7 @@ type spaces [3]atomic.Int64
 
 func (s *spaces) cell(t *testing.T, cfg Config) *cell {
 	cfg.NewStateMachine = func(g cluster.GroupID) StateMachine { return growingTape{&tape{g: g}} }
-	c := newCell(t, vfsx.NewMem(), 0, cfg)
+	c := newCell(t, memfs.New(), 0, cfg)
 	for i := range s {
 		s[i].Store(5000)
 		d := c.drive(i)

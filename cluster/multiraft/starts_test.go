@@ -11,8 +11,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // told returns the reports that the owner of drive i has received about it.
@@ -24,7 +24,7 @@ func (c *cell) told(i int) []error {
 }
 
 // putBack replaces drive i by an image of it.
-func (c *cell) putBack(i int, image *vfsx.Mem) {
+func (c *cell) putBack(i int, image *memfs.Mem) {
 	c.t.Helper()
 	if err := c.fs.RemoveAll(c.dir(i)); err != nil {
 		c.t.Fatal(err)
@@ -47,7 +47,7 @@ func (c *cell) stateOn(drive int, g cluster.GroupID) (s ReplicaStatus) {
 // it has lost votes and entries on which the others depend.
 func TestOldImageIsRefused(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCell(t, vfsx.NewMem(), 3, fastConfig())
+		c := newCell(t, memfs.New(), 3, fastConfig())
 		c.birth(testGroup(1, 0, 1, 2))
 		c.propose(1, "first")
 		c.close()

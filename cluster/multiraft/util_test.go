@@ -22,7 +22,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // tape is a state machine that records every command in order: row n of a group is its n-th command. The result is n.
@@ -111,7 +111,7 @@ func readTape(r pebble.Reader, g cluster.GroupID) ([]string, error) {
 // cell is a host with some drives, all on one in-memory file system.
 type cell struct {
 	t      testing.TB
-	fs     *vfsx.Mem
+	fs     *memfs.Mem
 	h      *Host
 	cfg    Config
 	drives int
@@ -168,7 +168,7 @@ func hastyConfig() Config {
 	return c
 }
 
-func newCell(t testing.TB, fs *vfsx.Mem, drives int, cfg Config) *cell {
+func newCell(t testing.TB, fs *memfs.Mem, drives int, cfg Config) *cell {
 	t.Helper()
 	c := &cell{t: t, fs: fs, cfg: cfg, drives: drives, failed: map[storage.DriveID]error{}, back: map[storage.DriveID][]error{}}
 	c.start()

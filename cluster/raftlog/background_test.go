@@ -11,7 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -37,8 +37,8 @@ func flushDeletion(e *Engine, from, to string) error {
 }
 
 // needingCompaction returns a file system with a state store that is due for a compaction.
-func needingCompaction(t *testing.T) *vfsx.Mem {
-	fs, busy := vfsx.NewMem(), NewCompactions(1)
+func needingCompaction(t *testing.T) *memfs.Mem {
+	fs, busy := memfs.New(), NewCompactions(1)
 	busy.mu.running = 1
 	e := mustOpenEngine(t, EngineOptions{FS: fs, Dir: "store", DisableWAL: true, Compactions: busy})
 	for range 10 {
@@ -60,20 +60,20 @@ func TestFailedOpenLeavesNoBackgroundWork(t *testing.T) {
 	cache, files := pebble.NewCache(8<<20), pebble.NewFileCache(1, 100)
 	defer cache.Unref()
 	defer files.Unref()
-	crashed := vfsx.NewMem()
+	crashed := memfs.New()
 	e := mustOpenEngine(t, EngineOptions{FS: crashed, Dir: "store"})
 	defer e.Close()
 	if err := e.DB().DeleteRange([]byte("a"), []byte("b"), pebble.Sync); err != nil {
 		t.Fatal(err)
 	}
 	for name, c := range map[string]struct {
-		fs   *vfsx.Mem
-		open func(*vfsx.Mem) (io.Closer, error)
+		fs   *memfs.Mem
+		open func(*memfs.Mem) (io.Closer, error)
 	}{
-		"statistics": {crashed, func(fs *vfsx.Mem) (io.Closer, error) {
+		"statistics": {crashed, func(fs *memfs.Mem) (io.Closer, error) {
 			return Open(Options{FS: fs, Dir: "store", Cache: cache, FileCache: files})
 		}},
-		"compaction": {needingCompaction(t), func(fs *vfsx.Mem) (io.Closer, error) {
+		"compaction": {needingCompaction(t), func(fs *memfs.Mem) (io.Closer, error) {
 			return OpenEngine(EngineOptions{FS: fs, Dir: "store", DisableWAL: true, Cache: cache, FileCache: files})
 		}},
 	} {
@@ -81,11 +81,11 @@ func TestFailedOpenLeavesNoBackgroundWork(t *testing.T) {
 			fs := c.fs.KillClone()
 			var tablesOpened atomic.Int64
 			var cured atomic.Bool
-			fs.SetHook(func(op vfsx.Op, path string) error {
-				if op == vfsx.OpOpen && isTable(path) {
+			fs.SetHook(func(op memfs.Op, path string) error {
+				if op == memfs.OpOpen && isTable(path) {
 					tablesOpened.Add(1)
 				}
-				if op == vfsx.OpRename && strings.Contains(path, "OPTIONS-") && !cured.Load() {
+				if op == memfs.OpRename && strings.Contains(path, "OPTIONS-") && !cured.Load() {
 					return syscall.EIO // one of the last steps of Open
 				}
 				return nil
@@ -109,8 +109,8 @@ func TestFailedOpenLeavesNoBackgroundWork(t *testing.T) {
 }
 
 func TestOnlyALogThatWasNotClosedNeedsAReplay(t *testing.T) {
-	fs := vfsx.NewMem()
-	want := func(when string, fs *vfsx.Mem, replay bool) {
+	fs := memfs.New()
+	want := func(when string, fs *memfs.Mem, replay bool) {
 		t.Helper()
 		if got, err := needsFlushWAL(fs, "store"); got != replay || err != nil {
 			t.Errorf("%s, needsFlushWAL returns %t, %v, want %t", when, got, err, replay)
@@ -138,14 +138,14 @@ func TestOnlyALogThatWasNotClosedNeedsAReplay(t *testing.T) {
 // A failed engine is never closed, so Pebble continues with its statistics. If it reads the table of a new store under
 // the name of its own, it panics about the bounds of a range deletion.
 func TestFailedEngineDoesNotReadTheTablesOfItsSuccessor(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	options := EngineOptions{FS: fs, Dir: "store", DisableWAL: true}
 	old := mustOpenEngine(t, options)
 	reached, replaced := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	var table string
-	fs.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpOpen && isTable(path) {
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpOpen && isTable(path) {
 			once.Do(func() { table = path; fs.SetHook(nil); close(reached); <-replaced })
 		}
 		return nil
@@ -179,7 +179,7 @@ func TestFailedCompactionDoesNotPauseUnderTheMutex(t *testing.T) {
 	busy.mu.running = 1
 	e := mustOpenEngine(t, EngineOptions{FS: fs, Dir: "store", DisableWAL: true, Compactions: busy})
 	wait.Until(t, time.Minute, "the statistics are loaded", func() bool { return e.DB().Metrics().Table.InitialStatsCollectionComplete })
-	fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: ".sst", Err: syscall.EIO})
+	fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: ".sst", Err: syscall.EIO})
 	busy.mu.Lock()
 	busy.mu.running = 0
 	busy.grantLocked()

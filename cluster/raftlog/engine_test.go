@@ -7,13 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 func TestOnlyAShortenedTableCountsAsCorrupt(t *testing.T) {
 	for size, want := range map[int]errs.Kind{100: errs.Corrupt, 100_000: errs.DriveFailed} {
-		o := EngineOptions{FS: vfsx.NewMem(), Dir: "/state", DisableWAL: true}
+		o := EngineOptions{FS: memfs.New(), Dir: "/state", DisableWAL: true}
 		e, err := OpenEngine(o)
 		testkit.Must(t, err)
 		testkit.Must(t, e.DB().Set([]byte("key"), nil, pebble.NoSync))

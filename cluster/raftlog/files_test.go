@@ -16,6 +16,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -30,7 +31,7 @@ func checkFiles(e *Engine) error {
 func TestCheckFileFindsDamageOfEachKindOfFile(t *testing.T) {
 	for _, kind := range []string{".sst", ".log", "MANIFEST-", ".dbtmp"} {
 		t.Run(kind, func(t *testing.T) {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
 			testkit.Must(t, err)
 			defer e.Close()
@@ -74,7 +75,7 @@ func TestCheckFileAcceptsFilesThatAreBeingWritten(t *testing.T) {
 }
 
 func TestLogContinuesAfterTheLossOfItsWAL(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	defer closeStore(t, s)
 	v := view(t, s, "a")
@@ -90,13 +91,13 @@ func TestLogContinuesAfterTheLossOfItsWAL(t *testing.T) {
 }
 
 func TestUnreadableFileIsDamageAndStopsNothing(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	defer closeStore(t, s)
 	v := view(t, s, "a")
 	store(t, v, 1, 5, 1)
-	fs.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpRead && strings.Contains(path, "MANIFEST") {
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpRead && strings.Contains(path, "MANIFEST") {
 			return syscall.EIO
 		}
 		return nil
@@ -112,7 +113,7 @@ func TestUnreadableFileIsDamageAndStopsNothing(t *testing.T) {
 func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 	for _, remove := range []bool{false, true} {
 		for i, more := 0, true; more; i++ {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			s := open(t, fs, Options{})
 			v, dir := view(t, s, "a"), s.e.dir
 			for index := uint64(1); index <= 10; index++ {
@@ -162,7 +163,7 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 
 func TestDamagedManifestWithoutMirrorNeverShortensTheLog(t *testing.T) {
 	const entries = 8
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	v, dir := view(t, s, "a"), s.e.dir
 	for index := range uint64(entries) {
@@ -198,7 +199,7 @@ func TestIntactOrTornManifestIsAccepted(t *testing.T) {
 			testkit.Must(t, err)
 		}
 		testkit.Must(t, w.Close())
-		b, fs := text.Bytes(), vfsx.NewMem()
+		b, fs := text.Bytes(), memfs.New()
 		for range 2 {
 			testkit.Must(t, vfsx.ReplaceFile(fs, "/MANIFEST-1", b))
 			testkit.Must(t, checkManifest(fs, "/MANIFEST-1"))

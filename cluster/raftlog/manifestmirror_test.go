@@ -14,6 +14,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 func currentManifest(t *testing.T, fs vfs.FS, dir string) (manifest, mirror string) {
@@ -28,7 +29,7 @@ func currentManifest(t *testing.T, fs vfs.FS, dir string) (manifest, mirror stri
 func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 	const keys = 4
 	for _, disableWAL := range []bool{false, true} {
-		intact := vfsx.NewMem()
+		intact := memfs.New()
 		o := EngineOptions{FS: intact, Dir: "store", DisableWAL: disableWAL}
 		e, err := OpenEngine(o)
 		testkit.Must(t, err)
@@ -36,7 +37,7 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 			testkit.Must(t, errors.Join(e.DB().Set([]byte{key}, nil, pebble.NoSync), e.DB().Flush()))
 		}
 		testkit.Must(t, e.Close())
-		check := func(what string, damage func(*vfsx.Mem) error) {
+		check := func(what string, damage func(*memfs.Mem) error) {
 			fs := intact.KillClone()
 			testkit.Must(t, damage(fs))
 			checkKeys := func(db *pebble.DB) {
@@ -63,11 +64,11 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 			checkKeys(e.DB())
 		}
 		manifest, mirror := currentManifest(t, intact, o.Dir)
-		check("a damaged manifest and a torn mirror", func(fs *vfsx.Mem) error {
+		check("a damaged manifest and a torn mirror", func(fs *memfs.Mem) error {
 			b, err := readFile(fs, mirror)
 			return errors.Join(err, vfsx.ReplaceFile(fs, mirror, b[:len(b)-3]), fs.XorByte(manifest, int64(len(b)/2), 1))
 		})
-		check("the mirror of another store", func(fs *vfsx.Mem) error {
+		check("the mirror of another store", func(fs *memfs.Mem) error {
 			other, err := OpenEngine(EngineOptions{FS: fs, Dir: "other"})
 			testkit.Must(t, err)
 			return errors.Join(other.DB().Set([]byte("other"), nil, nil), other.Close(), fs.Rename("other/"+fs.PathBase(mirror), mirror))
@@ -75,10 +76,10 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 		for _, path := range []string{manifest, mirror} {
 			b, err := readFile(intact, path)
 			testkit.Must(t, err)
-			check("no "+path, func(fs *vfsx.Mem) error { return fs.Remove(path) })
+			check("no "+path, func(fs *memfs.Mem) error { return fs.Remove(path) })
 			for at := 0; at < len(b); at += 11 {
-				check(fmt.Sprintf("%s changed at %d", path, at), func(fs *vfsx.Mem) error { return fs.XorByte(path, int64(at), 1) })
-				check(fmt.Sprintf("%s cut at %d", path, at), func(fs *vfsx.Mem) error { return vfsx.ReplaceFile(fs, path, b[:at]) })
+				check(fmt.Sprintf("%s changed at %d", path, at), func(fs *memfs.Mem) error { return fs.XorByte(path, int64(at), 1) })
+				check(fmt.Sprintf("%s cut at %d", path, at), func(fs *memfs.Mem) error { return vfsx.ReplaceFile(fs, path, b[:at]) })
 			}
 		}
 	}
@@ -86,7 +87,7 @@ func TestStoreSurvivesDamageOfItsManifestOrMirror(t *testing.T) {
 
 func TestDamagedCopyOfManifestWaitsForTheUnreadableOne(t *testing.T) {
 	for damaged := range 2 {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		o := EngineOptions{FS: fs, Dir: "store", DisableWAL: true}
 		e, err := OpenEngine(o)
 		testkit.Must(t, err)
@@ -94,7 +95,7 @@ func TestDamagedCopyOfManifestWaitsForTheUnreadableOne(t *testing.T) {
 		var paths [2]string
 		paths[0], paths[1] = currentManifest(t, fs, o.Dir)
 		testkit.Must(t, fs.XorByte(paths[damaged], 60, 1))
-		fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: paths[1-damaged], Err: syscall.EIO})
+		fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: paths[1-damaged], Err: syscall.EIO})
 		if _, err := OpenEngine(o); !errs.Is(err, errs.DriveFailed) {
 			t.Errorf("with damage in %s, got %v, want DriveFailed", paths[damaged], err)
 		}
@@ -102,7 +103,7 @@ func TestDamagedCopyOfManifestWaitsForTheUnreadableOne(t *testing.T) {
 }
 
 func TestIdleLogHasAMirrorAfterEachStart(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	testkit.Must(t, errors.Join(vfsx.MakeDir(fs, "log"), vfsx.ReplaceFile(fs, "log/temporary.000001.dbtmp", nil))) // from an interrupted first start
 	for start := range 3 {
 		s := open(t, fs, Options{})
@@ -116,7 +117,7 @@ func TestIdleLogHasAMirrorAfterEachStart(t *testing.T) {
 
 // Earlier releases know nothing about mirrors. One that stayed could reveal names after they encrypt the metadata.
 func TestPlainPebbleRemovesTheMirror(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	closeStore(t, s)
 	_, mirror := currentManifest(t, fs, s.e.dir)

@@ -11,20 +11,20 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // TestPowerCutsAtStart simulates a power failure at every operation of an engine's start, which changes to a new
 // manifest and a new log. At the next start, all data that was synced before must exist.
 func TestPowerCutsAtStart(t *testing.T) {
-	open := func(fs *vfsx.Mem) (*Engine, error) { return OpenEngine(EngineOptions{FS: fs, Dir: "log"}) }
-	fs := vfsx.NewMem()
+	open := func(fs *memfs.Mem) (*Engine, error) { return OpenEngine(EngineOptions{FS: fs, Dir: "log"}) }
+	fs := memfs.New()
 	for start := range byte(3) {
 		var mu sync.Mutex // Pebble removes old files in a separate goroutine, also after the start
-		var cuts []*vfsx.Mem
+		var cuts []*memfs.Mem
 		if start > 0 {
 			seed := uint64(start) << 32
-			fs.SetHook(func(vfsx.Op, string) error {
+			fs.SetHook(func(memfs.Op, string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				for range 8 {
@@ -70,7 +70,7 @@ func TestPowerCutsAtStart(t *testing.T) {
 
 // noPreallocation is a file system whose new files reject fallocate, as old ZFS and NFS do.
 type noPreallocation struct {
-	*vfsx.Mem
+	*memfs.Mem
 	calls *atomic.Int64
 }
 
@@ -93,7 +93,7 @@ func (f noPreallocationFile) Preallocate(int64, int64) error {
 }
 
 func TestEngineWorksWithoutPreallocation(t *testing.T) {
-	fs := noPreallocation{vfsx.NewMem(), new(atomic.Int64)}
+	fs := noPreallocation{memfs.New(), new(atomic.Int64)}
 	e, err := OpenEngine(EngineOptions{FS: fs, Dir: "log"})
 	if err != nil {
 		t.Fatal(err)
@@ -114,9 +114,9 @@ func TestEngineWorksWithoutPreallocation(t *testing.T) {
 // The caller may replace a store that does not open. A second report would make it give up the replacement.
 func TestFailedOpenIsReportedOnlyByItsError(t *testing.T) {
 	t.Parallel()
-	fs := vfsx.NewMem()
-	fs.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpSync && strings.Contains(path, "MANIFEST") {
+	fs := memfs.New()
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpSync && strings.Contains(path, "MANIFEST") {
 			return syscall.EIO // fatal for Pebble
 		}
 		return nil

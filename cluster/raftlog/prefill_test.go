@@ -16,15 +16,16 @@ import (
 	"cairn/cluster/seal"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
 
 // plainAndEncrypted runs a test on both kinds of drive.
-func plainAndEncrypted(t *testing.T, test func(t *testing.T, over func(*vfsx.Mem) vfs.FS)) {
-	t.Run("plain", func(t *testing.T) { test(t, func(fs *vfsx.Mem) vfs.FS { return fs }) })
+func plainAndEncrypted(t *testing.T, test func(t *testing.T, over func(*memfs.Mem) vfs.FS)) {
+	t.Run("plain", func(t *testing.T) { test(t, func(fs *memfs.Mem) vfs.FS { return fs }) })
 	t.Run("encrypted", func(t *testing.T) {
-		test(t, func(fs *vfsx.Mem) vfs.FS {
+		test(t, func(fs *memfs.Mem) vfs.FS {
 			e, err := vfsx.NewEncrypted(fs, vfsx.EncryptedConfig{
 				Dirs: []vfsx.EncryptedDir{{Path: "log", Files: []string{""}}}, Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 			})
@@ -36,7 +37,7 @@ func plainAndEncrypted(t *testing.T, test func(t *testing.T, over func(*vfsx.Mem
 	})
 }
 
-func newestWALBytes(t *testing.T, fs *vfsx.Mem) int64 {
+func newestWALBytes(t *testing.T, fs *memfs.Mem) int64 {
 	t.Helper()
 	names, err := fs.List("log")
 	if err != nil {
@@ -58,12 +59,12 @@ func storeData(t *testing.T, v *View, index uint64, data []byte) {
 
 func TestPrefilledWALRarelyGrows(t *testing.T) {
 	const commits = 1500 // of 1 KiB, in several WALs
-	plainAndEncrypted(t, func(t *testing.T, over func(*vfsx.Mem) vfs.FS) {
+	plainAndEncrypted(t, func(t *testing.T, over func(*memfs.Mem) vfs.FS) {
 		for _, c := range []struct {
 			rotating, filled bool
 			free             int64
 		}{{true, true, 2 << 30}, {false, false, 2 << 30}, {true, false, 1<<30 + prefillBytes}} {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			s := open(t, over(fs), Options{Rotating: c.rotating, Space: func() (int64, int64, error) { return c.free, 1 << 30, nil }})
 			v, sizes := view(t, s, "a"), []int64{}
 			for i := range uint64(commits) {
@@ -80,12 +81,12 @@ func TestPrefilledWALRarelyGrows(t *testing.T) {
 
 // A lack of space or memory for the filler does not fail the store. An error of the drive does.
 func TestPrefillErrorsFailTheStoreOnlyForDriveFaults(t *testing.T) {
-	plainAndEncrypted(t, func(t *testing.T, over func(*vfsx.Mem) vfs.FS) {
+	plainAndEncrypted(t, func(t *testing.T, over func(*memfs.Mem) vfs.FS) {
 		for _, cause := range []error{syscall.ENOSPC, syscall.ENOMEM, vfsx.ErrUnsupported, syscall.EIO} {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			s := open(t, over(fs), Options{Rotating: true})
 			v := view(t, s, "a")
-			fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: ".log", After: 2, Times: 1, Err: cause})
+			fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: ".log", After: 2, Times: 1, Err: cause})
 			if cause == syscall.EIO {
 				if err := v.StoreLog(entry(1, 1)); !errs.Is(err, errs.DriveFailed) {
 					t.Errorf("got %v, want a failed drive", err)
@@ -111,13 +112,13 @@ func TestPrefillErrorsFailTheStoreOnlyForDriveFaults(t *testing.T) {
 func TestPowerCutsWithPrefillLoseNoCommit(t *testing.T) {
 	tier.Integration(t)
 	type cut struct {
-		fs           *vfsx.Mem
+		fs           *memfs.Mem
 		acknowledged uint64
 	}
 	data := func(index uint64) []byte { return bytes.Repeat([]byte{byte(index)}, int(index*7919%40000)) }
-	plainAndEncrypted(t, func(t *testing.T, over func(*vfsx.Mem) vfs.FS) {
+	plainAndEncrypted(t, func(t *testing.T, over func(*memfs.Mem) vfs.FS) {
 		rng := rand.New(rand.NewPCG(seed.Of(t), 2))
-		from := cut{fs: vfsx.NewMem()}
+		from := cut{fs: memfs.New()}
 		closeStore(t, open(t, over(from.fs), Options{}))
 		for _, commits := range []uint64{1, 1, 20, 1} {
 			var (
@@ -127,11 +128,11 @@ func TestPowerCutsWithPrefillLoseNoCommit(t *testing.T) {
 			)
 			fs := from.fs
 			acknowledged.Store(from.acknowledged)
-			fs.SetHook(func(op vfsx.Op, _ string) error {
+			fs.SetHook(func(op memfs.Op, _ string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				// A cut before a sync covers the writes since the previous one, because it keeps any subset of them.
-				if op&vfsx.OpMutate != 0 && (op != vfsx.OpWrite || rng.IntN(32) == 0) {
+				if op&memfs.OpMutate != 0 && (op != memfs.OpWrite || rng.IntN(32) == 0) {
 					n := acknowledged.Load()
 					cuts = append(cuts, cut{fs.CrashClone(rng.Uint64()), n})
 				}

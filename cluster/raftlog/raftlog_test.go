@@ -20,6 +20,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
@@ -66,7 +67,7 @@ func closeStore(t testing.TB, s *Store) {
 
 // raft compares and prints exactly these values.
 func TestErrorsThatRaftExpects(t *testing.T) {
-	s := open(t, vfsx.NewMem(), Options{})
+	s := open(t, memfs.New(), Options{})
 	defer closeStore(t, s)
 	v := view(t, s, "a")
 	var l raft.Log
@@ -179,12 +180,12 @@ func (m *model) check(t *testing.T, v *View) {
 // Random operations on several views and on a model, with restarts and power failures in between. All acknowledged data
 // must exist.
 func TestAgainstModel(t *testing.T) {
-	againstModel(t, func(fs *vfsx.Mem, _ *rand.Rand) vfs.FS { return fs })
+	againstModel(t, func(fs *memfs.Mem, _ *rand.Rand) vfs.FS { return fs })
 }
 
 // The same on a file system on which encryption is switched on and off, so that there are files of both kinds.
 func TestAgainstModelEncrypted(t *testing.T) {
-	againstModel(t, func(fs *vfsx.Mem, rng *rand.Rand) vfs.FS {
+	againstModel(t, func(fs *memfs.Mem, rng *rand.Rand) vfs.FS {
 		e, err := vfsx.NewEncrypted(fs, vfsx.EncryptedConfig{
 			Dirs: []vfsx.EncryptedDir{{Path: "log", DirPrefixes: []string{""}, Files: []string{""}}}, Write: rng.IntN(4) > 0, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 		})
@@ -195,9 +196,9 @@ func TestAgainstModelEncrypted(t *testing.T) {
 	})
 }
 
-func againstModel(t *testing.T, over func(*vfsx.Mem, *rand.Rand) vfs.FS) {
+func againstModel(t *testing.T, over func(*memfs.Mem, *rand.Rand) vfs.FS) {
 	rng := rand.New(rand.NewPCG(seed.Of(t), 1))
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, over(fs, rng), Options{MemTableBytes: 128 << 10, Rotating: rng.IntN(2) == 0})
 	ids := []string{"g1-a", "g1-aa", "g2-\xff"}
 	views, models := map[string]*View{}, map[string]*model{}
@@ -292,11 +293,11 @@ func againstModel(t *testing.T, over func(*vfsx.Mem, *rand.Rand) vfs.FS) {
 // Groups that append at the same time share fsyncs.
 func TestSharedSync(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		s := open(t, fs, Options{})
 		var syncs atomic.Int64
-		fs.SetHook(func(op vfsx.Op, path string) error {
-			if op == vfsx.OpSync {
+		fs.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpSync {
 				syncs.Add(1)
 				time.Sleep(2 * time.Millisecond)
 			}
@@ -326,17 +327,17 @@ func TestSharedSync(t *testing.T) {
 // For every kind of drive failure: an append returns an error, calls on whose failure raft would panic block until the
 // replica is cut, and nothing more is written to the drive.
 func TestFailure(t *testing.T) {
-	cases := map[string]func(fs *vfsx.Mem, check *atomic.Bool){
-		"sync":  func(fs *vfsx.Mem, _ *atomic.Bool) { fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Err: syscall.EIO}) },
-		"write": func(fs *vfsx.Mem, _ *atomic.Bool) { fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Err: syscall.ENOSPC}) },
-		"check": func(_ *vfsx.Mem, check *atomic.Bool) { check.Store(true) },
-		"rotate": func(fs *vfsx.Mem, _ *atomic.Bool) {
-			fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate | vfsx.OpRename, Err: syscall.EIO})
+	cases := map[string]func(fs *memfs.Mem, check *atomic.Bool){
+		"sync":  func(fs *memfs.Mem, _ *atomic.Bool) { fs.Inject(memfs.Fault{Ops: memfs.OpSync, Err: syscall.EIO}) },
+		"write": func(fs *memfs.Mem, _ *atomic.Bool) { fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Err: syscall.ENOSPC}) },
+		"check": func(_ *memfs.Mem, check *atomic.Bool) { check.Store(true) },
+		"rotate": func(fs *memfs.Mem, _ *atomic.Bool) {
+			fs.Inject(memfs.Fault{Ops: memfs.OpCreate | memfs.OpRename, Err: syscall.EIO})
 		},
 	}
 	for name, fail := range cases {
 		t.Run(name, func(t *testing.T) {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			var gone atomic.Bool
 			failed := make(chan error, 2)
 			s := open(t, fs, Options{
@@ -392,8 +393,8 @@ func TestFailure(t *testing.T) {
 			<-done
 			<-done
 			writes := atomic.Int64{}
-			fs.SetHook(func(op vfsx.Op, _ string) error {
-				if op&vfsx.OpMutate != 0 {
+			fs.SetHook(func(op memfs.Op, _ string) error {
+				if op&memfs.OpMutate != 0 {
 					writes.Add(1)
 				}
 				return nil
@@ -435,19 +436,19 @@ func TestFailure(t *testing.T) {
 func TestShortage(t *testing.T) {
 	const hits = 6
 	for name, c := range map[string]struct {
-		ops vfsx.Op
+		ops memfs.Op
 		err error
 	}{
-		"descriptors": {vfsx.OpCreate | vfsx.OpOpen | vfsx.OpRename, syscall.EMFILE},
-		"memory":      {vfsx.OpWrite, syscall.ENOMEM},
+		"descriptors": {memfs.OpCreate | memfs.OpOpen | memfs.OpRename, syscall.EMFILE},
+		"memory":      {memfs.OpWrite, syscall.ENOMEM},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			s := open(t, fs, Options{MemTableBytes: 64 << 10})
 			v := view(t, s, "a")
 			store(t, v, 1, 10, 1)
 			var met atomic.Int32
-			fs.SetHook(func(op vfsx.Op, _ string) error {
+			fs.SetHook(func(op memfs.Op, _ string) error {
 				if op&c.ops != 0 && met.Add(1) <= hits {
 					return c.err
 				}
@@ -475,7 +476,7 @@ func TestShortage(t *testing.T) {
 
 // A failed store releases its lock.
 func TestReopenAfterFailure(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	v := view(t, s, "a")
 	store(t, v, 1, 5, 1)
@@ -496,7 +497,7 @@ func TestRotIsNotShort(t *testing.T) {
 }
 
 func rotIsNotShort(t *testing.T, o Options) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, o)
 	v := view(t, s, "a")
 	const records = 300 // several blocks
@@ -526,7 +527,7 @@ func rotIsNotShort(t *testing.T, o Options) {
 	if size < 2*walBlock {
 		t.Fatalf("the WAL has %d bytes", size)
 	}
-	lastIndex := func(fs *vfsx.Mem) (uint64, error) {
+	lastIndex := func(fs *memfs.Mem) (uint64, error) {
 		s, err := Open(Options{FS: fs, Dir: "log"})
 		if err != nil {
 			return 0, err
@@ -558,7 +559,7 @@ func rotIsNotShort(t *testing.T, o Options) {
 
 // A gap in a log is detected.
 func TestHole(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	s := open(t, fs, Options{})
 	v := view(t, s, "a")
 	store(t, v, 1, 50, 1)
@@ -589,7 +590,7 @@ func TestHole(t *testing.T) {
 func TestCompactions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		comps := NewCompactions(1)
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		var engines []*Engine
 		for i := range 3 {
 			e, err := OpenEngine(EngineOptions{FS: fs, Dir: fmt.Sprint("e", i), DisableWAL: true, MemTableBytes: 64 << 10, Compactions: comps})
@@ -634,7 +635,7 @@ func TestCompactions(t *testing.T) {
 // No table, whether flushed or compacted, has keys on both sides of a bound. Therefore rows after the bound that only
 // grow at their end are not rewritten together with those before it.
 func TestTableBounds(t *testing.T) {
-	e, err := OpenEngine(EngineOptions{FS: vfsx.NewMem(), Dir: "e", DisableWAL: true, TableBounds: [][]byte{{'g'}, {'p'}}})
+	e, err := OpenEngine(EngineOptions{FS: memfs.New(), Dir: "e", DisableWAL: true, TableBounds: [][]byte{{'g'}, {'p'}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -685,7 +686,7 @@ func TestTableBounds(t *testing.T) {
 
 // Pebble's Fatalf stops the engine, not the process, and never returns.
 func TestFatalf(t *testing.T) {
-	e, err := OpenEngine(EngineOptions{FS: vfsx.NewMem(), Dir: "e"})
+	e, err := OpenEngine(EngineOptions{FS: memfs.New(), Dir: "e"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -706,7 +707,7 @@ func TestFatalf(t *testing.T) {
 }
 
 func BenchmarkStoreLogs(b *testing.B) {
-	s := open(b, vfsx.NewMem(), Options{MemTableBytes: 8 << 20})
+	s := open(b, memfs.New(), Options{MemTableBytes: 8 << 20})
 	v := view(b, s, "a")
 	data := make([]byte, 400)
 	b.ReportAllocs()
@@ -724,7 +725,7 @@ func TestLateReadOfADeletedLogDoesNotFailTheStore(t *testing.T) {
 		"destroyed": func(v *View) error { return v.Destroy("") },
 		"truncated": func(v *View) error { return v.DeleteRange(1, 2) },
 	} {
-		s := open(t, vfsx.NewMem(), Options{})
+		s := open(t, memfs.New(), Options{})
 		store(t, view(t, s, "a"), 1, 3, 1)
 		stopped := view(t, s, "a")
 		stopped.Cut()

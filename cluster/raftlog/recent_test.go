@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // All views together keep at most as much in memory as the store's limit allows. The entries of views that have not
@@ -16,7 +16,7 @@ import (
 func TestRecentEntriesAreBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const bound = 256 << 10
-		s := open(t, vfsx.NewMem(), Options{RecentBytes: bound})
+		s := open(t, memfs.New(), Options{RecentBytes: bound})
 		defer s.Close()
 		var views []*View
 		for i := range 40 {

@@ -6,15 +6,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestTruncationFreesSpace appends 48 MiB to a log that never keeps more than 1 MiB.
 func TestTruncationFreesSpace(t *testing.T) {
 	const batch, kept, total = 16, 1024, 48 << 10 // entries of 1 KiB
 	bubble.Test(t, func(t *testing.T) {
-		s := open(t, vfsx.NewMem(), Options{MemTableBytes: 256 << 10})
+		s := open(t, memfs.New(), Options{MemTableBytes: 256 << 10})
 		defer closeStore(t, s)
 		v, data, most := view(t, s, "a"), make([]byte, 1<<10), int64(0)
 		for last := uint64(0); last < total; {

@@ -23,7 +23,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -70,7 +70,7 @@ type node struct {
 	net   *netsim.Host
 	srv   *rpc.Server
 	peers *rpc.Client
-	fs    *vfsx.Mem
+	fs    *memfs.Mem
 	beats atomic.Int64 // received heartbeat messages
 
 	snapshots                atomic.Int64 // that have begun to arrive
@@ -125,7 +125,7 @@ func newWorldOver(t testing.TB, n int, tcp bool, cfg func(i int, m *multiraft.Co
 	w := &world{t: t, sim: netsim.New(1), cfg: cfg, where: map[cluster.ReplicaID]cluster.NodeID{}, tcp: tcp}
 	w.net = netsim.NewNetwork(w.sim)
 	for i := range n {
-		w.nodes = append(w.nodes, &node{id: nodeID(i), drive: storage.DriveID{byte(i + 1)}, fs: vfsx.NewMem()})
+		w.nodes = append(w.nodes, &node{id: nodeID(i), drive: storage.DriveID{byte(i + 1)}, fs: memfs.New()})
 		w.start(i)
 	}
 	return w
@@ -191,7 +191,7 @@ func (w *world) start(i int) {
 	go n.srv.Serve(l)
 }
 
-func syncDir(fs *vfsx.Mem, dir string) error {
+func syncDir(fs *memfs.Mem, dir string) error {
 	d, err := fs.OpenDir(dir)
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // config is a simulated system group.
@@ -138,12 +139,12 @@ type world struct {
 	t     *testing.T
 	meta  *config
 	shelf *shelf
-	disk  *vfsx.Mem
+	disk  *memfs.Mem
 }
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{t, &config{rows: map[string]*metapb.SysIdentity{}}, &shelf{all: map[string][]byte{}}, vfsx.NewMem()}
+	w := &world{t, &config{rows: map[string]*metapb.SysIdentity{}}, &shelf{all: map[string][]byte{}}, memfs.New()}
 	if err := vfsx.MakeDir(w.disk, "/data"); err != nil {
 		t.Fatal(err)
 	}

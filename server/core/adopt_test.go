@@ -21,6 +21,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // silence is a listener without any connections.
@@ -100,8 +101,8 @@ func holds(t *testing.T, c *Core, what string) {
 }
 
 // storeToAdopt returns a stopped single-node store with what holds checks.
-func storeToAdopt(t *testing.T) *vfsx.Mem {
-	fs := vfsx.NewMem()
+func storeToAdopt(t *testing.T) *memfs.Mem {
+	fs := memfs.New()
 	c, err := openAdopted(t, fs, false)
 	if err != nil {
 		t.Fatal(err)
@@ -126,12 +127,12 @@ func TestAdoptCutOff(t *testing.T) {
 
 		type cut struct {
 			at string
-			fs *vfsx.Mem
+			fs *memfs.Mem
 		}
 		var mu sync.Mutex
 		var cuts []cut
-		fs.SetHook(func(op vfsx.Op, name string) error {
-			if op == vfsx.OpRename && strings.Contains(name, ".json") || op == vfsx.OpSync && (path.Dir(name) == "/data" || path.Ext(name) == ".log") {
+		fs.SetHook(func(op memfs.Op, name string) error {
+			if op == memfs.OpRename && strings.Contains(name, ".json") || op == memfs.OpSync && (path.Dir(name) == "/data" || path.Ext(name) == ".log") {
 				mu.Lock()
 				defer mu.Unlock()
 				cuts = append(cuts, cut{fmt.Sprintf("%d, at %s", len(cuts), name), fs.CrashClone(uint64(len(cuts)))})
@@ -173,7 +174,7 @@ func TestAdoptCutOff(t *testing.T) {
 func TestInterruptedAdoptionKeepsItsKey(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := storeToAdopt(t)
-		for _, fault := range []vfsx.Fault{{Ops: vfsx.OpRename, Path: "/data/node.json"}, {Ops: vfsx.OpRead, Path: "/data/" + sealedName}} {
+		for _, fault := range []memfs.Fault{{Ops: memfs.OpRename, Path: "/data/node.json"}, {Ops: memfs.OpRead, Path: "/data/" + sealedName}} {
 			fault.Err = errors.New("it fails")
 			cancel := fs.Inject(fault)
 			if c, err := openAs(t, fs, "a1"); err == nil {
@@ -192,7 +193,7 @@ func TestInterruptedAdoptionKeepsItsKey(t *testing.T) {
 // TestNewClusterOverwritesNoCertificate: an operator has restored only node.pem, and the drives are not mounted.
 func TestNewClusterOverwritesNoCertificate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		old, fs := vfsx.NewMem(), vfsx.NewMem()
+		old, fs := memfs.New(), memfs.New()
 		c, err := openAs(t, old, "a1")
 		if err != nil {
 			t.Fatal(err)

@@ -7,11 +7,12 @@ import (
 
 	"cairn/cluster/multiraft"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // The records of rows that are younger than their dates must survive the data directory, like the proven time.
 func TestClockCopiesGiveTheEarliestTimeAndAllLateRecords(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	first, second := multiraft.Late{From: 10, To: 20, Until: 90}, multiraft.Late{From: 100, To: 110, Until: 190}
 	for dir, kept := range map[string]any{
 		"/away":    multiraft.KeptClock{SureMS: 95, Late: []multiraft.Late{first}},

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestNamedDriveIsNotMade: a configured directory that does not exist may belong to a disk that is not mounted. Neither
@@ -23,7 +23,7 @@ func TestNamedDriveIsNotMade(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			if err := fs.MkdirAll("/mnt", 0o755); err != nil {
 				t.Fatal(err)
 			}
@@ -53,7 +53,7 @@ func TestNamedDriveIsNotMade(t *testing.T) {
 // configured, even if the record of all drives is lost, as after a restore.
 func TestDriveStaysWithoutItsRecord(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		if err := fs.MkdirAll("/mnt/disk1", 0o755); err != nil {
 			t.Fatal(err)
 		}

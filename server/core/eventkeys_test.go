@@ -7,12 +7,12 @@ import (
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/server/events/target/catalog"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 func TestOwnSealKeyProtectsTargetsOfAClusterWithoutTLS(t *testing.T) {
-	fs, secrets := vfsx.NewMem(), map[string]string{"secret": "sesame"}
+	fs, secrets := memfs.New(), map[string]string{"secret": "sesame"}
 	first, second := strings.Repeat("1", 64), strings.Repeat("2", 64)
 	for _, keys := range []string{"", first, second + "\n" + first, second} {
 		if keys != "" {

@@ -31,6 +31,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // inbox is a target in memory.
@@ -184,7 +185,7 @@ func (s *eventStore) load(name string) status.EventLoad {
 // TestEvents: events of objects arrive at targets, can be read and sent again, and are counted.
 func TestEvents(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx, mine := t.Context(), s.inboxes["mine"]
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
@@ -259,7 +260,7 @@ func TestEvents(t *testing.T) {
 // TestTailEnds: a tail that does not follow ends at the newest event at its start, even while new events are written.
 func TestTailEnds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		s.must(s.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "mine", Kind: "log"}, nil, false))
 		s.bucket("one", "mine", false)
@@ -282,7 +283,7 @@ func TestTailEnds(t *testing.T) {
 // TestTailFromNowhere: a position that this store cannot have is rejected, instead of waiting for it silently.
 func TestTailFromNowhere(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		s.must(s.Events.AddTarget(t.Context(), webhook("mine"), nil, false))
 		s.bucket("one", "mine", false)
@@ -318,7 +319,7 @@ func TestTailFromNowhere(t *testing.T) {
 // TestTailFollows: a tail returns events that are written while it runs, even after a split, and ends with its context.
 func TestTailFollows(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		s.must(s.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "mine", Kind: "log"}, nil, false))
 		s.bucket("one", "mine", false)
@@ -363,7 +364,7 @@ func TestTailFollows(t *testing.T) {
 // TestDeadLetters: events that a target rejects are kept, and are sent again on request.
 func TestDeadLetters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx, mine := t.Context(), s.inboxes["mine"]
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
@@ -404,7 +405,7 @@ func TestDeadLetters(t *testing.T) {
 // TestRemoveTarget: a target that is needed can be removed only with force.
 func TestRemoveTarget(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx, mine := t.Context(), s.inboxes["mine"]
 		if err := s.Events.RemoveTarget(ctx, "mine", true); !errs.Is(err, errs.NotFound) {
@@ -440,7 +441,7 @@ func TestRemoveTarget(t *testing.T) {
 // TestRemoveDefault: the event bus can be removed only with force while a bucket sends events to EventBridge.
 func TestRemoveDefault(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx := t.Context()
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
@@ -460,7 +461,7 @@ func TestRemoveDefault(t *testing.T) {
 // removed with force.
 func TestDeadLettersOfGone(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx, mine := t.Context(), s.inboxes["mine"]
 		remove := func() error {
@@ -528,7 +529,7 @@ func TestDeadLettersOfGone(t *testing.T) {
 // TestAnnounce: nothing is sent unless all targets would accept it, and the error names every target that would not.
 func TestAnnounce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer func() { s.must(s.Close()) }()
 		ctx, mine, other := t.Context(), s.inboxes["mine"], s.inboxes["default"]
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
@@ -565,7 +566,7 @@ func TestAnnounce(t *testing.T) {
 // TestTargetSecrets: secrets are stored sealed, with a key that still exists after a restart.
 func TestTargetSecrets(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		s := openEvents(t, fs, false)
 		row := func() (row *metapb.SysTarget) {
 			t.Helper()
@@ -612,7 +613,7 @@ func TestTargetSecrets(t *testing.T) {
 // TestSealKeyOfCluster: nodes of a cluster have the key without a file.
 func TestSealKeyOfCluster(t *testing.T) {
 	for _, plaintext := range []bool{true, false} {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		var keys []seal.Key
 		for range 2 {
 			c, err := openFirst(t, fs, plaintext, "127.0.0.1:9002")

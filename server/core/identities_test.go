@@ -9,15 +9,15 @@ import (
 	"cairn/s3api/iam"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestUsersOfAnAdoptedStore: keys that were created in a single-node store still work after the store has become a
 // cluster, even without the file with the key that sealed them.
 func TestUsersOfAnAdoptedStore(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		open := func(node bool) *Core {
 			t.Helper()
 			c, err := openAdopted(t, fs, node)

@@ -11,8 +11,8 @@ import (
 	"cairn/server/config"
 	"cairn/storage"
 	"cairn/storage/garbage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 func (s *eventStore) splitAt(g cluster.GroupID, bucket storage.BucketID, key storage.Key) cluster.GroupID {
@@ -42,7 +42,7 @@ func TestGarbageOfAMergedParentStaysReferenced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		cfg := config.Default()
 		cfg.DataDir, cfg.CacheBytes, cfg.BufferBytes, cfg.Reserve = "/data", 4<<20, 32<<20, 1
-		c, err := Open(t.Context(), cfg, Env{FS: vfsx.NewMem(), Tune: func(tune *Tuning) { tune.Workers = false }})
+		c, err := Open(t.Context(), cfg, Env{FS: memfs.New(), Tune: func(tune *Tuning) { tune.Workers = false }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +71,7 @@ func TestGarbageOfAMergedParentStaysReferenced(t *testing.T) {
 
 func TestEventsThatWaitForAMergedRangeAreDelivered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer s.Close()
 		gone := s.splitAt(cluster.FirstRange, 1, "m")
 		s.mergeFirst()

@@ -8,14 +8,14 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/server/events"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // A reader that continues from a position learns that it has missed events, even if their range is gone.
 func TestTailReportsEventsLostInAMerge(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := openEvents(t, vfsx.NewMem(), true)
+		s := openEvents(t, memfs.New(), true)
 		defer s.Close()
 		_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: webhook("mine")}}})
 		s.must(err)

@@ -18,6 +18,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // openFirst opens the first node of a cluster on a file system.
@@ -43,9 +44,9 @@ func openFirst(t *testing.T, fs vfsx.FS, plaintext bool, advertise string) (*Cor
 func TestInterruptedInit(t *testing.T) {
 	for _, plaintext := range []bool{true, false} {
 		t.Run(fmt.Sprint("plaintext ", plaintext), func(t *testing.T) {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			cut := errors.New("cut off")
-			cancel := fs.Inject(vfsx.Fault{Ops: vfsx.OpRename, Path: "/data/node.json", Err: cut})
+			cancel := fs.Inject(memfs.Fault{Ops: memfs.OpRename, Path: "/data/node.json", Err: cut})
 			c, err := openFirst(t, fs, plaintext, "127.0.0.1:9002")
 			if err == nil {
 				c.Close()

@@ -12,6 +12,7 @@ import (
 	"cairn/s3api/objects"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestUnusedStoreMakesWay: the store that the first start of a package has created does not prevent a node from joining
@@ -40,7 +41,7 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 				return c.Events.AddTarget(t.Context(), hook, nil, false)
 			}},
 		} {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			c, err := openAdopted(t, fs, false)
 			if err != nil {
 				t.Fatal(err)
@@ -67,9 +68,9 @@ func TestUnusedStoreMakesWay(t *testing.T) {
 				}
 			}
 			var mu sync.Mutex
-			var cuts []*vfsx.Mem
-			fs.SetHook(func(op vfsx.Op, name string) error {
-				if op == vfsx.OpRename && strings.Contains(name, "unused-") || op == vfsx.OpSync && path.Dir(name) == "/" {
+			var cuts []*memfs.Mem
+			fs.SetHook(func(op memfs.Op, name string) error {
+				if op == memfs.OpRename && strings.Contains(name, "unused-") || op == memfs.OpSync && path.Dir(name) == "/" {
 					mu.Lock()
 					defer mu.Unlock()
 					cuts = append(cuts, fs.CrashClone(uint64(len(cuts))))

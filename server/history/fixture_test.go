@@ -16,10 +16,10 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -32,7 +32,7 @@ type restoreFixture struct {
 	bucketKind
 	t       testing.TB
 	ctx     context.Context
-	fs      *vfsx.Mem
+	fs      *memfs.Mem
 	service keyService
 	store   *objects.Store
 }
@@ -48,7 +48,7 @@ func withBothMethods(t *testing.T, test func(*testing.T, *restoreFixture)) {
 }
 
 func newRestoreFixture(t testing.TB, kind bucketKind) *restoreFixture {
-	f := &restoreFixture{Bucket: harness.Bucket{Name: "photos"}, bucketKind: kind, t: t, ctx: t.Context(), fs: vfsx.NewMem()}
+	f := &restoreFixture{Bucket: harness.Bucket{Name: "photos"}, bucketKind: kind, t: t, ctx: t.Context(), fs: memfs.New()}
 	f.open()
 	t.Cleanup(func() { f.Core.Close() })
 	f.must(f.store.CreateBucket(f.ctx, harness.Account, f.Name, objects.BucketOptions{Region: "us-east-1", Encrypted: harness.Encrypted(), ObjectLock: kind.lock}))

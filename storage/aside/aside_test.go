@@ -11,6 +11,7 @@ import (
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 func noon() time.Time { return time.Date(2026, 3, 4, 12, 0, 0, 0, time.UTC) }
@@ -28,7 +29,7 @@ func read(fsys vfsx.FS, name string) string {
 }
 
 func TestMoveNeverOverwrites(t *testing.T) {
-	fsys, entry := vfsx.NewMem(), Name(Corrupt, noon())
+	fsys, entry := memfs.New(), Name(Corrupt, noon())
 	want := map[string]string{"state": "first", "state~": "second", "state~~": "third"}
 	for _, content := range []string{"first", "second", "third"} {
 		write(t, fsys, "/d/state/rows", content)
@@ -44,7 +45,7 @@ func TestMoveNeverOverwrites(t *testing.T) {
 }
 
 func TestMoveCreatesNoEmptyOrUnlistedEntry(t *testing.T) {
-	fsys := vfsx.NewMem()
+	fsys := memfs.New()
 	write(t, fsys, "/d/state/rows", "rows")
 	if moved, err := Move(fsys, "/d", Name(Restore, noon()), "raftlog"); moved || err != nil {
 		t.Errorf("Move of a missing file returned %v, %v; want false", moved, err)
@@ -58,15 +59,15 @@ func TestMoveCreatesNoEmptyOrUnlistedEntry(t *testing.T) {
 }
 
 func TestMoveKeepsItsOrderInAPowerCut(t *testing.T) {
-	fsys, entry, names := vfsx.NewMem(), Name(Restore, noon()), []string{"a", "b", "c"}
+	fsys, entry, names := memfs.New(), Name(Restore, noon()), []string{"a", "b", "c"}
 	for _, name := range names {
 		write(t, fsys, "/d/"+name+"/rows", name)
 	}
-	var cuts []*vfsx.Mem
-	fsys.SetHook(func(op vfsx.Op, _ string) error {
+	var cuts []*memfs.Mem
+	fsys.SetHook(func(op memfs.Op, _ string) error {
 		cuts = append(cuts, fsys.KillClone())
 		for range 8 {
-			if op == vfsx.OpRename { // not right after one: Mem can tear it, unlike a file system with a journal
+			if op == memfs.OpRename { // not right after one: Mem can tear it, unlike a file system with a journal
 				cuts = append(cuts, fsys.CrashClone(uint64(len(cuts))))
 			}
 		}
@@ -96,7 +97,7 @@ func TestMoveKeepsItsOrderInAPowerCut(t *testing.T) {
 }
 
 func TestOnlyEntriesAreListedAndFreed(t *testing.T) {
-	fsys := vfsx.NewMem()
+	fsys := memfs.New()
 	entries := map[string]Reason{
 		UnusedName("0123456789abcdef"): Unused,
 		// The names of earlier releases.

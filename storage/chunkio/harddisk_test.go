@@ -16,8 +16,8 @@ import (
 	"cairn/storage"
 	disk "cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -85,9 +85,9 @@ func (c *testCluster) queue(each time.Duration, ids ...storage.DriveID) {
 
 func TestHardDisksSyncOncePerRun(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, fs, data := warmHardDisks(t, 6), vfsx.NewMem(), mebibytes(32)
+		c, fs, data := warmHardDisks(t, 6), memfs.New(), mebibytes(32)
 		d := c.withDrives(fs, "/d")[c.order[0].ID]
-		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "extents", Delay: 20 * time.Millisecond})()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "extents", Delay: 20 * time.Millisecond})()
 		before := d.Stats().Batches
 		refs := c.mustWrite(data)
 		if syncs := d.Stats().Batches - before; syncs > 2 {
@@ -231,7 +231,7 @@ func TestStalledBurstsDoNotStopOtherWrites(t *testing.T) {
 
 func TestPowerCutAtEveryStepOfBurstsLosesNothingAcknowledged(t *testing.T) {
 	tier.Integration(t)
-	c, fs, data := newCluster(t, []int{3}, standard, withHardDisks), vfsx.NewMem(), mebibytes(5)
+	c, fs, data := newCluster(t, []int{3}, standard, withHardDisks), memfs.New(), mebibytes(5)
 	c.withDrives(fs, "/d")
 	var mu sync.Mutex
 	var acknowledged [][]*metapb.ChunkRef
@@ -251,8 +251,8 @@ func TestPowerCutAtEveryStepOfBurstsLosesNothingAcknowledged(t *testing.T) {
 			d.Close()
 		}
 	}
-	fs.SetHook(func(op vfsx.Op, path string) error {
-		if op&vfsx.OpMutate != 0 && strings.Contains(path, "extents") {
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op&memfs.OpMutate != 0 && strings.Contains(path, "extents") {
 			cut()
 		}
 		return nil

@@ -12,6 +12,7 @@ import (
 	disk "cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // withDrives replaces the fake drives with real ones, on fs below dir.
@@ -51,7 +52,7 @@ func (c *testCluster) withDrives(fs vfsx.FS, dir string) map[storage.DriveID]*di
 // TestOnRealDrives checks that the plane and the drives interpret their contract in the same way.
 func TestOnRealDrives(t *testing.T) {
 	c := newCluster(t, []int{2, 2, 2}, standard)
-	drives := c.withDrives(vfsx.NewMem(), "/d")
+	drives := c.withDrives(memfs.New(), "/d")
 	rng := rand.New(rand.NewPCG(8, 8))
 	ctx := context.Background()
 	var all []*metapb.ChunkRef

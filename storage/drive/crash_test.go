@@ -20,6 +20,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 
@@ -81,9 +82,9 @@ func (m *model) clone() *model {
 // must and may contain: changes acknowledged before it, and changes that had begun after it. Data that a new process
 // finds after the end of the old one counts as acknowledged as soon as the new process confirms it, and must survive
 // the next power failure.
-func (m *model) crash(fs *vfsx.Mem, seed uint64) (*vfsx.Mem, *model) {
+func (m *model) crash(fs *memfs.Mem, seed uint64) (*memfs.Mem, *model) {
 	before := m.clone()
-	var crashed *vfsx.Mem
+	var crashed *memfs.Mem
 	if seed%3 == 0 {
 		crashed = fs.KillClone()
 	} else {
@@ -113,7 +114,7 @@ func chunkOf(id storage.ShardID) storage.ChunkRemoval {
 type crasher struct {
 	t     *testing.T
 	rng   *rand.Rand
-	fs    *vfsx.Mem
+	fs    *memfs.Mem
 	model *model
 	clock atomic.Int64 // Unix ms
 	next  uint64       // number of the next chunk
@@ -175,12 +176,12 @@ func (c *crasher) round() {
 		crashAt = 1 + c.rng.IntN(80)
 		seed    = c.rng.Uint64()
 		ops     atomic.Int64
-		crashed *vfsx.Mem
+		crashed *memfs.Mem
 		then    *model
 		done    = make(chan struct{})
 	)
-	c.fs.SetHook(func(op vfsx.Op, _ string) error {
-		if op&vfsx.OpMutate != 0 && ops.Add(1) == int64(crashAt) {
+	c.fs.SetHook(func(op memfs.Op, _ string) error {
+		if op&memfs.OpMutate != 0 && ops.Add(1) == int64(crashAt) {
 			crashed, then = c.model.crash(c.fs, seed)
 			close(done)
 		}

@@ -10,6 +10,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 func TestAppendReadRemove(t *testing.T) {
@@ -178,7 +179,7 @@ func TestList(t *testing.T) {
 }
 
 func TestFormatAndInspect(t *testing.T) {
-	for name, fs := range map[string]vfsx.FS{"mem": vfsx.NewMem(), "os": vfsx.OS()} {
+	for name, fs := range map[string]vfsx.FS{"mem": memfs.New(), "os": vfsx.OS()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir() + "/drive"
 			testkit.Must(t, fs.MkdirAll(fs.PathDir(dir), 0o755))
@@ -225,7 +226,7 @@ func TestFormatAndInspect(t *testing.T) {
 // its first shard.
 func TestFormatIsDurable(t *testing.T) {
 	for seed := range uint64(20) {
-		m := vfsx.NewMem()
+		m := memfs.New()
 		const dir = "/a/b/c/d"
 		testkit.Must(t, Format(m, dir, Identity{DriveID: testID}))
 		if s, _, err := Inspect(m.CrashClone(seed), dir); s != Formatted || err != nil {
@@ -242,11 +243,11 @@ func TestFormatIsDurable(t *testing.T) {
 // TestFormatBrokenOff checks that the state after a crash during Format is either a drive or can be formatted again.
 func TestFormatBrokenOff(t *testing.T) {
 	for at := range 40 {
-		m := vfsx.NewMem()
+		m := memfs.New()
 		ops := 0
-		var clones []*vfsx.Mem
-		m.SetHook(func(op vfsx.Op, _ string) error {
-			if op&vfsx.OpMutate != 0 {
+		var clones []*memfs.Mem
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op&memfs.OpMutate != 0 {
 				if ops++; ops == at {
 					for seed := range uint64(5) {
 						clones = append(clones, m.CrashClone(seed))

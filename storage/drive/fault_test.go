@@ -21,6 +21,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
@@ -104,7 +105,7 @@ func TestRottenReadHeals(t *testing.T) {
 	d := told(t, small(m))
 	id := shardID(1, 1, 0)
 	testkit.Must(t, put(d, id, 5000))
-	stop := m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO})
+	stop := m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO})
 	_, err := read(d, id, 0, 5000)
 	wantKind(t, err, errs.Corrupt)
 	stop()
@@ -121,16 +122,16 @@ func TestRottenReadHeals(t *testing.T) {
 // or replaced, and no scan reports it.
 func TestNotReadableNow(t *testing.T) {
 	for _, c := range []struct {
-		fault vfsx.Fault
+		fault memfs.Fault
 		want  errs.Kind
 	}{
-		{vfsx.Fault{Ops: vfsx.OpOpen, Err: syscall.EMFILE}, errs.Busy},
-		{vfsx.Fault{Ops: vfsx.OpOpen, Err: syscall.ENFILE}, errs.Busy},
-		{vfsx.Fault{Ops: vfsx.OpOpen, Err: syscall.EACCES}, errs.Unavailable},
-		{vfsx.Fault{Ops: vfsx.OpRead, Err: syscall.ENOMEM}, errs.Busy},
-		{vfsx.Fault{Ops: vfsx.OpRead, Err: syscall.ESTALE}, errs.Unavailable},
-		{vfsx.Fault{Ops: vfsx.OpOpen, Err: syscall.EIO}, errs.Corrupt},
-		{vfsx.Fault{Ops: vfsx.OpRead, Err: syscall.EUCLEAN}, errs.Corrupt},
+		{memfs.Fault{Ops: memfs.OpOpen, Err: syscall.EMFILE}, errs.Busy},
+		{memfs.Fault{Ops: memfs.OpOpen, Err: syscall.ENFILE}, errs.Busy},
+		{memfs.Fault{Ops: memfs.OpOpen, Err: syscall.EACCES}, errs.Unavailable},
+		{memfs.Fault{Ops: memfs.OpRead, Err: syscall.ENOMEM}, errs.Busy},
+		{memfs.Fault{Ops: memfs.OpRead, Err: syscall.ESTALE}, errs.Unavailable},
+		{memfs.Fault{Ops: memfs.OpOpen, Err: syscall.EIO}, errs.Corrupt},
+		{memfs.Fault{Ops: memfs.OpRead, Err: syscall.EUCLEAN}, errs.Corrupt},
 	} {
 		t.Run(fmt.Sprint(c.fault.Ops, c.fault.Err), func(t *testing.T) {
 			m := newMem(t)
@@ -154,7 +155,7 @@ func TestNotReadableNow(t *testing.T) {
 			}
 			wantKind(t, put(d, id, n), c.want)
 			wantKind(t, d.Append(ctx, header(id), payload(id, n)[1:], nil), c.want)
-			if c.fault.Ops == vfsx.OpOpen {
+			if c.fault.Ops == memfs.OpOpen {
 				wantKind(t, d.Scan(ctx, func(f FrameInfo) error {
 					if f.Err != nil {
 						t.Errorf("%+v", f)
@@ -175,14 +176,14 @@ func TestNotReadableNow(t *testing.T) {
 
 // TestFailedIO checks that a failed write or sync fails the drive, and that the data is not acknowledged.
 func TestFailedIO(t *testing.T) {
-	for name, fault := range map[string]vfsx.Fault{
-		"write":              {Ops: vfsx.OpWrite, Path: "/extents/"},
-		"sync":               {Ops: vfsx.OpSync, Path: "/extents/"},
-		"create":             {Ops: vfsx.OpCreate, Path: "/extents/"},
-		"sync dir":           {Ops: vfsx.OpSyncDir, Path: "/extents"},
-		"stat":               {Ops: vfsx.OpStat, Path: "drive.json"},
-		"links":              {Ops: vfsx.OpStat, Path: "/extents/"},
-		"no space in a sync": {Ops: vfsx.OpSync, Path: "/extents/", Err: syscall.ENOSPC},
+	for name, fault := range map[string]memfs.Fault{
+		"write":              {Ops: memfs.OpWrite, Path: "/extents/"},
+		"sync":               {Ops: memfs.OpSync, Path: "/extents/"},
+		"create":             {Ops: memfs.OpCreate, Path: "/extents/"},
+		"sync dir":           {Ops: memfs.OpSyncDir, Path: "/extents"},
+		"stat":               {Ops: memfs.OpStat, Path: "drive.json"},
+		"links":              {Ops: memfs.OpStat, Path: "/extents/"},
+		"no space in a sync": {Ops: memfs.OpSync, Path: "/extents/", Err: syscall.ENOSPC},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMem(t)
@@ -326,7 +327,7 @@ func TestNoSpace(t *testing.T) {
 	testkit.Must(t, put(d, shardID(1, 0, 0), 30_000))
 	var written int
 	for round := range 5 {
-		stop := m.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC, After: round % 2})
+		stop := m.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/extents/", Err: syscall.ENOSPC, After: round % 2})
 		for i := range 3 {
 			id := shardID(2, uint64(100*round+i), 0)
 			if err := put(d, id, 30_000); err == nil {
@@ -410,8 +411,8 @@ func TestHungDrive(t *testing.T) {
 	d := told(t, small(m))
 	hang := make(chan struct{})
 	var hangs atomic.Bool
-	m.SetHook(func(op vfsx.Op, path string) error {
-		if op == vfsx.OpSync && strings.Contains(path, "/extents/") && hangs.CompareAndSwap(false, true) {
+	m.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpSync && strings.Contains(path, "/extents/") && hangs.CompareAndSwap(false, true) {
 			<-hang
 		}
 		return nil
@@ -564,13 +565,13 @@ func readThrough(t *testing.T, d *Drive, cfg Config, shards int) *Drive {
 
 // TestIndexFaults checks that errors of the index's files fail the drive, and that no data is lost after a restart.
 func TestIndexFaults(t *testing.T) {
-	for _, op := range []vfsx.Op{vfsx.OpWrite, vfsx.OpSync, vfsx.OpCreate, vfsx.OpSyncDir} {
+	for _, op := range []memfs.Op{memfs.OpWrite, memfs.OpSync, memfs.OpCreate, memfs.OpSyncDir} {
 		t.Run(fmt.Sprint(op), func(t *testing.T) {
 			m := newMem(t)
 			cfg := small(m)
 			cfg.FlushBytes = 20_000
 			d := told(t, cfg)
-			m.Inject(vfsx.Fault{Ops: op, Path: "/index", Err: syscall.EIO, After: 1})
+			m.Inject(memfs.Fault{Ops: op, Path: "/index", Err: syscall.EIO, After: 1})
 			acked := 0
 			for ; acked < 5000; acked++ {
 				if err := put(d, shardID(1, uint64(acked), 0), 3000); err != nil {
@@ -606,9 +607,9 @@ func TestKilledThenPowerCut(t *testing.T) {
 			d := told(t, cfg)
 			testkit.Must(t, put(d, shardID(1, 1, 0), 3000))
 			testkit.Must(t, put(d, shardID(1, 2, 0), 3000))
-			var killed []*vfsx.Mem
-			m.SetHook(func(op vfsx.Op, path string) error {
-				if op == vfsx.OpSync && strings.Contains(path, "/extents/") {
+			var killed []*memfs.Mem
+			m.SetHook(func(op memfs.Op, path string) error {
+				if op == memfs.OpSync && strings.Contains(path, "/extents/") {
 					killed = append(killed, m.KillClone())
 				}
 				return nil
@@ -646,7 +647,7 @@ func TestFailedSyncIsNotBelieved(t *testing.T) {
 	m := newMem(t)
 	d := told(t, small(m))
 	testkit.Must(t, put(d, shardID(1, 1, 0), 3000))
-	m.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/extents/", Err: syscall.EIO, Times: 1})
+	m.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "/extents/", Err: syscall.EIO, Times: 1})
 	wantKind(t, put(d, shardID(1, 2, 0), 30_000), errs.DriveFailed)
 	testkit.Must(t, d.Close())
 	d = told(t, small(m.KillClone()))
@@ -662,16 +663,16 @@ func TestFailedSyncIsNotBelieved(t *testing.T) {
 func TestShortage(t *testing.T) {
 	const shards, n, hits = 60, 9000, 6
 	for name, c := range map[string]struct {
-		ops  vfsx.Op
+		ops  memfs.Op
 		path string
 		err  error
 		busy bool // the caller gets Busy; otherwise it waits
 	}{
-		"new extent":        {vfsx.OpCreate, "/extents/", syscall.EMFILE, true},
-		"name of a new one": {vfsx.OpOpen, "/extents", syscall.ENFILE, true},
-		"write":             {vfsx.OpWrite, "/extents/", syscall.ENOMEM, true},
-		"look at the drive": {vfsx.OpStat, "/drive.json", syscall.ENOMEM, false},
-		"index":             {vfsx.OpCreate | vfsx.OpOpen | vfsx.OpWrite | vfsx.OpRename, "/index", syscall.EMFILE, false},
+		"new extent":        {memfs.OpCreate, "/extents/", syscall.EMFILE, true},
+		"name of a new one": {memfs.OpOpen, "/extents", syscall.ENFILE, true},
+		"write":             {memfs.OpWrite, "/extents/", syscall.ENOMEM, true},
+		"look at the drive": {memfs.OpStat, "/drive.json", syscall.ENOMEM, false},
+		"index":             {memfs.OpCreate | memfs.OpOpen | memfs.OpWrite | memfs.OpRename, "/index", syscall.EMFILE, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMem(t)
@@ -680,7 +681,7 @@ func TestShortage(t *testing.T) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{Level: slog.LevelError}))
 			d := told(t, cfg)
 			var met atomic.Int32
-			m.SetHook(func(op vfsx.Op, path string) error {
+			m.SetHook(func(op memfs.Op, path string) error {
 				if op&c.ops != 0 && strings.Contains(path, c.path) && met.Add(1) <= hits {
 					return c.err
 				}
@@ -720,7 +721,7 @@ func TestShortage(t *testing.T) {
 	t.Run("a sync is not tried again", func(t *testing.T) {
 		m := newMem(t)
 		d := told(t, small(m))
-		m.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/extents/", Err: syscall.ENOMEM, Times: 1})
+		m.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "/extents/", Err: syscall.ENOMEM, Times: 1})
 		wantKind(t, put(d, shardID(1, 1, 0), 100), errs.DriveFailed)
 	})
 	t.Run("a read of the index", func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 const (
@@ -100,7 +101,7 @@ func TestBackgroundRunSharesOneSyncBesideClients(t *testing.T) {
 		d := told(t, hardDisk(fs))
 		testkit.Must(t, put(d, shardID(2, 1, 0), 100)) // a client
 		const syncTime = 30 * time.Millisecond
-		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "extents", Delay: syncTime})()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "extents", Delay: syncTime})()
 		before, began := d.Stats().Batches, time.Now()
 		appendInterleaved(t, storage.Behind(d), 1, 2*runLength)
 		if syncs, took := d.Stats().Batches-before, time.Since(began); syncs > 3 || took < 3*syncTime {
@@ -118,8 +119,8 @@ func TestReadAheadIsBoundedAndEndsWithItsRequest(t *testing.T) {
 		}
 		var reads atomic.Int32
 		hang := make(chan struct{})
-		fs.SetHook(func(op vfsx.Op, path string) error {
-			if op == vfsx.OpRead && path == d.extentPath(1) {
+		fs.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpRead && path == d.extentPath(1) {
 				reads.Add(1)
 				<-hang
 			}

@@ -13,6 +13,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -28,9 +29,9 @@ func wantKind(t testing.TB, err error, k errs.Kind) {
 }
 
 // newMem returns a file system with a formatted drive in testDir.
-func newMem(t testing.TB) *vfsx.Mem {
+func newMem(t testing.TB) *memfs.Mem {
 	t.Helper()
-	m := vfsx.NewMem()
+	m := memfs.New()
 	testkit.Must(t, Format(m, testDir, Identity{StoreID: "s", DriveID: testID}))
 	return m
 }

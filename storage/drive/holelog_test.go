@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -22,9 +22,9 @@ func TestPartlyPunchedHoleIsNoDamage(t *testing.T) {
 		}
 		time.Sleep(time.Second) // the keeper's first round is over
 		testkit.Must(t, remove(d, shardID(1, 1, 0)))
-		crashes := make(chan *vfsx.Mem, 10)
-		m.SetHook(func(op vfsx.Op, path string) error {
-			for op == vfsx.OpSync && path == d.extentPath(1) && len(crashes) < cap(crashes) {
+		crashes := make(chan *memfs.Mem, 10)
+		m.SetHook(func(op memfs.Op, path string) error {
+			for op == memfs.OpSync && path == d.extentPath(1) && len(crashes) < cap(crashes) {
 				crashes <- m.CrashClone(uint64(len(crashes)))
 			}
 			return nil
@@ -43,7 +43,7 @@ func TestPartlyPunchedHoleIsNoDamage(t *testing.T) {
 
 func TestDamagedOrForeignHoleLogPunchesNothing(t *testing.T) {
 	for _, foreign := range []bool{false, true} {
-		id, disks := shardID(1, 1, 0), []*vfsx.Mem{newMem(t), newMem(t)}
+		id, disks := shardID(1, 1, 0), []*memfs.Mem{newMem(t), newMem(t)}
 		var drives []*Drive
 		for _, m := range disks {
 			d := told(t, Config{FS: m, Dir: testDir})
@@ -85,8 +85,8 @@ func overwriteCost(t *testing.T, objects, overwrites int) (indexBytes, syncs flo
 			return n
 		}
 		var count atomic.Int64
-		m.SetHook(func(op vfsx.Op, _ string) error {
-			if op == vfsx.OpSync {
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpSync {
 				count.Add(1)
 			}
 			return nil

@@ -10,9 +10,9 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // A failed pebble.Open frees the caches without waiting for a compaction, which then ends the process.
@@ -27,15 +27,15 @@ func TestFailedOpenStartsNoCompaction(t *testing.T) {
 	}
 	testkit.Must(t, db.Close())
 	var tablesOpened, tablesCreated atomic.Int64
-	fs.SetHook(func(op vfsx.Op, name string) error {
-		if strings.HasSuffix(name, ".sst") && op == vfsx.OpOpen {
+	fs.SetHook(func(op memfs.Op, name string) error {
+		if strings.HasSuffix(name, ".sst") && op == memfs.OpOpen {
 			tablesOpened.Add(1)
-		} else if strings.HasSuffix(name, ".sst") && op == vfsx.OpCreate {
+		} else if strings.HasSuffix(name, ".sst") && op == memfs.OpCreate {
 			tablesCreated.Add(1)
 		}
 		return nil
 	})
-	cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate, Path: ".dbtmp", Err: syscall.EIO}) // one of the last steps of Open
+	cure := fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: ".dbtmp", Err: syscall.EIO}) // one of the last steps of Open
 	if _, err := Open(small(fs)); err == nil {
 		t.Fatal("want an error, or this test proves nothing")
 	}
@@ -72,7 +72,7 @@ func TestFailedManifestLeavesPebblesMutexFree(t *testing.T) {
 	d := told(t, small(fs))
 	testkit.Must(t, d.enter()) // as a read does; the index stays open meanwhile
 	defer d.gate.Leave()
-	fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
+	fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
 	if d.flushIndex(ctx) || d.Failed() == nil {
 		t.Fatal("want the drive to fail")
 	}
@@ -86,7 +86,7 @@ func TestBubbleEndsAfterADriveHasAbandonedItsIndex(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := newMem(t)
 		d := told(t, small(fs))
-		fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
+		fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "MANIFEST-", Err: syscall.EIO})
 		if d.flushIndex(t.Context()) || d.Failed() == nil {
 			t.Fatal("want the drive to fail")
 		}

@@ -18,6 +18,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
@@ -151,7 +152,7 @@ func TestUnopenableExtent(t *testing.T) {
 		}
 		testkit.Must(t, d.Close()) // no file is open now
 		d = told(t, cfg)
-		mend := m.Inject(vfsx.Fault{Ops: vfsx.OpOpen, Path: "/extents/00000002.extent", Err: syscall.EMFILE})
+		mend := m.Inject(memfs.Fault{Ops: memfs.OpOpen, Path: "/extents/00000002.extent", Err: syscall.EMFILE})
 		for i := range chunks {
 			if i%5 != 0 {
 				testkit.Must(t, remove(d, shardID(1, uint64(i), 0)))
@@ -532,7 +533,7 @@ func tombstoneOutlivesFrames(t *testing.T) {
 // TestOpenExtentStaysOpen checks that the file that the writer has just added to the table counts as in use, however
 // many others are opened.
 func TestOpenExtentStaysOpen(t *testing.T) {
-	m := vfsx.NewMem()
+	m := memfs.New()
 	files := newExtents(1, func(n uint32) (vfsx.File, error) { return m.CreateFile(fmt.Sprintf("/%d", n)) })
 	f, err := m.CreateFile("/1")
 	testkit.Must(t, err)
@@ -572,9 +573,9 @@ func TestTornBatch(t *testing.T) {
 		}
 		eventually(t, "all wait", func() bool { return len(d.queue) >= shards })
 		var once sync.Once
-		var crashed *vfsx.Mem
-		m.SetHook(func(op vfsx.Op, _ string) error {
-			if op == vfsx.OpSync {
+		var crashed *memfs.Mem
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpSync {
 				once.Do(func() { crashed = m.CrashClone(seed) })
 			}
 			return nil
@@ -621,14 +622,14 @@ func TestWorkPerShard(t *testing.T) {
 		cfg.MemTableBytes, cfg.FlushBytes = 4<<20, 64<<20 // keeps the shape of the index the same
 		cfg.CleanAfter = time.Second
 		var opens, reads, looks atomic.Int64
-		m.SetHook(func(op vfsx.Op, path string) error {
+		m.SetHook(func(op memfs.Op, path string) error {
 			if strings.Contains(path, "/extents/") {
 				switch op {
-				case vfsx.OpOpen:
+				case memfs.OpOpen:
 					opens.Add(1)
-				case vfsx.OpRead:
+				case memfs.OpRead:
 					reads.Add(1)
-				case vfsx.OpStat:
+				case memfs.OpStat:
 					looks.Add(1)
 				}
 			}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 func TestMeasureStaysAwayFromTheReserve(t *testing.T) {
@@ -23,8 +23,8 @@ func TestMeasureStaysAwayFromTheReserve(t *testing.T) {
 		d := told(t, cfg)
 		m.SetCapacity(m.Used() + reserve + c.spare)
 		var read int64
-		m.SetHook(func(op vfsx.Op, path string) error {
-			if strings.HasSuffix(path, probeName) && op == vfsx.OpRead {
+		m.SetHook(func(op memfs.Op, path string) error {
+			if strings.HasSuffix(path, probeName) && op == memfs.OpRead {
 				read += measureBlock
 			}
 			return nil
@@ -42,9 +42,9 @@ func TestMeasureLeavesNothingAfterAKillOrAnError(t *testing.T) {
 	id, name := shardID(1, 1, 0), m.PathJoin(d.Dir(), probeName)
 	testkit.Must(t, put(d, id, 1000))
 	for failing := range 10 {
-		var killed *vfsx.Mem
+		var killed *memfs.Mem
 		step, before := 0, m.Used()
-		m.SetHook(func(_ vfsx.Op, path string) error {
+		m.SetHook(func(_ memfs.Op, path string) error {
 			if path == name {
 				if step++; step == failing+1 {
 					killed = m.KillClone()
@@ -72,7 +72,7 @@ func TestMeasureEndsInTimeOnASlowDrive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMem(t)
 		d := told(t, small(m))
-		m.Inject(vfsx.Fault{Ops: vfsx.OpSync | vfsx.OpRead, Path: probeName, Delay: time.Second / 2})
+		m.Inject(memfs.Fault{Ops: memfs.OpSync | memfs.OpRead, Path: probeName, Delay: time.Second / 2})
 		began := time.Now()
 		got, err := d.Measure(t.Context(), 1<<30)
 		if want := (Measurement{8 << 20, 8 << 20, time.Second / 2}); err != nil || got != want || time.Since(began) != 3*time.Second {

@@ -8,13 +8,13 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // fillToReserve returns a full drive with a single extent, and the number of its chunks.
-func fillToReserve(t *testing.T, m *vfsx.Mem, capacity int64, shardBytes int) (d *Drive, chunks uint64) {
+func fillToReserve(t *testing.T, m *memfs.Mem, capacity int64, shardBytes int) (d *Drive, chunks uint64) {
 	m.SetCapacity(capacity)
 	d = told(t, Config{FS: m, Dir: testDir, ReserveBytes: capacity / 5})
 	for put(d, shardID(1, chunks, 0), shardBytes) == nil {
@@ -31,8 +31,8 @@ func TestFullDriveCompactsInParts(t *testing.T) {
 		d, chunks := fillToReserve(t, m, capacity, shardBytes)
 		before := m.Used()
 		var peak atomic.Int64
-		m.SetHook(func(op vfsx.Op, _ string) error {
-			if op == vfsx.OpPunch {
+		m.SetHook(func(op memfs.Op, _ string) error {
+			if op == memfs.OpPunch {
 				peak.Store(max(peak.Load(), m.Used()))
 			}
 			return nil
@@ -101,8 +101,8 @@ func TestDeleteFreesSpaceDuringALongCompaction(t *testing.T) {
 		for i := range uint64(chunks) {
 			testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
 		}
-		m.SetHook(func(op vfsx.Op, path string) error {
-			if op == vfsx.OpRemove && strings.Contains(path, extentsName) {
+		m.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpRemove && strings.Contains(path, extentsName) {
 				time.Sleep(10 * time.Second) // the time for each extent
 			}
 			return nil
@@ -157,10 +157,10 @@ func TestCompactionWaitsWhileASnapshotRetainsTheOriginals(t *testing.T) {
 		time.Sleep(time.Minute)
 		before := capacity - m.Used()
 		var used, retained atomic.Int64
-		m.SetHook(func(op vfsx.Op, path string) error {
-			if path == d.extentPath(1) && op == vfsx.OpPunch {
+		m.SetHook(func(op memfs.Op, path string) error {
+			if path == d.extentPath(1) && op == memfs.OpPunch {
 				used.CompareAndSwap(0, m.Used())
-			} else if path == d.extentPath(1) && op == vfsx.OpSync && used.Load() > 0 {
+			} else if path == d.extentPath(1) && op == memfs.OpSync && used.Load() > 0 {
 				m.SetCapacity(capacity - retained.Add(used.Swap(0)-m.Used()))
 			}
 			return nil

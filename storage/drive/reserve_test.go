@@ -7,8 +7,8 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 // Drives on one file system do not each spend all of its free space.
@@ -16,7 +16,7 @@ func TestDrivesShareTheFreeSpaceOfTheirFileSystem(t *testing.T) {
 	const capacity, reserve, shardBytes = 12 << 20, 4 << 20, 100_000
 	for _, writers := range []int{1, 40} {
 		t.Run(fmt.Sprint(writers, " writers per drive"), func(t *testing.T) {
-			m := vfsx.NewMem()
+			m := memfs.New()
 			m.SetCapacity(capacity)
 			var drives []*Drive
 			for i := range 3 {

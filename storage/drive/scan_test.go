@@ -8,9 +8,9 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 func TestScanContinuesAfterEveryFrame(t *testing.T) {
@@ -43,7 +43,7 @@ func TestShardThatRecoveryCouldNotReadIsReportedAndKept(t *testing.T) {
 				testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
 			}
 			m = m.KillClone()
-			m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
+			m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
 			d = told(t, Config{FS: m, Dir: testDir})
 			testkit.Must(t, m.XorByte(d.extentPath(1), fileHeaderBytes+9, 1)) // so that the scan causes a compaction
 			var skipped storage.ShardID
@@ -76,7 +76,7 @@ func TestUnreadableLastBatchIsNotTakenForATornWrite(t *testing.T) {
 			m, id := newMem(t), shardID(1, 1, 0)
 			testkit.Must(t, put(told(t, Config{FS: m, Dir: testDir}), id, shardBytes))
 			m = m.KillClone()
-			m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: reads, Times: 1})
+			m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: reads, Times: 1})
 			d := told(t, Config{FS: m, Dir: testDir})
 			time.Sleep(time.Hour)
 			_ = d.Scan(ctx, func(FrameInfo) error { return nil }) // it meets the fault if the start has not
@@ -106,7 +106,7 @@ func TestLastShardSurvivesReadErrorsOfAnyKindAndDuration(t *testing.T) {
 				testkit.Must(t, d.keeper.seal(d.extents.get(1)))
 				testkit.Must(t, d.Append(ctx, header(id), want, nil))
 				m = m.KillClone()
-				m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: d.extentPath(2), Err: c.err, After: 1, Times: c.times})
+				m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: d.extentPath(2), Err: c.err, After: 1, Times: c.times})
 				d = told(t, Config{FS: m, Dir: testDir})
 				time.Sleep(2 * time.Hour)
 				testkit.Must(t, d.Close())
@@ -129,8 +129,8 @@ func TestFailedStartDoesNotForgetWhatItCouldNotRead(t *testing.T) {
 			testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
 		}
 		m = m.KillClone()
-		m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
-		m.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "/extents/", Err: syscall.EIO, After: 100, Times: 1000})
+		m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
+		m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 100, Times: 1000})
 		_, err := Open(Config{FS: m, Dir: testDir, MemTableBytes: 64 << 10})
 		wantKind(t, err, errs.DriveFailed)
 

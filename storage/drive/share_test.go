@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestShare checks that background work can use the entire drive while there are no clients, and half of its time, one
@@ -22,7 +22,7 @@ func TestShare(t *testing.T) {
 		d := told(t, small(fs))
 		id := shardID(1, 1, 0)
 		testkit.Must(t, put(d, id, 5000))
-		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "extents", Delay: 10 * time.Millisecond})()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 10 * time.Millisecond})()
 		var did atomic.Int64
 		work := func(span time.Duration) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), span)
@@ -81,8 +81,8 @@ func TestProbe(t *testing.T) {
 		if !d.Used() || d.Used() {
 			t.Error("it does not know that it is used")
 		}
-		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpRead, Path: "extents", Delay: 20 * time.Millisecond})()
-		defer fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "probe", Delay: 30 * time.Millisecond})()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 20 * time.Millisecond})()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "probe", Delay: 30 * time.Millisecond})()
 		for range 10 {
 			if read, write, err := d.Probe(t.Context(), false); read != 20*time.Millisecond || write != 30*time.Millisecond || err != nil {
 				t.Errorf("%v, %v, %v", read, write, err)

@@ -14,7 +14,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // overNet returns a node with a drive and a client in another zone, connected in the same way as real nodes.
@@ -166,7 +166,7 @@ func TestStopUnderLoad(t *testing.T) {
 func TestConformanceOfARealDrive(t *testing.T) {
 	eachWay(t, func(t *testing.T, w way) {
 		storagetest.ShardStore(t, func(t *testing.T) storage.ShardStore {
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			id := storage.DriveID{1}
 			if err := drive.Format(fs, "/d", drive.Identity{StoreID: "s", DriveID: id}); err != nil {
 				t.Fatal(err)

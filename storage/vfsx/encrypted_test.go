@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"bytes"
@@ -13,12 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
-func encryptedOver(t *testing.T, m *Mem, write bool, seals ...seal.Key) *Encrypted {
+func encryptedOver(t *testing.T, m *memfs.Mem, write bool, seals ...seal.Key) *vfsx.Encrypted {
 	t.Helper()
-	e, err := NewEncrypted(m, EncryptedConfig{
-		Dirs: []EncryptedDir{{Path: "/d", DirPrefixes: []string{"state"}, Files: []string{"damage"}}, {Path: "/d/inner", DirPrefixes: []string{"index"}}}, Write: write,
+	e, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{
+		Dirs: []vfsx.EncryptedDir{{Path: "/d", DirPrefixes: []string{"state"}, Files: []string{"damage"}}, {Path: "/d/inner", DirPrefixes: []string{"index"}}}, Write: write,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	do(t, err)
@@ -30,7 +32,7 @@ func encryptedOver(t *testing.T, m *Mem, write bool, seals ...seal.Key) *Encrypt
 
 // hold locks a directory for the rest of the test, like any user of the drive. The same process may do this more than
 // once.
-func hold(t *testing.T, e *Encrypted, dir string) {
+func hold(t *testing.T, e *vfsx.Encrypted, dir string) {
 	t.Helper()
 	names, err := e.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -77,7 +79,7 @@ func readFile(t *testing.T, fs vfs.FS, name string) []byte {
 
 // TestEncrypted checks that the drive does not contain metadata in plain text, and that everything else is unchanged.
 func TestEncrypted(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/d/state", 0o755), m.MkdirAll("/d/other", 0o755), m.MkdirAll("/d/inner/state", 0o755), m.MkdirAll("/d/inner/index/deep", 0o755))
 	text := []byte("the name of an object")
 	writeFile(t, m, "/d/state/old.sst", text)
@@ -111,7 +113,7 @@ func TestEncrypted(t *testing.T) {
 	if got := readFile(t, e, "/d/state/a"); !bytes.Equal(got, text) {
 		t.Errorf("by another seal key it reads as %q", got)
 	}
-	if _, err := NewEncrypted(m, EncryptedConfig{Dirs: []EncryptedDir{{Path: "/d"}}, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil }}); err == nil || !strings.Contains(err.Error(), "no seal key") {
+	if _, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/d"}}, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil }}); err == nil || !strings.Contains(err.Error(), "no seal key") {
 		t.Error("without the seal key:", err)
 	}
 	if n, err := e.Rewrite(); n != 1 || err != nil { // encryption is disabled now
@@ -124,7 +126,7 @@ func TestEncrypted(t *testing.T) {
 
 // TestEncryptedReads checks that any part of a file is read as it was written, with any size of reads and writes.
 func TestEncryptedReads(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/d/state", 0o755))
 	e := encryptedOver(t, m, true, seal.Key{1})
 	rng := rand.New(rand.NewPCG(1, 2))
@@ -159,7 +161,7 @@ func TestEncryptedReads(t *testing.T) {
 // TestEncryptedReuse checks that no part of a key stream is used twice when a log overwrites another one, and that
 // nothing of an unencrypted log remains after the end of the new one.
 func TestEncryptedReuse(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/d/state", 0o755))
 	old, text := bytes.Repeat([]byte("old "), 100), bytes.Repeat([]byte("new "), 20)
 	writeFile(t, m, "/d/state/plain", old)
@@ -194,12 +196,12 @@ func TestEncryptedReuse(t *testing.T) {
 // incomplete, but differ only where nothing has reached the drive.
 func TestEncryptedCrash(t *testing.T) {
 	for seed := range uint64(200) {
-		m := NewMem()
-		do(t, m.MkdirAll("/d/state", 0o755), SyncDir(m, "/"), SyncDir(m, "/d"))
+		m := memfs.New()
+		do(t, m.MkdirAll("/d/state", 0o755), vfsx.SyncDir(m, "/"), vfsx.SyncDir(m, "/d"))
 		e := encryptedOver(t, m, true, seal.Key{1})
 		text := bytes.Repeat([]byte("0123456789abcdef"), 1000)
 		writeFile(t, e, "/d/state/synced", text)
-		do(t, SyncDir(m, "/d/state"))
+		do(t, vfsx.SyncDir(m, "/d/state"))
 		f, err := e.Create("/d/state/new", vfs.WriteCategoryUnspecified)
 		do(t, err)
 		_, err = f.Write(text)
@@ -213,7 +215,7 @@ func TestEncryptedCrash(t *testing.T) {
 		}
 		raw := readFile(t, e.FS, "/d/state/new")
 		for i, c := range readFile(t, e, "/d/state/new") {
-			if raw[fileHeaderBytes+i] != 0 && c != text[i] {
+			if raw[vfsx.FileHeaderBytes+i] != 0 && c != text[i] {
 				t.Fatalf("seed %d: byte %d is %q", seed, i, c)
 			}
 		}

@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"errors"
@@ -12,14 +12,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // twoDrives returns a file system with two drives in use.
-func twoDrives(t *testing.T, m *Mem, seals ...seal.Key) (*Encrypted, error) {
+func twoDrives(t *testing.T, m *memfs.Mem, seals ...seal.Key) (*vfsx.Encrypted, error) {
 	t.Helper()
-	e, err := NewEncrypted(m, EncryptedConfig{
-		Dirs: []EncryptedDir{{Path: "/a", DirPrefixes: []string{"state"}, Aside: "replaced-", Drive: true}, {Path: "/b", DirPrefixes: []string{"state"}, Drive: true}}, Write: true,
+	e, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{
+		Dirs: []vfsx.EncryptedDir{{Path: "/a", DirPrefixes: []string{"state"}, Aside: "replaced-", Drive: true}, {Path: "/b", DirPrefixes: []string{"state"}, Drive: true}}, Write: true,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	return e, err
@@ -28,7 +30,7 @@ func twoDrives(t *testing.T, m *Mem, seals ...seal.Key) (*Encrypted, error) {
 // TestDriveThatHangs checks that other drives can write files and rotate their keys while one drive hangs.
 func TestDriveThatHangs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := NewMem()
+		m := memfs.New()
 		do(t, m.MkdirAll("/a/state", 0o755), m.MkdirAll("/b/state", 0o755))
 		e, err := twoDrives(t, m, seal.Key{1})
 		do(t, err)
@@ -36,7 +38,7 @@ func TestDriveThatHangs(t *testing.T) {
 		hold(t, e, "/b")
 		writeFile(t, e, "/a/state/old.sst", []byte("old"))
 		writeFile(t, e, "/b/state/old.sst", []byte("old"))
-		remove := m.Inject(Fault{Path: "/a/", Delay: time.Hour})
+		remove := m.Inject(memfs.Fault{Path: "/a/", Delay: time.Hour})
 		go func() { _ = e.Remove("/a/state/old.sst") }()
 		go func() { _, _ = e.Create("/a/state/new", vfs.WriteCategoryUnspecified) }()
 		time.Sleep(time.Second)
@@ -51,11 +53,11 @@ func TestDriveThatHangs(t *testing.T) {
 		}
 		for range 2 {
 			began = time.Now()
-			if _, err := e.Rewrite(); err != nil || time.Since(began) > hangPatience {
+			if _, err := e.Rewrite(); err != nil || time.Since(began) > vfsx.HangPatience {
 				t.Errorf("after %v: %v", time.Since(began), err)
 			}
 		}
-		if _, kind, _ := firstBytesOf(t, m, "/b/state/new.sst", e); kind != e.dirs[1].ring.now().id {
+		if _, kind, _ := firstBytesOf(t, m, "/b/state/new.sst", e); kind != e.CurrentKeyID(1) {
 			t.Error("the file of drive b still has its old key")
 		}
 		remove()
@@ -64,23 +66,23 @@ func TestDriveThatHangs(t *testing.T) {
 }
 
 // firstBytesOf returns the ID of the key of an encrypted file.
-func firstBytesOf(t *testing.T, m *Mem, name string, e *Encrypted) (vfs.File, fileKeyID, error) {
+func firstBytesOf(t *testing.T, m *memfs.Mem, name string, e *vfsx.Encrypted) (vfs.File, vfsx.FileKeyID, error) {
 	t.Helper()
 	f, err := m.Open(name)
 	do(t, err)
 	defer f.Close()
-	h, kind, err := readFileHeader(f, e.keysOf(name))
+	id, encrypted, err := e.KeyIDOf(f, name)
 	do(t, err)
-	if kind != isEncrypted {
+	if !encrypted {
 		t.Fatalf("%s is not encrypted", name)
 	}
-	return nil, h.key.id, nil
+	return nil, id, nil
 }
 
 // TestOneDriveIsSealed checks that a drive whose keys cannot be decrypted does not affect the others, and that nothing
 // on it changes until its keys can be decrypted.
 func TestOneDriveIsSealed(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/a/state", 0o755), m.MkdirAll("/b/state", 0o755))
 	e, err := twoDrives(t, m, seal.Key{1})
 	do(t, err)
@@ -88,7 +90,7 @@ func TestOneDriveIsSealed(t *testing.T) {
 	do(t, err)
 	writeFile(t, e, "/a/state/x", []byte("text of a"))
 	do(t, a.Close())
-	was := readFile(t, m, "/a/"+FileKeysName)
+	was := readFile(t, m, "/a/"+vfsx.FileKeysName)
 	if _, err := twoDrives(t, m, seal.Key{2}); err == nil || !strings.Contains(err.Error(), "no seal key") {
 		t.Fatal("no drive can be read:", err)
 	}
@@ -108,7 +110,7 @@ func TestOneDriveIsSealed(t *testing.T) {
 		if _, err := e.Rewrite(); err != nil {
 			t.Fatal(err)
 		}
-		if got := readFile(t, m, "/a/"+FileKeysName); string(got) != string(was) {
+		if got := readFile(t, m, "/a/"+vfsx.FileKeysName); string(got) != string(was) {
 			t.Fatal("the keys were overwritten")
 		}
 		e, err = twoDrives(t, m, seal.Key{2})
@@ -122,7 +124,7 @@ func TestOneDriveIsSealed(t *testing.T) {
 	if got := readFile(t, e, "/a/state/x"); string(got) != "text of a" {
 		t.Errorf("%q", got)
 	}
-	defer m.Inject(Fault{Path: "/a", Err: syscall.EIO})()
+	defer m.Inject(memfs.Fault{Path: "/a", Err: syscall.EIO})()
 	_, err = twoDrives(t, m, seal.Key{2})
 	do(t, err)
 }
@@ -130,20 +132,20 @@ func TestOneDriveIsSealed(t *testing.T) {
 // TestKeyFileIsDeleted checks that the keys are written again with the next file, including the key used until then. A
 // directory without metadata gets no keys.
 func TestKeyFileIsDeleted(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/a/state", 0o755), m.MkdirAll("/b", 0o755))
 	e, err := twoDrives(t, m, seal.Key{1})
 	do(t, err)
 	hold(t, e, "/a")
 	hold(t, e, "/b")
 	writeFile(t, e, "/a/state/x", []byte("text"))
-	do(t, m.Remove("/a/"+FileKeysName))
+	do(t, m.Remove("/a/"+vfsx.FileKeysName))
 	writeFile(t, e, "/a/state/y", []byte("text"))
 	do(t, e.Rotate())
 	if _, err := e.Rewrite(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Stat("/b/" + FileKeysName); !errors.Is(err, os.ErrNotExist) {
+	if _, err := m.Stat("/b/" + vfsx.FileKeysName); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("an empty directory does not look empty any more: %v", err)
 	}
 	e, err = twoDrives(t, m, seal.Key{1})
@@ -155,7 +157,7 @@ func TestKeyFileIsDeleted(t *testing.T) {
 // TestManyRotations checks that the key file never exceeds the size that earlier versions can read, and that rotations
 // are possible again after old files were encrypted with the newest key.
 func TestManyRotations(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/a/state", 0o755))
 	e, err := twoDrives(t, m, seal.Key{1})
 	do(t, err)
@@ -169,7 +171,7 @@ func TestManyRotations(t *testing.T) {
 			t.Fatal("there is no limit")
 		}
 	}
-	if fi, err := m.Stat("/a/" + FileKeysName); err != nil || fi.Size() >= 64<<10 {
+	if fi, err := m.Stat("/a/" + vfsx.FileKeysName); err != nil || fi.Size() >= 64<<10 {
 		t.Fatal(fi.Size(), err)
 	}
 	for range 2 {
@@ -185,7 +187,7 @@ func TestManyRotations(t *testing.T) {
 func TestKeysAreNotForgottenTooEarly(t *testing.T) {
 	for _, what := range []string{"moved", "begun", "put aside"} {
 		t.Run(what, func(t *testing.T) {
-			m := NewMem()
+			m := memfs.New()
 			do(t, m.MkdirAll("/a/state/1", 0o755), m.MkdirAll("/a/state/2", 0o755), m.MkdirAll("/a/replaced-1/state", 0o755))
 			e, err := twoDrives(t, m, seal.Key{1})
 			do(t, err)
@@ -200,10 +202,10 @@ func TestKeysAreNotForgottenTooEarly(t *testing.T) {
 			switch what {
 			case "moved": // from a directory that was not checked yet to one that was
 				first := ""
-				m.SetHook(func(op Op, path string) error {
+				m.SetHook(func(op memfs.Op, path string) error {
 					dir, name, ok := strings.Cut(path, "/state/")
 					switch {
-					case op != OpList || !ok:
+					case op != memfs.OpList || !ok:
 					case first == "":
 						first = path
 						if names[0] == path+"/x" {
@@ -217,8 +219,8 @@ func TestKeysAreNotForgottenTooEarly(t *testing.T) {
 					return nil
 				})
 			case "begun":
-				m.SetHook(func(op Op, path string) error {
-					if op == OpCreate && path == names[1] {
+				m.SetHook(func(op memfs.Op, path string) error {
+					if op == memfs.OpCreate && path == names[1] {
 						m.SetHook(nil)
 						done := make(chan struct{})
 						go func() { look(); close(done) }()
@@ -256,34 +258,34 @@ func TestKeysAreNotForgottenTooEarly(t *testing.T) {
 // TestKeysAndPowerCuts checks that all files that remain or reappear after a power failure can be read, although only
 // the necessary data was synced.
 func TestKeysAndPowerCuts(t *testing.T) {
-	begin := func(t *testing.T, m *Mem) *Encrypted {
+	begin := func(t *testing.T, m *memfs.Mem) *vfsx.Encrypted {
 		t.Helper()
 		e, err := twoDrives(t, m, seal.Key{1})
 		do(t, err)
 		hold(t, e, "/a")
 		return e
 	}
-	for what, run := range map[string]func(*testing.T, *Mem, *Encrypted) *Mem{
-		"killed before a new key was durable": func(t *testing.T, m *Mem, e *Encrypted) *Mem {
-			var killed *Mem
-			m.SetHook(func(op Op, path string) error {
-				if op == OpSyncDir && path == "/a" {
+	for what, run := range map[string]func(*testing.T, *memfs.Mem, *vfsx.Encrypted) *memfs.Mem{
+		"killed before a new key was durable": func(t *testing.T, m *memfs.Mem, e *vfsx.Encrypted) *memfs.Mem {
+			var killed *memfs.Mem
+			m.SetHook(func(op memfs.Op, path string) error {
+				if op == memfs.OpSyncDir && path == "/a" {
 					killed = m.KillClone()
 				}
 				return nil
 			})
 			do(t, e.Rotate())
 			writeFile(t, begin(t, killed), "/a/state/new.sst", []byte("new"))
-			do(t, SyncDir(killed, "/a/state"))
+			do(t, vfsx.SyncDir(killed, "/a/state"))
 			return killed
 		},
-		"a removed file comes back": func(t *testing.T, m *Mem, e *Encrypted) *Mem {
+		"a removed file comes back": func(t *testing.T, m *memfs.Mem, e *vfsx.Encrypted) *memfs.Mem {
 			do(t, e.Remove("/a/state/old.log"), e.Rotate())
 			_, err := e.Rewrite()
 			do(t, err)
 			return m
 		},
-		"a log was begun again": func(t *testing.T, m *Mem, e *Encrypted) *Mem {
+		"a log was begun again": func(t *testing.T, m *memfs.Mem, e *vfsx.Encrypted) *memfs.Mem {
 			do(t, e.Rotate())
 			f, err := e.ReuseForWrite("/a/state/old.log", "/a/state/new.log", vfs.WriteCategoryUnspecified)
 			do(t, err, f.Close())
@@ -293,11 +295,11 @@ func TestKeysAndPowerCuts(t *testing.T) {
 		},
 	} {
 		t.Run(what, func(t *testing.T) {
-			m := NewMem()
-			do(t, m.MkdirAll("/a/state", 0o755), SyncDir(m, "/"), SyncDir(m, "/a"))
+			m := memfs.New()
+			do(t, m.MkdirAll("/a/state", 0o755), vfsx.SyncDir(m, "/"), vfsx.SyncDir(m, "/a"))
 			e := begin(t, m)
 			writeFile(t, e, "/a/state/old.log", []byte("old"))
-			do(t, SyncDir(m, "/a/state"))
+			do(t, vfsx.SyncDir(m, "/a/state"))
 			m = run(t, m, e)
 			m.SetHook(nil)
 			for n := range uint64(40) {

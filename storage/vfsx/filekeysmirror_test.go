@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"strings"
@@ -6,21 +6,23 @@ import (
 	"testing"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // mirroredDrives are two drives with an encrypted file each. The first one also has an encrypted name.
 type mirroredDrives struct {
 	*testing.T
-	*Mem
-	e     *Encrypted
+	*memfs.Mem
+	e     *vfsx.Encrypted
 	older []byte // the key file of the first drive before a rotation
 	name  []byte
 }
 
-const keysOfA = "/a/" + FileKeysName
+const keysOfA = "/a/" + vfsx.FileKeysName
 
 func newMirroredDrives(t *testing.T) *mirroredDrives {
-	d := &mirroredDrives{T: t, Mem: NewMem(), name: []byte("name")}
+	d := &mirroredDrives{T: t, Mem: memfs.New(), name: []byte("name")}
 	do(t, d.MkdirAll("/a/state", 0o755), d.MkdirAll("/a/extents", 0o755), d.MkdirAll("/b/state", 0o755))
 	d.restart()
 	writeFile(t, d.e, "/b/state/x", []byte("text"))
@@ -41,11 +43,11 @@ func (d *mirroredDrives) restart() {
 }
 
 func (d *mirroredDrives) mirror(dir string) string {
-	return dir + "/" + d.e.Names(dir).keys.ring.mirrorName()
+	return dir + "/" + d.e.MirrorName(dir)
 }
 
 func (d *mirroredDrives) copyFile(from, to string) {
-	do(d.T, ReplacePrivateFile(d.Mem, to, readFile(d.T, d.Mem, from)))
+	do(d.T, vfsx.ReplacePrivateFile(d.Mem, to, readFile(d.T, d.Mem, from)))
 }
 
 func (d *mirroredDrives) checkKeys() []error {
@@ -55,14 +57,14 @@ func (d *mirroredDrives) checkKeys() []error {
 func TestDriveSurvivesTheLossOfEitherKeyFile(t *testing.T) {
 	for name, damage := range map[string]func(d *mirroredDrives, path string){
 		"flipped": func(d *mirroredDrives, path string) { do(d.T, d.XorByte(path, 130, 1)) },
-		"empty":   func(d *mirroredDrives, path string) { do(d.T, ReplacePrivateFile(d.Mem, path, nil)) },
+		"empty":   func(d *mirroredDrives, path string) { do(d.T, vfsx.ReplacePrivateFile(d.Mem, path, nil)) },
 		"missing": func(d *mirroredDrives, path string) { do(d.T, d.Remove(path)) },
-		"older":   func(d *mirroredDrives, path string) { do(d.T, ReplacePrivateFile(d.Mem, path, d.older)) },
+		"older":   func(d *mirroredDrives, path string) { do(d.T, vfsx.ReplacePrivateFile(d.Mem, path, d.older)) },
 		"without the key of names": func(d *mirroredDrives, path string) {
 			do(d.T, d.XorByte(path, int64(strings.Index(string(readFile(d.T, d.Mem, path)), `"names"`))+1, 1))
 		},
 		"of another drive": func(d *mirroredDrives, path string) {
-			d.copyFile("/b/"+FileKeysName, path)
+			d.copyFile("/b/"+vfsx.FileKeysName, path)
 			d.copyFile(d.mirror("/b"), "/a"+strings.TrimPrefix(d.mirror("/b"), "/b"))
 		},
 	} {
@@ -93,7 +95,7 @@ func TestOutdatedMirrorNeverReplacesTheKeyFile(t *testing.T) {
 	e, err := twoDrives(t, m, seal.Key{2}, seal.Key{1})
 	do(t, err)
 	hold(t, e, "/a")
-	do(t, ReplacePrivateFile(m, d.mirror("/a"), d.older))
+	do(t, vfsx.ReplacePrivateFile(m, d.mirror("/a"), d.older))
 	m = m.KillClone()
 	want := readFile(t, m, keysOfA)
 	e, err = twoDrives(t, m, seal.Key{1})
@@ -105,7 +107,7 @@ func TestOutdatedMirrorNeverReplacesTheKeyFile(t *testing.T) {
 
 func TestMirrorThatCannotBeWrittenIsReportedAndStopsNothing(t *testing.T) {
 	d := newMirroredDrives(t)
-	cure := d.Inject(Fault{Ops: OpCreate, Path: d.mirror("/a"), Err: syscall.ENOSPC})
+	cure := d.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: d.mirror("/a"), Err: syscall.ENOSPC})
 	do(t, d.e.Rotate())
 	writeFile(t, d.e, "/a/state/y", []byte("text"))
 	if found := d.checkKeys(); len(found) != 1 {
@@ -117,7 +119,7 @@ func TestMirrorThatCannotBeWrittenIsReportedAndStopsNothing(t *testing.T) {
 
 func TestMirrorCompletesAKeyFileThatAnEarlierReleaseHasGenerated(t *testing.T) {
 	d := newMirroredDrives(t)
-	d.copyFile("/b/"+FileKeysName, keysOfA)
+	d.copyFile("/b/"+vfsx.FileKeysName, keysOfA)
 	d.copyFile("/b/state/x", "/a/state/y")
 	d.restart()
 	do(t, d.e.Names("/a").Show([16]byte{}, d.name))
@@ -130,7 +132,7 @@ func TestDriveWithOnlyAnUnusableMirrorDoesNotOpen(t *testing.T) {
 	d := newMirroredDrives(t)
 	do(t, d.Remove(keysOfA))
 	for kind, mirror := range map[string][]byte{"damaged": d.older[1:], "outdated": d.older} {
-		do(t, ReplacePrivateFile(d.Mem, d.mirror("/a"), mirror))
+		do(t, vfsx.ReplacePrivateFile(d.Mem, d.mirror("/a"), mirror))
 		e, err := twoDrives(t, d.KillClone(), seal.Key{1})
 		do(t, err)
 		if _, err := e.Lock("/a/lock"); err == nil {

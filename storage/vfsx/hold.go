@@ -10,10 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// pinner is a file system that can refer to a directory independently of its path. alias is a path that refers to the
+// Pinner is a file system that can refer to a directory independently of its path. alias is a path that refers to the
 // directory as long as handle is reachable. handle is nil if the operating system does not support this.
-type pinner interface {
-	pin(dir string) (alias string, handle any, err error)
+type Pinner interface {
+	Pin(dir string) (alias string, handle any, err error)
 }
 
 // Hold returns fs for use with the drive in dir while the drive is open. All paths in dir refer to the directory that
@@ -32,8 +32,8 @@ func Hold(fs FS, dir string) (FS, error) {
 		return f.over(below), nil
 	case *around:
 		return Hold(f.FS, dir)
-	case pinner:
-		alias, handle, err := f.pin(dir)
+	case Pinner:
+		alias, handle, err := f.Pin(dir)
 		if err != nil || handle == nil {
 			return fs, err
 		}

@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"errors"
@@ -16,31 +16,33 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestHold checks that all operations through the file system of an open drive affect only that drive, even after its
 // directory was exchanged with another one.
 func TestHold(t *testing.T) {
-	for name, fs := range map[string]FS{"memory": NewMem(), "system": OS()} {
+	for name, fs := range map[string]vfsx.FS{"memory": memfs.New(), "system": vfsx.OS()} {
 		for _, encrypt := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, encrypted %v", name, encrypt), func(t *testing.T) { exchanged(t, fs, encrypt) })
 		}
 	}
 }
 
-func exchanged(t *testing.T, fs FS, encrypt bool) {
+func exchanged(t *testing.T, fs vfsx.FS, encrypt bool) {
 	dir := t.TempDir()
 	do(t, fs.MkdirAll(dir, 0o755))
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
-	var below FS = fs
+	var below vfsx.FS = fs
 	if encrypt {
-		e, err := NewEncrypted(fs, EncryptedConfig{Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
-			Dirs: []EncryptedDir{{Path: a, DirPrefixes: []string{"state"}, Drive: true}, {Path: b, DirPrefixes: []string{"state"}, Drive: true}}})
+		e, err := vfsx.NewEncrypted(fs, vfsx.EncryptedConfig{Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
+			Dirs: []vfsx.EncryptedDir{{Path: a, DirPrefixes: []string{"state"}, Drive: true}, {Path: b, DirPrefixes: []string{"state"}, Drive: true}}})
 		do(t, err)
 		below = e
 	}
-	held := map[string]FS{}
+	held := map[string]vfsx.FS{}
 	write := func(drive, name string) {
 		t.Helper()
 		h := held[drive]
@@ -51,7 +53,7 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 	}
 	for _, drive := range []string{a, b} {
 		do(t, fs.MkdirAll(fs.PathJoin(drive, "state"), 0o755))
-		h, err := Hold(WithTimeouts(below, []string{a, b}), drive)
+		h, err := vfsx.Hold(vfsx.WithTimeouts(below, []string{a, b}), drive)
 		do(t, err)
 		held[drive] = h
 		l, err := h.Lock(h.PathJoin(drive, "lock"))
@@ -65,7 +67,7 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 		h := held[drive]
 		write(drive, "1.log") // replaces the drive's own file
 		write(drive, "2.log")
-		do(t, h.Rename(h.PathJoin(drive, "state/2.log"), h.PathJoin(drive, "state/3.log")), h.Remove(h.PathJoin(drive, "state/old.log")), ReplaceFile(h, h.PathJoin(drive, "mark"), []byte(drive)))
+		do(t, h.Rename(h.PathJoin(drive, "state/2.log"), h.PathJoin(drive, "state/3.log")), h.Remove(h.PathJoin(drive, "state/old.log")), vfsx.ReplaceFile(h, h.PathJoin(drive, "mark"), []byte(drive)))
 		if _, err := h.Open(h.PathJoin(drive, "state/none")); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), drive+"/state/none") {
 			t.Errorf("an error does not name the path: %v", err)
 		}
@@ -85,7 +87,7 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 		}
 	}
 	for path, drive := range map[string]string{a: b, b: a} { // by its path, each drive is where the other one was
-		if mark, err := readAtMost(fs, fs.PathJoin(path, "mark"), 1000); err != nil || string(mark) != drive {
+		if mark, err := vfsx.ReadAtMost(fs, fs.PathJoin(path, "mark"), 1000); err != nil || string(mark) != drive {
 			t.Errorf("%s has the mark %q, %v", path, mark, err)
 		}
 	}
@@ -95,13 +97,13 @@ func exchanged(t *testing.T, fs FS, encrypt bool) {
 // until it returns. Other drives are not affected, and errors stay unchanged.
 func TestAnswering(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := NewMem()
+		m := memfs.New()
 		for _, dir := range []string{"/a", "/b"} {
-			do(t, m.MkdirAll(dir, 0o755), ReplaceFile(m, dir+"/file", []byte("text")))
+			do(t, m.MkdirAll(dir, 0o755), vfsx.ReplaceFile(m, dir+"/file", []byte("text")))
 		}
-		fs := WithTimeouts(m, []string{"/a", "/b"})
+		fs := vfsx.WithTimeouts(m, []string{"/a", "/b"})
 		read := func(name string) error {
-			text, err := readAtMost(fs, name, 100)
+			text, err := vfsx.ReadAtMost(fs, name, 100)
 			if err == nil && string(text) != "text" {
 				t.Errorf("%q", text)
 			}
@@ -114,14 +116,14 @@ func TestAnswering(t *testing.T) {
 		answer := make(chan struct{})
 		release := sync.OnceFunc(func() { close(answer) })
 		defer release()
-		m.SetHook(func(op Op, path string) error {
-			if op == OpRead && strings.HasPrefix(path, "/a") {
+		m.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpRead && strings.HasPrefix(path, "/a") {
 				<-answer
 				return syscall.EIO
 			}
 			return nil
 		})
-		for i, most := range []time.Duration{readTimeout, 0} {
+		for i, most := range []time.Duration{vfsx.ReadTimeout, 0} {
 			began := time.Now()
 			if err := read("/a/file"); err == nil || !strings.Contains(err.Error(), "does not respond") {
 				t.Errorf("%d: %v", i, err)

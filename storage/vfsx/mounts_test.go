@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"errors"
@@ -15,20 +15,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
 // disk is a file system that can be mounted. files contains the files that must survive a power failure, with their
 // contents.
 type disk struct {
-	*Mem
+	*memfs.Mem
 	dev   uint64
 	files map[string]string
 }
 
 // mounts is a file system with disks mounted at /0, /1 and so on. Without a disk, there is an empty directory of Mem.
 type mounts struct {
-	*Mem
+	*memfs.Mem
 	at     []*disk
 	before func() // called before every operation
 }
@@ -40,7 +42,7 @@ type mounted struct {
 }
 
 // find returns the file system to which a path refers, and the path in it.
-func (m *mounts) find(name string) (*Mem, string, *disk) {
+func (m *mounts) find(name string) (*memfs.Mem, string, *disk) {
 	if m.before != nil {
 		m.before()
 	}
@@ -53,7 +55,7 @@ func (m *mounts) find(name string) (*Mem, string, *disk) {
 	return m.Mem, name, nil
 }
 
-func (m *mounts) two(old, name string) (fs *Mem, a, b string, err error) {
+func (m *mounts) two(old, name string) (fs *memfs.Mem, a, b string, err error) {
 	fs, a, _ = m.find(old)
 	before := m.before
 	m.before = nil // this is a single system call
@@ -91,7 +93,7 @@ func (m *mounts) OpenReadWrite(name string, c vfs.DiskWriteCategory, _ ...vfs.Op
 	return m.file(f, err, d)
 }
 
-func (m *mounts) CreateFile(name string) (File, error) {
+func (m *mounts) CreateFile(name string) (vfsx.File, error) {
 	fs, name, d := m.find(name)
 	f, err := fs.CreateFile(name)
 	if err != nil || d == nil {
@@ -102,11 +104,11 @@ func (m *mounts) CreateFile(name string) (File, error) {
 
 // numbered is a File that returns the device number of its disk.
 type numbered struct {
-	File
+	vfsx.File
 	disk *disk
 }
 
-func (n *numbered) ID() (FileID, error) {
+func (n *numbered) ID() (vfsx.FileID, error) {
 	id, err := n.File.ID()
 	id.Dev = n.disk.dev
 	return id, err
@@ -144,7 +146,7 @@ func (m *mounts) Lock(name string) (io.Closer, error) {
 
 // StatID returns inode numbers that are unique only within a disk, as on real ones: the first files of two disks have
 // the same number.
-func (m *mounts) StatID(name string) (FileID, error) {
+func (m *mounts) StatID(name string) (vfsx.FileID, error) {
 	fs, name, d := m.find(name)
 	id, err := fs.StatID(name)
 	if d != nil {
@@ -158,7 +160,7 @@ type rotator struct {
 	t     *testing.T
 	rng   *rand.Rand
 	m     *mounts
-	e     *Encrypted
+	e     *vfsx.Encrypted
 	disks []*disk
 	locks []io.Closer // for each slot
 	seals []seal.Key  // newest first
@@ -170,10 +172,10 @@ type rotator struct {
 const slots = 2
 
 func seedDisks(t *testing.T, rng *rand.Rand) *rotator {
-	r := &rotator{t: t, rng: rng, seals: []seal.Key{{1}}, m: &mounts{Mem: NewMem(), at: make([]*disk, slots)}}
+	r := &rotator{t: t, rng: rng, seals: []seal.Key{{1}}, m: &mounts{Mem: memfs.New(), at: make([]*disk, slots)}}
 	for i := range slots + 2 {
-		d := &disk{Mem: NewMem(), dev: uint64(2 + i/2), files: map[string]string{}} // a new disk may get the number of one that was removed
-		do(t, d.MkdirAll("/state", 0o755), d.MkdirAll("/extents", 0o755), SyncDir(d, "/"))
+		d := &disk{Mem: memfs.New(), dev: uint64(2 + i/2), files: map[string]string{}} // a new disk may get the number of one that was removed
+		do(t, d.MkdirAll("/state", 0o755), d.MkdirAll("/extents", 0o755), vfsx.SyncDir(d, "/"))
 		r.disks = append(r.disks, d)
 	}
 	for i := range slots {
@@ -184,12 +186,12 @@ func seedDisks(t *testing.T, rng *rand.Rand) *rotator {
 
 // start simulates the start of another process.
 func (r *rotator) start() {
-	var dirs []EncryptedDir
+	var dirs []vfsx.EncryptedDir
 	for i := range slots {
-		dirs = append(dirs, EncryptedDir{Path: fmt.Sprintf("/%d", i), DirPrefixes: []string{"state"}, Drive: true})
+		dirs = append(dirs, vfsx.EncryptedDir{Path: fmt.Sprintf("/%d", i), DirPrefixes: []string{"state"}, Drive: true})
 	}
 	seals := r.seals
-	e, err := NewEncrypted(r.m, EncryptedConfig{Dirs: dirs, Write: r.rng.IntN(5) > 0, Seals: func() ([]seal.Key, error) { return seals, nil }})
+	e, err := vfsx.NewEncrypted(r.m, vfsx.EncryptedConfig{Dirs: dirs, Write: r.rng.IntN(5) > 0, Seals: func() ([]seal.Key, error) { return seals, nil }})
 	do(r.t, err)
 	r.e, r.locks = e, make([]io.Closer, slots)
 }
@@ -231,8 +233,8 @@ func (r *rotator) cut() {
 func (r *rotator) hold() {
 	r.t.Helper()
 	for i, d := range r.disks {
-		alone := &mounts{Mem: NewMem(), at: []*disk{{Mem: d.KillClone(), dev: 2}}}
-		e, err := NewEncrypted(alone, EncryptedConfig{Dirs: []EncryptedDir{{Path: "/0", DirPrefixes: []string{"state"}}}, Seals: func() ([]seal.Key, error) { return r.seals, nil }})
+		alone := &mounts{Mem: memfs.New(), at: []*disk{{Mem: d.KillClone(), dev: 2}}}
+		e, err := vfsx.NewEncrypted(alone, vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/0", DirPrefixes: []string{"state"}}}, Seals: func() ([]seal.Key, error) { return r.seals, nil }})
 		do(r.t, err)
 		for _, name := range slices.Sorted(maps.Keys(d.files)) {
 			f, err := e.Open("/0" + name)
@@ -291,7 +293,7 @@ func (r *rotator) write(slot int) error {
 	if d == nil {
 		return errors.New("it is on no disk")
 	}
-	do(r.t, SyncDir(d.Mem, "/state"))
+	do(r.t, vfsx.SyncDir(d.Mem, "/state"))
 	if was == "" { // if a log overwrites another one, the end of the old one remains
 		d.files[inner] = text
 		r.wrote++
@@ -302,10 +304,10 @@ func (r *rotator) write(slot int) error {
 func diskOf(f vfs.File) *disk {
 	for {
 		switch g := f.(type) {
-		case *encryptedFile:
+		case *vfsx.EncryptedFile:
 			f = g.File
-		case *plainFile:
-			f = g.f.File
+		case *vfsx.PlainFile:
+			f = g.Below()
 		case *mounted:
 			return g.disk
 		default:
@@ -345,9 +347,9 @@ func (r *rotator) step() {
 	case n < 13:
 		err = r.write(slot)
 	case n < 15:
-		_ = r.e.dirs[slot].rotate()
+		_ = r.e.RotateDir(slot)
 	case n < 19:
-		_, _ = r.e.rewriteSome(r.e.dirs[slot])
+		_ = r.e.RewriteDir(slot)
 	default:
 		if d := r.m.at[slot]; d != nil {
 			for _, name := range slices.Sorted(maps.Keys(d.files))[:len(d.files)/4] {
@@ -387,7 +389,7 @@ func TestEncryptedWhileDisksComeAndGo(t *testing.T) {
 		r.hold()
 		wrote, swaps = wrote+r.wrote, swaps+r.swaps
 		for i := range slots { // no files were written to slots without a disk
-			if names, err := r.m.Mem.List(fmt.Sprintf("/%d", i)); err != nil || slices.Contains(names, FileKeysName) {
+			if names, err := r.m.Mem.List(fmt.Sprintf("/%d", i)); err != nil || slices.Contains(names, vfsx.FileKeysName) {
 				t.Fatalf("history %d: without a disk there is %q, %v", n, names, err)
 			}
 		}

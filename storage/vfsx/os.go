@@ -9,12 +9,12 @@ import (
 )
 
 // OS returns the file system of the operating system.
-func OS() FS { return osFS{vfs.Default, newDirectShared(), new(shortageTold)} }
+func OS() FS { return osFS{vfs.Default, newDirectShared(), new(ShortageLog)} }
 
 type osFS struct {
 	vfs.FS
 	shared *directShared
-	*shortageTold
+	*ShortageLog
 }
 
 // Unwrap returns the wrapped file system (vfs.FS).

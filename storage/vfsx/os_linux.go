@@ -151,9 +151,9 @@ func (f *osFile) SyncData() error {
 	return nil
 }
 
-// pin returns the path of the directory among the open files of this process. It refers to the directory even after the
+// Pin returns the path of the directory among the open files of this process. It refers to the directory even after the
 // directory was moved or its disk was unmounted.
-func (o osFS) pin(dir string) (alias string, handle any, err error) {
+func (o osFS) Pin(dir string) (alias string, handle any, err error) {
 	f, err := os.Open(dir)
 	if err != nil {
 		return "", nil, err

@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"bytes"
@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // The data ends with the first byte of a cipher block, and this byte is zero on the drive. Zeros after it would make
@@ -17,19 +19,19 @@ func TestPrefillKeepsTheLastEncryptedByte(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	mem := NewMem()
+	mem := memfs.New()
 	check(nil, mem.MkdirAll("d", 0o755))
-	fs, err := NewEncrypted(mem, EncryptedConfig{
-		Dirs: []EncryptedDir{{Path: "d", Files: []string{"wal"}}}, Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
+	fs, err := vfsx.NewEncrypted(mem, vfsx.EncryptedConfig{
+		Dirs: []vfsx.EncryptedDir{{Path: "d", Files: []string{"wal"}}}, Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 	})
 	check(fs, err)
 	check(fs.Lock("d/lock"))
 	f, err := fs.Create("d/wal", "")
 	check(f, err)
-	want := make([]byte, cipherBlock+1)
-	f.(*encryptedFile).header.stream(cipherBlock).XORKeyStream(want[cipherBlock:], want[cipherBlock:])
+	want := make([]byte, vfsx.CipherBlock+1)
+	f.(*vfsx.EncryptedFile).XORKeyStream(vfsx.CipherBlock, want[vfsx.CipherBlock:])
 	check(f.Write(want))
-	if end, err := Prefill(f, int64(len(want)), 5000); err != nil || end != 2*prefillPiece-fileHeaderBytes {
+	if end, err := vfsx.Prefill(f, int64(len(want)), 5000); err != nil || end != 2*vfsx.PrefillPiece-vfsx.FileHeaderBytes {
 		t.Fatalf("the filler ends at %d: %v", end, err)
 	}
 	r, err := fs.Open("d/wal")

@@ -1,53 +1,56 @@
-package vfsx
+package vfsx_test
 
 import (
 	"errors"
 	"os"
 	"testing"
+
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 func TestReplaceSeen(t *testing.T) {
-	for name, fs := range map[string]FS{"memory": NewMem(), "system": OS()} {
+	for name, fs := range map[string]vfsx.FS{"memory": memfs.New(), "system": vfsx.OS()} {
 		t.Run(name, func(t *testing.T) {
 			dir := "/drive"
 			if name == "system" {
 				dir = t.TempDir()
 			}
 			file := fs.PathJoin(dir, "keys")
-			if _, seen, err := ReadSeen(fs, fs.PathJoin(dir, "lost", "keys"), 9); !errors.Is(err, os.ErrNotExist) || seen != (Seen{}) {
+			if _, seen, err := vfsx.ReadSeen(fs, fs.PathJoin(dir, "lost", "keys"), 9); !errors.Is(err, os.ErrNotExist) || seen != (vfsx.Seen{}) {
 				t.Fatal("the directory is not there, and that proves something:", seen, err)
 			}
-			if err := MakeDir(fs, dir); err != nil {
+			if err := vfsx.MakeDir(fs, dir); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := ReplaceSeen(fs, file, []byte("blind"), Seen{}); !errors.Is(err, ErrNotSeen) {
+			if _, err := vfsx.ReplaceSeen(fs, file, []byte("blind"), vfsx.Seen{}); !errors.Is(err, vfsx.ErrNotSeen) {
 				t.Fatal("written without a look:", err)
 			}
-			data, none, err := ReadSeen(fs, file, 9)
+			data, none, err := vfsx.ReadSeen(fs, file, 9)
 			if data != nil || none.There() || err != nil {
 				t.Fatal(data, none, err)
 			}
-			first, err := ReplaceSeen(fs, file, []byte("first"), none)
+			first, err := vfsx.ReplaceSeen(fs, file, []byte("first"), none)
 			if err != nil || !first.There() {
 				t.Fatal(first, err)
 			}
-			if _, err := ReplaceSeen(fs, file, []byte("again"), none); !errors.Is(err, ErrNotSeen) {
+			if _, err := vfsx.ReplaceSeen(fs, file, []byte("again"), none); !errors.Is(err, vfsx.ErrNotSeen) {
 				t.Fatal("a file was replaced that came after the look:", err)
 			}
-			if err := ReplacePrivateFile(fs, file, []byte("another")); err != nil {
+			if err := vfsx.ReplacePrivateFile(fs, file, []byte("another")); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := ReplaceSeen(fs, file, []byte("second"), first); !errors.Is(err, ErrNotSeen) {
+			if _, err := vfsx.ReplaceSeen(fs, file, []byte("second"), first); !errors.Is(err, vfsx.ErrNotSeen) {
 				t.Fatal("another file was replaced than the one that was seen:", err)
 			}
-			if _, _, err := ReadSeen(fs, file, 3); err == nil {
+			if _, _, err := vfsx.ReadSeen(fs, file, 3); err == nil {
 				t.Fatal("a file over the limit was read")
 			}
-			data, seen, err := ReadSeen(fs, file, 9)
+			data, seen, err := vfsx.ReadSeen(fs, file, 9)
 			if string(data) != "another" || err != nil {
 				t.Fatalf("%q, %v", data, err)
 			}
-			if _, err := ReplaceSeen(fs, file, []byte("second"), seen); err != nil {
+			if _, err := vfsx.ReplaceSeen(fs, file, []byte("second"), seen); err != nil {
 				t.Fatal(err)
 			}
 			if names, err := fs.List(dir); len(names) != 1 || err != nil {

@@ -63,10 +63,11 @@ func LogResourceShortage(fs vfs.FS, log *slog.Logger, err error) {
 	log.Error(what+": rejecting requests as busy and pausing background work, no drive is marked as failed", "do", do, "err", err)
 }
 
-// shortageTold is the time of the last log message of LogResourceShortage, in Unix ns; 0: never.
-type shortageTold struct{ atomic.Int64 }
+// ShortageLog is the time of the last log message of LogResourceShortage, in Unix ns; 0: never. A file system embeds
+// it to limit these messages.
+type ShortageLog struct{ atomic.Int64 }
 
-func (t *shortageTold) toldAt() *atomic.Int64 { return &t.Int64 }
+func (t *ShortageLog) toldAt() *atomic.Int64 { return &t.Int64 }
 
 // toldOf returns the state of LogResourceShortage in fs or in a file system below it, or nil if there is none.
 func toldOf(fs vfs.FS) *atomic.Int64 {

@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"bytes"
@@ -8,23 +8,25 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"cairn/cluster/seal"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // appendZeros does what a power cut does if the file system has stored the size of a write, but not its data.
-func appendZeros(t *testing.T, m *Mem, name string, n int) {
+func appendZeros(t *testing.T, m *memfs.Mem, name string, n int) {
 	t.Helper()
 	writeFile(t, m, name, append(readFile(t, m, name), make([]byte, n)...))
 }
 
 func TestDataThatIsEncryptedAsZerosSurvivesATornTail(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	do(t, m.MkdirAll("/d/state", 0o755))
 	e := encryptedOver(t, m, true, seal.Key{1})
-	for zeros := 1; zeros <= 2*cipherBlock; zeros++ {
+	for zeros := 1; zeros <= 2*vfsx.CipherBlock; zeros++ {
 		f, err := e.Create("/d/state/log", "")
 		do(t, err)
-		want := make([]byte, cipherBlock+zeros)
-		f.(*encryptedFile).header.stream(cipherBlock).XORKeyStream(want[cipherBlock:], want[cipherBlock:])
+		want := make([]byte, vfsx.CipherBlock+zeros)
+		f.(*vfsx.EncryptedFile).XORKeyStream(vfsx.CipherBlock, want[vfsx.CipherBlock:])
 		_, err = f.Write(want)
 		do(t, err, f.Sync(), f.Close())
 		appendZeros(t, m, "/d/state/log", 300)
@@ -37,15 +39,15 @@ func TestDataThatIsEncryptedAsZerosSurvivesATornTail(t *testing.T) {
 // The lengths lie around those of the headers of Pebble's records, and beyond one of its blocks.
 func TestEncryptedPebbleOpensWithTornLogsAndManifests(t *testing.T) {
 	for _, zeros := range []int{1, 7, 8, 11, 16, 18, 19, 300, 70_000} {
-		open := func(m *Mem) *pebble.DB {
+		open := func(m *memfs.Mem) *pebble.DB {
 			db, err := pebble.Open("/d/state", &pebble.Options{FS: encryptedOver(t, m, true, seal.Key{1}), FormatMajorVersion: pebble.FormatWALSyncChunks, DisableAutomaticCompactions: true})
 			if err != nil {
 				t.Fatalf("with %d zeros: %v", zeros, err)
 			}
 			return db
 		}
-		m := NewMem()
-		do(t, MakeDir(m, "/d/state"))
+		m := memfs.New()
+		do(t, vfsx.MakeDir(m, "/d/state"))
 		db := open(m)
 		do(t, db.Set([]byte("in a table"), nil, pebble.Sync), db.Flush(), db.Set([]byte("in the log"), nil, pebble.Sync))
 		names, err := m.List("/d/state")

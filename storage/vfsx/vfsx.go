@@ -1,10 +1,8 @@
 // Package vfsx is the file system for cairn's drives: Pebble's vfs.FS with additional functions for
 // extents (vectored writes, hole punching, the links and inode of an open file).
 //
-// There are two implementations. OS is the operating system's file system. Mem is in memory, can be
-// cloned in a state that a power failure could leave at this moment (CrashClone), and injects
-// faults. It is for tests, both of single packages and of entire clusters. Both are a vfs.FS that
-// Pebble can use.
+// OS is the operating system's file system. Tests also use test/testkit/memfs, which is in memory
+// and simulates faults and power failures. Both are a vfs.FS that Pebble can use.
 //
 // Large writes bypass the page cache, on Linux and where the file system supports it;
 // direct_linux.go explains why. Extents are opened for random access, because the data that the

@@ -1,4 +1,4 @@
-package vfsx
+package vfsx_test
 
 import (
 	"bytes"
@@ -14,7 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
@@ -29,7 +31,7 @@ func must[T any](t *testing.T) func(v T, err error) T {
 }
 
 // content returns all bytes of a file.
-func content(t *testing.T, fs FS, name string) []byte {
+func content(t *testing.T, fs vfsx.FS, name string) []byte {
 	t.Helper()
 	f := must[vfs.File](t)(fs.Open(name))
 	defer f.Close()
@@ -40,9 +42,9 @@ func content(t *testing.T, fs FS, name string) []byte {
 func TestSameAsOS(t *testing.T) {
 	seed := seed.Of(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	mem, disk, dir := NewMem(), OS(), t.TempDir()
+	mem, disk, dir := memfs.New(), vfsx.OS(), t.TempDir()
 	testkit.Must(t, mem.MkdirAll(dir, 0o755))
-	type pair struct{ a, b File }
+	type pair struct{ a, b vfsx.File }
 	open := map[string]pair{}
 	names := []string{dir + "/a", dir + "/b", dir + "/c"}
 	same := func(what string, ea, eb error) {
@@ -89,7 +91,7 @@ func TestSameAsOS(t *testing.T) {
 			off := rng.Int64N(fi.Size())
 			n := 1 + rng.Int64N(fi.Size()-off)
 			ea, eb := p.a.PunchHole(off, n), p.b.PunchHole(off, n)
-			if errors.Is(eb, ErrUnsupported) {
+			if errors.Is(eb, vfsx.ErrUnsupported) {
 				_, eb = p.b.WriteV(off, [][]byte{make([]byte, n)})
 			}
 			same("punch", ea, eb)
@@ -111,7 +113,7 @@ func TestSameAsOS(t *testing.T) {
 			}
 		}
 		if p, isOpen := open[name]; isOpen && step%20 == 0 {
-			ia, ib := must[FileID](t)(p.a.ID()), must[FileID](t)(p.b.ID())
+			ia, ib := must[vfsx.FileID](t)(p.a.ID()), must[vfsx.FileID](t)(p.b.ID())
 			if ia.Links != ib.Links {
 				t.Fatalf("links: Mem %d, OS %d", ia.Links, ib.Links)
 			}
@@ -142,17 +144,17 @@ func TestSameAsOS(t *testing.T) {
 }
 
 func TestCrashCloneKeepsWhatWasSynced(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	testkit.Must(t, m.MkdirAll("d", 0o755))
-	testkit.Must(t, SyncDir(m, "/"))
-	f := must[File](t)(m.CreateFile("d/f"))
+	testkit.Must(t, vfsx.SyncDir(m, "/"))
+	f := must[vfsx.File](t)(m.CreateFile("d/f"))
 	synced := bytes.Repeat([]byte("synced!!"), 2000) // almost 4 pages
 	must[int64](t)(f.WriteV(0, [][]byte{synced[:5000], synced[5000:]}))
 	testkit.Must(t, f.SyncData())
-	testkit.Must(t, SyncDir(m, "d"))
+	testkit.Must(t, vfsx.SyncDir(m, "d"))
 	unsynced := bytes.Repeat([]byte("UNSYNCED"), 2000)
 	must[int64](t)(f.WriteV(int64(len(synced)), [][]byte{unsynced}))
-	g := must[File](t)(m.CreateFile("d/g"))
+	g := must[vfsx.File](t)(m.CreateFile("d/g"))
 	testkit.Must(t, g.Sync()) // without syncing its directory
 	var lost, torn, whole, named int
 	for seed := range uint64(300) {
@@ -184,7 +186,7 @@ func TestCrashCloneKeepsWhatWasSynced(t *testing.T) {
 	}
 	// A clone and its original share pages, but no writes.
 	c := m.CrashClone(1)
-	cf := must[File](t)(c.OpenFile("d/f"))
+	cf := must[vfsx.File](t)(c.OpenFile("d/f"))
 	must[int64](t)(cf.WriteV(0, [][]byte{[]byte("clone")}))
 	must[int64](t)(f.WriteV(10, [][]byte{[]byte("origin")}))
 	if a, b := content(t, m, "d/f"), content(t, c, "d/f"); !bytes.HasPrefix(a, synced[:10]) || !bytes.HasPrefix(b, []byte("clone")) || !bytes.Equal(b[10:16], synced[10:16]) {
@@ -194,11 +196,11 @@ func TestCrashCloneKeepsWhatWasSynced(t *testing.T) {
 
 // TestCrashCloneRename checks that a rename within a directory has either happened or not, but that the file exists.
 func TestCrashCloneRename(t *testing.T) {
-	m := NewMem()
-	f := must[File](t)(m.CreateFile("old"))
+	m := memfs.New()
+	f := must[vfsx.File](t)(m.CreateFile("old"))
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("x")}))
 	testkit.Must(t, f.Sync())
-	testkit.Must(t, SyncDir(m, "/"))
+	testkit.Must(t, vfsx.SyncDir(m, "/"))
 	testkit.Must(t, m.Rename("old", "new"))
 	seen := map[string]int{}
 	for seed := range uint64(200) {
@@ -212,12 +214,12 @@ func TestCrashCloneRename(t *testing.T) {
 
 // TestFailedSync checks that data of a failed sync is not durable, even after a later successful sync.
 func TestFailedSync(t *testing.T) {
-	m := NewMem()
-	f := must[File](t)(m.CreateFile("f"))
+	m := memfs.New()
+	f := must[vfsx.File](t)(m.CreateFile("f"))
 	testkit.Must(t, f.Sync())
-	testkit.Must(t, SyncDir(m, "/"))
+	testkit.Must(t, vfsx.SyncDir(m, "/"))
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("lost")}))
-	remove := m.Inject(Fault{Ops: OpSync, Path: "f", Err: syscall.EIO})
+	remove := m.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "f", Err: syscall.EIO})
 	if err := f.SyncData(); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
 	}
@@ -235,9 +237,9 @@ func TestFailedSync(t *testing.T) {
 }
 
 func TestFaultsCountAndMatch(t *testing.T) {
-	m := NewMem()
-	f := must[File](t)(m.CreateFile("dir1file"))
-	remove := m.Inject(Fault{Ops: OpWrite, Path: "1f", After: 1, Times: 2, Err: syscall.EIO})
+	m := memfs.New()
+	f := must[vfsx.File](t)(m.CreateFile("dir1file"))
+	remove := m.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "1f", After: 1, Times: 2, Err: syscall.EIO})
 	var got []bool
 	for range 4 {
 		n, err := f.WriteV(0, [][]byte{[]byte("abcd")})
@@ -253,18 +255,18 @@ func TestFaultsCountAndMatch(t *testing.T) {
 }
 
 func TestCapacity(t *testing.T) {
-	m := NewMem()
-	m.SetCapacity(10 * pageBytes)
-	f := must[File](t)(m.CreateFile("f"))
-	n, err := f.WriteV(0, [][]byte{make([]byte, 20*pageBytes)})
-	if !IsNoSpace(err) || n != 10*pageBytes {
+	m := memfs.New()
+	m.SetCapacity(10 * memfs.PageBytes)
+	f := must[vfsx.File](t)(m.CreateFile("f"))
+	n, err := f.WriteV(0, [][]byte{make([]byte, 20*memfs.PageBytes)})
+	if !vfsx.IsNoSpace(err) || n != 10*memfs.PageBytes {
 		t.Fatalf("wrote %d: %v", n, err)
 	}
-	testkit.Must(t, f.PunchHole(0, 4*pageBytes))
-	if u := must[vfs.DiskUsage](t)(m.GetDiskUsage("/")); u.AvailBytes != 4*pageBytes {
+	testkit.Must(t, f.PunchHole(0, 4*memfs.PageBytes))
+	if u := must[vfs.DiskUsage](t)(m.GetDiskUsage("/")); u.AvailBytes != 4*memfs.PageBytes {
 		t.Fatalf("%+v after punching 4 pages", u)
 	}
-	if at := must[int64](t)(f.SeekData(0)); at != 4*pageBytes {
+	if at := must[int64](t)(f.SeekData(0)); at != 4*memfs.PageBytes {
 		t.Fatalf("data begins at %d", at)
 	}
 	testkit.Must(t, m.Remove("f"))
@@ -278,19 +280,19 @@ func TestCapacity(t *testing.T) {
 }
 
 func TestRemoveTreeWhileOpen(t *testing.T) {
-	for name, fs := range map[string]FS{"mem": NewMem(), "os": OS()} {
+	for name, fs := range map[string]vfsx.FS{"mem": memfs.New(), "os": vfsx.OS()} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			testkit.Must(t, fs.MkdirAll(dir+"/d/e", 0o755))
-			f := must[File](t)(fs.CreateFile(dir + "/d/e/f"))
+			f := must[vfsx.File](t)(fs.CreateFile(dir + "/d/e/f"))
 			defer f.Close()
-			if id := must[FileID](t)(f.ID()); id.Links != 1 || !id.Same(must[FileID](t)(fs.StatID(dir+"/d/e/f"))) {
+			if id := must[vfsx.FileID](t)(f.ID()); id.Links != 1 || !id.Same(must[vfsx.FileID](t)(fs.StatID(dir+"/d/e/f"))) {
 				t.Fatalf("%+v", id)
 			}
 			testkit.Must(t, fs.RemoveAll(dir+"/d"))
 			must[int64](t)(f.WriteV(0, [][]byte{[]byte("x")}))
 			testkit.Must(t, f.SyncData())
-			if id := must[FileID](t)(f.ID()); id.Links != 0 {
+			if id := must[vfsx.FileID](t)(f.ID()); id.Links != 0 {
 				t.Fatalf("%d links after rm -rf", id.Links)
 			}
 		})
@@ -299,8 +301,8 @@ func TestRemoveTreeWhileOpen(t *testing.T) {
 
 // TestManyBuffers writes more buffers than fit into one system call.
 func TestManyBuffers(t *testing.T) {
-	fs, dir := OS(), t.TempDir()
-	f := must[File](t)(fs.CreateFile(dir + "/f"))
+	fs, dir := vfsx.OS(), t.TempDir()
+	f := must[vfsx.File](t)(fs.CreateFile(dir + "/f"))
 	defer f.Close()
 	var bufs [][]byte
 	var want []byte
@@ -320,7 +322,7 @@ func TestManyBuffers(t *testing.T) {
 func TestPebbleSurvivesCrashes(t *testing.T) {
 	seed := seed.Of(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	m := NewMem()
+	m := memfs.New()
 	want := map[string]string{}
 	for round := range 15 {
 		db, err := pebble.Open("db", &pebble.Options{FS: m, Logger: quiet{t}, MemTableSize: 32 << 10,
@@ -355,16 +357,16 @@ func (q quiet) Fatalf(format string, args ...any) { q.t.Errorf(format, args...) 
 // TestKillClone checks that the end of the process alone loses nothing, and that a power failure after it loses the
 // data that was never synced.
 func TestKillClone(t *testing.T) {
-	m := NewMem()
-	testkit.Must(t, ReplaceFile(m, "f", []byte("synced")))
-	f := must[File](t)(m.OpenFile("f"))
+	m := memfs.New()
+	testkit.Must(t, vfsx.ReplaceFile(m, "f", []byte("synced")))
+	f := must[vfsx.File](t)(m.OpenFile("f"))
 	must[int64](t)(f.WriteV(6, [][]byte{[]byte(" and not")}))
-	g := must[File](t)(m.CreateFile("g"))
+	g := must[vfsx.File](t)(m.CreateFile("g"))
 	k := m.KillClone()
 	must[int64](t)(f.WriteV(0, [][]byte{[]byte("later")}))
 	testkit.Must(t, f.Sync())
 	testkit.Must(t, g.Close())
-	if got := content(t, k, "f"); string(got) != "synced and not" || k.Used() != pageBytes {
+	if got := content(t, k, "f"); string(got) != "synced and not" || k.Used() != memfs.PageBytes {
 		t.Fatalf("%q is left, %d bytes are used", got, k.Used())
 	}
 	must[vfs.FileInfo](t)(k.Stat("g"))
@@ -384,20 +386,20 @@ func TestKillClone(t *testing.T) {
 // TestReplaceFile simulates a power failure at every step of a replacement. The file must be the complete old one or
 // the complete new one. The next replacement removes any remaining temporary file.
 func TestReplaceFile(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	const dir, name = "/a/b", "/a/b/f"
-	testkit.Must(t, MakeDir(m, dir))
-	testkit.Must(t, ReplaceFile(m, name, []byte("old")))
-	var cuts []*Mem
-	m.SetHook(func(op Op, _ string) error {
-		for seed := uint64(0); op&OpMutate != 0 && seed < 8; seed++ {
+	testkit.Must(t, vfsx.MakeDir(m, dir))
+	testkit.Must(t, vfsx.ReplaceFile(m, name, []byte("old")))
+	var cuts []*memfs.Mem
+	m.SetHook(func(op memfs.Op, _ string) error {
+		for seed := uint64(0); op&memfs.OpMutate != 0 && seed < 8; seed++ {
 			cuts = append(cuts, m.CrashClone(seed))
 		}
 		return nil
 	})
-	testkit.Must(t, ReplaceFile(m, name, []byte("new")))
+	testkit.Must(t, vfsx.ReplaceFile(m, name, []byte("new")))
 	m.SetHook(nil)
-	alone := func(fs FS) {
+	alone := func(fs vfsx.FS) {
 		t.Helper()
 		if names := must[[]string](t)(fs.List(dir)); fmt.Sprint(names) != "[f]" {
 			t.Fatalf("left: %v", names)
@@ -406,15 +408,15 @@ func TestReplaceFile(t *testing.T) {
 	seen := map[string]int{}
 	for _, c := range cuts {
 		seen[string(content(t, c, name))]++
-		testkit.Must(t, ReplaceFile(c, name, []byte("next")))
+		testkit.Must(t, vfsx.ReplaceFile(c, name, []byte("next")))
 		alone(c)
 	}
 	if len(seen) != 2 || seen["old"] == 0 || seen["new"] == 0 {
 		t.Fatal(seen)
 	}
-	for _, op := range []Op{OpCreate, OpWrite, OpSync, OpRename} {
-		mend := m.Inject(Fault{Ops: op, Err: syscall.EIO})
-		if err := ReplaceFile(m, name, []byte("never")); !errors.Is(err, syscall.EIO) {
+	for _, op := range []memfs.Op{memfs.OpCreate, memfs.OpWrite, memfs.OpSync, memfs.OpRename} {
+		mend := m.Inject(memfs.Fault{Ops: op, Err: syscall.EIO})
+		if err := vfsx.ReplaceFile(m, name, []byte("never")); !errors.Is(err, syscall.EIO) {
 			t.Fatal(err)
 		}
 		mend()
@@ -426,7 +428,7 @@ func TestReplaceFile(t *testing.T) {
 		}
 	}
 	secret := t.TempDir() + "/secret"
-	testkit.Must(t, ReplacePrivateFile(OS(), secret, nil))
+	testkit.Must(t, vfsx.ReplacePrivateFile(vfsx.OS(), secret, nil))
 	if fi := must[os.FileInfo](t)(os.Stat(secret)); fi.Mode().Perm() != 0o600 {
 		t.Fatalf("others can read it: %v", fi.Mode())
 	}
@@ -435,10 +437,10 @@ func TestReplaceFile(t *testing.T) {
 // TestMakeDirAgain checks that directories that a killed process had created, but not synced, are durable after the
 // next process has called MakeDir.
 func TestMakeDirAgain(t *testing.T) {
-	m := NewMem()
+	m := memfs.New()
 	testkit.Must(t, m.MkdirAll("/a/b/c", 0o755))
 	m = m.KillClone()
-	testkit.Must(t, MakeDir(m, "/a/b/c"))
+	testkit.Must(t, vfsx.MakeDir(m, "/a/b/c"))
 	for seed := range uint64(10) {
 		must[vfs.FileInfo](t)(m.CrashClone(seed).Stat("/a/b/c"))
 	}

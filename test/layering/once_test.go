@@ -30,7 +30,6 @@ func once() map[string]map[string]string {
 			"storage/vfsx/rewrite.go":       "a file system",
 			"storage/vfsx/around.go":        "a file system",
 			"storage/vfsx/seen.go":          "vfsx.ReplaceSeen",
-			"storage/vfsx/mem.go":           "a file system",
 			"storage/vfsx/encrypted.go":     "a file system",
 			"storage/drive/indexfs.go":      "a file system",
 			"cluster/raftlog/guard.go":      "a file system",

@@ -10,7 +10,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // checkStatus checks the claims about protection and health.
@@ -88,7 +88,7 @@ func (s *site) drill(st *status.Status, seed uint64) {
 	if len(versions) == 0 || !s.faultless() {
 		return
 	}
-	copied, lost := s.startCopy((*vfsx.Mem).KillClone, claim, seed)
+	copied, lost := s.startCopy((*memfs.Mem).KillClone, claim, seed)
 	defer copied.killAll()
 	w.count(check)
 	var err error
@@ -131,7 +131,7 @@ func (s *site) mayDrill(check Check) bool {
 }
 
 // startCopy starts what survivor leaves of the site's disks in a network of its own, without some drives that may fail.
-func (s *site) startCopy(survivor func(*vfsx.Mem) *vfsx.Mem, claim tolerance, seed uint64) (copied *site, lost []*disk) {
+func (s *site) startCopy(survivor func(*memfs.Mem) *memfs.Mem, claim tolerance, seed uint64) (copied *site, lost []*disk) {
 	copied = s.shadow(netsim.NewNetwork(netsim.New(seed)))
 	s.whileFrozen(func() {
 		for _, m := range s.machines {
@@ -154,7 +154,7 @@ func (s *site) startCopy(survivor func(*vfsx.Mem) *vfsx.Mem, claim tolerance, se
 
 func (s *site) killAll() {
 	for _, m := range s.machines {
-		m.kill((*vfsx.Mem).KillClone)
+		m.kill((*memfs.Mem).KillClone)
 	}
 }
 

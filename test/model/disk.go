@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/standby"
 )
 
@@ -21,10 +22,10 @@ type disk struct {
 	machine    *machine
 	mountPoint string
 	device     uint64
-	mem        *vfsx.Mem
-	image      *vfsx.Mem    // of the site's last snapshot; nil: there is none
-	faults     []vfsx.Fault // they apply again whenever the disk is mounted
-	cures      []func()     // remove the faults from mem
+	mem        *memfs.Mem
+	image      *memfs.Mem    // of the site's last snapshot; nil: there is none
+	faults     []memfs.Fault // they apply again whenever the disk is mounted
+	cures      []func()      // remove the faults from mem
 	unplugged  bool
 	destroyed  bool
 	full       bool
@@ -44,7 +45,7 @@ func (w *world) newDisk(m *machine, mountPoint string) *disk {
 
 // format replaces the contents with an empty file system.
 func (d *disk) format() {
-	d.mem = vfsx.NewMem()
+	d.mem = memfs.New()
 	must(vfsx.MakeDir(d.mem, d.mountPoint))
 }
 
@@ -61,7 +62,7 @@ func (d *disk) argument() string {
 func (d *disk) present() bool { return !d.unplugged && !d.destroyed }
 
 // inject adds a fault that lasts until cure is called.
-func (d *disk) inject(f vfsx.Fault) {
+func (d *disk) inject(f memfs.Fault) {
 	d.faults, d.cures = append(d.faults, f), append(d.cures, d.mem.Inject(f))
 }
 
@@ -73,7 +74,7 @@ func (d *disk) cure() {
 }
 
 // load makes mem the contents of the disk.
-func (d *disk) load(mem *vfsx.Mem) {
+func (d *disk) load(mem *memfs.Mem) {
 	faults := d.faults
 	d.mem, d.faults, d.cures = mem, nil, nil
 	for _, f := range faults {
@@ -87,7 +88,7 @@ func (d *disk) unplug(seed uint64) {
 	if p := d.machine.process; p != nil {
 		p.mounts.unmount(d.mountPoint)
 	}
-	d.mem.Inject(vfsx.Fault{Err: syscall.EIO})
+	d.mem.Inject(memfs.Fault{Err: syscall.EIO})
 	d.load(d.mem.CrashClone(seed))
 }
 
@@ -125,7 +126,7 @@ type mountTable struct {
 
 // volume is a mounted file system.
 type volume struct {
-	*vfsx.Mem
+	*memfs.Mem
 	device uint64
 }
 
@@ -153,7 +154,7 @@ func (t *mountTable) at(name string) volume {
 }
 
 // onOneDevice calls fn if both paths are on the same device.
-func (t *mountTable) onOneDevice(from, to string, fn func(*vfsx.Mem, string, string) error) error {
+func (t *mountTable) onOneDevice(from, to string, fn func(*memfs.Mem, string, string) error) error {
 	v := t.at(from)
 	if v != t.at(to) {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: syscall.EXDEV}
@@ -161,9 +162,9 @@ func (t *mountTable) onOneDevice(from, to string, fn func(*vfsx.Mem, string, str
 	return fn(v.Mem, from, to)
 }
 
-func (t *mountTable) Link(from, to string) error { return t.onOneDevice(from, to, (*vfsx.Mem).Link) }
+func (t *mountTable) Link(from, to string) error { return t.onOneDevice(from, to, (*memfs.Mem).Link) }
 func (t *mountTable) Rename(from, to string) error {
-	return t.onOneDevice(from, to, (*vfsx.Mem).Rename)
+	return t.onOneDevice(from, to, (*memfs.Mem).Rename)
 }
 
 func (t *mountTable) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {

@@ -1,7 +1,7 @@
 // Package model runs random histories on whole stores, and compares what clients and operators see with a small
 // reference. CONTRIBUTING.md explains how to run it and how to add an operation.
 //
-// The stores are real servers with simulated time (testing/synctest), disks (vfsx.Mem) and network (netsim). The model
+// The stores are real servers with simulated time (testing/synctest), disks (memfs.Mem) and network (netsim). The model
 // uses them as people do: through the S3 API and the command line.
 //
 //	script.go, generate.go   a history as data, and the history of a seed

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // runAndCutPower checks that a change is durable when it is acknowledged. It copies the disks as a power failure at
@@ -33,7 +33,7 @@ func (c *call) runAndCutPower(run func(*call) error) error {
 		return err
 	}
 	seed := c.random.Uint64()
-	copied, lost := s.startCopy(func(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(seed) }, claim, seed)
+	copied, lost := s.startCopy(func(mem *memfs.Mem) *memfs.Mem { return mem.CrashClone(seed) }, claim, seed)
 	defer copied.killAll()
 	c.circumstance = fmt.Sprintf("in a copy that has lost its power and the drives %v at the response to %s, ", lost, c.Operation)
 	defer func() { c.circumstance = "" }()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"cairn/cluster/netsim"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // startMachines starts the machines of all sites that are off, and waits a moment for them.
@@ -54,13 +54,13 @@ func restart(c *call) error {
 func stopMachine(c *call) error { return c.onMachine((*machine).stop) }
 
 func killMachine(c *call) error {
-	return c.onMachine(func(m *machine) { m.kill((*vfsx.Mem).KillClone) })
+	return c.onMachine(func(m *machine) { m.kill((*memfs.Mem).KillClone) })
 }
 
 // cutPower cuts the power of all machines of the site.
 func cutPower(c *call) error {
 	for _, m := range c.site.machines {
-		m.kill(func(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(uint64(c.Variant)) })
+		m.kill(func(mem *memfs.Mem) *memfs.Mem { return mem.CrashClone(uint64(c.Variant)) })
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func cutPowerInUpload(c *call) error {
 	_ = c.onMachine(func(m *machine) {
 		m.process.changesLeft.Store(int64(1 + c.choose(10*len(m.drives))))
 		err = c.putObject(&version{size: c.ref.uniqueSize(9_000_000)}, nil)
-		m.kill(func(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(uint64(c.Variant)) })
+		m.kill(func(mem *memfs.Mem) *memfs.Mem { return mem.CrashClone(uint64(c.Variant)) })
 		c.site.startAndWait()
 	})
 	return err
@@ -194,9 +194,9 @@ func plugDrives(c *call) error {
 // injectIOError makes one of the next operations of a kind fail.
 func injectIOError(c *call) error {
 	return c.onDrive(func(d *disk) {
-		ops := oneOf(c, vfsx.OpWrite, vfsx.OpSync, vfsx.OpSyncDir, vfsx.OpSyncDir, vfsx.OpCreate|vfsx.OpRename, vfsx.OpRead)
+		ops := oneOf(c, memfs.OpWrite, memfs.OpSync, memfs.OpSyncDir, memfs.OpSyncDir, memfs.OpCreate|memfs.OpRename, memfs.OpRead)
 		d.cure()
-		d.inject(vfsx.Fault{Ops: ops, After: c.choose(12), Times: 1, Err: syscall.EIO})
+		d.inject(memfs.Fault{Ops: ops, After: c.choose(12), Times: 1, Err: syscall.EIO})
 	})
 }
 
@@ -204,8 +204,8 @@ func injectIOError(c *call) error {
 func slowDrive(c *call) error {
 	return c.onDrive(func(d *disk) {
 		delay := oneOf(c, 20*time.Millisecond, 300*time.Millisecond)
-		d.inject(vfsx.Fault{Ops: vfsx.OpRead, Path: ".extent", Delay: delay})
-		d.inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/probe", Delay: delay})
+		d.inject(memfs.Fault{Ops: memfs.OpRead, Path: ".extent", Delay: delay})
+		d.inject(memfs.Fault{Ops: memfs.OpSync, Path: "/probe", Delay: delay})
 	})
 }
 
@@ -273,7 +273,7 @@ func loseNode(c *call) error {
 	if !ok || !c.site.layout.cluster || !c.site.allowDamage(m.drives...) {
 		return errSkip
 	}
-	m.kill((*vfsx.Mem).KillClone)
+	m.kill((*memfs.Mem).KillClone)
 	m.lost = true
 	return nil
 }

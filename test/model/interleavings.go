@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 )
 
 // The operations of this file hold one activity in its middle while another one runs. Chance rarely does that, because
@@ -119,7 +119,7 @@ func raceTransition(c *call) error {
 	rule := exactRule{action: moveCurrent, days: 1, class: "GLACIER_IR"}
 	err = errors.Join(err, s.configureBucket(bucket, "lifecycle", element("LifecycleConfiguration", rule.document())))
 	for _, d := range s.drives() {
-		d.inject(vfsx.Fault{Ops: vfsx.OpRead, Path: ".extent", Delay: readTime})
+		d.inject(memfs.Fault{Ops: memfs.OpRead, Path: ".extent", Delay: readTime})
 	}
 	time.Sleep(time.Until(time.Now().Truncate(lifecycleDay).Add(2*lifecycleDay + readTime/2)))
 	replacement := content(shardedBytes + 1)[:shardedBytes]

@@ -11,7 +11,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/netsim"
 	"cairn/cluster/rpc"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Interruption is a fault that begins inside a step, and ends with it. The zero value is none.
@@ -54,7 +54,7 @@ type victim struct {
 func nodeFaults() map[string]nodeFault {
 	const delay = netsim.Duration(20 * time.Millisecond)
 	return map[string]nodeFault{
-		"kill":      {false, func(v victim) { v.kill((*vfsx.Mem).KillClone) }},
+		"kill":      {false, func(v victim) { v.kill((*memfs.Mem).KillClone) }},
 		"power-cut": {false, func(v victim) { v.kill(afterPowerCut) }},
 		// Depending on the moment, a client disconnects in its body, or loses the response.
 		"disconnect":   {false, func(v victim) { v.reset(v.site, "zone:clients") }},
@@ -77,7 +77,7 @@ func nodeFaults() map[string]nodeFault {
 	}
 }
 
-func afterPowerCut(mem *vfsx.Mem) *vfsx.Mem { return mem.CrashClone(uint64(mem.Used())) }
+func afterPowerCut(mem *memfs.Mem) *memfs.Mem { return mem.CrashClone(uint64(mem.Used())) }
 
 func (v victim) add(rule netsim.Rule) {
 	must(v.sim.Set(netsim.Rules{Rules: append(v.sim.Rules().Rules, rule)}))

@@ -29,6 +29,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/servertest"
 )
 
@@ -65,8 +66,8 @@ type process struct {
 	killed   atomic.Bool
 	firewall atomic.Bool // other nodes cannot connect to it
 	mu       sync.Mutex
-	disks    map[*disk]*vfsx.Mem // as they were mounted
-	images   map[*vfsx.Mem]*vfsx.Mem
+	disks    map[*disk]*memfs.Mem // as they were mounted
+	images   map[*memfs.Mem]*memfs.Mem
 }
 
 func (s *site) newMachine(zone string, drives int) *machine {
@@ -125,7 +126,7 @@ func (m *machine) boot() *process {
 	p := &process{
 		mounts: &mountTable{FS: m.system.mem, system: volume{m.system.mem, m.system.device}, points: map[string]volume{}},
 		host:   m.site.network.Host(netsim.Place{Node: cluster.NodeID(m.host), Zone: cluster.Zone(m.site.name)}),
-		ended:  make(chan struct{}), disks: map[*disk]*vfsx.Mem{},
+		ended:  make(chan struct{}), disks: map[*disk]*memfs.Mem{},
 	}
 	p.changesLeft.Store(-1)
 	p.watch(m.system)
@@ -148,17 +149,17 @@ func (p *process) watch(d *disk) {
 	defer p.mu.Unlock()
 	p.disks[d] = d.mem
 	s, device := d.machine.site, d.device
-	d.mem.SetHook(func(op vfsx.Op, name string) error {
+	d.mem.SetHook(func(op memfs.Op, name string) error {
 		if motor := d.motor.Load(); motor != nil {
 			motor.Access(op, name)
 		}
-		if op&(vfsx.OpSync|vfsx.OpSyncDir) != 0 {
+		if op&(memfs.OpSync|memfs.OpSyncDir) != 0 {
 			s.delaySync(device)
 		}
-		if op&vfsx.OpMutate != 0 && !p.killed.Load() {
+		if op&memfs.OpMutate != 0 && !p.killed.Load() {
 			s.notice(diskChange)
 		}
-		if op&vfsx.OpMutate != 0 && p.changesLeft.Load() >= 0 {
+		if op&memfs.OpMutate != 0 && p.changesLeft.Load() >= 0 {
 			if left := p.changesLeft.Add(-1); left == 0 {
 				p.kill(afterPowerCut)
 			}
@@ -171,7 +172,7 @@ func (p *process) watch(d *disk) {
 
 // kill ends the process at once, and keeps what survivor leaves of each disk. The network goes first, so that nothing
 // is acknowledged that the copies lack. The goroutines of the process end later, on disks that are no longer used.
-func (p *process) kill(survivor func(*vfsx.Mem) *vfsx.Mem) {
+func (p *process) kill(survivor func(*memfs.Mem) *memfs.Mem) {
 	p.gate.Lock()
 	defer p.gate.Unlock()
 	if p.killed.Load() {
@@ -180,7 +181,7 @@ func (p *process) kill(survivor func(*vfsx.Mem) *vfsx.Mem) {
 	p.host.Kill()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.images = map[*vfsx.Mem]*vfsx.Mem{}
+	p.images = map[*memfs.Mem]*memfs.Mem{}
 	for _, mem := range p.disks {
 		p.images[mem] = survivor(mem)
 	}
@@ -221,12 +222,12 @@ func (m *machine) running() bool {
 			return true
 		}
 	}
-	m.kill((*vfsx.Mem).KillClone)
+	m.kill((*memfs.Mem).KillClone)
 	return false
 }
 
 // kill ends the process, and continues with what survivor leaves of each disk.
-func (m *machine) kill(survivor func(*vfsx.Mem) *vfsx.Mem) {
+func (m *machine) kill(survivor func(*memfs.Mem) *memfs.Mem) {
 	p := m.process
 	if p == nil {
 		return
@@ -261,12 +262,12 @@ func (m *machine) stop() {
 		m.site.balancer.remove(m.host)
 		m.process.cancel()
 		<-m.process.ended
-		m.kill((*vfsx.Mem).KillClone)
+		m.kill((*memfs.Mem).KillClone)
 	}
 }
 
 // clone returns a machine of a site that is off, and has what survivor leaves of m's disks. They must be frozen.
-func (m *machine) clone(s *site, host string, survivor func(*vfsx.Mem) *vfsx.Mem) *machine {
+func (m *machine) clone(s *site, host string, survivor func(*memfs.Mem) *memfs.Mem) *machine {
 	c := &machine{site: s, name: m.name, host: host, zone: m.zone, dir: m.dir, leaving: m.leaving}
 	for _, d := range m.disks() {
 		copied := &disk{machine: c, mountPoint: d.mountPoint, device: d.device, zone: d.zone, mem: survivor(d.mem), unplugged: !d.present()}

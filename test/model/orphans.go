@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // unusedShards counts the shards that belong to no version and no upload.
@@ -96,7 +96,7 @@ func (s *site) crashDuringUpload(m *machine, bucket string, after time.Duration)
 			wrapBody: hangingUpAfter(sent, after+time.Second)}) // it cannot succeed
 	})
 	time.Sleep(after)
-	m.kill((*vfsx.Mem).KillClone)
+	m.kill((*memfs.Mem).KillClone)
 	client.Wait()
 	s.startAndWait()
 	s.require(SpaceKept, func() error {

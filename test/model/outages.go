@@ -9,7 +9,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // takeoverTime is three times the 5 s in which the other nodes must continue (docs/cluster.md).
@@ -102,7 +102,7 @@ func giveUpPrimary(c *call) error {
 	if _, err := s.send(request{method: http.MethodPut, via: primary, bucket: bucket, key: lastKey, body: content(100)}); err != nil {
 		return err
 	}
-	primary.kill((*vfsx.Mem).KillClone)
+	primary.kill((*memfs.Mem).KillClone)
 	endDelay()
 	time.Sleep(takeoverTime)
 	if err := c.recoverWithout(primary, other, bucket, false); err != nil {
@@ -141,7 +141,7 @@ func recoverSnapshot(c *call) error {
 	other.stop()
 	s.startAndWait()
 	time.Sleep(takeoverTime)
-	primary.kill((*vfsx.Mem).KillClone)
+	primary.kill((*memfs.Mem).KillClone)
 	other.revert(other.disks()...)
 	other.start()
 	time.Sleep(takeoverTime)

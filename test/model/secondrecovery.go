@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // recoverAgain recovers two machines without their primary, loses the recovered copy, and goes back to the primary as
@@ -19,7 +19,7 @@ func recoverAgain(c *call) error {
 	if err != nil {
 		return err
 	}
-	primary.kill((*vfsx.Mem).KillClone)
+	primary.kill((*memfs.Mem).KillClone)
 	time.Sleep(takeoverTime)
 	primary.lost = true
 	err = s.recoverMetadata(false)

@@ -8,7 +8,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Simulated time that a store gets after its faults have ended.
@@ -177,7 +177,7 @@ func (s *site) followAdvice(st *status.Status, waited time.Duration) {
 	for _, m := range slices.Clone(s.machines) {
 		switch {
 		case (m.lost || m.leaving) && m.removed(st):
-			m.kill((*vfsx.Mem).KillClone)
+			m.kill((*memfs.Mem).KillClone)
 			s.remove(m)
 		case m.lost && !m.leaving:
 			m.leaving = true

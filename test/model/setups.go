@@ -17,7 +17,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Kinds of losses that checkSetup counts.
@@ -317,7 +317,7 @@ func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
 			nodes++
 			continue
 		}
-		m := original.clone(copied, original.host, (*vfsx.Mem).KillClone)
+		m := original.clone(copied, original.host, (*memfs.Mem).KillClone)
 		for _, d := range m.disks() {
 			if d.destroyed = slices.Contains(lost, string(hardware.diskOf(d.device))); d.destroyed {
 				directories++
@@ -353,7 +353,7 @@ func (s *setup) recover(copied *site, lost hardwareLoss) bool {
 	}
 	m := copied.machines[0]
 	if !s.layout.cluster {
-		m.kill((*vfsx.Mem).KillClone)
+		m.kill((*memfs.Mem).KillClone)
 	}
 	var plan status.RecoverPlan
 	if m.runJSON(&plan, "recover") != nil || len(plan.Lost) == 0 || !advised && slices.ContainsFunc(plan.Groups, func(g status.RecoverGroup) bool { return g.Voters != 2 }) {

@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // savepoint is when a snapshot or a backup was taken.
@@ -144,7 +145,7 @@ func cloneDrive(c *call) error {
 		return errSkip
 	}
 	to.machine.stop()
-	var image *vfsx.Mem
+	var image *memfs.Mem
 	c.site.whileFrozen(func() { image = from.mem.KillClone() })
 	must(vfsx.MakeDir(image, to.machine.dir))
 	must(image.Rename(from.mountPoint, to.mountPoint))
@@ -158,7 +159,7 @@ func cloneDrive(c *call) error {
 func (s *site) startClones(machines ...*machine) {
 	s.whileFrozen(func() {
 		for _, m := range machines {
-			s.clones = append(s.clones, m.clone(s.shadow(s.network), m.host+"-clone", (*vfsx.Mem).KillClone))
+			s.clones = append(s.clones, m.clone(s.shadow(s.network), m.host+"-clone", (*memfs.Mem).KillClone))
 		}
 	})
 	s.disturb()
@@ -176,7 +177,7 @@ func (s *site) shadow(network *netsim.Network) *site {
 
 func (s *site) stopClones() {
 	for _, clone := range s.clones {
-		clone.kill((*vfsx.Mem).KillClone)
+		clone.kill((*memfs.Mem).KillClone)
 	}
 	s.clones = nil
 }

@@ -15,9 +15,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/storage/worker"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -27,12 +27,12 @@ import (
 type aged struct {
 	*testing.T
 	*core.Core
-	fs   *vfsx.Mem
+	fs   *memfs.Mem
 	keys *harness.Keys
 	want map[storage.Key][]byte
 }
 
-func (a *aged) open(fs *vfsx.Mem) {
+func (a *aged) open(fs *memfs.Mem) {
 	a.Helper()
 	a.fs = fs
 	var err error
@@ -141,7 +141,7 @@ func (a *aged) steps(w worker.Worker, n int) (more bool) {
 
 func openAged(t *testing.T) (*aged, *mrand.Rand) {
 	a := &aged{T: t, keys: &harness.Keys{Secret: "s"}, want: map[storage.Key][]byte{}}
-	a.open(vfsx.NewMem())
+	a.open(memfs.New())
 	if err := a.Objects.CreateBucket(t.Context(), acct, "bucket", objects.BucketOptions{Region: "us-east-1"}); err != nil {
 		t.Fatal(err)
 	}

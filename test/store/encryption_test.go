@@ -20,6 +20,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -28,12 +29,12 @@ import (
 type encrypting struct {
 	*testing.T
 	*core.Core
-	fs   *vfsx.Mem
+	fs   *memfs.Mem
 	keys *harness.Keys
 }
 
 func openEncrypting(t *testing.T) *encrypting {
-	e := &encrypting{T: t, fs: vfsx.NewMem(), keys: &harness.Keys{Secret: "of the test"}}
+	e := &encrypting{T: t, fs: memfs.New(), keys: &harness.Keys{Secret: "of the test"}}
 	var err error
 	e.Core, err = harness.Open(t.Context(), harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
 		c.EncryptMetadata = false // it would hide plain text in rows from the search

@@ -12,9 +12,9 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/iam"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/iamtest"
+	"cairn/test/testkit/memfs"
 )
 
 // rowsRead counts the rows of identities that are read.
@@ -110,7 +110,7 @@ func (m *many) into(c *core.Core) {
 // than with a single user, and a start must take less than two seconds more.
 func TestManyUsers(t *testing.T) {
 	const users, policies = 100_000, 10_000
-	o := harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1}
+	o := harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1}
 	ctx := t.Context()
 	var c *core.Core
 	var d *iam.Directory

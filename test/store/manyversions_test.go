@@ -21,8 +21,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 )
 
 const (
@@ -265,7 +265,7 @@ func (h *hoard) operations() map[string]cost {
 // with 1000.
 func TestManyVersions(t *testing.T) {
 	// One drive, because the cost of commands is not measured here, and would take three times as long with three voters.
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: shareKeys})
+	c, err := harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: shareKeys})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/wait"
 )
@@ -43,7 +43,7 @@ func open(t *testing.T) (*core.Core, harness.Bucket) {
 
 func openWith(t *testing.T, o harness.Options) (*core.Core, harness.Bucket) {
 	t.Helper()
-	o.FS, o.Dir, o.Zones, o.DrivesPerZone = vfsx.NewMem(), "/data", 3, 1
+	o.FS, o.Dir, o.Zones, o.DrivesPerZone = memfs.New(), "/data", 3, 1
 	c, err := harness.Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)

@@ -20,9 +20,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/wait"
 )
@@ -123,7 +123,7 @@ func (w *world) via(keys ...string) s3api.Backend {
 func pick[T any](w *world, s []T) T { return s[w.n(len(s))] }
 
 func versionsModel(t *testing.T) {
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(tune *core.Tuning) {
+	c, err := harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(tune *core.Tuning) {
 		tune.Raft.HeartbeatTimeout = time.Second // much time passes with nothing to do
 	}})
 	if err != nil {

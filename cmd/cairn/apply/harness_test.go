@@ -14,8 +14,8 @@ import (
 	"cairn/server"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -34,7 +34,7 @@ func startStore(t testing.TB) testStore {
 	cfg.DataDir, cfg.Listen, cfg.AdminListen, cfg.ConsoleListen, cfg.Reserve = "/data", "127.0.0.1:0", "127.0.0.1:0", config.ConsoleOff, 1
 	cfg.RootAccessKey, cfg.RootSecretKey = "ROOTKEY", "root-secret-key"
 	cfg.Accounts = []config.Account{{Name: "other", ID: config.AccountID("other"), AccessKey: "OTHERKEY", SecretKey: testSecret}}
-	s3, api := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
+	s3, api := servertest.Start(t, cfg, server.Env{FS: memfs.New(), Logger: slog.New(slog.DiscardHandler)}).WaitForAddrs()
 	transport := &http.Transport{MaxIdleConnsPerHost: readers}
 	t.Cleanup(transport.CloseIdleConnections)
 	s := testStore{Store{

@@ -12,8 +12,8 @@ import (
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -25,7 +25,7 @@ func (c coreRows) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (back
 
 // TestRestoreNamesLevels: the levels of a backup may be lower than those that the operator chose last.
 func TestRestoreNamesLevels(t *testing.T) {
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 2})
+	c, err := harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 2})
 	if err != nil {
 		t.Fatal(err)
 	}

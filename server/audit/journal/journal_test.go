@@ -15,9 +15,10 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
-func open(t *testing.T, fs *vfsx.Mem, l Limits) *Journal {
+func open(t *testing.T, fs *memfs.Mem, l Limits) *Journal {
 	t.Helper()
 	j, err := Open(Config{FS: fs, Dir: "/data/audit", Now: time.Now, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -27,9 +28,9 @@ func open(t *testing.T, fs *vfsx.Mem, l Limits) *Journal {
 	return j
 }
 
-func newDisk(t *testing.T) *vfsx.Mem {
+func newDisk(t *testing.T) *memfs.Mem {
 	t.Helper()
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	if err := vfsx.MakeDir(fs, "/data"); err != nil {
 		t.Fatal(err)
 	}
@@ -76,9 +77,9 @@ func TestPowerCut(t *testing.T) {
 			j := open(t, fs, guarded(Limits{Wait: true, Hold: true}))
 			var mu sync.Mutex
 			acked, must := map[string]bool{}, map[string]bool{}
-			var after *vfsx.Mem
+			var after *memfs.Mem
 			cut := rand.New(rand.NewPCG(seed, 1)).IntN(100)
-			fs.SetHook(func(vfsx.Op, string) error {
+			fs.SetHook(func(memfs.Op, string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if cut--; cut == 0 {
@@ -185,12 +186,12 @@ func TestBrokenDisk(t *testing.T) {
 			if err := add("a"); err != nil {
 				t.Fatal(err)
 			}
-			whole := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Err: errors.New("broken"), Times: 1})
+			whole := fs.Inject(memfs.Fault{Ops: memfs.OpSync, Err: errors.New("broken"), Times: 1})
 			if err := add("b"); err != nil {
 				t.Error("one sync failed, and another file was there:", err)
 			}
 			whole()
-			whole = fs.Inject(vfsx.Fault{Ops: vfsx.OpSync | vfsx.OpWrite | vfsx.OpCreate, Err: errors.New("broken")})
+			whole = fs.Inject(memfs.Fault{Ops: memfs.OpSync | memfs.OpWrite | memfs.OpCreate, Err: errors.New("broken")})
 			done := make(chan error, 1)
 			go func() { done <- add("c") }()
 			time.Sleep(3 * time.Second)

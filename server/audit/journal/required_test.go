@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 func TestOnlyRequiredRecordsUseTheReserve(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	fs.SetCapacity(1 << 20)
 	j, err := Open(Config{FS: fs, Dir: "/audit", Now: time.Now, Logger: slog.New(slog.DiscardHandler), Reserve: func() int64 { return 1 << 20 }})
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // TestTroubleEnds: requests are rejected only as long as the disk accepts no records, whatever trail was configured in
@@ -20,7 +20,7 @@ func TestTroubleEnds(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				fs := newDisk(t)
 				j := open(t, fs, guarded(before))
-				whole := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync | vfsx.OpWrite | vfsx.OpCreate, Err: errors.New("no space left on device")})
+				whole := fs.Inject(memfs.Fault{Ops: memfs.OpSync | memfs.OpWrite | memfs.OpCreate, Err: errors.New("no space left on device")})
 				go func() { _ = j.Append([]byte("a\n"), 1, time.Now()) }()
 				time.Sleep(3 * time.Second)
 				j.Set(guarded(Limits{}))

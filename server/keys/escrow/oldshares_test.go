@@ -8,6 +8,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Drives that are replaced one after the other must not add up to a majority, even if another drive is
@@ -15,7 +16,7 @@ import (
 func TestReplacedDrivesDoNotAddUp(t *testing.T) {
 	for name, down := range map[string]bool{"all drives are up": false, "one drive is down": true} {
 		t.Run(name, func(t *testing.T) {
-			m := &shareModel{T: t, rnd: rand.New(rand.NewPCG(1, 0)), fs: vfsx.NewMem(), keeper: NewKeeper(Config{})}
+			m := &shareModel{T: t, rnd: rand.New(rand.NewPCG(1, 0)), fs: memfs.New(), keeper: NewKeeper(Config{})}
 			m.ok(vfsx.MakeDir(m.fs, "/data"))
 			m.newSecret()
 			for range 5 {
@@ -39,7 +40,7 @@ func TestReplacedDrivesDoNotAddUp(t *testing.T) {
 
 // Two of three drives cannot spare one, so they keep their old shares. That must not be silent.
 func TestOldSharesAreReportedWhileADriveIsDown(t *testing.T) {
-	m := &shareModel{T: t, rnd: rand.New(rand.NewPCG(1, 0)), fs: vfsx.NewMem(), keeper: NewKeeper(Config{})}
+	m := &shareModel{T: t, rnd: rand.New(rand.NewPCG(1, 0)), fs: memfs.New(), keeper: NewKeeper(Config{})}
 	m.ok(vfsx.MakeDir(m.fs, "/data"))
 	m.newSecret()
 	for range 3 {

@@ -12,6 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 )
 
@@ -32,7 +33,7 @@ func (d *testDrive) Check() error        { return nil }
 type shareModel struct {
 	*testing.T
 	rnd    *rand.Rand
-	fs     *vfsx.Mem
+	fs     *memfs.Mem
 	keeper *Keeper
 	made   int
 	drives []*testDrive // that the store has
@@ -122,7 +123,7 @@ func (m *shareModel) step() {
 }
 
 // restore tries to restore the data directory from some drives.
-func (m *shareModel) restore(fs *vfsx.Mem, from []*testDrive) []byte {
+func (m *shareModel) restore(fs *memfs.Mem, from []*testDrive) []byte {
 	m.Helper()
 	cfg := config.Default()
 	cfg.DataDir = "/restored"
@@ -156,7 +157,7 @@ func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 	s := seed.Of(t)
 	for round := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(s, round))
-		m := &shareModel{T: t, rnd: rnd, fs: vfsx.NewMem(), keeper: NewKeeper(Config{}), lost: map[*testDrive]bool{}}
+		m := &shareModel{T: t, rnd: rnd, fs: memfs.New(), keeper: NewKeeper(Config{}), lost: map[*testDrive]bool{}}
 		m.ok(vfsx.MakeDir(m.fs, "/data"))
 		m.newSecret()
 		for range 1 + rnd.IntN(5) {
@@ -166,8 +167,8 @@ func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
 		for range 25 {
 			m.randomChange()
 			busy := false
-			m.fs.SetHook(func(op vfsx.Op, path string) error {
-				if op&vfsx.OpMutate != 0 && !busy && m.rnd.IntN(6) == 0 {
+			m.fs.SetHook(func(op memfs.Op, path string) error {
+				if op&memfs.OpMutate != 0 && !busy && m.rnd.IntN(6) == 0 {
 					busy = true
 					m.check("in the middle, before " + path)
 					busy = false

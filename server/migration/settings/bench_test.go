@@ -19,9 +19,9 @@ import (
 	"cairn/server/core"
 	"cairn/server/migration/settings"
 	"cairn/server/replication/site"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 )
 
 const (
@@ -41,7 +41,7 @@ type bench struct {
 func newBench(t *testing.T, tunings ...func(*core.Tuning)) *bench {
 	b := &bench{T: t}
 	var err error
-	b.core, err = harness.Open(t.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1,
+	b.core, err = harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1,
 		Config: func(c *config.Config) { c.RootAccessKey, c.RootSecretKey = ownRoot, ownSecret },
 		Tune: func(t *core.Tuning) {
 			t.Raft.CommitTimeout = 5 * time.Millisecond

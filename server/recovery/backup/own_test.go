@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // bucket is a Location. If it belongs to the store itself, the store's rows name its objects.
@@ -46,7 +47,7 @@ func (s rowsOf) Rows(_ context.Context, _ *Pos, w io.Writer) (a Answer, err erro
 // no files there.
 func TestOwnBucket(t *testing.T) {
 	for _, own := range []bool{true, false} {
-		b := &bucket{Folder: Folder{FS: vfsx.NewMem(), Path: "/backup"}}
+		b := &bucket{Folder: Folder{FS: memfs.New(), Path: "/backup"}}
 		if err := vfsx.MakeDir(b.FS, b.Path); err != nil {
 			t.Fatal(err)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // oneRow is a store with one row in each group. during is called before the last group.
@@ -48,7 +48,7 @@ func (f fails) Put(ctx context.Context, name string, data []byte) error {
 // TestReplace writes several backups to the same directory, as a nightly job does. Whatever happens to the newest one,
 // there is always a complete backup.
 func TestReplace(t *testing.T) {
-	to, now := Folder{FS: vfsx.NewMem(), Path: "/backup"}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
+	to, now := Folder{FS: memfs.New(), Path: "/backup"}, time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	write := func(s oneRow, to Location) (*Manifest, error) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -128,7 +128,7 @@ func TestReplace(t *testing.T) {
 
 // TestHold reads a backup whose files can no longer be opened.
 func TestHold(t *testing.T) {
-	to := Folder{FS: vfsx.NewMem(), Path: "/backup"}
+	to := Folder{FS: memfs.New(), Path: "/backup"}
 	if _, err := Write(t.Context(), oneRow{store: "a"}, to, Options{Now: time.Now}); err != nil {
 		t.Fatal(err)
 	}

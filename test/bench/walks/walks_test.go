@@ -18,11 +18,11 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/repair"
 	"cairn/storage/retry"
-	"cairn/storage/vfsx"
 	"cairn/storage/walker"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -40,7 +40,7 @@ type store struct {
 func withStore(t *testing.T, drives int, test func(*store), tune ...func(*core.Tuning)) {
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{t: t, disks: &disks{FS: vfsx.NewMem(), byDir: map[string]*disk{}}}
+		s := &store{t: t, disks: &disks{FS: memfs.New(), byDir: map[string]*disk{}}}
 		var err error
 		s.Core, err = harness.Open(t.Context(), harness.Options{
 			FS: s.disks, Dir: "/data", Zones: 1, DrivesPerZone: drives,

@@ -31,6 +31,7 @@ import (
 	"cairn/storage/worker"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -39,7 +40,7 @@ import (
 // store is a store under test.
 type store struct {
 	*testing.T
-	fs *vfsx.Mem
+	fs *memfs.Mem
 	*core.Core
 	b    harness.Bucket
 	rnd  *rand.Rand
@@ -60,7 +61,7 @@ func inBubble(t *testing.T, workers bool, test func(s *store)) {
 }
 
 func newStore(t *testing.T) *store {
-	return &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+	return &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 }
 
 // onStore runs test on a fresh store.

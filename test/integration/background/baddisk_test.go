@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -32,7 +32,7 @@ func TestOneBadDisk(t *testing.T) {
 
 func badDisk(t *testing.T, hangs bool) {
 	const dir = "/data/zone-b/"
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	begin := func() *core.Core {
 		t.Helper()
 		began := time.Now()
@@ -69,7 +69,7 @@ func badDisk(t *testing.T, hangs bool) {
 	healed := make(chan struct{})
 	heal := sync.OnceFunc(func() { fs.SetHook(nil); close(healed) })
 	defer heal()
-	fs.SetHook(func(_ vfsx.Op, name string) error {
+	fs.SetHook(func(_ memfs.Op, name string) error {
 		if !strings.HasPrefix(name, dir) {
 			return nil
 		}

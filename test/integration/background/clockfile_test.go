@@ -8,10 +8,10 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 )
 
 // TestLostClockFileDeletesNothingEarly: the loss of clock.json may only make things expire later. The clock is 23 hours
@@ -20,7 +20,7 @@ func TestLostClockFileDeletesNothingEarly(t *testing.T) {
 	for name, lose := range map[string]bool{"kept": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				fs := vfsx.NewMem()
+				fs := memfs.New()
 				var clock bubble.Clock
 				open := func() *core.Core {
 					c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,

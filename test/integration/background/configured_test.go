@@ -10,6 +10,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestFirstDrivesAreConfigured(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		open := func(drives ...string) *core.Core {
 			t.Helper()
 			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) {

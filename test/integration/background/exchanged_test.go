@@ -9,8 +9,8 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/aside"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -30,7 +30,7 @@ func TestDrivesAreExchangedWhileInUse(t *testing.T) {
 }
 
 func exchange(t *testing.T, encrypt bool, after int) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
@@ -56,7 +56,7 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	}
 	write(20)
 	calls, done := make(chan struct{}, 1<<20), make(chan struct{})
-	fs.SetHook(func(vfsx.Op, string) error {
+	fs.SetHook(func(memfs.Op, string) error {
 		select {
 		case calls <- struct{}{}:
 		default:

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -28,7 +28,7 @@ func TestOthersFillTheDisk(t *testing.T) {
 }
 
 func fullDisk(t *testing.T, left int64) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(t *core.Tuning) {
 		t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick = 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond
 	}})

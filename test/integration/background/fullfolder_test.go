@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -21,7 +21,7 @@ import (
 func TestFullDataDirectory(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		begin := func() (*core.Core, error) {
 			return harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true})
 		}
@@ -48,8 +48,8 @@ func TestFullDataDirectory(t *testing.T) {
 			}
 		}
 		check("before")
-		full := func(op vfsx.Op, name string) error {
-			if op&(vfsx.OpWrite|vfsx.OpCreate) != 0 && strings.HasPrefix(name, "/data/") && !strings.HasPrefix(name, "/data/zone-") {
+		full := func(op memfs.Op, name string) error {
+			if op&(memfs.OpWrite|memfs.OpCreate) != 0 && strings.HasPrefix(name, "/data/") && !strings.HasPrefix(name, "/data/zone-") {
 				return syscall.ENOSPC
 			}
 			return nil

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -28,7 +28,7 @@ func TestFullMirrorHoldsThreeTimesAsMuchWithFourDrives(t *testing.T) {
 func growFullMirror(t *testing.T, level string, drives int) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.openSmall(2)
 		defer func() { s.close() }()
 		if level != "auto" {

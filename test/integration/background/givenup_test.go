@@ -8,9 +8,9 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -103,7 +103,7 @@ func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
 		s.waitHealthy(3)
 		s.close()
 		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
-		s.fs.Inject(vfsx.Fault{Path: driveDir(3) + "/recovery.json", Ops: vfsx.OpRead, Err: syscall.EIO})
+		s.fs.Inject(memfs.Fault{Path: driveDir(3) + "/recovery.json", Ops: memfs.OpRead, Err: syscall.EIO})
 		s.lose(1)
 		s.mustOpen()
 		s.wantAll()
@@ -170,7 +170,7 @@ func TestRecoveryCountsADriveThatDoesNotOpenAsMissing(t *testing.T) {
 			t.Cleanup(func() { s.close() })
 			s.put("before", 500)
 			s.close()
-			cure := s.fs.Inject(vfsx.Fault{Path: driveDir(1) + file, Err: syscall.EIO})
+			cure := s.fs.Inject(memfs.Fault{Path: driveDir(1) + file, Err: syscall.EIO})
 			s.recover(driveDir(1))
 			cure()
 			s.mustOpen()

@@ -15,9 +15,9 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -25,7 +25,7 @@ import (
 
 // smallStore returns a store with one drive, to which more will be added.
 func smallStore(t *testing.T, workers bool) *store {
-	s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 1, drives: 1}
+	s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 1, drives: 1}
 	s.open(workers)
 	t.Cleanup(func() { s.close() })
 	return s
@@ -194,10 +194,10 @@ func TestGrowingPowerCuts(t *testing.T) {
 		versions := s.putVersions("locked")
 		s.reopen(3, 1, true)
 		var mu sync.Mutex
-		var cuts []*vfsx.Mem
+		var cuts []*memfs.Mem
 		left := 0
 		time.Sleep(30 * time.Second) // to be closed half a minute later
-		s.fs.SetHook(func(op vfsx.Op, name string) error {
+		s.fs.SetHook(func(op memfs.Op, name string) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if !strings.Contains(name, "extent") {

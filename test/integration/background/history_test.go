@@ -21,9 +21,9 @@ import (
 	"cairn/server/lifecycle"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -45,7 +45,7 @@ func TestLifecycleHistories(t *testing.T) {
 	for i := 0; i < *historiesFlag || !enough() && !t.Failed() && i < 100; i++ {
 		bubble.Test(t, func(t *testing.T) {
 			h := &history{seed: first + uint64(i)<<32, acted: &acted}
-			h.store = &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(h.seed, 0)), want: map[string][]byte{}}
+			h.store = &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(h.seed, 0)), want: map[string][]byte{}}
 			h.open()
 			defer h.close()
 			h.run()

@@ -10,7 +10,7 @@ import (
 	"cairn/server/core"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -36,8 +36,8 @@ func TestDriveWaitsForItsFormerCalls(t *testing.T) {
 			hangs, release := make(chan struct{}), make(chan struct{})
 			end := sync.OnceFunc(func() { close(release) })
 			defer end()
-			s.fs.SetHook(func(op vfsx.Op, path string) error {
-				if op == vfsx.OpCreate && strings.HasPrefix(path, driveDir(2)+"/"+store) && strings.HasSuffix(path, ".sst") {
+			s.fs.SetHook(func(op memfs.Op, path string) error {
+				if op == memfs.OpCreate && strings.HasPrefix(path, driveDir(2)+"/"+store) && strings.HasSuffix(path, ".sst") {
 					hang := false
 					if first.Do(func() { hang = true }); hang {
 						close(hangs)

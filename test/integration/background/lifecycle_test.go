@@ -16,9 +16,9 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/placement"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -31,7 +31,7 @@ const aDay = 2 * time.Minute
 // rule acts is a promise, so a test of that day sleeps until then and does not wait any longer.
 func lifecycleStore(t *testing.T, test func(s *store)) {
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(true)
 		t.Cleanup(s.close)
 		time.Sleep(aDay / 2) // away from midnight
@@ -403,7 +403,7 @@ func TestLifecycleLocks(t *testing.T) {
 func TestLifecycleCrash(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(false)
 		t.Cleanup(func() { s.close() })
 		up, parts, data := s.upload("multi", 5<<20, 5<<20, 300_000)
@@ -457,7 +457,7 @@ func TestLifecycleCrash(t *testing.T) {
 func TestLifecyclePowerCut(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(false)
 		t.Cleanup(func() { s.close() })
 		s.put("large", 2_500_000)
@@ -465,9 +465,9 @@ func TestLifecyclePowerCut(t *testing.T) {
 		s.rules(moving("", 1, storage.GlacierIR))
 		time.Sleep(3 * aDay)
 		var mu sync.Mutex
-		var cuts []*vfsx.Mem
+		var cuts []*memfs.Mem
 		left := 0
-		s.fs.SetHook(func(vfsx.Op, string) error {
+		s.fs.SetHook(func(memfs.Op, string) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if left--; left <= 0 && len(cuts) < 10 {

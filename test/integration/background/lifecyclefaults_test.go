@@ -16,9 +16,9 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -29,7 +29,7 @@ var faultsFlag = flag.Int("faults", 2, "places in a move where each kind of faul
 // faultyStore runs test on a fresh store without workers in fake time, with days of this length.
 func faultyStore(t *testing.T, day time.Duration, test func(s *store)) {
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: day}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: day}
 		s.open(false)
 		t.Cleanup(func() { s.close() })
 		test(s)
@@ -40,13 +40,13 @@ func faultyStore(t *testing.T, day time.Duration, test func(s *store)) {
 type trouble struct {
 	mu     sync.Mutex
 	n, at  int
-	ops    vfsx.Op
+	ops    memfs.Op
 	err    error  // returned by all of these ops on the affected drive from then on
 	drive  string // the affected drive
 	strike func() // called once instead of the error
 }
 
-func (x *trouble) hook(op vfsx.Op, name string) error {
+func (x *trouble) hook(op memfs.Op, name string) error {
 	i := strings.Index(name, "/extents")
 	if i < 0 {
 		return nil
@@ -70,9 +70,9 @@ func (x *trouble) hook(op vfsx.Op, name string) error {
 func TestLifecycleFaults(t *testing.T) {
 	tier.Integration(t)
 	for name, kind := range map[string]*trouble{
-		"full":   {ops: vfsx.OpWrite, err: syscall.ENOSPC},
-		"write":  {ops: vfsx.OpWrite | vfsx.OpSync, err: syscall.EIO},
-		"read":   {ops: vfsx.OpRead, err: syscall.EIO},
+		"full":   {ops: memfs.OpWrite, err: syscall.ENOSPC},
+		"write":  {ops: memfs.OpWrite | memfs.OpSync, err: syscall.EIO},
+		"read":   {ops: memfs.OpRead, err: syscall.EIO},
 		"leader": {},
 	} {
 		t.Run(name, func(t *testing.T) { faultyStore(t, 20*time.Second, func(s *store) { s.faults(kind) }) })

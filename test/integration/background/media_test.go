@@ -20,9 +20,9 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -440,7 +440,7 @@ func TestUploadsKeepRedundancyWhileTheirMediumIsDown(t *testing.T) {
 			s.close() // a database that fails while it is open would never leave the bubble
 			var repairs []func()
 			for _, letter := range down {
-				repairs = append(repairs, s.fs.Inject(vfsx.Fault{Path: letterDir(letter), Err: syscall.EIO}))
+				repairs = append(repairs, s.fs.Inject(memfs.Fault{Path: letterDir(letter), Err: syscall.EIO}))
 			}
 			s.start()
 			s.awaitStatus("/mnt/drive-x", "/mnt/drive-y")

@@ -9,8 +9,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/recovery/verify"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -18,7 +18,7 @@ func TestVerifyNamesTheDriveOfAMissingReplica(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const drive = "zone-b/drive-1"
-		d := &damaged{T: t, fs: vfsx.NewMem()}
+		d := &damaged{T: t, fs: memfs.New()}
 		d.must(d.open())
 		time.Sleep(time.Minute) // until the drives have copies of the keys
 		d.close()
@@ -43,7 +43,7 @@ func TestVerifySaysWhyAllReplicasOfAGroupHaveStopped(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const cause = "stopped by the test"
-		d := &damaged{T: t, fs: vfsx.NewMem()}
+		d := &damaged{T: t, fs: memfs.New()}
 		d.must(d.open())
 		time.Sleep(time.Minute)
 		d.close()

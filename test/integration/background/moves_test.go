@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -20,7 +20,7 @@ import (
 func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 3, drives: 2}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 3, drives: 2}
 		s.open(true)
 		defer func() { s.close() }()
 		for i := range 30 {
@@ -79,7 +79,7 @@ func TestMovesArePaused(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := []string{"a1", "a2", "a3", "b1", "b2", "c1", "c2"}
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		for _, name := range all {
 			if err := s.fs.MkdirAll("/mnt/"+name, 0o755); err != nil {
 				t.Fatal(err)

@@ -23,6 +23,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -119,7 +120,7 @@ func TestBackupBeforeGrowing(t *testing.T) {
 
 // biggerStore returns a store with three zones of two drives each that can be restored.
 func biggerStore(t *testing.T, workers bool) *store {
-	s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay, zones: 3, drives: 2}
+	s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay, zones: 3, drives: 2}
 	s.open(workers)
 	t.Cleanup(func() { s.close() })
 	return s

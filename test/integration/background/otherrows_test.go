@@ -11,9 +11,9 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/verify"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -31,7 +31,7 @@ func TestReplicaWithOtherRowsIsReportedByVerify(t *testing.T) {
 }
 
 func otherRows(t *testing.T, key string, drive int) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	begin := func() *core.Core {
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 5, DrivesPerZone: 1, Workers: true,
 			Config: func(c *config.Config) { c.EncryptMetadata = false }}) // the test opens the files of a replica itself

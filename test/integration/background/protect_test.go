@@ -12,6 +12,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -78,7 +79,7 @@ func TestProtectionIsLoweredAndRaised(t *testing.T) {
 }
 
 // ownDisks puts each drive on a file system of its own.
-type ownDisks struct{ *vfsx.Mem }
+type ownDisks struct{ *memfs.Mem }
 
 func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
 	id, err := d.Mem.StatID(name)

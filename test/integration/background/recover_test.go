@@ -16,18 +16,18 @@ import (
 	"cairn/server/recovery/verify"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // copyDir replaces a directory with its content in an image.
-func (s *store) copyDir(image *vfsx.Mem, dir string) {
+func (s *store) copyDir(image *memfs.Mem, dir string) {
 	s.Helper()
 	names, err := image.List(dir)
 	if err == nil {
@@ -91,7 +91,7 @@ func (s *store) survivors() (left, gone []string) {
 func TestRecoverForgets(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)
 		t.Cleanup(func() { s.close() })
 		s.fill()
@@ -187,7 +187,7 @@ func TestRecoverFindsEncryptedObjects(t *testing.T) {
 	tier.Integration(t)
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)
 		t.Cleanup(func() { s.close() })
 		s.fill()

@@ -12,9 +12,9 @@ import (
 	"cairn/server/core"
 	"cairn/server/events"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -43,7 +43,7 @@ func (s *store) tail(from string) (out []tailed, lost bool, err error) {
 func TestEventsAfterRecover(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.open(true)
 		t.Cleanup(func() { s.close() })
 		if err := s.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "log", Kind: "log"}, nil, false); err != nil {

@@ -8,6 +8,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -66,7 +67,7 @@ func TestRecoverWithoutAStore(t *testing.T) {
 	tier.Integration(t)
 	cfg := config.Default()
 	cfg.DataDir = "/empty"
-	if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: vfsx.NewMem()}, nil, true); err == nil {
+	if _, err := core.RecoverStopped(t.Context(), cfg, core.Env{FS: memfs.New()}, nil, true); err == nil {
 		t.Error("there was something to recover")
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"cairn/server/status"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -68,7 +68,7 @@ func TestVerifyDoesNotResumePastKnownDamage(t *testing.T) {
 		}
 		s.interruptVerify()
 		s.rotOneShard()
-		defer s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})()
+		defer s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})()
 		s.step(s.Repair.Scrub)
 		if rep := s.verify(false); rep.Found != 1 {
 			s.Errorf("want the damage that the scrub could not repair, got %+v", rep)
@@ -90,7 +90,7 @@ func TestRepairThatLacksSpaceIsTriedAgain(t *testing.T) {
 	inBubble(t, false, func(s *store) {
 		s.put("x", 300_000)
 		s.rotOneShard()
-		makeSpace := s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})
+		makeSpace := s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/extents/", Err: syscall.ENOSPC})
 		if rep := s.verify(true); rep.Found != 1 || rep.Repaired != 0 {
 			s.Fatalf("want one repair that fails, got %+v", rep)
 		}
@@ -104,7 +104,7 @@ func TestRepairThatLacksSpaceIsTriedAgain(t *testing.T) {
 func TestRejectedUploadsUseNoSpace(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.openSmall(6)
 		defer func() { s.close() }()
 		s.put("before", 300_000)

@@ -20,6 +20,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/standby"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -93,8 +94,8 @@ func (s *sleepyStore) powerOn() {
 	s.start()
 }
 
-func attachMotors(fs *vfsx.Mem, motors map[string]*standby.Disk) {
-	fs.SetHook(func(op vfsx.Op, path string) error {
+func attachMotors(fs *memfs.Mem, motors map[string]*standby.Disk) {
+	fs.SetHook(func(op memfs.Op, path string) error {
 		for dir, m := range motors {
 			if strings.HasPrefix(path, dir) {
 				m.Access(op, path)
@@ -328,9 +329,9 @@ func TestSpinUpForACheckFailsNoDrive(t *testing.T) {
 		s.awaitStandby()
 		dir := letterDir('a')
 		s.motors[dir].SetSpinUp(30 * time.Second)
-		s.fs.SetHook(func(_ vfsx.Op, path string) error {
+		s.fs.SetHook(func(_ memfs.Op, path string) error {
 			if strings.HasPrefix(path, dir) {
-				s.motors[dir].Access(vfsx.OpRead, path)
+				s.motors[dir].Access(memfs.OpRead, path)
 			}
 			return nil
 		})
@@ -369,7 +370,7 @@ func TestRestWindowContinuesAfterAPowerCut(t *testing.T) {
 			s.put(key, 200_000)
 		}
 		s.rules(moving("logs/", 0, storage.Glacier))
-		cure := s.fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/extents/", Delay: 300 * time.Millisecond})
+		cure := s.fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "/extents/", Delay: 300 * time.Millisecond})
 		s.sleepUntil(0)
 		if !wait.Poll(time.Minute, 50*time.Millisecond, func() bool { _, n := s.coldDrive().Held(); return n > 1 }) {
 			s.Fatal("want moves in the window")

@@ -17,10 +17,10 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -66,7 +66,7 @@ func (s *store) wantOnlyIn(class storage.StorageClass) {
 // storeWithSaferIA returns a store in which STANDARD has one copy, with a multipart object in STANDARD_IA that
 // survives a drive.
 func storeWithSaferIA(t *testing.T) *store {
-	s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, zones: 1, drives: 2}
+	s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, zones: 1, drives: 2}
 	s.open(true)
 	t.Cleanup(func() { s.close() })
 	s.setLevelAndRewrite("drives=1", "STANDARD_IA")
@@ -149,7 +149,7 @@ func TestRestoreWorksAfterChangeOfZones(t *testing.T) {
 	for name, want := range map[string]string{"older backup": "aabbcc", "newer backup": "aabbcd"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+				s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 				cfg, zones := config.Default(), strings.Split("aabbcd", "")
 				cfg.DataDir, cfg.Reserve = "/data", 1
 				for i, zone := range zones {

@@ -10,9 +10,9 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -54,7 +54,7 @@ func TestDriveIsTakenAway(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := []string{"a1", "a2", "a3", "b1", "b2", "c1", "c2"}
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		for _, name := range all {
 			if err := s.fs.MkdirAll("/mnt/"+name, 0o755); err != nil {
 				t.Fatal(err)
@@ -71,12 +71,12 @@ func TestDriveIsTakenAway(t *testing.T) {
 			t.Fatal(err)
 		}
 		var mu sync.Mutex
-		var cuts []*vfsx.Mem
+		var cuts []*memfs.Mem
 		rest := 0
-		s.fs.SetHook(func(op vfsx.Op, name string) error {
+		s.fs.SetHook(func(op memfs.Op, name string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if rest--; op&vfsx.OpMutate != 0 && rest <= 0 && len(cuts) < 4 && strings.HasPrefix(name, "/mnt/a") {
+			if rest--; op&memfs.OpMutate != 0 && rest <= 0 && len(cuts) < 4 && strings.HasPrefix(name, "/mnt/a") {
 				rest = 1 + s.rnd.IntN(400)
 				cuts = append(cuts, s.fs.CrashClone(s.rnd.Uint64()))
 			}

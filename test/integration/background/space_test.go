@@ -18,6 +18,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -25,7 +26,7 @@ import (
 
 // smallDisks is a file system on which each drive has its own disk.
 type smallDisks struct {
-	*vfsx.Mem
+	*memfs.Mem
 	bytes uint64 // of each
 }
 
@@ -142,7 +143,7 @@ func (s *store) wantForecast(said []estimate, ended time.Time) {
 func TestFullStoreGetsADrive(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		s.openSmall(10)
 		defer func() { s.close() }()
 		large := s.noise(2 << 20)

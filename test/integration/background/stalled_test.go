@@ -11,9 +11,9 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage/salvage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -55,7 +55,7 @@ func TestGatewayStallsBeforeItCommits(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		all := []string{"a1", "a2", "b1", "b2", "c1", "c2"}
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		for _, name := range all {
 			if err := s.fs.MkdirAll("/mnt/"+name, 0o755); err != nil {
 				t.Fatal(err)

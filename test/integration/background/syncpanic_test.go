@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -22,7 +22,7 @@ func TestSyncFailsWhileADriveReturns(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
 			const dir = "/data/zone-b/drive-1"
-			fs := vfsx.NewMem()
+			fs := memfs.New()
 			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
 				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick = 300*time.Millisecond, 50*time.Millisecond, 10*time.Millisecond
 			}})
@@ -39,7 +39,7 @@ func TestSyncFailsWhileADriveReturns(t *testing.T) {
 				}
 				await(2)
 				time.Sleep(500 * time.Millisecond) // so that the fault hits the next open, not the close
-				remove := fs.Inject(vfsx.Fault{Ops: vfsx.OpSyncDir, Path: dir + "/" + store, After: n, Times: 1, Err: syscall.EIO})
+				remove := fs.Inject(memfs.Fault{Ops: memfs.OpSyncDir, Path: dir + "/" + store, After: n, Times: 1, Err: syscall.EIO})
 				if err := fs.Rename("/away", dir); err != nil {
 					t.Fatal(err)
 				}

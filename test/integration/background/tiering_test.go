@@ -14,9 +14,9 @@ import (
 	"cairn/s3api/lifecycle"
 	"cairn/s3api/objects"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -35,7 +35,7 @@ const tierDay = 6 * time.Second
 // tieredStore runs test on a fresh store in fake time, with short days.
 func tieredStore(t *testing.T, workers bool, test func(s *store)) {
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay}
 		s.open(workers)
 		t.Cleanup(func() { s.close() })
 		now := time.Now().UnixNano()

@@ -23,6 +23,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -220,7 +221,7 @@ func TestTwoDrivesOneHangs(t *testing.T) {
 				s.put("before", 50_000)
 				release := make(chan struct{})
 				t.Cleanup(func() { close(release) })
-				s.fs.SetHook(func(_ vfsx.Op, path string) error {
+				s.fs.SetHook(func(_ memfs.Op, path string) error {
 					if strings.HasPrefix(path, driveDir(hung)) {
 						<-release
 					}
@@ -247,7 +248,7 @@ func TestTwoDrivesOneIsFull(t *testing.T) {
 		t.Run(fmt.Sprint(full), func(t *testing.T) {
 			live(t, func(s *few) {
 				s.put("before", 50_000)
-				s.fs.Inject(vfsx.Fault{Path: driveDir(full), Ops: vfsx.OpWrite | vfsx.OpCreate | vfsx.OpMkdir, Err: syscall.ENOSPC})
+				s.fs.Inject(memfs.Fault{Path: driveDir(full), Ops: memfs.OpWrite | memfs.OpCreate | memfs.OpMkdir, Err: syscall.ENOSPC})
 				for i := range 10 {
 					s.put(fmt.Sprint("full ", i), 500+i*10_000)
 				}
@@ -474,14 +475,14 @@ func (h *outages) run() {
 	}
 	h.blank = false
 	var mu sync.Mutex
-	var left *vfsx.Mem
+	var left *memfs.Mem
 	var known *checker.Checker
 	stop, ops := make(chan struct{}), h.rnd.IntN(4000)
 	seed := h.rnd.Uint64()
-	h.fs.SetHook(func(op vfsx.Op, _ string) error {
+	h.fs.SetHook(func(op memfs.Op, _ string) error {
 		mu.Lock()
 		defer mu.Unlock()
-		if ops--; op&vfsx.OpMutate != 0 && ops <= 0 && left == nil {
+		if ops--; op&memfs.OpMutate != 0 && ops <= 0 && left == nil {
 			known = h.chk.Clone()
 			left = h.fs.CrashClone(seed)
 			close(stop)
@@ -638,10 +639,10 @@ func TestTwoDrivesPowerCutWhileOneJoins(t *testing.T) {
 					t.Fatal(err)
 				}
 				var mu sync.Mutex
-				var cuts []*vfsx.Mem
+				var cuts []*memfs.Mem
 				fs := s.fs
-				fs.SetHook(func(op vfsx.Op, name string) error {
-					if op == vfsx.OpSync && strings.HasPrefix(name, driveDir(1)+"/raftlog") {
+				fs.SetHook(func(op memfs.Op, name string) error {
+					if op == memfs.OpSync && strings.HasPrefix(name, driveDir(1)+"/raftlog") {
 						mu.Lock()
 						defer mu.Unlock()
 						cuts = append(cuts, fs.CrashClone(uint64(len(cuts))))

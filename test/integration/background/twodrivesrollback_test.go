@@ -17,6 +17,7 @@ import (
 	"cairn/storage/aside"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -43,7 +44,7 @@ func (s *few) restart() {
 }
 
 // revert replaces a file or directory of the stopped store with its content in an image.
-func (s *few) revert(image *vfsx.Mem, path string) {
+func (s *few) revert(image *memfs.Mem, path string) {
 	s.Helper()
 	_ = s.fs.RemoveTree(path) // it may not exist
 	if _, err := vfs.Clone(image, s.fs, path, path, vfs.CloneSync); err != nil {
@@ -52,7 +53,7 @@ func (s *few) revert(image *vfsx.Mem, path string) {
 }
 
 // revertDataDir puts the data directory back, but no drive.
-func (s *few) revertDataDir(image *vfsx.Mem) {
+func (s *few) revertDataDir(image *memfs.Mem) {
 	s.Helper()
 	s.loseDataDir()
 	names, err := image.List("/data")
@@ -391,7 +392,7 @@ func TestTwoDrivesBothWereRecovered(t *testing.T) {
 // slowOpen makes a drive open its metadata 100 ms after the other one.
 func (s *few) slowOpen(i int) {
 	var once sync.Once
-	s.fs.SetHook(func(_ vfsx.Op, path string) error {
+	s.fs.SetHook(func(_ memfs.Op, path string) error {
 		first := false
 		if strings.HasPrefix(path, driveDir(i)+"/raftlog/") {
 			once.Do(func() { first = true })

@@ -24,18 +24,18 @@ import (
 	"cairn/server/core"
 	"cairn/server/events/target"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/iamtest"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
 // damaged is a store with data of every kind, and one drive in each of three zones.
 type damaged struct {
 	*testing.T
-	fs *vfsx.Mem
+	fs *memfs.Mem
 	c  *core.Core
 }
 
@@ -348,7 +348,7 @@ func TestEveryKindOfRowIsDamaged(t *testing.T) {
 }
 
 // base returns the store with which all damage tests begin, and the rows of a drive.
-func base(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
+func base(t *testing.T) (fs *memfs.Mem, rows map[string][]stateRow) {
 	for range 5 { // in about one of a hundred stores, these short-lived rows are gone before it is closed
 		if fs, rows = tryBase(t); t.Failed() || len(rows["range d"]) > 0 && len(rows["group g"]) > 0 {
 			break
@@ -357,9 +357,9 @@ func base(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
 	return fs, rows
 }
 
-func tryBase(t *testing.T) (fs *vfsx.Mem, rows map[string][]stateRow) {
+func tryBase(t *testing.T) (fs *memfs.Mem, rows map[string][]stateRow) {
 	bubble.Test(t, func(t *testing.T) {
-		d := &damaged{T: t, fs: vfsx.NewMem()}
+		d := &damaged{T: t, fs: memfs.New()}
 		d.must(d.open())
 		d.fill()
 		time.Sleep(time.Minute)

@@ -12,10 +12,10 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -41,7 +41,7 @@ func TestServerIsNoWitnessOfItsClock(t *testing.T) {
 
 func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duration) {
 	const day = 20 * time.Minute
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	var clock bubble.Clock
 	open := func() (*core.Core, harness.Bucket) {
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),

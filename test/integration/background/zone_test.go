@@ -12,10 +12,10 @@ import (
 	"cairn/server/status"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -62,7 +62,7 @@ func (s *store) awaitZones(want string) {
 func TestDrivesChangeZones(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: vfsx.NewMem(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}}
 		for i := range 6 {
 			testkit.Must(t, s.fs.MkdirAll(fmt.Sprint("/mnt/", i), 0o755))
 		}

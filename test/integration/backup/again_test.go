@@ -12,10 +12,10 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/drive"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -63,7 +63,7 @@ func TestWritesAfterRestoringTwice(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		before := testkit.RandomBytes(rnd, 300_000)
 		w.put("before", before)
@@ -91,7 +91,7 @@ func TestDrivesRememberLaterEpochs(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		later := map[storage.PGID]storage.Epoch{}
 		for id, pg := range w.c.Controller.Topology().PGs {
@@ -120,7 +120,7 @@ func TestDrivesThatWereAway(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		before := testkit.RandomBytes(rnd, 300_000)
 		w.put("before", before)
@@ -204,7 +204,7 @@ func TestRestoreTwice(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.notify()
 		w.put("k", testkit.RandomBytes(rnd, 300_000))

@@ -19,6 +19,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -47,7 +48,7 @@ func (w *world) metadataFiles(dir string) map[vfsx.FileID]string {
 func TestRestoreDeletesNoMetadata(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.put("before", []byte("in the backup"))
 		w.backup("/backup", false)
@@ -88,7 +89,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 	for _, away := range []bool{true, false} {
 		t.Run(fmt.Sprintf("away %t", away), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				w := &world{t: t, fs: vfsx.NewMem(), tune: func(t *core.Tuning) {
+				w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) {
 					t.Controller.Format, t.Controller.KeepFormat = cluster.Format2, true
 				}}
 				w.open()
@@ -136,7 +137,7 @@ func TestAbsentDrivesDoNotUndoTheRestoreOfAnOldBackup(t *testing.T) {
 func TestAbandonedRestoreDoesNotReplaceALaterRecovery(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.backup("/backup", true)
 		w.close()
@@ -182,7 +183,7 @@ func TestDriveThatWasRestoredElsewhereDoesNotReplaceTheStore(t *testing.T) {
 	tier.Integration(t)
 	for _, format := range []cluster.Format{cluster.Format4, cluster.Format5} {
 		bubble.Test(t, func(t *testing.T) {
-			w := &world{t: t, fs: vfsx.NewMem(), tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = format, true }}
+			w := &world{t: t, fs: memfs.New(), tune: func(t *core.Tuning) { t.Controller.Format, t.Controller.KeepFormat = format, true }}
 			w.open()
 			w.backup("/backup", true)
 			w.close()

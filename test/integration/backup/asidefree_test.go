@@ -10,6 +10,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/wait"
 )
 
@@ -18,7 +19,7 @@ import (
 func TestSetAsideIsListedAndFreed(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const drive, other = "/data/zone-a/drive-1", "/data/zone-b/drive-1"
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.put("doc", []byte("stays"))
 		w.close()

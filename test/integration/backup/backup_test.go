@@ -36,6 +36,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -51,14 +52,14 @@ func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup
 // world is a store in memory.
 type world struct {
 	t  *testing.T
-	fs *vfsx.Mem
+	fs *memfs.Mem
 	c  *core.Core
 	b  harness.Bucket
 
 	tune func(*core.Tuning)
 }
 
-func (w *world) options(fs *vfsx.Mem) harness.Options {
+func (w *world) options(fs *memfs.Mem) harness.Options {
 	return harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Tune: w.tune}
 }
 
@@ -117,7 +118,7 @@ func (w *world) settings() config.Config {
 }
 
 // lose removes all metadata from all drives.
-func (w *world) lose(fs *vfsx.Mem) {
+func (w *world) lose(fs *memfs.Mem) {
 	w.t.Helper()
 	cfg := w.settings()
 	drives, err := cfg.DriveList()
@@ -141,7 +142,7 @@ func (w *world) lose(fs *vfsx.Mem) {
 }
 
 // restore restores over the drives in fs.
-func (w *world) restore(fs *vfsx.Mem, from string, replace bool) error {
+func (w *world) restore(fs *memfs.Mem, from string, replace bool) error {
 	b, err := backup.Open(w.t.Context(), folder(fs, from))
 	if err != nil {
 		return err
@@ -158,7 +159,7 @@ func TestRestore(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 1))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		tiny, small, large := testkit.RandomBytes(rnd, 100), testkit.RandomBytes(rnd, 20_000), testkit.RandomBytes(rnd, 3<<20)
 		w.put("tiny", tiny)
@@ -322,7 +323,7 @@ func TestWhatNobodyNamesIsKept(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 2))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.backup("/backup", false)
 		w.close()
@@ -369,7 +370,7 @@ func TestSalvage(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 3))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		old, small, large := testkit.RandomBytes(rnd, 5_000), testkit.RandomBytes(rnd, 20_000), testkit.RandomBytes(rnd, 3<<20+12_345)
 		if err := w.b.Core.Objects.PutBucketVersioning(t.Context(), harness.Account, "bucket", true); err != nil {
@@ -416,7 +417,7 @@ func TestSalvageEncrypted(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 4))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		want := map[string][]byte{}
 		for name, in := range map[string]*objects.EncryptionInput{
@@ -482,7 +483,7 @@ func TestHistories(t *testing.T) {
 }
 
 func history(t *testing.T, rnd *rand.Rand) {
-	w := &world{t: t, fs: vfsx.NewMem(), tune: func(tune *core.Tuning) {
+	w := &world{t: t, fs: memfs.New(), tune: func(tune *core.Tuning) {
 		tune.Splits.RowsMax, tune.SplitEvery = 12, 20*time.Millisecond
 	}}
 	w.open()
@@ -568,16 +569,16 @@ func TestPowerCutsWhileBackingUp(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 4))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		defer w.close()
 		w.put("a", testkit.RandomBytes(rnd, 900))
 		var mu sync.Mutex
-		var cuts []*vfsx.Mem
-		w.fs.SetHook(func(op vfsx.Op, path string) error {
+		var cuts []*memfs.Mem
+		w.fs.SetHook(func(op memfs.Op, path string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if op&vfsx.OpMutate != 0 && strings.HasPrefix(path, "/backup") {
+			if op&memfs.OpMutate != 0 && strings.HasPrefix(path, "/backup") {
 				cuts = append(cuts, w.fs.CrashClone(rnd.Uint64()))
 			}
 			return nil
@@ -604,7 +605,7 @@ func TestPowerCutsWhileBackingUp(t *testing.T) {
 }
 
 // restoreState reports whether a restore has begun to exchange the metadata, and whether it has recorded its end.
-func restoreState(t *testing.T, fs *vfsx.Mem) (there, done bool) {
+func restoreState(t *testing.T, fs *memfs.Mem) (there, done bool) {
 	f, err := fs.Open("/data/restore.json")
 	if err != nil {
 		return false, false
@@ -623,7 +624,7 @@ func TestPowerCutsWhileRestoring(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 5))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		small := testkit.RandomBytes(rnd, 20_000)
 		w.put("small", small)
@@ -632,15 +633,15 @@ func TestPowerCutsWhileRestoring(t *testing.T) {
 		w.lose(w.fs)
 		var mu sync.Mutex
 		ops := 0
-		var cuts []*vfsx.Mem
-		w.fs.SetHook(func(op vfsx.Op, path string) error {
+		var cuts []*memfs.Mem
+		w.fs.SetHook(func(op memfs.Op, path string) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if op&vfsx.OpMutate == 0 {
+			if op&memfs.OpMutate == 0 {
 				return nil
 			}
 			ops++
-			swapping := op == vfsx.OpRename && !strings.Contains(path, "/state/") && !strings.Contains(path, "/raftlog/")
+			swapping := op == memfs.OpRename && !strings.Contains(path, "/state/") && !strings.Contains(path, "/raftlog/")
 			if ops%150 == 0 || swapping && rnd.IntN(3) == 0 {
 				cuts = append(cuts, w.fs.CrashClone(rnd.Uint64()))
 			}
@@ -688,7 +689,7 @@ func TestBadInput(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 6))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		w.put("small", testkit.RandomBytes(rnd, 900))
 		w.backup("/backup", false)
@@ -700,7 +701,7 @@ func TestBadInput(t *testing.T) {
 			t.Errorf("under a running server: %v", err)
 		}
 		w.close()
-		other := &world{t: t, fs: vfsx.NewMem()}
+		other := &world{t: t, fs: memfs.New()}
 		other.open()
 		other.backup("/other", false)
 		other.close()
@@ -739,7 +740,7 @@ func TestBadInput(t *testing.T) {
 	})
 }
 
-func copyFolder(t *testing.T, from, to *vfsx.Mem, dir string) {
+func copyFolder(t *testing.T, from, to *memfs.Mem, dir string) {
 	t.Helper()
 	names, err := from.List(dir)
 	if err != nil {

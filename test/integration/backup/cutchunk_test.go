@@ -12,10 +12,10 @@ import (
 	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/storage/salvage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -48,12 +48,12 @@ func TestSalvageOfAWriteThatLostAZone(t *testing.T) {
 	s := seed.Of(t)
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 41))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		var dead atomic.Bool
 		gone := w.drives()[2:4]
-		w.fs.SetHook(func(op vfsx.Op, path string) error {
-			if dead.Load() && op&vfsx.OpMutate != 0 && (strings.HasPrefix(path, gone[0]+"/extents/") || strings.HasPrefix(path, gone[1]+"/extents/")) {
+		w.fs.SetHook(func(op memfs.Op, path string) error {
+			if dead.Load() && op&memfs.OpMutate != 0 && (strings.HasPrefix(path, gone[0]+"/extents/") || strings.HasPrefix(path, gone[1]+"/extents/")) {
 				return errors.New("input/output error")
 			}
 			return nil

@@ -10,8 +10,8 @@ import (
 	"cairn/cluster"
 	"cairn/server/recovery/backup"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -42,7 +42,7 @@ func TestBackupOverAMergeHasEveryKeyOnce(t *testing.T) {
 	for name, at := range map[string]*storage.Key{"before": new(storage.Key("m")), "after": nil} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				w := &world{t: t, fs: vfsx.NewMem()}
+				w := &world{t: t, fs: memfs.New()}
 				w.open()
 				for i, key := range []storage.Key{"t", "m"} {
 					if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: key}); err != nil {

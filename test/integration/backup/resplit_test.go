@@ -8,8 +8,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 )
 
 // resplitting is a source whose two ranges are merged, and split again at the same key, after the first one was read.
@@ -37,7 +37,7 @@ func (s *resplitting) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (
 // A backup has every counter once, even if a new range has taken the place of a merged one.
 func TestBackupOverAMergeAndASplitHasEveryCounterOnce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		if _, err := w.c.Splits.Split(t.Context(), cluster.FirstRange, cluster.Pos{Bucket: 1, Key: "m"}); err != nil {
 			t.Fatal(err)

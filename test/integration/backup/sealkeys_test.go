@@ -13,10 +13,10 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -31,7 +31,7 @@ func TestBackupBeforeAnotherSealKey(t *testing.T) {
 	seals := func(string) ([]seal.Key, error) { return (&config.Config{}).SealKeys() }
 	bubble.Test(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(s, 42))
-		w := &world{t: t, fs: vfsx.NewMem()}
+		w := &world{t: t, fs: memfs.New()}
 		w.open()
 		want := testkit.RandomBytes(rnd, 50_000)
 		if _, err := w.c.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{Bucket: "bucket", Key: "k", Body: harness.NewBody(want), Encryption: &objects.EncryptionInput{Mode: metapb.Encryption_SSE_S3}}); err != nil {

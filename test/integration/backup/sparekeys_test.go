@@ -13,10 +13,10 @@ import (
 	"cairn/storage"
 	"cairn/storage/crypt"
 	"cairn/storage/salvage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -58,7 +58,7 @@ func TestKeysSinceTheBackup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(s, 40))
-				w := &world{t: t, fs: vfsx.NewMem()}
+				w := &world{t: t, fs: memfs.New()}
 				w.open()
 				put := func(key string, mode metapb.Encryption_Mode) []byte {
 					body := testkit.RandomBytes(rnd, 50_000)

@@ -23,8 +23,8 @@ import (
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -206,7 +206,7 @@ func (m *machine) condition(id string, there bool) (found status.Condition) {
 }
 
 // exchange replaces a directory with a copy of one from another file system; nil: with an empty one.
-func (m *machine) exchange(dir string, with *vfsx.Mem, from string) {
+func (m *machine) exchange(dir string, with *memfs.Mem, from string) {
 	m.Helper()
 	if _, err := m.fs.Stat(dir); err == nil {
 		m.must(m.fs.RemoveTree(dir))
@@ -217,7 +217,7 @@ func (m *machine) exchange(dir string, with *vfsx.Mem, from string) {
 	}
 }
 
-func copyTree(m *machine, from *vfsx.Mem, source string, to *vfsx.Mem, target string) {
+func copyTree(m *machine, from *memfs.Mem, source string, to *memfs.Mem, target string) {
 	m.Helper()
 	names, err := from.List(source)
 	m.must(err)

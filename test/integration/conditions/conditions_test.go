@@ -30,10 +30,10 @@ import (
 	"cairn/server/monitoring/metrics"
 	"cairn/server/status"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -64,7 +64,7 @@ func (r *row) Save(_ context.Context, text []byte, generation uint64) error {
 // world is a single-node store with everything that monitors it.
 type world struct {
 	*testing.T
-	fs      *vfsx.Mem
+	fs      *memfs.Mem
 	core    *core.Core
 	options harness.Options
 	row     row
@@ -78,7 +78,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, change func(*harness.Options)) *world {
-	w := &world{T: t, fs: vfsx.NewMem()}
+	w := &world{T: t, fs: memfs.New()}
 	w.options = harness.Options{FS: w.fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true}
 	if change != nil {
 		change(&w.options)
@@ -203,7 +203,7 @@ func (w *world) wantNothing(id string) {
 
 // tightDisk reports that the data directory's file system has only left bytes; 0: the real value.
 type tightDisk struct {
-	*vfsx.Mem
+	*memfs.Mem
 	dir  string
 	left atomic.Int64
 }
@@ -218,7 +218,7 @@ func (d *tightDisk) GetDiskUsage(name string) (vfs.DiskUsage, error) {
 }
 
 func tight(o *harness.Options) {
-	o.FS, o.Config = &tightDisk{Mem: o.FS.(*vfsx.Mem), dir: o.Dir}, func(c *config.Config) { c.Reserve = 1 << 20 }
+	o.FS, o.Config = &tightDisk{Mem: o.FS.(*memfs.Mem), dir: o.Dir}, func(c *config.Config) { c.Reserve = 1 << 20 }
 }
 
 // state is a way to bring a store into a condition and back.
@@ -248,7 +248,7 @@ func states() []state {
 		cause: func(w *world) {
 			w.must(w.core.Audit.SetTrail(w.Context(), status.Trail{On: true, File: true, Hold: true}))
 			w.core.Audit.Wanted()
-			remove = w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite | vfsx.OpCreate, Path: "/data/audit", Err: errors.New("no space left on device")})
+			remove = w.fs.Inject(memfs.Fault{Ops: memfs.OpWrite | memfs.OpCreate, Path: "/data/audit", Err: errors.New("no space left on device")})
 			if err := w.core.Audit.Record(&s3api.Call{}); err == nil {
 				w.Error("recorded, although the disk is full")
 			}
@@ -302,14 +302,14 @@ func states() []state {
 	}, {
 		id: "drive-slow:/data/zone-a/drive-1",
 		cause: func(w *world) {
-			w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/probe", Delay: time.Millisecond})
+			w.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/probe", Delay: time.Millisecond})
 			b, err := harness.MakeBucket(w.Context(), w.core, "used")
 			w.must(err)
 			for i := range 15 { // drives are probed while clients use them, and a slow one even afterwards
 				w.must(b.Put(w.Context(), fmt.Sprint(i), make([]byte, 200_000)))
 				time.Sleep(time.Second)
 			}
-			w.caused, remove = time.Now(), w.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/data/zone-a/drive-1/probe", Delay: 200 * time.Millisecond})
+			w.caused, remove = time.Now(), w.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/data/zone-a/drive-1/probe", Delay: 200 * time.Millisecond})
 			w.must(b.Put(w.Context(), "last", make([]byte, 200_000)))
 		},
 		mend: func(*world) { remove() },

@@ -32,10 +32,10 @@ import (
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -47,7 +47,7 @@ type machine struct {
 	name    string // of the node; "": a single-node store
 	network *netsim.Network
 	host    *netsim.Host
-	fs      *vfsx.Mem          // the store's files
+	fs      *memfs.Mem         // the store's files
 	dir     string             // the data directory. The command line has one with the same path on the real file system, for credentials.json
 	file    string             // the configuration of the service
 	env     func(*core.Env)    // changes the environment of the service; may be nil
@@ -85,7 +85,7 @@ func newMachine(t *testing.T, settings ...string) *machine {
 
 func addMachine(t *testing.T, network *netsim.Network, name, zone string, settings ...string) *machine {
 	t.Helper()
-	m := &machine{T: t, name: name, network: network, fs: vfsx.NewMem(), dir: filepath.Join(t.TempDir(), "my data")}
+	m := &machine{T: t, name: name, network: network, fs: memfs.New(), dir: filepath.Join(t.TempDir(), "my data")}
 	m.file = filepath.Join(filepath.Dir(m.dir), "cairn.yaml")
 	m.host = network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(zone)})
 	m.configure(append([]string{"data-dir: " + m.dir, `console-listen: "off"`, "reserve: 1", "cache-bytes: 4MiB", "buffer-bytes: 32MiB", "log-level: warn"}, settings...)...)

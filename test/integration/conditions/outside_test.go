@@ -15,8 +15,8 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/ldaptest"
+	"cairn/test/testkit/memfs"
 )
 
 // keyService is a key service that accepts one token.
@@ -196,8 +196,8 @@ func lossStates() []advised {
 		}},
 		{name: "drive slow", settings: []string{"zones: 3", "drives-per-zone: 2"}, id: "drive-slow:DRIVE", from: "slow: %s. It keeps its data", cause: func(s *advisedStore) {
 			// Only the probes take time, which is what cairn judges a drive by. TestSlowDrive slows down everything.
-			s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: "/probe", Delay: time.Millisecond})
-			s.fs.Inject(vfsx.Fault{Ops: vfsx.OpWrite, Path: drive1(s) + "/probe", Delay: 200 * time.Millisecond})
+			s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/probe", Delay: time.Millisecond})
+			s.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: drive1(s) + "/probe", Delay: 200 * time.Millisecond})
 			for range 30 { // drives are probed while clients use them
 				s.store(2)
 				time.Sleep(time.Second)

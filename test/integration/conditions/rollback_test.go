@@ -9,13 +9,13 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
 // snapshotThenWrite returns a snapshot of each machine, which lacks the object "later".
-func (s *advisedStore) snapshotThenWrite(machines ...*machine) (images []*vfsx.Mem) {
+func (s *advisedStore) snapshotThenWrite(machines ...*machine) (images []*memfs.Mem) {
 	s.Helper()
 	time.Sleep(5 * time.Second)
 	for _, m := range machines {

@@ -12,8 +12,8 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -83,8 +83,8 @@ func (l layout) start(t *testing.T) *paced {
 	}
 	p.machine, p.victim = p.all[0], p.all[l.nodes-1].drive("c", 1)
 	for _, m := range p.all {
-		m.fs.SetHook(func(op vfsx.Op, path string) error {
-			if op == vfsx.OpWrite && strings.HasSuffix(path, "/probe") {
+		m.fs.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpWrite && strings.HasSuffix(path, "/probe") {
 				time.Sleep(p.takes(m, path == p.victim+"/probe"))
 			}
 			return nil

@@ -16,9 +16,9 @@ import (
 	"cairn/cmd/cairn/cli"
 	"cairn/server/config"
 	"cairn/server/status"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/tier"
 )
@@ -164,7 +164,7 @@ func TestDoctorNamesEachFaultOfACluster(t *testing.T) {
 
 		b, c := r.nodes["b1"], r.nodes["c1"]
 		c.ahead.Store(int64(3 * time.Second))
-		remove := b.fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Path: "/mnt/disk2/probe", Delay: time.Second})
+		remove := b.fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "/mnt/disk2/probe", Delay: time.Second})
 		r.must(r.sim.Set(netsim.Rules{Rules: []netsim.Rule{{From: "node:a1", To: "node:b1", OneWay: true, Bandwidth: 10 << 20}}}))
 		wantFound("", true, "clock c1", "network-speed a1", "drive-speed b1:/mnt/disk2")
 		wantFound("--quick --node b1", false)
@@ -172,7 +172,7 @@ func TestDoctorNamesEachFaultOfACluster(t *testing.T) {
 		r.must(r.sim.Set(netsim.Rules{}))
 
 		c.halt()
-		remove = b.fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate, Path: "/mnt/disk1/probe", Delay: time.Minute})
+		remove = b.fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: "/mnt/disk1/probe", Delay: time.Minute})
 		// The others cannot tell a stopped node from one behind a firewall.
 		wantFound("", true, "network a1", "drive b1:/mnt/disk1", "network b1", "node c1")
 		remove()

@@ -10,11 +10,11 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -40,7 +40,7 @@ func TestBucketRestoreContinuesAtTheNextLeader(t *testing.T) {
 			testkit.Must(t, b.Put(ctx, fmt.Sprint(i), []byte("bad")))
 		}
 		for _, n := range c.Nodes { // so that copies take simulated time
-			defer n.FS().Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond})()
+			defer n.FS().Inject(memfs.Fault{Ops: memfs.OpSync, Delay: 5 * time.Millisecond})()
 		}
 		hasUploads := func() bool {
 			list, err := b.Core.Objects.ListUploads(ctx, harness.Account, &objects.ListUploadsInput{Bucket: b.Name, Max: 1})

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -24,7 +24,7 @@ import (
 // drive, and uses it when it responds.
 func TestDriveOfANodeHangs(t *testing.T) {
 	tier.Integration(t)
-	for name, ops := range map[string]vfsx.Op{"all": vfsx.OpAny, "read": vfsx.OpRead, "write": vfsx.OpWrite, "sync": vfsx.OpSync | vfsx.OpSyncDir} {
+	for name, ops := range map[string]memfs.Op{"all": memfs.OpAny, "read": memfs.OpRead, "write": memfs.OpWrite, "sync": memfs.OpSync | memfs.OpSyncDir} {
 		for _, encrypt := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, encrypted metadata %v", name, encrypt), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) { nodeHangs(t, ops, encrypt) })
@@ -44,7 +44,7 @@ func awaitDrive(t *testing.T, n *netcluster.Node) {
 	})
 }
 
-func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
+func nodeHangs(t *testing.T, ops memfs.Op, encrypt bool) {
 	c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	defer end(t, c)
 	n := c.Nodes[2]
@@ -59,7 +59,7 @@ func nodeHangs(t *testing.T, ops vfsx.Op, encrypt bool) {
 	respond := make(chan struct{})
 	release := sync.OnceFunc(func() { close(respond) })
 	defer release()
-	n.FS().SetHook(func(op vfsx.Op, path string) error {
+	n.FS().SetHook(func(op memfs.Op, path string) error {
 		if op&ops != 0 && strings.HasPrefix(path, dir) {
 			<-respond
 		}

@@ -12,9 +12,9 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -56,7 +56,7 @@ func stopFirstRange(survivor *netcluster.Node) {
 func crashDuring(t *testing.T, survivor *netcluster.Node, last cluster.GroupID, recovery func()) {
 	t.Helper()
 	fs, groups := survivor.FS(), coreAt(survivor).Groups
-	cure := fs.Inject(vfsx.Fault{Ops: vfsx.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
+	cure := fs.Inject(memfs.Fault{Ops: memfs.OpSync, Delay: 5 * time.Millisecond}) // lets the poll see each step
 	var image vfs.FS
 	var crash sync.WaitGroup
 	crash.Go(func() {
@@ -318,7 +318,7 @@ func TestRecoveryThatContinuesNoGroupRecordsNothing(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		wantRefusedRecovery(t, survivor) // it continues the system group
 		time.Sleep(10 * time.Second)
-		defer survivor.FS().Inject(vfsx.Fault{Path: survivor.Dir + "/drives.json", Ops: vfsx.OpWrite, Err: syscall.EIO})()
+		defer survivor.FS().Inject(memfs.Fault{Path: survivor.Dir + "/drives.json", Ops: memfs.OpWrite, Err: syscall.EIO})()
 		if err := wantRefusedRecovery(t, survivor); !strings.Contains(err.Error(), "has a copy of group 2") {
 			t.Errorf("the repetition returns %v, want only the refusal, without a write", err)
 		}

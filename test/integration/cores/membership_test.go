@@ -12,11 +12,11 @@ import (
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -32,7 +32,7 @@ func TestWipedFirstNode(t *testing.T) {
 		first := c.Nodes[0]
 		first.Kill()
 		host := c.Net.Host(first.Place())
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		s, err := harness.Open(t.Context(), harness.Options{
 			FS: fs, Dir: first.Dir, Zones: 1, DrivesPerZone: 1,
 			Config: func(cfg *config.Config) {

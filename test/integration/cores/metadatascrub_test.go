@@ -17,6 +17,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -138,14 +139,14 @@ func TestVerifyFindsDamagedFileOfSlowNode(t *testing.T) {
 		c := beginWithTables(t, time.Hour)
 		defer end(t, c)
 		damageLog(t, c.Nodes[1])
-		c.Nodes[1].FS().SetHook(func(op vfsx.Op, name string) error {
-			if (op == vfsx.OpRead || op == vfsx.OpOpen) && (strings.Contains(name, "MANIFEST") || strings.HasSuffix(name, ".log")) {
+		c.Nodes[1].FS().SetHook(func(op memfs.Op, name string) error {
+			if (op == memfs.OpRead || op == memfs.OpOpen) && (strings.Contains(name, "MANIFEST") || strings.HasSuffix(name, ".log")) {
 				time.Sleep(4 * time.Second)
 			}
 			return nil
 		})
 		defer time.Sleep(5 * time.Second) // until the slow calls of other workers have ended
-		defer c.Nodes[1].FS().SetHook(func(vfsx.Op, string) error { return nil })
+		defer c.Nodes[1].FS().SetHook(func(memfs.Op, string) error { return nil })
 		seconds := 0
 		r, err := coreAt(c.Nodes[0]).Verify(t.Context(), false, func(p status.Progress) {
 			if p.Phase == "metadata files" {

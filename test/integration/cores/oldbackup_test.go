@@ -19,10 +19,10 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/events/target/catalog"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -184,7 +184,7 @@ func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	s := makeSecrets(t, one)
 	before := contents(t, one)
 	time.Sleep(time.Minute) // until the drives have copies of the keys
-	to := backup.Folder{FS: vfsx.NewMem(), Path: "/backup"}
+	to := backup.Folder{FS: memfs.New(), Path: "/backup"}
 	if _, err = backup.Write(t.Context(), source{one}, to, backup.Options{Now: time.Now}); err == nil {
 		err = one.Close()
 	}

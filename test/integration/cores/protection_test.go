@@ -25,6 +25,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -60,7 +61,7 @@ func (t *diskTable) at(name string) testDisk {
 
 // disksFS shows a node the devices and sizes of its disks.
 type disksFS struct {
-	*vfsx.Mem
+	*memfs.Mem
 	disks *diskTable
 }
 
@@ -134,7 +135,7 @@ func newProtectionHistory(t *testing.T, from uint64) *protectionHistory {
 				cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: dir})
 			}
 		},
-		Env: func(env *core.Env) { env.FS = disksFS{env.FS.(*vfsx.Mem), &h.disks} },
+		Env: func(env *core.Env) { env.FS = disksFS{env.FS.(*memfs.Mem), &h.disks} },
 	})
 	zoned := h.rnd.IntN(4) == 0
 	for i, n := range h.Nodes {

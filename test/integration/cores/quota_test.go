@@ -15,11 +15,11 @@ import (
 	"cairn/server/limits"
 	"cairn/server/limits/quota"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -161,7 +161,7 @@ func writeForQuota(ctx context.Context, o *objects.Store, acct objects.Account, 
 }
 
 func openForQuota(b *testing.B) *core.Core {
-	c, err := harness.Open(b.Context(), harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: 1, DrivesPerZone: 1})
+	c, err := harness.Open(b.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1})
 	testkit.Must(b, err)
 	b.Cleanup(func() { testkit.Must(b, c.Close()) })
 	return c

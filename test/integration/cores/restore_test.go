@@ -17,6 +17,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -33,7 +34,7 @@ func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup
 // backedUp writes a backup to a folder of its own, and reads it back.
 func backedUp(t *testing.T, n *netcluster.Node) *backup.Backup {
 	t.Helper()
-	to := backup.Folder{FS: vfsx.NewMem(), Path: "/backup"}
+	to := backup.Folder{FS: memfs.New(), Path: "/backup"}
 	if _, err := backup.Write(t.Context(), source{n.Process().(cores.Node).Core}, to, backup.Options{Now: time.Now}); err != nil {
 		t.Fatal(err)
 	}

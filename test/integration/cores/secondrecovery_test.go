@@ -12,10 +12,10 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/recovery/backup"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/tier"
 )
@@ -542,7 +542,7 @@ func TestDriveReopensWhileItsNodeWaitsForASecondRecovery(t *testing.T) {
 		recoverAt(t, b)
 		b.Kill()
 		startForSecondRecovery(t, a)
-		repair := a.FS().Inject(vfsx.Fault{Path: a.Dir + "/disk0", Err: syscall.EIO})
+		repair := a.FS().Inject(memfs.Fault{Path: a.Dir + "/disk0", Err: syscall.EIO})
 		time.Sleep(30 * time.Second)
 		repair()
 		time.Sleep(5 * time.Minute)

@@ -15,10 +15,10 @@ import (
 	"cairn/cluster/multiraft"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/checker"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -39,7 +39,7 @@ func keysOf(w int) (keys []string) {
 	return keys
 }
 
-func open(t *testing.T, fs *vfsx.Mem, tune func(*core.Tuning)) (*core.Core, harness.Bucket) {
+func open(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) (*core.Core, harness.Bucket) {
 	t.Helper()
 	ctx := t.Context()
 	c, err := harness.Open(ctx, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(), Tune: tune,
@@ -128,7 +128,7 @@ func TestPowerCutsLoseNothingOnHardDisks(t *testing.T) {
 
 func rounds(t *testing.T, seed uint64, n int, tune func(*core.Tuning)) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	chk := checker.New(seed)
 	total := 0
 	for round := range n {
@@ -147,16 +147,16 @@ func rounds(t *testing.T, seed uint64, n int, tune func(*core.Tuning)) {
 
 // cut is what a power cut left, and what is known of it.
 type cut struct {
-	fs    *vfsx.Mem
+	fs    *memfs.Mem
 	known *checker.Checker
 }
 
 // run works on the store until cutsPerRun cuts were taken.
-func run(t *testing.T, fs *vfsx.Mem, chk *checker.Checker, rnd *rand.Rand, seed uint64, tune func(*core.Tuning)) (cuts []cut) {
+func run(t *testing.T, fs *memfs.Mem, chk *checker.Checker, rnd *rand.Rand, seed uint64, tune func(*core.Tuning)) (cuts []cut) {
 	var mu sync.Mutex
 	stop := make(chan struct{})
 	next := 1 + rnd.IntN(opsBetweenCuts)
-	hook := func(op vfsx.Op, path string) error {
+	hook := func(op memfs.Op, path string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if next--; next > 0 || len(cuts) == cutsPerRun {
@@ -167,7 +167,7 @@ func run(t *testing.T, fs *vfsx.Mem, chk *checker.Checker, rnd *rand.Rand, seed 
 		known := chk.Clone()
 		left := fs.KillClone
 		if rnd.IntN(4) > 0 {
-			left = func() *vfsx.Mem { return fs.CrashClone(rnd.Uint64()) }
+			left = func() *memfs.Mem { return fs.CrashClone(rnd.Uint64()) }
 		}
 		cuts = append(cuts, cut{left(), known})
 		if len(cuts) == cutsPerRun {

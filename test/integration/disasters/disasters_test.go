@@ -28,6 +28,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -61,7 +62,7 @@ const (
 type life struct {
 	*testing.T
 	rnd    *rand.Rand
-	fs     *vfsx.Mem
+	fs     *memfs.Mem
 	core   *core.Core
 	drives []config.DriveSpec
 	clock  bubble.Clock
@@ -83,7 +84,7 @@ type saved struct {
 }
 
 func newLife(t *testing.T, seed uint64) *life {
-	l := &life{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), fs: vfsx.NewMem(), want: map[string][]byte{}, unsure: map[string]bool{}, at: map[string]int{}}
+	l := &life{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), fs: memfs.New(), want: map[string][]byte{}, unsure: map[string]bool{}, at: map[string]int{}}
 	l.hide = l.rnd.IntN(2) == 0
 	for i := range 3 + l.rnd.IntN(2)*3 {
 		l.drives = append(l.drives, config.DriveSpec{Path: fmt.Sprintf("/disk/%d", i), Zone: string(rune('a' + i%3))})
@@ -337,7 +338,7 @@ func (s source) Rows(ctx context.Context, from *backup.Pos, w io.Writer) (backup
 
 func (l *life) backUp() {
 	l.Helper()
-	to := backup.Folder{FS: vfsx.NewMem(), Path: "/backup"} // elsewhere
+	to := backup.Folder{FS: memfs.New(), Path: "/backup"} // elsewhere
 	l.must(to.FS.MkdirAll(to.Path, 0o755))
 	if _, err := backup.Write(l.Context(), source{l.core}, to, backup.Options{Now: time.Now}); err != nil {
 		l.failf("backup: %v", err)

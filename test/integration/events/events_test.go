@@ -17,9 +17,9 @@ import (
 	"cairn/server/core"
 	"cairn/server/events/target"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -81,7 +81,7 @@ func (b *inbox) taken() []target.Message {
 }
 
 // open opens a store in which all events go to in; ranges split at so many rows.
-func open(t *testing.T, fs *vfsx.Mem, in *inbox, rows int64) *core.Core {
+func open(t *testing.T, fs *memfs.Mem, in *inbox, rows int64) *core.Core {
 	t.Helper()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
 		tune.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return in, nil }
@@ -125,7 +125,7 @@ func TestAnHourAway(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		in := &inbox{}
-		c := open(t, vfsx.NewMem(), in, 0)
+		c := open(t, memfs.New(), in, 0)
 		defer c.Close()
 		b := configure(t, c)
 		n := 0
@@ -206,7 +206,7 @@ func TestHistories(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := seed.Of(t)
 		rng := rand.New(rand.NewPCG(s, 1))
-		fs, in := vfsx.NewMem(), &inbox{rng: rand.New(rand.NewPCG(s, 2))}
+		fs, in := memfs.New(), &inbox{rng: rand.New(rand.NewPCG(s, 2))}
 		c := open(t, fs, in, 150)
 		defer func() { c.Close() }()
 		configure(t, c)

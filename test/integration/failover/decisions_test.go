@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 // startEmpty replaces a store with a new one that has the same root credentials.
@@ -15,7 +15,7 @@ func (s *store) startEmpty() {
 	s.halt()
 	keys, err := os.ReadFile(s.dir + "/credentials.json")
 	testkit.Must(s.T, err)
-	s.dir, s.fs = s.TempDir(), vfsx.NewMem()
+	s.dir, s.fs = s.TempDir(), memfs.New()
 	testkit.Must(s.T, os.WriteFile(s.dir+"/credentials.json", keys, 0o600))
 	s.start()
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"cairn/server/history"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -191,7 +191,7 @@ func TestHistoryDoesNotEndEarlyWithoutAnAuditRecord(t *testing.T) {
 		c.do("PUT team/a", "1")
 		c.do("DELETE team/a", "")
 		s.useTokenOf(s)
-		repair := s.fs.Inject(vfsx.Fault{Path: filepath.Join(s.dir, "audit"), Err: os.ErrPermission})
+		repair := s.fs.Inject(memfs.Fault{Path: filepath.Join(s.dir, "audit"), Err: os.ErrPermission})
 		s.fails("bucket purge team --all --yes", "audit journal")
 		s.fails("bucket history team --days 0 --now", "audit journal")
 		s.do("bucket history team", "7 days", "1 version")

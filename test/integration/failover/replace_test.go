@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"cairn/server/config"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
 // reinstall replaces a store with an empty one, and registers both stores with each other.
 func (s *store) reinstall(other *store) {
 	s.halt()
-	s.dir, s.fs = s.TempDir(), vfsx.NewMem()
+	s.dir, s.fs = s.TempDir(), memfs.New()
 	keys, _, err := config.EnsureCredentials(s.dir)
 	testkit.Must(s.T, err)
 	s.root = s.as(keys.AccessKey, keys.SecretKey)

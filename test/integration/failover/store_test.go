@@ -28,10 +28,10 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/replication/site"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -50,7 +50,7 @@ type store struct {
 	*testing.T
 	name, node, dir string
 	host            *netsim.Host
-	fs              *vfsx.Mem
+	fs              *memfs.Mem
 	root            client
 	stop            func()               // nil: it does not run
 	cluster         func(*config.Config) // makes it a node; may be nil
@@ -136,7 +136,7 @@ func says(got any, parts ...string) error {
 
 // newStore starts the n-th node of a site. before is the previous one.
 func newStore(t *testing.T, network *netsim.Network, name string, n int, clustered bool, before *store) *store {
-	s := &store{T: t, name: name, node: name + strings.Repeat("x", n), dir: t.TempDir(), fs: vfsx.NewMem()}
+	s := &store{T: t, name: name, node: name + strings.Repeat("x", n), dir: t.TempDir(), fs: memfs.New()}
 	s.host = network.Host(netsim.Place{Node: cluster.NodeID(s.node), Zone: cluster.Zone(name)})
 	token := ""
 	if before != nil {

@@ -12,8 +12,8 @@ import (
 	"cairn/s3api/routing"
 	"cairn/server"
 	"cairn/server/config"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -40,7 +40,7 @@ func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) 
 			f(&cfg)
 		}
 		listen := func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }
-		srv := servertest.Start(t, cfg, server.Env{FS: vfsx.NewMem(), Logger: slog.New(slog.DiscardHandler), ListenClients: listen})
+		srv := servertest.Start(t, cfg, server.Env{FS: memfs.New(), Logger: slog.New(slog.DiscardHandler), ListenClients: listen})
 		defer func() {
 			transport.CloseIdleConnections()
 			srv.Stop()

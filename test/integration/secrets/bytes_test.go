@@ -15,6 +15,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -52,7 +53,7 @@ func bodies(t *testing.T, c *core.Core, what string, read bool) {
 func TestNoBytes(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		start := func() *core.Core {
 			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) { cfg.LifecycleDay = time.Minute }})
 			if err != nil {

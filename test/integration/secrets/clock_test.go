@@ -6,9 +6,9 @@ import (
 
 	"cairn/s3api/kms"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestClockDeletesNoKey(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		var clock bubble.Clock
 		start := func() *core.Core {
 			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,

@@ -15,9 +15,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -31,7 +31,7 @@ const (
 // vault is a store on three drives with objects of all shapes.
 type vault struct {
 	*testing.T
-	fs *vfsx.Mem
+	fs *memfs.Mem
 	c  *core.Core
 }
 
@@ -113,7 +113,7 @@ func (v *vault) hidden(when string) {
 func TestNoContent(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		v := &vault{T: t, fs: vfsx.NewMem()}
+		v := &vault{T: t, fs: memfs.New()}
 		v.open()
 		v.bucket("new", true)
 		v.bucket("old", false)

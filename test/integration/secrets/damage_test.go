@@ -17,6 +17,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -63,7 +64,7 @@ func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
 		if got := d.problems(c); !strings.Contains(got, path+" ") || len(c.Status(d.Context()).Redundancy.Faults) == 0 {
 			d.Errorf("verify finds %q, want the file there and in status", got)
 		}
-		cure := d.fs.Inject(vfsx.Fault{Ops: vfsx.OpOpen, Path: path, Err: syscall.EMFILE})
+		cure := d.fs.Inject(memfs.Fault{Ops: memfs.OpOpen, Path: path, Err: syscall.EMFILE})
 		if got := d.problems(c); !strings.Contains(got, path+" ") {
 			d.Errorf("verify finds %q while it cannot open the file, want the file", got)
 		}
@@ -132,7 +133,7 @@ func TestVerifyReportsKeysThatItCannotRewriteAndContinues(t *testing.T) {
 	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
 		defer closed(d.T, c)
 		damage()
-		cure := d.fs.Inject(vfsx.Fault{Ops: vfsx.OpCreate, Path: path, Err: syscall.ENOSPC})
+		cure := d.fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: path, Err: syscall.ENOSPC})
 		r, err := c.Verify(d.Context(), false, nil)
 		if err != nil || !strings.Contains(fmt.Sprint(r.Problems), path) || !slices.Contains(r.Counts, status.Count{What: "objects", N: 2}) {
 			d.Errorf("verify finds %v in %v (%v), want the file and both objects", r.Problems, r.Counts, err)

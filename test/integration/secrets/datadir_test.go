@@ -23,6 +23,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -32,7 +33,7 @@ const dataDir = "/system/data"
 // disks is a single-node store whose drives are apart from its data directory.
 type disks struct {
 	*testing.T
-	fs      *vfsx.Mem
+	fs      *memfs.Mem
 	n       int
 	encrypt bool // the metadata, too
 
@@ -40,7 +41,7 @@ type disks struct {
 }
 
 func newDisks(t *testing.T, n int, encrypt bool) *disks {
-	d := &disks{T: t, fs: vfsx.NewMem(), n: n, encrypt: encrypt}
+	d := &disks{T: t, fs: memfs.New(), n: n, encrypt: encrypt}
 	for i := range n {
 		if err := vfsx.MakeDir(d.fs, d.drive(i)); err != nil {
 			t.Fatal(err)

@@ -11,17 +11,17 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // hang says which calls to drives do not return.
 type hang struct {
-	ops     vfsx.Op
+	ops     memfs.Op
 	in      string // a drive hangs when this directory of it is used
 	after   int    // and so many calls there have returned
 	drives  int    // of 5
@@ -32,9 +32,9 @@ type hang struct {
 // which ones, and uses them when they respond.
 func TestDrivesHangAtTheStart(t *testing.T) {
 	tier.Integration(t)
-	for name, ops := range map[string]vfsx.Op{
-		"all": vfsx.OpAny, "stat": vfsx.OpStat, "open": vfsx.OpOpen, "read": vfsx.OpRead, "list": vfsx.OpList,
-		"create": vfsx.OpCreate, "write": vfsx.OpWrite, "sync": vfsx.OpSync | vfsx.OpSyncDir, "rename": vfsx.OpRename,
+	for name, ops := range map[string]memfs.Op{
+		"all": memfs.OpAny, "stat": memfs.OpStat, "open": memfs.OpOpen, "read": memfs.OpRead, "list": memfs.OpList,
+		"create": memfs.OpCreate, "write": memfs.OpWrite, "sync": memfs.OpSync | memfs.OpSyncDir, "rename": memfs.OpRename,
 	} {
 		for _, encrypt := range []bool{false, true} {
 			for _, drives := range []int{1, 2} {
@@ -54,14 +54,14 @@ func TestDrivesHangWhileTheyAreOpened(t *testing.T) {
 		for _, after := range []int{0, 10, 60} {
 			t.Run(fmt.Sprintf("%s after %d calls", folder, after), func(t *testing.T) {
 				t.Parallel()
-				hangs(t, hang{ops: vfsx.OpAny, in: folder, after: after, drives: 1 + i%2, encrypt: after == 10})
+				hangs(t, hang{ops: memfs.OpAny, in: folder, after: after, drives: 1 + i%2, encrypt: after == 10})
 			})
 		}
 	}
 }
 
 func hangs(t *testing.T, h hang) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = h.encrypt }})
@@ -75,7 +75,7 @@ func hangs(t *testing.T, h hang) {
 	release := sync.OnceFunc(func() { close(respond) })
 	defer release()
 	calls := make([]atomic.Int64, h.drives)
-	fs.SetHook(func(op vfsx.Op, path string) error {
+	fs.SetHook(func(op memfs.Op, path string) error {
 		for i := range calls {
 			rest, ok := strings.CutPrefix(path, fmt.Sprintf("/data/zone-a/drive-%d", i+1))
 			if !ok || op&h.ops == 0 {

@@ -10,17 +10,17 @@ import (
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 const lateDrive = "/data/zone-a/drive-1"
 
-func threeDrives(t *testing.T, fs *vfsx.Mem, encrypt bool) *core.Core {
+func threeDrives(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	if err != nil {
@@ -54,7 +54,7 @@ func TestDriveComesLate(t *testing.T) {
 }
 
 func comesLate(t *testing.T, encrypt string, empty bool) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	c := threeDrives(t, fs, encrypt != "never")
 	write(t, c, "new")
 	time.Sleep(time.Minute)
@@ -92,7 +92,7 @@ func TestOneBrokenDrive(t *testing.T) {
 }
 
 func oneBroken(t *testing.T, encrypt, broken bool) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	a, b := seal.NewKey(), seal.NewKey()
 	before, now := hex.EncodeToString(a[:]), hex.EncodeToString(b[:])
 	t.Setenv("CAIRN_SEAL_KEY", before)
@@ -102,7 +102,7 @@ func oneBroken(t *testing.T, encrypt, broken bool) {
 	closed(t, c)
 	repair := func() {}
 	if broken {
-		repair = fs.Inject(vfsx.Fault{Path: lateDrive, Err: syscall.EIO})
+		repair = fs.Inject(memfs.Fault{Path: lateDrive, Err: syscall.EIO})
 	} else {
 		testkit.Must(t, fs.Rename(lateDrive, "/disk"))
 		t.Setenv("CAIRN_SEAL_KEY", now+"\n"+before)

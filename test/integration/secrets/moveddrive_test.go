@@ -7,6 +7,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
@@ -16,7 +17,7 @@ func TestDrivesChangePlaces(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		const other = "/data/zone-a/drive-2"
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := threeDrives(t, fs, true)
 		write(t, c, "new")
 		for range 3 {
@@ -41,7 +42,7 @@ func TestDrivesChangePlaces(t *testing.T) {
 func TestKeysInAnEmptyDirectory(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := threeDrives(t, fs, true)
 		write(t, c, "new")
 		time.Sleep(time.Minute)

@@ -8,9 +8,9 @@ import (
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/server/core"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -20,7 +20,7 @@ import (
 func TestNotHealthyWithoutKeys(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		start := func() *core.Core {
 			t.Helper()
 			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true})

@@ -17,6 +17,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -27,7 +28,7 @@ func TestKeysSafety(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		own, other := seal.NewKey(), seal.NewKey()
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := open(t, fs, false)
 		if s, err := c.Escrow.Safety(t.Context()); err != nil || s != nil {
 			t.Errorf("before the first key: %+v, %v", s, err)
@@ -85,7 +86,7 @@ func TestOneDriveHasTheKey(t *testing.T) {
 }
 
 // ownDisks has each drive but the first one on a disk of its own. The first one shares that of the data directory.
-type ownDisks struct{ *vfsx.Mem }
+type ownDisks struct{ *memfs.Mem }
 
 // StatID implements vfsx.FS.
 func (d ownDisks) StatID(name string) (vfsx.FileID, error) {
@@ -105,7 +106,7 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 	tier.Integration(t)
 	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
 		bubble.Test(t, func(t *testing.T) {
-			c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{vfsx.NewMem()}, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true})
+			c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{memfs.New()}, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -136,7 +137,7 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
 		testkit.Must(t, err)
 		defer closed(t, c)
@@ -160,7 +161,7 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 func TestExportCountsOnlyOnAnotherDiskAndOnceItIsRecorded(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := ownDisks{vfsx.NewMem()}
+		fs := ownDisks{memfs.New()}
 		testkit.Must(t, escrow.CreateKeyFile(fs, "/proc/sys/kernel/random", "boot_id", []byte("here")))
 		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true})
 		testkit.Must(t, err)

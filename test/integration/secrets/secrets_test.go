@@ -21,16 +21,16 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
 
 // name stands in the keys, tags and metadata of all objects here.
 const name = "Nadelimheuhaufen"
 
-func open(t *testing.T, fs *vfsx.Mem, encrypt bool) *core.Core {
+func open(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	if err != nil {
@@ -67,7 +67,7 @@ func read(t *testing.T, c *core.Core, what string) {
 }
 
 // find names the files that have one of the texts.
-func find(t *testing.T, fs *vfsx.Mem, dir string, texts ...[]byte) (found []string) {
+func find(t *testing.T, fs *memfs.Mem, dir string, texts ...[]byte) (found []string) {
 	t.Helper()
 	names, err := fs.List(dir)
 	if err != nil {
@@ -108,7 +108,7 @@ func find(t *testing.T, fs *vfsx.Mem, dir string, texts ...[]byte) (found []stri
 // also not what was there before; but for the extents of before.
 func TestNoNames(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := open(t, fs, true)
 		write(t, c, "new")
 		read(t, c, "new")
@@ -143,7 +143,7 @@ func TestNoNames(t *testing.T) {
 func TestLostKey(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := open(t, fs, true)
 		write(t, c, "new")
 		closed(t, c)
@@ -206,7 +206,7 @@ func TestNoKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		own := seal.NewKey()
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		c := open(t, fs, false)
 		b, err := harness.MakeBucket(t.Context(), c, "bucket")
 		if err != nil {

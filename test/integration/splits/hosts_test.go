@@ -20,8 +20,8 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 )
 
 // hostCount is how many processes a world has, each with one drive and one replica of every range.
@@ -56,7 +56,7 @@ type held struct {
 type process struct {
 	w       *world
 	i       int
-	fs      *vfsx.Mem
+	fs      *memfs.Mem
 	drive   storage.DriveID
 	h       *multiraft.Host
 	opening map[cluster.GroupID]bool // replicas that have begun to open; nil once the drive is open
@@ -68,7 +68,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	g := cluster.Group{ID: cluster.FirstRange}
 	var all []*process
 	for i := range hostCount {
-		p := w.start(i, vfsx.NewMem(), w.newDrive())
+		p := w.start(i, memfs.New(), w.newDrive())
 		all = append(all, p)
 		g.Replicas = append(g.Replicas, cluster.Replica{ID: w.newReplica(g.ID, i), Drive: p.drive, Voter: true})
 	}
@@ -115,7 +115,7 @@ func (w *world) newReplica(g cluster.GroupID, i int) cluster.ReplicaID {
 }
 
 // start opens process i on a file system. Each replica takes a while to open, some of them seconds.
-func (w *world) start(i int, fs *vfsx.Mem, drive storage.DriveID) *process {
+func (w *world) start(i int, fs *memfs.Mem, drive storage.DriveID) *process {
 	w.t.Helper()
 	p := &process{w: w, i: i, fs: fs, drive: drive, opening: map[cluster.GroupID]bool{}}
 	cache := pebble.NewCache(1 << 20)
@@ -161,7 +161,7 @@ func (w *world) start(i int, fs *vfsx.Mem, drive storage.DriveID) *process {
 	return p
 }
 
-func syncDir(fs *vfsx.Mem, name string) error {
+func syncDir(fs *memfs.Mem, name string) error {
 	d, err := fs.OpenDir(name)
 	if err != nil {
 		return err
@@ -170,7 +170,7 @@ func syncDir(fs *vfsx.Mem, name string) error {
 }
 
 // kill cuts the power of process i and answers what is on its drive then. Nothing that it says from now on is heard.
-func (w *world) kill(i int) (*vfsx.Mem, storage.DriveID) {
+func (w *world) kill(i int) (*memfs.Mem, storage.DriveID) {
 	w.mu.Lock()
 	p, seed := w.hosts[i], w.rnd.Uint64()
 	w.hosts[i] = nil
@@ -181,7 +181,7 @@ func (w *world) kill(i int) (*vfsx.Mem, storage.DriveID) {
 }
 
 // stop ends process i in an orderly way.
-func (w *world) stop(i int) (*vfsx.Mem, storage.DriveID) {
+func (w *world) stop(i int) (*memfs.Mem, storage.DriveID) {
 	w.mu.Lock()
 	p := w.hosts[i]
 	w.mu.Unlock()

@@ -16,9 +16,9 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -51,7 +51,7 @@ func TestRequestsSucceedWhileRangesSplitAndMerge(t *testing.T) { bubble.Test(t, 
 
 func rangesComeAndGo(t *testing.T) {
 	seed, ctx := seed.Of(t), t.Context()
-	c := openSmall(t, vfsx.NewMem(), 1<<30)
+	c := openSmall(t, memfs.New(), 1<<30)
 	defer c.Close()
 	b, err := harness.MakeBucket(ctx, c, "bucket")
 	if err != nil {
@@ -108,7 +108,7 @@ func rangesComeAndGo(t *testing.T) {
 }
 
 // openTwo returns a store with two ranges and a key in each.
-func openTwo(t *testing.T, fs *vfsx.Mem) (c *core.Core, b harness.Bucket, right cluster.GroupID) {
+func openTwo(t *testing.T, fs *memfs.Mem) (c *core.Core, b harness.Bucket, right cluster.GroupID) {
 	t.Helper()
 	c = openSmall(t, fs, 1<<30)
 	b, err := harness.MakeBucket(t.Context(), c, "bucket")
@@ -136,7 +136,7 @@ func TestInterruptedMergeIsFinishedOrUndone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				ctx := t.Context()
-				c, b, right := openTwo(t, vfsx.NewMem())
+				c, b, right := openTwo(t, memfs.New())
 				defer c.Close()
 				freeze := &metapb.FreezeOp{Generation: 1, Into: uint64(cluster.FirstRange), IntoGeneration: 1}
 				if _, err := c.Meta.DoGroup(ctx, right, &metapb.RangeCommand{Op: &metapb.RangeCommand_Freeze{Freeze: freeze}}); err != nil {
@@ -183,7 +183,7 @@ func TestPassOverAMergeSeesEveryCounterOnce(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, _, _ := openTwo(t, vfsx.NewMem())
+		c, _, _ := openTwo(t, memfs.New())
 		defer c.Close()
 		at := cluster.Pos{Bucket: 1, Key: "m"}
 		for round, splitAgain := range []bool{true, false} {

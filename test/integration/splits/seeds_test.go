@@ -20,9 +20,9 @@ import (
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
@@ -404,7 +404,7 @@ func setBack(w *world, rnd *rand.Rand) {
 		return
 	}
 	w.kill(back)
-	w.start(back, vfsx.NewMem(), w.newDrive())
+	w.start(back, memfs.New(), w.newDrive())
 	w.mu.Lock()
 	groups := append([]cluster.GroupID(nil), w.groups...)
 	w.mu.Unlock()

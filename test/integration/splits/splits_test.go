@@ -24,16 +24,16 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // openSmall opens a store whose ranges split at so many rows.
-func openSmall(t *testing.T, fs *vfsx.Mem, rows int64) *core.Core {
+func openSmall(t *testing.T, fs *memfs.Mem, rows int64) *core.Core {
 	t.Helper()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
 		tune.Splits.RowsMax = rows
@@ -91,7 +91,7 @@ func pause(rnd *rand.Rand) { time.Sleep(time.Duration(1+rnd.IntN(5)) * time.Mill
 
 func manyRanges(t *testing.T) {
 	seed := seed.Of(t)
-	c := openSmall(t, vfsx.NewMem(), 80)
+	c := openSmall(t, memfs.New(), 80)
 	defer c.Close()
 	b, err := harness.MakeBucket(t.Context(), c, "bucket")
 	if err != nil {
@@ -332,7 +332,7 @@ func TestVerifyWhileSplitting(t *testing.T) {
 }
 
 func verifyWhileSplitting(t *testing.T) {
-	c := openSmall(t, vfsx.NewMem(), 1_000_000)
+	c := openSmall(t, memfs.New(), 1_000_000)
 	defer c.Close()
 	ctx := t.Context()
 	if _, err := harness.MakeBucket(ctx, c, "bucket"); err != nil {
@@ -379,7 +379,7 @@ func TestWrongBoundsAreFound(t *testing.T) {
 }
 
 func wrongBoundsAreFound(t *testing.T) {
-	fs := vfsx.NewMem()
+	fs := memfs.New()
 	c := openSmall(t, fs, 1_000_000)
 	ctx := t.Context()
 	if _, err := harness.MakeBucket(ctx, c, "bucket"); err != nil {

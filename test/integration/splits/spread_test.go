@@ -7,10 +7,10 @@ import (
 	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -24,7 +24,7 @@ func TestMetadataSpreadsOverAllDrivesAsItGrows(t *testing.T) {
 func metadataSpreads(t *testing.T, zones, drivesPerZone, voters int) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, err := harness.Open(ctx, harness.Options{FS: vfsx.NewMem(), Dir: "/data", Zones: zones, DrivesPerZone: drivesPerZone, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
+		c, err := harness.Open(ctx, harness.Options{FS: memfs.New(), Dir: "/data", Zones: zones, DrivesPerZone: drivesPerZone, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
 			tune.Splits.RowsMax, tune.SplitEvery, tune.Load.Every, tune.Load.Cooldown = 100, 200*time.Millisecond, time.Second, 5*time.Second
 		}})
 		testkit.Must(t, err)

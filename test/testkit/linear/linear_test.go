@@ -18,9 +18,9 @@ import (
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
@@ -94,7 +94,7 @@ func gateways(c *core.Core, groups func() metaclient.Groups, n int) (stores []St
 	return stores
 }
 
-func openStore(t *testing.T, fs *vfsx.Mem, tune func(*core.Tuning)) *core.Core {
+func openStore(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) *core.Core {
 	t.Helper()
 	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Tune: tune})
 	if err != nil {
@@ -166,7 +166,7 @@ func disturbed(t *testing.T, splitting bool) {
 	seed := seed.Of(t)
 	r := NewRecorder()
 	bubble.Test(t, func(t *testing.T) {
-		c := openStore(t, vfsx.NewMem(), func(tune *core.Tuning) {
+		c := openStore(t, memfs.New(), func(tune *core.Tuning) {
 			if splitting { // the minutes until the last repeats are of many groups: a slow pulse spares seconds
 				tune.Raft.HeartbeatTimeout, tune.Raft.CommitTimeout, tune.Controller.Tick = 2*time.Second, time.Second, 2*time.Second
 			}
@@ -250,7 +250,7 @@ func TestPowerCuts(t *testing.T) {
 	r := NewRecorder()
 	bubble.Test(t, func(t *testing.T) {
 		rnd := mrand.New(mrand.NewPCG(seed, 0))
-		fs := vfsx.NewMem()
+		fs := memfs.New()
 		for round := range 4 {
 			c := openStore(t, fs, nil)
 			pow := &power{}
@@ -264,11 +264,11 @@ func TestPowerCuts(t *testing.T) {
 				w := Workload{Stores: stores, Keys: keys(), Clients: 5, Ops: *opsFlag, Pause: 3 * time.Millisecond, Seed: seed + uint64(round)}
 				w.Run(ctx, r)
 			})
-			cut := make(chan *vfsx.Mem, 1)
+			cut := make(chan *memfs.Mem, 1)
 			left := 1 + rnd.IntN(600)
 			clone := rnd.Uint64()
 			var once sync.Mutex
-			fs.SetHook(func(vfsx.Op, string) error {
+			fs.SetHook(func(memfs.Op, string) error {
 				once.Lock()
 				defer once.Unlock()
 				if left--; left == 0 {

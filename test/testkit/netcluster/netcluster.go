@@ -21,8 +21,8 @@ import (
 
 	"cairn/cluster"
 	"cairn/cluster/netsim"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memfs"
 )
 
 // Process is one incarnation of a node.
@@ -73,7 +73,7 @@ type Node struct {
 	c  *Cluster
 	mu struct {
 		sync.RWMutex
-		fs      *vfsx.Mem
+		fs      *memfs.Mem
 		host    *netsim.Host
 		process Process // nil: not running
 		life    int     // counts incarnations
@@ -94,7 +94,7 @@ func New(o Options) *Cluster {
 			zone := string(rune('a' + z))
 			name := zone + strconv.Itoa(i+1)
 			n := &Node{Name: cluster.NodeID(name), Zone: cluster.Zone(zone), Dir: path.Join("/", name), Address: name + ":9002", First: len(c.Nodes) == 0, c: c}
-			n.mu.fs = vfsx.NewMem()
+			n.mu.fs = memfs.New()
 			c.Nodes = append(c.Nodes, n)
 		}
 	}
@@ -153,7 +153,7 @@ func (c *Cluster) draw(n int) int {
 func (n *Node) Place() netsim.Place { return netsim.Place{Node: n.Name, Zone: n.Zone} }
 
 // FS is the file system of the current incarnation: what the last one left.
-func (n *Node) FS() *vfsx.Mem {
+func (n *Node) FS() *memfs.Mem {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.mu.fs

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"cairn/storage/vfsx"
+	"cairn/test/testkit/memfs"
 )
 
 // Disk is the motor of a disk. It is safe for concurrent use.
@@ -38,14 +38,14 @@ func (d *Disk) SetSpinUp(to time.Duration) {
 	d.spinUp = to
 }
 
-// Access waits until the disk can serve an operation. Call it in the hook of a vfsx.Mem.
-func (d *Disk) Access(op vfsx.Op, path string) { time.Sleep(d.delay(op, path)) }
+// Access waits until the disk can serve an operation. Call it in the hook of a memfs.Mem.
+func (d *Disk) Access(op memfs.Op, path string) { time.Sleep(d.delay(op, path)) }
 
-func (d *Disk) delay(op vfsx.Op, path string) time.Duration {
+func (d *Disk) delay(op memfs.Op, path string) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.counts.Calls, d.counts.Latest = d.counts.Calls+1, path
-	if op == vfsx.OpStat {
+	if op == memfs.OpStat {
 		return 0
 	}
 	if unused := time.Since(d.lastUse); unused > d.timer {

@@ -1,4 +1,4 @@
-package vfsx
+package memfs
 
 import (
 	"maps"
@@ -82,14 +82,14 @@ func (c *cloner) file(n, o *node) {
 		}
 	}
 	o.syncedSize = o.size
-	o.pages = make([]*page, (o.size+pageBytes-1)/pageBytes)
+	o.pages = make([]*page, (o.size+PageBytes-1)/PageBytes)
 	for i := range o.pages {
 		o.pages[i] = c.page(n, i)
 		if o.pages[i] != nil {
-			c.to.takeLocked(o, pageBytes)
+			c.to.takeLocked(o, PageBytes)
 		}
 	}
-	if in := o.size % pageBytes; in != 0 {
+	if in := o.size % PageBytes; in != 0 {
 		if last := &o.pages[len(o.pages)-1]; *last != nil {
 			cut := **last
 			clear(cut[in:])
@@ -116,7 +116,7 @@ func (c *cloner) page(n *node, i int) *page {
 	}
 	p := *now
 	if c.percent < 100 && c.rng.IntN(8) == 0 {
-		for sector := 0; sector < pageBytes; sector += 512 {
+		for sector := 0; sector < PageBytes; sector += 512 {
 			if c.rng.IntN(2) == 0 {
 				continue
 			}

@@ -1,4 +1,4 @@
-package vfsx
+package memfs
 
 import (
 	"path"

@@ -1,4 +1,8 @@
-package vfsx
+// Package memfs is a vfsx.FS in memory, for tests of single packages and of entire clusters. It injects faults, and can
+// be cloned in a state that a power failure could leave at this moment (CrashClone).
+//
+// Its tests are in storage/vfsx, where they compare it with the file system of the operating system.
+package memfs
 
 import (
 	"errors"
@@ -15,12 +19,14 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"cairn/storage/vfsx"
 )
 
-// pageBytes is the unit in which Mem stores, syncs and loses data, like a block of a disk.
-const pageBytes = 4096
+// PageBytes is the unit in which Mem stores, syncs and loses data, like a block of a disk.
+const PageBytes = 4096
 
-type page [pageBytes]byte
+type page [PageBytes]byte
 
 // Mem is an in-memory file system that records which data was synced. It differs from Pebble's MemFS in several ways:
 // the cost of a sync depends on the data written since the last one, CrashClone is reproducible with its seed and can
@@ -38,17 +44,18 @@ type Mem struct {
 	root      *node
 	lastInode uint64
 	locked    map[string]bool
-	pins      []*node // directories that stay accessible independently of their path, see pin
+	pins      []*node // directories that stay accessible independently of their path, see Pin
 	capacity  int64   // maximum number of bytes in pages, < 0: unlimited
 	used      int64   // bytes of pages in files that have a name or are open
 
 	faults faults
-	shortageTold
+	vfsx.ShortageLog
 }
 
 var (
-	_ FS   = (*Mem)(nil)
-	_ File = (*memFile)(nil)
+	_ vfsx.FS     = (*Mem)(nil)
+	_ vfsx.Pinner = (*Mem)(nil)
+	_ vfsx.File   = (*memFile)(nil)
 )
 
 // node is a file or a directory. It is guarded by Mem.mu.
@@ -79,8 +86,8 @@ type dirOp struct {
 	node   *node  // the node with the name add
 }
 
-// NewMem returns an empty file system of unlimited size.
-func NewMem() *Mem {
+// New returns an empty file system of unlimited size.
+func New() *Mem {
 	m := &Mem{locked: map[string]bool{}, capacity: -1, lastInode: 1}
 	m.root = newDir(1)
 	m.root.links = 1
@@ -145,15 +152,15 @@ func (m *Mem) XorByte(name string, off int64, mask byte) error {
 	if n.isDir || off < 0 || off >= n.size {
 		return pathError("xor", name, syscall.EINVAL)
 	}
-	i := int(off / pageBytes)
+	i := int(off / PageBytes)
 	was := n.pages[i]
 	p := new(page)
 	if was != nil {
 		*p = *was
 	} else {
-		m.takeLocked(n, pageBytes)
+		m.takeLocked(n, PageBytes)
 	}
-	p[off%pageBytes] ^= mask
+	p[off%PageBytes] ^= mask
 	n.pages[i] = p
 	if i < len(n.synced) && n.synced[i] == was {
 		n.synced[i] = p
@@ -172,12 +179,12 @@ func split(name string) []string {
 	return strings.Split(name, "/")
 }
 
-// pinned is the prefix of the first element of paths that pin returns. It is followed by a number and the path of the
+// pinned is the prefix of the first element of paths that Pin returns. It is followed by a number and the path of the
 // directory, which is passed to faults and hooks.
 const pinned = "\x00"
 
-// pin implements pinner.
-func (m *Mem) pin(dir string) (alias string, handle any, err error) {
+// Pin implements vfsx.Pinner.
+func (m *Mem) Pin(dir string) (alias string, handle any, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n, err := m.lookupLocked("open", dir)
@@ -188,7 +195,7 @@ func (m *Mem) pin(dir string) (alias string, handle any, err error) {
 	return fmt.Sprintf("/%s%d%s", pinned, len(m.pins)-1, strings.ReplaceAll(path.Clean("/"+dir), "/", pinned)), n, nil
 }
 
-// shown returns the path that the caller of pin has used.
+// shown returns the path that the caller of Pin has used.
 func shown(name string) string {
 	first, rest, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
 	if !strings.HasPrefix(first, pinned) {
@@ -329,7 +336,7 @@ func (m *Mem) open(name string, write, create bool) (*memFile, error) {
 }
 
 // CreateFile implements FS.
-func (m *Mem) CreateFile(name string) (File, error) {
+func (m *Mem) CreateFile(name string) (vfsx.File, error) {
 	f, err := m.create(name, true)
 	if err != nil {
 		return nil, err // do not return a nil *memFile in an interface
@@ -338,7 +345,7 @@ func (m *Mem) CreateFile(name string) (File, error) {
 }
 
 // OpenFile implements FS.
-func (m *Mem) OpenFile(name string) (File, error) {
+func (m *Mem) OpenFile(name string) (vfsx.File, error) {
 	f, err := m.open(name, true, false)
 	if err != nil {
 		return nil, err
@@ -347,21 +354,21 @@ func (m *Mem) OpenFile(name string) (File, error) {
 }
 
 // StatID implements FS.
-func (m *Mem) StatID(name string) (FileID, error) {
+func (m *Mem) StatID(name string) (vfsx.FileID, error) {
 	if err := m.check(OpStat, name); err != nil {
-		return FileID{}, pathError("stat", name, err)
+		return vfsx.FileID{}, pathError("stat", name, err)
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n, err := m.lookupLocked("stat", name)
 	if err != nil {
-		return FileID{}, err
+		return vfsx.FileID{}, err
 	}
 	return n.id(), nil
 }
 
-func (n *node) id() FileID {
-	return FileID{Dev: 1, Inode: n.inode, Links: uint64(n.links), Bytes: n.size, Allocated: n.allocated, Changed: n.modTime.UnixNano()}
+func (n *node) id() vfsx.FileID {
+	return vfsx.FileID{Dev: 1, Inode: n.inode, Links: uint64(n.links), Bytes: n.size, Allocated: n.allocated, Changed: n.modTime.UnixNano()}
 }
 
 // Create implements vfs.FS.
@@ -740,8 +747,8 @@ func (n *node) readAt(p []byte, off int64) int {
 	p = p[:min(int64(len(p)), n.size-off)]
 	for done := 0; done < len(p); {
 		at := off + int64(done)
-		pg, in := n.pages[at/pageBytes], at%pageBytes
-		c := min(len(p)-done, int(pageBytes-in))
+		pg, in := n.pages[at/PageBytes], at%PageBytes
+		c := min(len(p)-done, int(PageBytes-in))
 		if pg == nil {
 			clear(p[done : done+c])
 		} else {
@@ -801,9 +808,9 @@ func (m *Mem) writeLocked(n *node, off int64, p []byte) (int, error) {
 	n.modTime = time.Now()
 	for done := 0; done < len(p); {
 		at := off + int64(done)
-		in := at % pageBytes
-		c := min(len(p)-done, int(pageBytes-in))
-		pg, err := m.pageLocked(n, int(at/pageBytes))
+		in := at % PageBytes
+		c := min(len(p)-done, int(PageBytes-in))
+		pg, err := m.pageLocked(n, int(at/PageBytes))
 		if err != nil {
 			return done, err
 		}
@@ -821,12 +828,12 @@ func (m *Mem) pageLocked(n *node, i int) (*page, error) {
 	}
 	switch p := n.pages[i]; {
 	case p == nil:
-		if m.capacity >= 0 && m.used+pageBytes > m.capacity {
+		if m.capacity >= 0 && m.used+PageBytes > m.capacity {
 			// The data before this page was written. Do not extend the file with a hole.
-			n.pages = n.pages[:min(len(n.pages), int((n.size+pageBytes-1)/pageBytes))]
+			n.pages = n.pages[:min(len(n.pages), int((n.size+PageBytes-1)/PageBytes))]
 			return nil, syscall.ENOSPC
 		}
-		m.takeLocked(n, pageBytes)
+		m.takeLocked(n, PageBytes)
 		n.pages[i] = new(page)
 	case i < len(n.synced) && n.synced[i] == p:
 		c := *p
@@ -846,19 +853,19 @@ func (f *memFile) PunchHole(off, length int64) error {
 		return err
 	}
 	n := f.n
-	if off < 0 || length <= 0 || off+length > (n.size+pageBytes-1)/pageBytes*pageBytes {
+	if off < 0 || length <= 0 || off+length > (n.size+PageBytes-1)/PageBytes*PageBytes {
 		return pathError("punch hole", f.name, syscall.EINVAL)
 	}
 	for at := off; at < off+length; {
-		i, in := int(at/pageBytes), at%pageBytes
-		c := min(off+length-at, pageBytes-in)
+		i, in := int(at/PageBytes), at%PageBytes
+		c := min(off+length-at, PageBytes-in)
 		at += c
 		switch {
 		case n.pages[i] == nil:
-		case c == pageBytes:
+		case c == PageBytes:
 			n.pages[i] = nil
 			n.dirty[i] = struct{}{}
-			f.m.takeLocked(n, -pageBytes)
+			f.m.takeLocked(n, -PageBytes)
 		default:
 			pg, err := f.m.pageLocked(n, i)
 			if err != nil {
@@ -876,17 +883,17 @@ func (f *memFile) SeekData(off int64) (int64, error) {
 	if err := f.checkLocked("seek data", false); err != nil {
 		return 0, err
 	}
-	for ; off < f.n.size; off = (off/pageBytes + 1) * pageBytes {
-		if f.n.pages[off/pageBytes] != nil {
+	for ; off < f.n.size; off = (off/PageBytes + 1) * PageBytes {
+		if f.n.pages[off/PageBytes] != nil {
 			return off, nil
 		}
 	}
 	return 0, io.EOF
 }
 
-func (f *memFile) ID() (FileID, error) {
+func (f *memFile) ID() (vfsx.FileID, error) {
 	if err := f.m.check(OpStat, f.name); err != nil {
-		return FileID{}, pathError("stat", f.name, err)
+		return vfsx.FileID{}, pathError("stat", f.name, err)
 	}
 	f.m.mu.RLock()
 	defer f.m.mu.RUnlock()
@@ -898,11 +905,11 @@ func (f *memFile) ID() (FileID, error) {
 func (f *memFile) Forget(off, n int64) {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	end := (off + n) / pageBytes
+	end := (off + n) / PageBytes
 	if off+n >= f.n.size {
 		end = int64(len(f.n.pages))
 	}
-	for i := int((off + pageBytes - 1) / pageBytes); i < int(end); i++ {
+	for i := int((off + PageBytes - 1) / PageBytes); i < int(end); i++ {
 		var disk *page
 		if i < len(f.n.synced) {
 			disk = f.n.synced[i]
@@ -911,9 +918,9 @@ func (f *memFile) Forget(off, n int64) {
 			continue
 		}
 		if f.n.pages[i] == nil {
-			f.m.takeLocked(f.n, pageBytes)
+			f.m.takeLocked(f.n, PageBytes)
 		} else if disk == nil {
-			f.m.takeLocked(f.n, -pageBytes)
+			f.m.takeLocked(f.n, -PageBytes)
 		}
 		f.n.pages[i] = disk
 	}
