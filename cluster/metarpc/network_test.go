@@ -21,13 +21,14 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // newNetwork is like newNodes, but over a simulated network and with the settings of a real node: connections with
 // pings, separate connections for Raft and metadata, three zones.
 func newNetwork(t testing.TB, n, voters int, sim *netsim.Sim) *nodes {
 	c := &nodes{t: t, topo: newTopology(n, voters), cut: map[cluster.NodeID]bool{}, calls: map[string]int{}}
-	net := netsim.NewNetwork(sim)
+	net := memnet.New(sim)
 	for i := range n {
 		c.all = append(c.all, c.newReal(i, net))
 	}
@@ -35,7 +36,7 @@ func newNetwork(t testing.TB, n, voters int, sim *netsim.Sim) *nodes {
 	return c
 }
 
-func (c *nodes) newReal(i int, net *netsim.Network) *node {
+func (c *nodes) newReal(i int, net *memnet.Network) *node {
 	t := c.t
 	id, topology := nodeID(i), func() *cluster.Topology { return c.topo }
 	zone := c.topo.Nodes[id].Zone

@@ -190,8 +190,8 @@ func cause(err error) error {
 	return err
 }
 
-// kill simulates the end of the process that has this end.
-func (e *end) kill() {
+// Kill simulates the end of the process that has this end.
+func (e *end) Kill() {
 	e.out.end(syscall.ECONNRESET)
 	e.in.stop()
 }

@@ -1,12 +1,11 @@
 // Package netsim simulates a bad network: latency, jitter, loss, limited bandwidth, and
-// interruptions between zones or nodes. Its rules are data and can change at any time. A process
-// that does not use it contains nothing of it.
+// interruptions between zones or nodes. Its rules are data and can change at any time. Every server
+// contains this package, but uses it only if it is configured to simulate a network.
 //
 // It works at the dialer: a Sim wraps the connections that its process dials, in both directions.
 // Every connection between two nodes is dialed by one of them, so the rules apply to all traffic if
-// every node uses them. Sim.Dialer wraps the real dialer for a real network. Network exists only in
-// memory, for many nodes in one process, and also works with testing/synctest (a Sim, its Network
-// and everything that is dialed must be created inside the bubble).
+// every node uses them. Sim.Dialer wraps the real dialer for a real network. Tests that run many
+// nodes in one process use test/testkit/memnet, which builds a network in memory from Pipes.
 //
 // Streams lose no bytes. The problems of packets appear as delays:
 //

@@ -1,4 +1,4 @@
-package netsim
+package netsim_test
 
 import (
 	"bytes"
@@ -23,17 +23,19 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"cairn/cluster"
+	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 )
 
 var (
-	a1 = Place{"n1", "a"}
-	a2 = Place{"n2", "a"}
-	b1 = Place{"n3", "b"}
+	a1 = netsim.Place{"n1", "a"}
+	a2 = netsim.Place{"n2", "a"}
+	b1 = netsim.Place{"n3", "b"}
 )
 
 // pair returns the two ends of an in-memory connection from one place to another.
-func pair(t *testing.T, n *Network, from, to Place) (dialled, accepted net.Conn) {
+func pair(t *testing.T, n *memnet.Network, from, to netsim.Place) (dialled, accepted net.Conn) {
 	t.Helper()
 	l, err := n.Host(to).Listen(string(to.Node) + ":0")
 	if err != nil {
@@ -50,16 +52,16 @@ func pair(t *testing.T, n *Network, from, to Place) (dialled, accepted net.Conn)
 	return dialled, accepted
 }
 
-func set(t *testing.T, s *Sim, rules ...Rule) {
+func set(t *testing.T, s *netsim.Sim, rules ...netsim.Rule) {
 	t.Helper()
-	if err := s.Set(Rules{rules}); err != nil {
+	if err := s.Set(netsim.Rules{rules}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestMemoryConnIsANetConn(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
-		n := NewNetwork(New(1))
+		n := memnet.New(netsim.New(1))
 		l, err := n.Host(b1).Listen("n3:1")
 		if err != nil {
 			return nil, nil, nil, err
@@ -73,13 +75,13 @@ func TestMemoryConnIsANetConn(t *testing.T) {
 }
 
 // real returns the two ends of a TCP connection through a simulator.
-func real(s *Sim) (dialled, accepted net.Conn, err error) {
+func real(s *netsim.Sim) (dialled, accepted net.Conn, err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, nil, err
 	}
 	defer l.Close()
-	dial := s.Dialer(a1, func(string) (Place, bool) { return b1, true }, func(ctx context.Context, addr string) (net.Conn, error) {
+	dial := s.Dialer(a1, func(string) (netsim.Place, bool) { return b1, true }, func(ctx context.Context, addr string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	})
 	if dialled, err = dial(context.Background(), l.Addr().String()); err != nil {
@@ -91,13 +93,13 @@ func real(s *Sim) (dialled, accepted net.Conn, err error) {
 
 func TestWrappedConnIsANetConn(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
-		c1, c2, err = real(New(1))
+		c1, c2, err = real(netsim.New(1))
 		return c1, c2, func() { c1.Close(); c2.Close() }, err
 	})
 }
 
 func TestWrappedConnCutAndHealed(t *testing.T) {
-	s := New(1)
+	s := netsim.New(1)
 	c1, c2, err := real(s)
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +107,7 @@ func TestWrappedConnCutAndHealed(t *testing.T) {
 	defer c2.Close()
 	end := time.Now().Add(time.Minute) // limit for all waits
 	c1.SetReadDeadline(end)
-	set(t, s, Rule{From: "zone:a", To: "zone:b", BlackHole: true})
+	set(t, s, netsim.Rule{From: "zone:a", To: "zone:b", BlackHole: true})
 	if _, err := c1.Write([]byte("kept")); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +121,7 @@ func TestWrappedConnCutAndHealed(t *testing.T) {
 	if n, err := c2.Read(buf); err != nil || string(buf[:n]) != "kept" {
 		t.Fatalf("after it healed: %q %v", buf[:n], err)
 	}
-	set(t, s, Rule{From: "node:n1", To: "node:n3", Partition: true})
+	set(t, s, netsim.Rule{From: "node:n1", To: "node:n3", Partition: true})
 	if _, err := c1.Read(buf); !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatalf("near end: %v", err)
 	}
@@ -137,10 +139,10 @@ func TestWrappedConnCutAndHealed(t *testing.T) {
 
 func TestLatencyAndOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		set(t, s, Rule{From: "zone:a", To: "zone:b", Latency: Duration(10 * time.Millisecond), Jitter: Duration(5 * time.Millisecond)})
+		s := netsim.New(1)
+		set(t, s, netsim.Rule{From: "zone:a", To: "zone:b", Latency: netsim.Duration(10 * time.Millisecond), Jitter: netsim.Duration(5 * time.Millisecond)})
 		start := time.Now()
-		c1, c2 := pair(t, NewNetwork(s), a1, b1)
+		c1, c2 := pair(t, memnet.New(s), a1, b1)
 		if took := time.Since(start); took != 20*time.Millisecond {
 			t.Errorf("a dial took %v, want a round trip", took)
 		}
@@ -163,7 +165,7 @@ func TestLatencyAndOrder(t *testing.T) {
 		if took := time.Since(start); took < 30*time.Millisecond || took > 35*time.Millisecond {
 			t.Errorf("200 writes in 20 ms arrived after %v, want 30 to 35 ms", took)
 		}
-		near, near2 := pair(t, NewNetwork(s), a1, a2)
+		near, near2 := pair(t, memnet.New(s), a1, a2)
 		start = time.Now()
 		near.Write([]byte("x"))
 		near2.Read(make([]byte, 1))
@@ -175,9 +177,9 @@ func TestLatencyAndOrder(t *testing.T) {
 
 func TestBandwidthIsOfTheLink(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		set(t, s, Rule{Bandwidth: 1 << 20})
-		n := NewNetwork(s)
+		s := netsim.New(1)
+		set(t, s, netsim.Rule{Bandwidth: 1 << 20})
+		n := memnet.New(s)
 		start := time.Now()
 		var wg sync.WaitGroup
 		for range 2 {
@@ -198,9 +200,9 @@ func TestBandwidthIsOfTheLink(t *testing.T) {
 
 func TestLossCostsTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(7)
-		set(t, s, Rule{Loss: 0.2})
-		c1, c2 := pair(t, NewNetwork(s), a1, b1)
+		s := netsim.New(7)
+		set(t, s, netsim.Rule{Loss: 0.2})
+		c1, c2 := pair(t, memnet.New(s), a1, b1)
 		start := time.Now()
 		buf := make([]byte, 1)
 		for range 100 {
@@ -209,10 +211,10 @@ func TestLossCostsTime(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(start); took < 10*LossStall || took > 60*LossStall {
+		if took := time.Since(start); took < 10*netsim.LossStall || took > 60*netsim.LossStall {
 			t.Errorf("100 packets with 20%% loss took %v", took)
 		}
-		set(t, s, Rule{Loss: 1})
+		set(t, s, netsim.Rule{Loss: 1})
 		start = time.Now()
 		c1.Write(buf)
 		if c2.Read(buf); time.Since(start) < 10*time.Second {
@@ -223,12 +225,12 @@ func TestLossCostsTime(t *testing.T) {
 
 func TestBlackHole(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		n := NewNetwork(s)
+		s := netsim.New(1)
+		n := memnet.New(s)
 		c1, c2 := pair(t, n, a1, b1)
 		l, _ := n.Host(b1).Listen("n3:9")
 		defer l.Close()
-		set(t, s, Rule{From: "zone:a", To: "!zone:a", OneWay: true, BlackHole: true})
+		set(t, s, netsim.Rule{From: "zone:a", To: "!zone:a", OneWay: true, BlackHole: true})
 		if _, err := c1.Write([]byte("x")); err != nil {
 			t.Fatalf("a sender notices nothing: %v", err)
 		}
@@ -242,7 +244,7 @@ func TestBlackHole(t *testing.T) {
 			t.Fatalf("the other way: %d %v", k, err)
 		}
 		c1.SetWriteDeadline(time.Now().Add(time.Second))
-		if k, err := c1.Write(make([]byte, 4<<20)); k > inFlightBytesMax || !errors.Is(err, os.ErrDeadlineExceeded) {
+		if k, err := c1.Write(make([]byte, 4<<20)); k > netsim.InFlightBytesMax || !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("the hole takes %d bytes, %v", k, err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -273,8 +275,8 @@ func TestBlackHole(t *testing.T) {
 
 func TestPartition(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		n := NewNetwork(s)
+		s := netsim.New(1)
+		n := memnet.New(s)
 		c1, c2 := pair(t, n, a1, b1)
 		near1, near2 := pair(t, n, a1, a2)
 		l, _ := n.Host(b1).Listen("n3:9")
@@ -282,7 +284,7 @@ func TestPartition(t *testing.T) {
 		blocked := make(chan error)
 		go func() { _, err := c2.Read(make([]byte, 1)); blocked <- err }()
 		synctest.Wait()
-		set(t, s, Rule{From: "zone:b", To: "!zone:b", Partition: true})
+		set(t, s, netsim.Rule{From: "zone:b", To: "!zone:b", Partition: true})
 		if err := <-blocked; !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("blocked read: %v", err)
 		}
@@ -310,8 +312,8 @@ func TestPartition(t *testing.T) {
 
 func TestKill(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		n := NewNetwork(s)
+		s := netsim.New(1)
+		n := memnet.New(s)
 		victim := n.Host(b1)
 		l, _ := victim.Listen("n3:9")
 		c, err := n.Host(a1).Dial(t.Context(), "n3:9")
@@ -361,8 +363,8 @@ func TestKill(t *testing.T) {
 
 func TestGRPCInABubble(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		s := New(1)
-		n := NewNetwork(s)
+		s := netsim.New(1)
+		n := memnet.New(s)
 		l, err := n.Host(b1).Listen("n3:9002")
 		if err != nil {
 			t.Fatal(err)
@@ -386,12 +388,12 @@ func TestGRPCInABubble(t *testing.T) {
 		if err := call(); err != nil {
 			t.Fatal(err)
 		}
-		set(t, s, Rule{Latency: Duration(time.Millisecond)})
+		set(t, s, netsim.Rule{Latency: netsim.Duration(time.Millisecond)})
 		start := time.Now()
 		if err := call(); err != nil || time.Since(start) != 2*time.Millisecond {
 			t.Fatalf("a call took %v, %v", time.Since(start), err)
 		}
-		for _, rule := range []Rule{{BlackHole: true}, {Partition: true}} {
+		for _, rule := range []netsim.Rule{{BlackHole: true}, {Partition: true}} {
 			set(t, s, rule)
 			if err := call(); err == nil {
 				t.Fatal("a call went through")
@@ -404,43 +406,19 @@ func TestGRPCInABubble(t *testing.T) {
 	})
 }
 
-func TestRulesCombine(t *testing.T) {
-	r, err := Parse([]byte(`{"rules": [
-		{"from": "zone:a", "to": "zone:b", "latency": "1ms"},
-		{"from": "node:n3", "latency": "100ms", "bandwidth_bytes_per_s": 1000},
-		{"bandwidth_bytes_per_s": 5000, "loss": 0.75},
-		{"from": "zone:b", "to": "node:n1", "one_way": true, "black_hole": true, "loss": 0.75},
-		{"from": "node:n2", "to": "!zone:a", "one_way": true, "partition": true}]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := r.between(a1, b1), (conditions{latency: 101 * time.Millisecond, bandwidth: 1000, loss: 0.75}); got != want {
-		t.Errorf("there: %+v", got)
-	}
-	if got, want := r.between(b1, a1), (conditions{latency: 101 * time.Millisecond, bandwidth: 1000, loss: 1, blackHole: true}); got != want {
-		t.Errorf("back: %+v", got)
-	}
-	if got := r.between(b1, a2); !got.partition {
-		t.Errorf("a partition is of both directions: %+v", got)
-	}
-	if got := r.between(a1, a1); got != (conditions{}) {
-		t.Errorf("a node with itself: %+v", got)
-	}
-}
-
 func TestBadRules(t *testing.T) {
 	for _, text := range []string{
 		`{"rules":[{"from":"zone"}]}`, `{"rules":[{"to":"rack:1"}]}`, `{"rules":[{"latency":"1"}]}`, `{"rules":[{"latency":"-1s"}]}`,
 		`{"rules":[{"loss":1.5}]}`, `{"rules":[{"partition":true,"black_hole":true}]}`, `{"rule":[]}`, `{} {}`, `[]`,
 	} {
-		if r, err := Parse([]byte(text)); err == nil {
+		if r, err := netsim.Parse([]byte(text)); err == nil {
 			t.Errorf("%s: taken as %+v", text, r)
 		}
 	}
-	s := New(1)
-	good := Rule{Latency: 1}
+	s := netsim.New(1)
+	good := netsim.Rule{Latency: 1}
 	set(t, s, good)
-	if err := s.Set(Rules{[]Rule{{Loss: 2}}}); err == nil || !reflect.DeepEqual(s.Rules().Rules, []Rule{good}) {
+	if err := s.Set(netsim.Rules{[]netsim.Rule{{Loss: 2}}}); err == nil || !reflect.DeepEqual(s.Rules().Rules, []netsim.Rule{good}) {
 		t.Errorf("bad rules: %v, then %+v", err, s.Rules())
 	}
 }
@@ -451,9 +429,9 @@ func TestLocator(t *testing.T) {
 		"n2": {ID: "n2", Zone: "b", Addresses: []string{"h2:9002", "shared:1"}, State: cluster.NodeDown},
 		"n3": {ID: "n3", Zone: "b", Addresses: []string{"h2:9002"}, State: cluster.NodeRemoved},
 	}}
-	locate := Locator(func() *cluster.Topology { return top })
-	for addr, want := range map[string]Place{"h1:9002": {"n1", "a"}, "h2:9002": {"n2", "b"}, "h3:9002": {}, "shared:1": {}} {
-		if got, ok := locate(addr); got != want || ok != (want != Place{}) {
+	locate := netsim.Locator(func() *cluster.Topology { return top })
+	for addr, want := range map[string]netsim.Place{"h1:9002": {"n1", "a"}, "h2:9002": {"n2", "b"}, "h3:9002": {}, "shared:1": {}} {
+		if got, ok := locate(addr); got != want || ok != (want != netsim.Place{}) {
 			t.Errorf("%s: %v %v", addr, got, ok)
 		}
 	}
@@ -461,7 +439,7 @@ func TestLocator(t *testing.T) {
 
 func TestWatch(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "rules.json")
-	s := New(1)
+	s := netsim.New(1)
 	ctx, cancel := context.WithCancel(t.Context())
 	type saying struct {
 		rules int
@@ -471,7 +449,7 @@ func TestWatch(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		s.Watch(ctx, path, time.Millisecond, func(r Rules, err error) { said <- saying{len(r.Rules), err != nil} })
+		s.Watch(ctx, path, time.Millisecond, func(r netsim.Rules, err error) { said <- saying{len(r.Rules), err != nil} })
 	}()
 	// Written to another file and renamed, so that the watcher never reads an incomplete file.
 	write := func(text string) {

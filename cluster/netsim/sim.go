@@ -87,7 +87,7 @@ func (s *Sim) Dialer(self Place, locate func(addr string) (Place, bool), dial Di
 		if !known || to.Node == self.Node {
 			return dial(ctx, addr)
 		}
-		if err := s.reach(ctx, self, to, addr); err != nil {
+		if err := s.Reach(ctx, self, to, addr); err != nil {
 			return nil, err
 		}
 		raw, err := dial(ctx, addr)
@@ -98,10 +98,10 @@ func (s *Sim) Dialer(self Place, locate func(addr string) (Place, bool), dial Di
 	}
 }
 
-// reach waits as long as a dial takes: a round trip, or until a black hole ends.
-func (s *Sim) reach(ctx context.Context, from, to Place, addr string) error {
+// Reach waits as long as a dial takes: a round trip, or until a black hole ends.
+func (s *Sim) Reach(ctx context.Context, from, to Place, addr string) error {
 	fail := func(err error) error {
-		return &net.OpError{Op: "dial", Net: "tcp", Addr: memAddr(addr), Err: err}
+		return &net.OpError{Op: "dial", Net: "tcp", Addr: Addr(addr), Err: err}
 	}
 	for {
 		there, back, changed := s.ways(from, to)
@@ -162,11 +162,11 @@ func (s *Sim) Conns() int {
 	return len(s.mu.conns)
 }
 
-// memAddr is an address as it was dialled, or as its listener was given it.
-type memAddr string
+// Addr is an address as it was dialled, or as its listener was given it.
+type Addr string
 
-func (memAddr) Network() string  { return "tcp" }
-func (a memAddr) String() string { return string(a) }
+func (Addr) Network() string  { return "tcp" }
+func (a Addr) String() string { return string(a) }
 
 // Load reads rules from a file. A missing file means no rules.
 func Load(path string) (Rules, []byte, error) {

@@ -24,6 +24,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/wait"
 )
 
@@ -67,7 +68,7 @@ type node struct {
 	stuck sync.Map    // cluster.GroupID -> chan struct{}: appends of the group get no response until it is closed
 	host  *multiraft.Host
 	t     *Transport
-	net   *netsim.Host
+	net   *memnet.Host
 	srv   *rpc.Server
 	peers *rpc.Client
 	fs    *memfs.Mem
@@ -106,7 +107,7 @@ func (n *node) space() (free, reserve int64, err error) {
 type world struct {
 	t     testing.TB
 	sim   *netsim.Sim
-	net   *netsim.Network
+	net   *memnet.Network
 	nodes []*node
 	cfg   func(i int, m *multiraft.Config, r *Config)
 	mu    sync.Mutex
@@ -123,7 +124,7 @@ func newWorld(t testing.TB, n int, cfg func(i int, m *multiraft.Config, r *Confi
 
 func newWorldOver(t testing.TB, n int, tcp bool, cfg func(i int, m *multiraft.Config, r *Config)) *world {
 	w := &world{t: t, sim: netsim.New(1), cfg: cfg, where: map[cluster.ReplicaID]cluster.NodeID{}, tcp: tcp}
-	w.net = netsim.NewNetwork(w.sim)
+	w.net = memnet.New(w.sim)
 	for i := range n {
 		w.nodes = append(w.nodes, &node{id: nodeID(i), drive: storage.DriveID{byte(i + 1)}, fs: memfs.New()})
 		w.start(i)

@@ -17,6 +17,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/seed"
 )
 
@@ -30,7 +31,7 @@ type mesh struct {
 func newMesh(t *testing.T, seed uint64, n int, e *echo) *mesh {
 	m := &mesh{sim: netsim.New(seed), clients: map[cluster.NodeID]*Client{}}
 	t.Cleanup(m.sim.Close)
-	net := netsim.NewNetwork(m.sim)
+	net := memnet.New(m.sim)
 	ca := newCA(t, storeID)
 	for i := range n {
 		id := cluster.NodeID(fmt.Sprintf("n%d", i+1))

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 )
 
 func TestProbeNamesTheFault(t *testing.T) {
@@ -43,7 +44,7 @@ func TestProbeNamesTheFault(t *testing.T) {
 func probedNode(t *testing.T, wrap func(net.Conn) net.Conn) (*Client, *netsim.Sim) {
 	sim, ca := netsim.New(1), newCA(t, storeID)
 	t.Cleanup(sim.Close)
-	network := netsim.NewNetwork(sim)
+	network := memnet.New(sim)
 	listener, err := network.Host(netsim.Place{Node: "n2"}).Listen("n2:9002")
 	testkit.Must(t, err)
 	server := NewServer(ServerConfig{Self: "n2", StoreID: func() string { return storeID }, Identity: identity(t, ca, "n2", time.Now())})

@@ -7,13 +7,14 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 )
 
 func TestRoundTripFollowsTheLink(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
-		network, store := netsim.NewNetwork(sim), func() string { return storeID }
+		network, store := memnet.New(sim), func() string { return storeID }
 		l, err := network.Host(netsim.Place{Node: "b"}).Listen("b:1")
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/wait"
 )
 
@@ -28,7 +29,7 @@ func TestLanesFillALinkButNotItsQueue(t *testing.T) {
 				if err := sim.Set(netsim.Rules{Rules: []netsim.Rule{{Bandwidth: rate, Latency: netsim.Duration(tc.latency)}}}); err != nil {
 					t.Fatal(err)
 				}
-				network := netsim.NewNetwork(sim)
+				network := memnet.New(sim)
 				listener, err := network.Host(netsim.Place{Node: "b"}).Listen("b:1")
 				if err != nil {
 					t.Fatal(err)

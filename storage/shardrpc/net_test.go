@@ -15,6 +15,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/storagetest"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // overNet returns a node with a drive and a client in another zone, connected in the same way as real nodes.
@@ -25,7 +26,7 @@ func overNet(t *testing.T, w way, sim *netsim.Sim) (*rpc.Server, *Client, *stora
 }
 
 func connected(t *testing.T, w way, sim *netsim.Sim, d storage.ShardStore) (*rpc.Server, *Client) {
-	network := netsim.NewNetwork(sim)
+	network := memnet.New(sim)
 	storeID := func() string { return "store" }
 	host := network.Host(netsim.Place{Node: "n2", Zone: "b"})
 	lis, err := host.Listen("n2:9002")

@@ -17,6 +17,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/storagetest"
+	"cairn/test/testkit/memnet"
 )
 
 // machines contains nodes 1 to 6 in three zones. Their machines can disappear, with all data in transit to them, and
@@ -25,7 +26,7 @@ type machines struct {
 	*six
 	t       *testing.T
 	sim     *netsim.Sim
-	net     *netsim.Network
+	net     *memnet.Network
 	client  *rpc.Client
 	serving sync.WaitGroup
 
@@ -40,7 +41,7 @@ type machines struct {
 func newMachines(t *testing.T, w way) *machines {
 	m := &machines{six: &six{Cluster: storagetest.NewCluster(3, 2)}, t: t, sim: netsim.New(1), servers: map[cluster.NodeID]*rpc.Server{},
 		at: map[cluster.NodeID]string{}, listens: map[cluster.NodeID]net.Listener{}, place: map[cluster.NodeID]netsim.Place{}}
-	m.net = netsim.NewNetwork(m.sim)
+	m.net = memnet.New(m.sim)
 	t.Cleanup(m.sim.Close)
 	storeID := func() string { return "store" }
 	ids := map[storage.DriveID]cluster.NodeID{}

@@ -11,6 +11,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // checkStatus checks the claims about protection and health.
@@ -132,7 +133,7 @@ func (s *site) mayDrill(check Check) bool {
 
 // startCopy starts what survivor leaves of the site's disks in a network of its own, without some drives that may fail.
 func (s *site) startCopy(survivor func(*memfs.Mem) *memfs.Mem, claim tolerance, seed uint64) (copied *site, lost []*disk) {
-	copied = s.shadow(netsim.NewNetwork(netsim.New(seed)))
+	copied = s.shadow(memnet.New(netsim.New(seed)))
 	s.whileFrozen(func() {
 		for _, m := range s.machines {
 			copied.machines = append(copied.machines, m.clone(copied, m.host, survivor))

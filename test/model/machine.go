@@ -30,6 +30,7 @@ import (
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/servertest"
 )
 
@@ -54,7 +55,7 @@ type machine struct {
 // process is one run of the server.
 type process struct {
 	mounts *mountTable
-	host   *netsim.Host
+	host   *memnet.Host
 	cancel context.CancelFunc
 	ended  chan struct{}
 	err    error // why it ended; valid when ended is closed

@@ -18,6 +18,7 @@ import (
 	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // Kinds of losses that checkSetup counts.
@@ -309,7 +310,7 @@ func (s *setup) checkClaim(allowed bool, losses []hardwareLoss) {
 
 // inflict starts a copy of the store without some hardware, follows the advice, and reads every object.
 func (s *setup) inflict(lost hardwareLoss) (kinds []string, err error) {
-	hardware, copied := s.world.hardware, s.shadow(netsim.NewNetwork(netsim.New(1)))
+	hardware, copied := s.world.hardware, s.shadow(memnet.New(netsim.New(1)))
 	defer copied.killAll()
 	directories, nodes := 0, 0
 	for _, original := range s.machines {

@@ -16,6 +16,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/s3api/sigv4"
 	"cairn/server/status"
+	"cairn/test/testkit/memnet"
 )
 
 // layout is the hardware of a site.
@@ -58,8 +59,8 @@ type site struct {
 	encryptedMetadata bool
 	plainObjects      bool // buckets have no default encryption
 	root              sigv4.Keys
-	network           *netsim.Network
-	clientHost        *netsim.Host // of clients and operators, who reach every machine
+	network           *memnet.Network
+	clientHost        *memnet.Host // of clients and operators, who reach every machine
 	balancer          *loadBalancer
 	machines          []*machine
 	machinesMade      int
@@ -90,7 +91,7 @@ type site struct {
 	rests bool // see stopDisks
 }
 
-func (w *world) newSite(setup SiteSetup, network *netsim.Network) *site {
+func (w *world) newSite(setup SiteSetup, network *memnet.Network) *site {
 	return &site{
 		world: w, name: setup.Name, layout: layouts()[setup.Layout], format: setup.Format, encryptedMetadata: setup.EncryptedMetadata,
 		root:    sigv4.Keys{AccessKey: "ROOT" + strings.ToUpper(setup.Name), SecretKey: "secret-of-" + setup.Name},
@@ -257,7 +258,7 @@ func (b *loadBalancer) remove(host string) {
 	b.hosts = slices.DeleteFunc(b.hosts, func(h string) bool { return h == host })
 }
 
-func (b *loadBalancer) dial(ctx context.Context, from *netsim.Host) (net.Conn, error) {
+func (b *loadBalancer) dial(ctx context.Context, from *memnet.Host) (net.Conn, error) {
 	b.mu.Lock()
 	host := "no-machine"
 	if b.next++; len(b.hosts) > 0 {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"cairn/cluster/netsim"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // savepoint is when a snapshot or a backup was taken.
@@ -169,7 +169,7 @@ func (s *site) startClones(machines ...*machine) {
 }
 
 // shadow returns a site with the settings of s, for copies of its machines.
-func (s *site) shadow(network *netsim.Network) *site {
+func (s *site) shadow(network *memnet.Network) *site {
 	shadow := s.world.newSite(SiteSetup{s.name, "", s.format, s.encryptedMetadata}, network)
 	shadow.layout = s.layout
 	return shadow

@@ -16,6 +16,7 @@ import (
 	"cairn/cluster"
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/ldaptest"
+	"cairn/test/testkit/memnet"
 )
 
 // Settings that make slow processes fast enough for a history of minutes.
@@ -68,7 +69,7 @@ type world struct {
 	logger  *slog.Logger // of the servers
 	began   time.Time
 	sim     *netsim.Sim
-	network *netsim.Network
+	network *memnet.Network
 	rules   []netsim.Rule
 	sites   []*site
 	devices uint64 // disks created so far
@@ -101,7 +102,7 @@ func Run(script Script, dir string, serverLog io.Writer, report func(Event), out
 	w := &world{dir: dir, report: report, began: time.Now(), sim: netsim.New(script.networkSeed()), ref: newReference(), failed: map[Check]bool{}}
 	w.limits, w.outsideBubble = script.Limits, outsideBubble
 	w.consoles = slices.ContainsFunc(script.Steps, func(s Step) bool { return s.Operation == shareOperation })
-	w.network, w.logger = netsim.NewNetwork(w.sim), slog.New(slog.DiscardHandler)
+	w.network, w.logger = memnet.New(w.sim), slog.New(slog.DiscardHandler)
 	if serverLog != nil {
 		w.logger = slog.New(slog.NewTextHandler(serverLog, nil))
 	}
@@ -176,7 +177,7 @@ func (w *world) stores() []*site {
 }
 
 // dialSites returns a function with which a host reaches the S3 addresses of sites.
-func (w *world) dialSites(from *netsim.Host) func(context.Context, string) (net.Conn, error) {
+func (w *world) dialSites(from *memnet.Host) func(context.Context, string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		if addr == ldaptest.Address {
 			return w.directory.server.Dial(ctx, addr)

@@ -25,6 +25,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -254,7 +255,7 @@ func (m *machine) write(name, text string) {
 
 // newCluster starts nodes. The first one creates the cluster, and the others join it with tokens.
 func newCluster(t *testing.T, names []string) map[string]*machine {
-	network, all := netsim.NewNetwork(netsim.New(1)), map[string]*machine{}
+	network, all := memnet.New(netsim.New(1)), map[string]*machine{}
 	first := names[0]
 	for _, name := range names {
 		all[name] = addNode(t, network, name)
@@ -269,7 +270,7 @@ func newCluster(t *testing.T, names []string) map[string]*machine {
 }
 
 // addNode returns a machine that is configured as a node, without anything that admits it to a cluster.
-func addNode(t *testing.T, network *netsim.Network, name string) *machine {
+func addNode(t *testing.T, network *memnet.Network, name string) *machine {
 	at := func(port string) string { return name + ":" + port }
 	return addMachine(t, network, name, name[:1], "node: "+name, "zone: "+name[:1], "listen: "+at("9000"), "admin-listen: "+at("9001"), "cluster-listen: "+at("9002"), "cluster-advertise: "+at("9002"), "drives-per-zone: 2")
 }

@@ -9,6 +9,7 @@ import (
 
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 )
 
 // TestStatusKnowsEveryReadyNode checks that the status of each node counts a new node as soon as that is ready. Nodes
@@ -17,7 +18,7 @@ import (
 func TestStatusKnowsEveryReadyNode(t *testing.T) {
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
-		network := netsim.NewNetwork(netsim.New(1))
+		network := memnet.New(netsim.New(1))
 		var all []*machine
 		defer func() {
 			for _, m := range all {

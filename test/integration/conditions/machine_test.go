@@ -36,6 +36,7 @@ import (
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -45,8 +46,8 @@ import (
 type machine struct {
 	*testing.T
 	name    string // of the node; "": a single-node store
-	network *netsim.Network
-	host    *netsim.Host
+	network *memnet.Network
+	host    *memnet.Host
 	fs      *memfs.Mem         // the store's files
 	dir     string             // the data directory. The command line has one with the same path on the real file system, for credentials.json
 	file    string             // the configuration of the service
@@ -80,10 +81,10 @@ func (receiver) Close() error { return nil }
 
 // newMachine returns a machine whose service is configured with these lines, and not started.
 func newMachine(t *testing.T, settings ...string) *machine {
-	return addMachine(t, netsim.NewNetwork(netsim.New(1)), "", "", append([]string{"listen: 127.0.0.1:9000", "admin-listen: 127.0.0.1:9001"}, settings...)...)
+	return addMachine(t, memnet.New(netsim.New(1)), "", "", append([]string{"listen: 127.0.0.1:9000", "admin-listen: 127.0.0.1:9001"}, settings...)...)
 }
 
-func addMachine(t *testing.T, network *netsim.Network, name, zone string, settings ...string) *machine {
+func addMachine(t *testing.T, network *memnet.Network, name, zone string, settings ...string) *machine {
 	t.Helper()
 	m := &machine{T: t, name: name, network: network, fs: memfs.New(), dir: filepath.Join(t.TempDir(), "my data")}
 	m.file = filepath.Join(filepath.Dir(m.dir), "cairn.yaml")

@@ -15,6 +15,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 )
 
@@ -77,7 +78,7 @@ type reader struct {
 func (r *reader) begin(t *testing.T) {
 	r.end()
 	r.sim = netsim.New(1)
-	network := netsim.NewNetwork(r.sim)
+	network := memnet.New(r.sim)
 	r.nodes = map[string]*machine{}
 	for _, name := range []string{"a1", "b1", "c1"} {
 		m := addNode(t, network, name)

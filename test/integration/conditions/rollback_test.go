@@ -11,6 +11,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 )
 
@@ -207,7 +208,7 @@ func TestRolledBackVoterOfTwoMachinesStops(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
-		network := netsim.NewNetwork(netsim.New(1))
+		network := memnet.New(netsim.New(1))
 		a1, b1 := addNode(t, network, "a1"), addNode(t, network, "b1")
 		a1.setting("drives-per-zone", "1")
 		b1.setting("drives-per-zone", "1")
@@ -238,7 +239,7 @@ func TestRollbackOfTheOnlyReplicaIsReported(t *testing.T) {
 	tier.Integration(t)
 	t.Chdir(t.TempDir())
 	bubble.Test(t, func(t *testing.T) {
-		s := &advisedStore{machine: addNode(t, netsim.NewNetwork(netsim.New(1)), "a1")}
+		s := &advisedStore{machine: addNode(t, memnet.New(netsim.New(1)), "a1")}
 		s.setting("cluster-init", "true")
 		s.setting("meta-voters", "1")
 		s.start()

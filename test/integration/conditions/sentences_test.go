@@ -13,6 +13,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 )
 
@@ -161,7 +162,7 @@ func asideSentences(t *testing.T, told func(*machine, string)) {
 
 // siteSentences runs the commands that need a second store.
 func siteSentences(t *testing.T, told func(*machine, string)) {
-	s := &advisedStore{machine: addMachine(t, netsim.NewNetwork(netsim.New(1)), "west", "", "listen: west:9000", "admin-listen: west:9001")}
+	s := &advisedStore{machine: addMachine(t, memnet.New(netsim.New(1)), "west", "", "listen: west:9000", "admin-listen: west:9001")}
 	s.start()
 	defer s.halt()
 	s.fill()

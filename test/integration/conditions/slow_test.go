@@ -14,6 +14,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 )
 
@@ -64,7 +65,7 @@ func (l layout) run(t *testing.T, test func(*paced)) {
 }
 
 func (l layout) start(t *testing.T) *paced {
-	p, network := &paced{}, netsim.NewNetwork(netsim.New(1))
+	p, network := &paced{}, memnet.New(netsim.New(1))
 	for _, name := range []string{"a1", "b1", "c1"}[:l.nodes] {
 		var m *machine
 		switch {

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/tier"
 )
 
 func TestRestoredStoreWithoutSitesHoldsItsPermissions(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.makeBucket("docs")
 		s.root.do("PUT docs/k", "secret")
 		s.root.do("DELETE docs?publicAccessBlock", "")
@@ -47,7 +47,7 @@ func TestRestoredStoreWithoutSitesHoldsItsPermissions(t *testing.T) {
 
 func TestRestoredStoreThatGrantsNothingNeedsNoConfirmation(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.makeBucket("docs")
 		s.restore(s.backUp())
 		s.shows("replication confirm --plan", "Nothing waits")
@@ -97,7 +97,7 @@ func TestRestoredStoreMirrorsNoUnconfirmedPermissions(t *testing.T) {
 
 func TestRestoredShareLinkOfRootWaitsForTheConfirmation(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.cluster = func(cfg *config.Config) { cfg.ConsoleListen = s.node + ":9002" }
 		s.restart()
 		s.root.makeBucket("docs")
@@ -132,7 +132,7 @@ func TestRestoredShareLinkOfRootWaitsForTheConfirmation(t *testing.T) {
 
 func TestPlanAfterARestoreNamesAPendingShorterHistory(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.makeBucket("docs")
 		s.do("bucket history docs --days 30")
 		s.do("bucket history docs --days 1")
@@ -164,7 +164,7 @@ func TestEndOfAPairReleasesNoRestoredPermissions(t *testing.T) {
 
 func TestRestoredRuleLowersNoProtection(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		const day = 10 * time.Second
 		s.cluster = func(cfg *config.Config) { cfg.LifecycleDay = day }
 		s.restart()
@@ -208,7 +208,7 @@ func TestTwoRestoredStoresDoNotReleaseEachOthersPermissions(t *testing.T) {
 
 func TestRestoredArchiveTierWaitsForTheConfirmation(t *testing.T) {
 	tier.Integration(t)
-	storeAt(t, 1, 1, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 1, 0, func(s *store, _ *memnet.Network) {
 		s.root.do("PUT docs", "")
 		s.root.do("PUT docs?intelligent-tiering&id=a", `<IntelligentTieringConfiguration><Id>a</Id><Status>Enabled</Status>
 			<Tiering><AccessTier>ARCHIVE_ACCESS</AccessTier><Days>90</Days></Tiering></IntelligentTieringConfiguration>`)

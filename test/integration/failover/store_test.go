@@ -32,6 +32,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -40,7 +41,7 @@ import (
 type world struct {
 	*testing.T
 	sim        *netsim.Sim
-	network    *netsim.Network
+	network    *memnet.Network
 	west, east *store
 	others     []*store // see third
 }
@@ -49,7 +50,7 @@ type world struct {
 type store struct {
 	*testing.T
 	name, node, dir string
-	host            *netsim.Host
+	host            *memnet.Host
 	fs              *memfs.Mem
 	root            client
 	stop            func()               // nil: it does not run
@@ -64,7 +65,7 @@ func twoSitesOf(t *testing.T, nodes int, test func(w *world)) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{T: t, sim: netsim.New(1)}
 		defer w.sim.Close()
-		network := netsim.NewNetwork(w.sim)
+		network := memnet.New(w.sim)
 		w.network = network
 		defer func() {
 			for _, s := range w.others {
@@ -135,7 +136,7 @@ func says(got any, parts ...string) error {
 }
 
 // newStore starts the n-th node of a site. before is the previous one.
-func newStore(t *testing.T, network *netsim.Network, name string, n int, clustered bool, before *store) *store {
+func newStore(t *testing.T, network *memnet.Network, name string, n int, clustered bool, before *store) *store {
 	s := &store{T: t, name: name, node: name + strings.Repeat("x", n), dir: t.TempDir(), fs: memfs.New()}
 	s.host = network.Host(netsim.Place{Node: cluster.NodeID(s.node), Zone: cluster.Zone(name)})
 	token := ""

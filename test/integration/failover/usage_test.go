@@ -17,20 +17,21 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/sdktest"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
 )
 
 // storeAt runs a test with one store that is created at a time in December 2026.
-func storeAt(t *testing.T, day, hour, minute int, test func(*store, *netsim.Network)) {
+func storeAt(t *testing.T, day, hour, minute int, test func(*store, *memnet.Network)) {
 	tier.Integration(t)
 	t.Parallel()
 	bubble.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2026, 12, day, hour, minute, 0, 0, time.UTC)))
 		sim := netsim.New(1)
 		defer sim.Close()
-		network := netsim.NewNetwork(sim)
+		network := memnet.New(sim)
 		s := newStore(t, network, "west", 0, false, nil)
 		defer s.halt()
 		test(s, network)
@@ -45,7 +46,7 @@ func (s *store) usage(flags string) (r status.UsageReport) {
 
 // The store is off between the requests of each day, because idle days would take minutes to simulate.
 func TestUsageOfAMonthEqualsTheClientsCount(t *testing.T) {
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		random, clients := rand.New(rand.NewPCG(seed.Of(t), 0)), []client{s.other(), s.root}
 		want := []status.UsageLine{{Account: "other"}, {Account: "root"}}
 		send := func(i int, request, body string, header ...string) {
@@ -98,7 +99,7 @@ func TestUsageOfAMonthEqualsTheClientsCount(t *testing.T) {
 }
 
 func TestUsageOfLastMonthSurvivesAFailover(t *testing.T) {
-	storeAt(t, 31, 23, 53, func(west *store, network *netsim.Network) {
+	storeAt(t, 31, 23, 53, func(west *store, network *memnet.Network) {
 		east := newStore(west.T, network, "east", 0, false, nil)
 		defer east.halt()
 		west.register(east, east.root)
@@ -127,7 +128,7 @@ func TestUsageOfLastMonthSurvivesAFailover(t *testing.T) {
 }
 
 func TestUsageOmitsQuotaRejections(t *testing.T) {
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.do("PUT team", "")
 		s.do("limits set --bucket team --size 3")
 		s.root.do("PUT team/a", "12")
@@ -144,7 +145,7 @@ func TestUsageOmitsQuotaRejections(t *testing.T) {
 }
 
 func TestUsageOfOtherAccountsIsHidden(t *testing.T) {
-	storeAt(t, 1, 12, 0, func(s *store, _ *netsim.Network) {
+	storeAt(t, 1, 12, 0, func(s *store, _ *memnet.Network) {
 		s.root.makeBucket("reused")
 		s.root.do("DELETE reused", "")
 		s.root.makeBucket("secret")

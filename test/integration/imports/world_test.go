@@ -21,6 +21,7 @@ import (
 	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/cores"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/wait"
 )
@@ -29,7 +30,7 @@ import (
 type world struct {
 	*testing.T
 	old, new *place
-	network  *netsim.Network
+	network  *memnet.Network
 }
 
 // place is a cluster behind a load balancer, with a client.
@@ -50,18 +51,18 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world { return newSkewedWor
 // newSkewedWorld is newWorld with an old store whose clock is ahead.
 func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *world {
 	sim := netsim.New(seed)
-	network := netsim.NewNetwork(sim)
+	network := memnet.New(sim)
 	t.Cleanup(sim.Close)
 	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0, tune...), network}
 }
 
-func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
+func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
 	p := &place{handlers: map[*core.Core]http.Handler{}}
 	front := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))
 		p.serve(w, r, ahead)
 	})
-	var host *netsim.Host
+	var host *memnet.Host
 	p.cluster, host = cores.NewSite(t, name, network, front, cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: name == "new", Ahead: func(string) time.Duration { return ahead },
 		Tune: func(t *core.Tuning) {

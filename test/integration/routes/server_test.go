@@ -14,6 +14,7 @@ import (
 	"cairn/server/config"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/servertest"
 	"cairn/test/testkit/wait"
 )
@@ -21,7 +22,7 @@ import (
 // store is a prepared server with simulated time, disks and network.
 type store struct {
 	*Target
-	host      *netsim.Host
+	host      *memnet.Host
 	encrypted struct{ KeyID, CiphertextBlob string } // with a key of root, see attemptKMS
 }
 
@@ -29,7 +30,7 @@ func withStore(t *testing.T, test func(*store), change ...func(*config.Config)) 
 	bubble.Test(t, func(t *testing.T) {
 		sim := netsim.New(1)
 		defer sim.Close()
-		host := netsim.NewNetwork(sim).Host(netsim.Place{})
+		host := memnet.New(sim).Host(netsim.Place{})
 		transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }}
 		s := &store{Target: &Target{T: t, Client: &http.Client{Transport: transport}, S3: "127.0.0.1:1", Admin: "127.0.0.1:2", Console: "127.0.0.1:3", Website: "127.0.0.1:4"}, host: host}
 		cfg := config.Default()

@@ -22,6 +22,7 @@ import (
 	"cairn/storage"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/netcluster"
 	"cairn/test/testkit/wait"
 )
@@ -52,7 +53,7 @@ type place struct {
 // newWorld starts two sites with a versioned bucket each, and registers each with the other. It must run in a bubble.
 func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	w := &world{T: t, link: netsim.New(seed)}
-	network := netsim.NewNetwork(w.link)
+	network := memnet.New(w.link)
 	w.east, w.west = newPlace(t, "east", network, seed, nodes), newPlace(t, "west", network, seed+1, nodes)
 	t.Cleanup(w.link.Close)
 	w.east.register(w.west, 0)
@@ -60,7 +61,7 @@ func newWorld(t *testing.T, seed uint64, nodes int) *world {
 	return w
 }
 
-func newPlace(t *testing.T, name string, network *netsim.Network, seed uint64, nodes int) *place {
+func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int) *place {
 	p := &place{T: t, name: name, handlers: map[*core.Core]http.Handler{}, secret: "secret of " + name}
 	p.cluster, _ = cores.NewSite(t, name, network, p, cores.Options{
 		Zones: nodes, NodesPerZone: 1, Seed: seed, Workers: true,

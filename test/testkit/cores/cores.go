@@ -10,11 +10,11 @@ import (
 	"path"
 	"time"
 
-	"cairn/cluster/netsim"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/linear"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/netcluster"
 )
 
@@ -131,6 +131,6 @@ func tokenFor(ctx context.Context, c *netcluster.Cluster, n *netcluster.Node) (s
 }
 
 // ListenOn returns the core.Env.Listen of a simulated host.
-func ListenOn(host *netsim.Host) func(context.Context, string) (net.Listener, error) {
+func ListenOn(host *memnet.Host) func(context.Context, string) (net.Listener, error) {
 	return func(_ context.Context, addr string) (net.Listener, error) { return host.Listen(addr) }
 }

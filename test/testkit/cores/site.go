@@ -13,12 +13,13 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/server/core"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memnet"
 	"cairn/test/testkit/netcluster"
 )
 
 // NewSite returns a cluster that is not started yet, and its host on the network between sites. front serves NAME:9000
 // there, like a load balancer. Both end with the test. NewSite sets o.Env, o.Plaintext, and o.Log if CAIRN_LOG is set.
-func NewSite(t testing.TB, name string, network *netsim.Network, front http.Handler, o Options) (*netcluster.Cluster, *netsim.Host) {
+func NewSite(t testing.TB, name string, network *memnet.Network, front http.Handler, o Options) (*netcluster.Cluster, *memnet.Host) {
 	t.Helper()
 	host := network.Host(netsim.Place{Node: cluster.NodeID(name), Zone: cluster.Zone(name)})
 	o.Plaintext, o.Log = true, os.Getenv("CAIRN_LOG") != ""

@@ -23,6 +23,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/test/testkit/linear"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/memnet"
 )
 
 // Process is one incarnation of a node.
@@ -49,7 +50,7 @@ type Options struct {
 // but one node is started, stopped or killed by one caller at a time.
 type Cluster struct {
 	Sim   *netsim.Sim
-	Net   *netsim.Network
+	Net   *memnet.Network
 	Nodes []*Node
 
 	o     Options
@@ -74,7 +75,7 @@ type Node struct {
 	mu struct {
 		sync.RWMutex
 		fs      *memfs.Mem
-		host    *netsim.Host
+		host    *memnet.Host
 		process Process // nil: not running
 		life    int     // counts incarnations
 	}
@@ -86,7 +87,7 @@ func New(o Options) *Cluster {
 		o.Logf = func(string, ...any) {}
 	}
 	sim := netsim.New(o.Seed)
-	c := &Cluster{Sim: sim, Net: netsim.NewNetwork(sim), o: o}
+	c := &Cluster{Sim: sim, Net: memnet.New(sim), o: o}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	c.mu.rnd = rand.New(rand.NewPCG(o.Seed, 0x6e65_7463))
 	for z := range o.Zones {
@@ -160,7 +161,7 @@ func (n *Node) FS() *memfs.Mem {
 }
 
 // Host is the current incarnation's network: Listen and Dial are the node's seams.
-func (n *Node) Host() *netsim.Host {
+func (n *Node) Host() *memnet.Host {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.mu.host

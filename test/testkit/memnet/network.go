@@ -1,4 +1,8 @@
-package netsim
+// Package memnet is a network in memory, for many nodes in one process. Its traffic follows the rules of a netsim.Sim.
+// It works with testing/synctest if the Sim, the Network and all connections are created inside the bubble.
+//
+// Its tests are in cluster/netsim, where they also test the rules.
+package memnet
 
 import (
 	"context"
@@ -8,6 +12,8 @@ import (
 	"strconv"
 	"sync"
 	"syscall"
+
+	"cairn/cluster/netsim"
 )
 
 // backlogMax is how many dialled connections can wait for an Accept.
@@ -15,20 +21,20 @@ const backlogMax = 128
 
 // Network is a network in memory. Any HOST:PORT can be an address. It is safe for concurrent use.
 type Network struct {
-	sim *Sim
+	sim *netsim.Sim
 	mu  struct {
 		sync.Mutex
 		listeners map[string]*listener
 		port      int
-		conns     map[*conn][2]*Host // dialling and accepting host
+		conns     map[*netsim.Pipe][2]*Host // dialling and accepting host
 	}
 }
 
-// NewNetwork returns a network whose traffic follows the simulator's rules.
-func NewNetwork(sim *Sim) *Network {
+// New returns a network whose traffic follows the simulator's rules.
+func New(sim *netsim.Sim) *Network {
 	n := &Network{sim: sim}
 	n.mu.listeners = map[string]*listener{}
-	n.mu.conns = map[*conn][2]*Host{}
+	n.mu.conns = map[*netsim.Pipe][2]*Host{}
 	n.mu.port = 40000
 	return n
 }
@@ -36,12 +42,12 @@ func NewNetwork(sim *Sim) *Network {
 // Host is one incarnation of a node in the network, from its start to its Kill.
 type Host struct {
 	net   *Network
-	place Place
+	place netsim.Place
 	dead  bool // protected by net.mu
 }
 
 // Host returns the network for the node at a place. A killed node that starts again needs a new one.
-func (n *Network) Host(p Place) *Host { return &Host{net: n, place: p} }
+func (n *Network) Host(p netsim.Place) *Host { return &Host{net: n, place: p} }
 
 // Listen listens at an address. Port 0 selects a free port. Only one listener at a time can use an address.
 func (h *Host) Listen(addr string) (net.Listener, error) {
@@ -57,12 +63,12 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 		addr = net.JoinHostPort(host, strconv.Itoa(n.mu.port))
 	}
 	if h.dead {
-		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: memAddr(addr), Err: syscall.ENETDOWN}
+		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: netsim.Addr(addr), Err: syscall.ENETDOWN}
 	}
 	if n.mu.listeners[addr] != nil {
-		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: memAddr(addr), Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}
+		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: netsim.Addr(addr), Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}
 	}
-	l := &listener{host: h, addr: addr, backlog: make(chan *conn, backlogMax), done: make(chan struct{})}
+	l := &listener{host: h, addr: addr, backlog: make(chan *netsim.Pipe, backlogMax), done: make(chan struct{})}
 	n.mu.listeners[addr] = l
 	return l, nil
 }
@@ -72,14 +78,14 @@ func (h *Host) Listen(addr string) (net.Listener, error) {
 func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n := h.net
 	fail := func(err error) error {
-		return &net.OpError{Op: "dial", Net: "tcp", Addr: memAddr(addr), Err: err}
+		return &net.OpError{Op: "dial", Net: "tcp", Addr: netsim.Addr(addr), Err: err}
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, fail(err)
 	}
 	l := n.listener(addr)
 	if l != nil {
-		if err := n.sim.reach(ctx, h.place, l.host.place, addr); err != nil {
+		if err := n.sim.Reach(ctx, h.place, l.host.place, addr); err != nil {
 			return nil, err
 		}
 		l = n.listener(addr)
@@ -87,21 +93,21 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if l == nil {
 		return nil, fail(os.NewSyscallError("connect", syscall.ECONNREFUSED))
 	}
-	c, err := n.connect(h, l, memAddr(addr))
+	c, err := n.connect(h, l, netsim.Addr(addr))
 	if err != nil {
 		return nil, fail(err)
 	}
-	n.sim.add(c)
-	return c.dialled, nil
+	c.Start()
+	return c.Dialled(), nil
 }
 
 // connect creates a connection and adds it to the listener's backlog.
-func (n *Network) connect(h *Host, l *listener, addr memAddr) (*conn, error) {
+func (n *Network) connect(h *Host, l *listener, addr netsim.Addr) (*netsim.Pipe, error) {
 	n.mu.Lock()
 	n.mu.port++
-	local := memAddr(fmt.Sprintf("%s:%d", h.place.Node, n.mu.port))
+	local := netsim.Addr(fmt.Sprintf("%s:%d", h.place.Node, n.mu.port))
 	n.mu.Unlock()
-	c := n.sim.newConn(h.place, l.host.place, local, addr)
+	c := n.sim.NewPipe(h.place, l.host.place, local, addr)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
@@ -111,7 +117,7 @@ func (n *Network) connect(h *Host, l *listener, addr memAddr) (*conn, error) {
 		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	}
 	for old := range n.mu.conns {
-		if old.over() {
+		if old.Over() {
 			delete(n.mu.conns, old)
 		}
 	}
@@ -143,13 +149,13 @@ func (h *Host) Kill() {
 			ls = append(ls, l)
 		}
 	}
-	var ends []*end
+	var ends []netsim.End
 	for c, hosts := range n.mu.conns {
 		if hosts[0] == h {
-			ends = append(ends, c.dialled)
+			ends = append(ends, c.Dialled())
 		}
 		if hosts[1] == h {
-			ends = append(ends, c.accepted)
+			ends = append(ends, c.Accepted())
 		}
 	}
 	n.mu.Unlock()
@@ -157,22 +163,15 @@ func (h *Host) Kill() {
 		l.Close()
 	}
 	for _, e := range ends {
-		e.kill()
+		e.Kill()
 	}
-}
-
-// over reports whether both ends are closed or the connection is broken.
-func (c *conn) over() bool {
-	c.state.Lock()
-	defer c.state.Unlock()
-	return c.state.closed == 2 || c.state.reset
 }
 
 // listener is a net.Listener of a Network.
 type listener struct {
 	host    *Host
 	addr    string
-	backlog chan *conn
+	backlog chan *netsim.Pipe
 	once    sync.Once
 	done    chan struct{}
 }
@@ -185,7 +184,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	select {
 	case c := <-l.backlog:
-		return c.accepted, nil
+		return c.Accepted(), nil
 	case <-l.done:
 		return nil, l.fail(net.ErrClosed)
 	}
@@ -206,8 +205,8 @@ func (l *listener) Close() error {
 		for {
 			select {
 			case c := <-l.backlog:
-				c.accepted.kill()
-				c.accepted.Close()
+				c.Accepted().Kill()
+				c.Accepted().Close()
 			default:
 				return
 			}
@@ -217,7 +216,7 @@ func (l *listener) Close() error {
 }
 
 func (l *listener) fail(err error) error {
-	return &net.OpError{Op: "accept", Net: "tcp", Addr: memAddr(l.addr), Err: err}
+	return &net.OpError{Op: "accept", Net: "tcp", Addr: netsim.Addr(l.addr), Err: err}
 }
 
-func (l *listener) Addr() net.Addr { return memAddr(l.addr) }
+func (l *listener) Addr() net.Addr { return netsim.Addr(l.addr) }
