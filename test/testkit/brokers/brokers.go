@@ -1,6 +1,8 @@
 // Package brokers starts real brokers for tests: each a process of its own with its files in the test's directory, on a
 // port of the loopback interface that stays its own, ended with the test. A program that is missing fails the test;
 // test/scripts/tools.sh brokers installs them.
+//
+// NATS and Kafka run in the test's process instead. They need the build tag integration, because they compile slowly.
 package brokers
 
 import (
