@@ -20,6 +20,7 @@ import (
 const originsPrefix = "origins/"
 
 // originRow outlives its key or password, because everything that these have created does.
+// So each replaced secret leaves about 150 bytes, usually until its user is deleted.
 type originRow struct {
 	By      string `json:"by,omitempty" since:"5"`      // "": a configured account, an external login, or unknown
 	Creator bool   `json:"creator,omitempty" since:"5"` // another row names this one, so it even outlives its user

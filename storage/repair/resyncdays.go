@@ -16,6 +16,7 @@ import (
 const sumsRetry = 30 * time.Second
 
 // dayFilter limits a pass to the days for which the drives of its group list different chunks.
+// If objects of many different days were deleted during the outage, the pass still compares most shards.
 type dayFilter struct {
 	known   bool               // otherwise, all days must be compared
 	differ  []storage.BirthDay // in order

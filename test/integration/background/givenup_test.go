@@ -132,7 +132,7 @@ func TestDriveWithADamagedRecordKeepsItsWritesDespiteAnOldDataDirectory(t *testi
 	})
 }
 
-// This is a workaround in docs/known-issues.md.
+// The operator deletes the damaged recovery.json, disconnects the given-up drives, and recovers again.
 func TestSnapshotThatADriveWithADamagedRecordRejectsCanBeRecoveredAgain(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {

@@ -108,7 +108,7 @@ func TestSlowLinksKeepSessionsUnderUploadsInAllZones(t *testing.T) {
 
 func TestSlowLinksKeepSessionsWithALongRoundTrip(t *testing.T) {
 	onSlowLinks(t, netsim.Rule{Latency: netsim.Duration(225 * time.Millisecond)}, func(t *testing.T, c *netcluster.Cluster, limit func()) {
-		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/known-issues.md
+		time.Sleep(time.Minute) // a new cluster may still move its leaders; see docs/cluster.md#sizing
 		limit()
 		expectSessions(t, c, 10*time.Second)
 	})
