@@ -97,16 +97,11 @@ func spent(rounds int, call func()) (allocs, bytes float64) {
 
 // TestAllocations keeps the cost of the hot path constant, because allocations tend to increase unnoticed.
 func TestAllocations(t *testing.T) {
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.OS(), Dir: t.TempDir(), Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
+	c := harness.MustOpen(t, harness.Options{FS: vfsx.OS(), Dir: t.TempDir(), Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
 		t.Drive = func(*drive.Config) {} // otherwise, the small files of tests would be started and sealed all the time
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer c.Close()
-	if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, c, "bucket")
 	h, err := s3api.New(s3api.Config{Accounts: func(string) (string, objects.Account, bool) { return "secret", acct, true }}, c.Objects)
 	if err != nil {
 		t.Fatal(err)

@@ -35,14 +35,11 @@ type aged struct {
 func (a *aged) open(fs *memfs.Mem) {
 	a.Helper()
 	a.fs = fs
-	var err error
-	a.Core, err = harness.Open(a.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = a.keys }, Config: func(c *config.Config) {
-		c.LifecycleDay = time.Second
-		c.EncryptMetadata = false // it would hide plain text in rows from the search
-	}})
-	if err != nil {
-		a.Fatal(err)
-	}
+	a.Core = harness.MustOpen(a, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
+		Tune: func(tune *core.Tuning) { tune.Keys = a.keys }, Config: func(c *config.Config) {
+			c.LifecycleDay = time.Second
+			c.EncryptMetadata = false // it would hide plain text in rows from the search
+		}})
 }
 
 func (a *aged) closes() {

@@ -35,13 +35,10 @@ type encrypting struct {
 
 func openEncrypting(t *testing.T) *encrypting {
 	e := &encrypting{T: t, fs: memfs.New(), keys: &harness.Keys{Secret: "of the test"}}
-	var err error
-	e.Core, err = harness.Open(t.Context(), harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
-		c.EncryptMetadata = false // it would hide plain text in rows from the search
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	e.Core = harness.MustOpen(t, harness.Options{FS: e.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1,
+		Tune: func(tune *core.Tuning) { tune.Keys = e.keys }, Config: func(c *config.Config) {
+			c.EncryptMetadata = false // it would hide plain text in rows from the search
+		}})
 	t.Cleanup(func() {
 		if err := e.Close(); err != nil {
 			t.Error(err)

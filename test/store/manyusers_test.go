@@ -118,9 +118,7 @@ func TestManyUsers(t *testing.T) {
 		t.Helper()
 		began := time.Now()
 		var err error
-		if c, err = harness.Open(ctx, o); err != nil {
-			t.Fatal(err)
-		}
+		c = harness.MustOpen(t, o)
 		s, err := iam.New(iamtest.Config(c.Meta))
 		if err == nil {
 			d, err = s.In("root-id")

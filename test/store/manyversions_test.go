@@ -265,19 +265,13 @@ func (h *hoard) operations() map[string]cost {
 // with 1000.
 func TestManyVersions(t *testing.T) {
 	// One drive, because the cost of commands is not measured here, and would take three times as long with three voters.
-	c, err := harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: shareKeys})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1, Tune: shareKeys})
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	b, err := harness.MakeBucket(t.Context(), c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	for _, key := range []string{"a", "z"} { // before there are versions
 		if err := b.Put(t.Context(), key, []byte("y")); err != nil {
 			t.Fatal(err)

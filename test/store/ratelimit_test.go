@@ -228,11 +228,9 @@ func TestRateLimitHoldsAcrossThreeNodes(t *testing.T) {
 
 // BenchmarkGetUnderRateLimit compares a GET of 4 KiB without limits and with limits that it does not reach.
 func BenchmarkGetUnderRateLimit(b *testing.B) {
-	c, err := harness.Open(b.Context(), harness.Options{FS: vfsx.OS(), Dir: b.TempDir(), Zones: 3, DrivesPerZone: 1})
-	testkit.Must(b, err)
+	c := harness.MustOpen(b, harness.Options{FS: vfsx.OS(), Dir: b.TempDir(), Zones: 3, DrivesPerZone: 1})
 	defer c.Close()
-	bucket, err := harness.MakeBucket(b.Context(), c, "team")
-	testkit.Must(b, err)
+	bucket := harness.MustMakeBucket(b, c, "team")
 	testkit.Must(b, bucket.Put(b.Context(), "a", make([]byte, 4096)))
 	h, err := s3api.New(s3api.Config{
 		RateLimiter: c.NewRateLimiter(metrics.New(nil)),

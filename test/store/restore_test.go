@@ -265,9 +265,7 @@ func TestRestoreTiers(t *testing.T) {
 			t.Fatal(err)
 		}
 		// A bucket without versions. The next version of each object is not restored.
-		if _, err := harness.MakeBucket(t.Context(), a.c, "plain"); err != nil {
-			t.Fatal(err)
-		}
+		harness.MustMakeBucket(t, a.c, "plain")
 		for range 2 {
 			in := &objects.PutInput{Bucket: "plain", Key: "key", Body: harness.NewBody(a.body), Attributes: &metapb.Attributes{StorageClass: "GLACIER"}}
 			if _, err := a.s.PutObject(t.Context(), acct, in); err != nil {

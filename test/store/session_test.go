@@ -32,15 +32,9 @@ func (e *ending) GetObject(ctx context.Context, acct objects.Account, in *object
 
 // TestSessionEndsBeforeTheFirstByte checks that the client gets the object, with each header once.
 func TestSessionEndsBeforeTheFirstByte(t *testing.T) {
-	c, err := harness.Open(t.Context(), harness.Options{FS: vfsx.OS(), Dir: t.TempDir(), Zones: 1, DrivesPerZone: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: vfsx.OS(), Dir: t.TempDir(), Zones: 1, DrivesPerZone: 1})
 	defer c.Close()
-	b, err := harness.MakeBucket(t.Context(), c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	if err := b.Put(t.Context(), "key", []byte("body")); err != nil {
 		t.Fatal(err)
 	}

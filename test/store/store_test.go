@@ -44,19 +44,13 @@ func open(t *testing.T) (*core.Core, harness.Bucket) {
 func openWith(t *testing.T, o harness.Options) (*core.Core, harness.Bucket) {
 	t.Helper()
 	o.FS, o.Dir, o.Zones, o.DrivesPerZone = memfs.New(), "/data", 3, 1
-	c, err := harness.Open(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, o)
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	b, err := harness.MakeBucket(t.Context(), c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	return c, b
 }
 

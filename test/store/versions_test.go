@@ -123,12 +123,10 @@ func (w *world) via(keys ...string) s3api.Backend {
 func pick[T any](w *world, s []T) T { return s[w.n(len(s))] }
 
 func versionsModel(t *testing.T) {
-	c, err := harness.Open(t.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(tune *core.Tuning) {
-		tune.Raft.HeartbeatTimeout = time.Second // much time passes with nothing to do
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: memfs.New(), Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
+		Tune: func(tune *core.Tuning) {
+			tune.Raft.HeartbeatTimeout = time.Second // much time passes with nothing to do
+		}})
 	begun := time.Now()
 	t.Cleanup(func() {
 		if err := c.Close(); err != nil {

@@ -41,8 +41,7 @@ func withStore(t *testing.T, drives int, test func(*store), tune ...func(*core.T
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := &store{t: t, disks: &disks{FS: memfs.New(), byDir: map[string]*disk{}}}
-		var err error
-		s.Core, err = harness.Open(t.Context(), harness.Options{
+		s.Core = harness.MustOpen(t, harness.Options{
 			FS: s.disks, Dir: "/data", Zones: 1, DrivesPerZone: drives,
 			Config: func(c *config.Config) { c.BufferBytes = 256 << 20 },
 			Tune: func(t *core.Tuning) {
@@ -52,10 +51,8 @@ func withStore(t *testing.T, drives int, test func(*store), tune ...func(*core.T
 				}
 			},
 		})
-		testkit.Must(t, err)
 		defer s.Close()
-		s.bucket, err = harness.MakeBucket(t.Context(), s.Core, "bucket")
-		testkit.Must(t, err)
+		s.bucket = harness.MustMakeBucket(t, s.Core, "bucket")
 		test(s)
 	})
 }

@@ -74,23 +74,18 @@ func onStore(t *testing.T, workers bool, test func(s *store)) {
 
 func (s *store) open(workers bool) {
 	s.Helper()
-	var err error
 	var fs vfsx.FS = s.fs
 	if s.disks != nil {
 		fs = s.disks
 	}
-	s.Core, err = harness.Open(s.Context(), harness.Options{FS: fs, Dir: "/data", Zones: cmp.Or(s.zones, 3), DrivesPerZone: cmp.Or(s.drives, 2), Workers: workers, Log: testing.Verbose(), Config: func(c *config.Config) {
-		if s.day > 0 {
-			c.LifecycleDay = s.day
-		}
-		c.Accounts = s.accounts
-	}, Tune: func(t *core.Tuning) { t.RelinkHeld, t.HistoryDay = s.relinkHeld, cmp.Or(s.day, t.HistoryDay) }})
-	if err != nil {
-		s.Fatal(err)
-	}
-	if s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket"); err != nil {
-		s.Fatal(err)
-	}
+	s.Core = harness.MustOpen(s, harness.Options{FS: fs, Dir: "/data", Zones: cmp.Or(s.zones, 3), DrivesPerZone: cmp.Or(s.drives, 2),
+		Workers: workers, Log: testing.Verbose(), Config: func(c *config.Config) {
+			if s.day > 0 {
+				c.LifecycleDay = s.day
+			}
+			c.Accounts = s.accounts
+		}, Tune: func(t *core.Tuning) { t.RelinkHeld, t.HistoryDay = s.relinkHeld, cmp.Or(s.day, t.HistoryDay) }})
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 	if s.day > 0 {
 		harness.TellTime(s.Core)
 	}

@@ -36,22 +36,17 @@ func badDisk(t *testing.T, hangs bool) {
 	begin := func() *core.Core {
 		t.Helper()
 		began := time.Now()
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(t *core.Tuning) {
-			t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick, t.Controller.HangAfter = 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond, 2*time.Second
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
+			Tune: func(t *core.Tuning) {
+				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick, t.Controller.HangAfter = 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond, 2*time.Second
+			}})
 		if took := time.Since(began); took > 15*time.Second {
 			t.Errorf("the start took %v", took)
 		}
 		return c
 	}
 	c := begin()
-	b, err := harness.MakeBucket(t.Context(), c, "b")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "b")
 	use := func(when string, most time.Duration) {
 		t.Helper()
 		for i := range 20 {

@@ -23,14 +23,11 @@ func TestLostClockFileDeletesNothingEarly(t *testing.T) {
 				fs := memfs.New()
 				var clock bubble.Clock
 				open := func() *core.Core {
-					c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
+					return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
 						Config: func(c *config.Config) { c.LifecycleDay = time.Hour }, Env: func(e *core.Env) { e.Now = clock.Now }})
-					testkit.Must(t, err)
-					return c
 				}
 				c := open()
-				b, err := harness.MakeBucket(t.Context(), c, "bucket")
-				testkit.Must(t, err)
+				b := harness.MustMakeBucket(t, c, "bucket")
 				testkit.Must(t, b.Put(t.Context(), "precious", []byte("precious")))
 				testkit.Must(t, c.Objects.PutBucketLifecycle(t.Context(), harness.Account, "bucket", &metapb.LifecycleConfig{Rules: []*metapb.LifecycleRule{expiring("", 20)}}))
 				testkit.Must(t, c.Objects.CreateBucket(t.Context(), harness.Account, "vault", objects.BucketOptions{Region: "us-east-1", ObjectLock: true}))

@@ -46,8 +46,7 @@ func (s *store) openLabeled(format cluster.Format, letters map[string]string) {
 			drives = append(drives, config.DriveSpec{Path: letterDir(letter), Label: label})
 		}
 	}
-	var err error
-	s.Core, err = harness.Open(s.Context(), harness.Options{
+	s.Core = harness.MustOpen(s, harness.Options{
 		FS: tinyDisks{ownDisks{s.fs}}, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) { c.Drives = drives },
 		Tune: func(t *core.Tuning) {
@@ -55,9 +54,7 @@ func (s *store) openLabeled(format cluster.Format, letters map[string]string) {
 			c.PGsMax, c.Format, c.KeepFormat, c.FinalizeAfter = 8, format, format < cluster.FormatNewest, 10*time.Second
 		},
 	})
-	testkit.Must(s.T, err)
-	s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket")
-	testkit.Must(s.T, err)
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }
 
 // conditionText returns the text of a condition, or "" if the store does not have it.

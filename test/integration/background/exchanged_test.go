@@ -33,17 +33,12 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
+			Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 		return c
 	}
 	c := open()
-	b, err := harness.MakeBucket(t.Context(), c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	written := 0
 	write := func(n int) {
 		for range n {

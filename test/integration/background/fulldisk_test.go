@@ -29,21 +29,15 @@ func TestOthersFillTheDisk(t *testing.T) {
 
 func fullDisk(t *testing.T, left int64) {
 	fs := memfs.New()
-	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(t *core.Tuning) {
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Tune: func(t *core.Tuning) {
 		t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick = 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	defer func() {
 		if err := c.Close(); err != nil {
 			t.Error("close:", err)
 		}
 	}()
-	b, err := harness.MakeBucket(t.Context(), c, "b")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "b")
 	within := func(limit time.Duration, fn func(context.Context) error) error {
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()

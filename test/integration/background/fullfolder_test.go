@@ -29,10 +29,7 @@ func TestFullDataDirectory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b, err := harness.MakeBucket(t.Context(), c, "b")
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := harness.MustMakeBucket(t, c, "b")
 		check := func(when string) {
 			t.Helper()
 			for i := range 20 {

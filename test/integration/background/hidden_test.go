@@ -82,15 +82,12 @@ func (s *store) wantAllInHistory() {
 // openWithClock opens the store with a clock that the test sets.
 func (s *store) openWithClock(clock *bubble.Clock) {
 	s.Helper()
-	var err error
-	s.Core, err = harness.Open(s.Context(), harness.Options{
+	s.Core = harness.MustOpen(s, harness.Options{
 		FS: s.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Env: func(e *core.Env) { e.Now = clock.Now },
 		Config: func(c *config.Config) { c.LifecycleDay = 10 * time.Minute },
 		Tune:   func(t *core.Tuning) { t.HistoryDay = 10 * time.Minute },
 	})
-	testkit.Must(s, err)
-	s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket")
-	testkit.Must(s, err)
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }
 
 // stayOff stops the store for a while, which costs no simulated heartbeats. Then clients confirm the time.

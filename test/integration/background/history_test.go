@@ -72,15 +72,11 @@ type history struct {
 
 func (h *history) open() {
 	h.Helper()
-	var err error
-	h.Core, err = harness.Open(h.Context(), harness.Options{FS: h.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Config: func(c *config.Config) {
+	h.Core = harness.MustOpen(h, harness.Options{FS: h.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Config: func(c *config.Config) {
 		c.LifecycleDay = historyDay
 	}, Tune: func(t *core.Tuning) {
 		t.Raft.HeartbeatTimeout, t.Controller.Tick = 5*time.Second, 5*time.Second // most of the time, there is nothing to do
 	}})
-	if err != nil {
-		h.Fatal(err)
-	}
 	h.reread = true
 	harness.TellTime(h.Core)
 }

@@ -70,8 +70,7 @@ func onMixedStore(t *testing.T, letters string, test func(*mixedStore)) {
 
 func (s *mixedStore) start() {
 	s.Helper()
-	var err error
-	s.Core, err = harness.Open(s.Context(), harness.Options{
+	s.Core = harness.MustOpen(s, harness.Options{
 		FS: mixedDisks{ownDisks{s.fs}}, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) {
 			c.LifecycleDay, c.Reserve = cmp.Or(s.day, aDay), 1<<20
@@ -94,12 +93,7 @@ func (s *mixedStore) start() {
 			}
 		},
 	})
-	if err == nil {
-		s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket")
-	}
-	if err != nil {
-		s.Fatal(err)
-	}
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 	harness.TellTime(s.Core)
 }
 

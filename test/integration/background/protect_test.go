@@ -22,13 +22,8 @@ func TestProtectionIsLoweredAndRaised(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		s := newStore(t)
-		var err error
-		if s.Core, err = harness.Open(s.Context(), harness.Options{FS: ownDisks{s.fs}, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true}); err != nil {
-			t.Fatal(err)
-		}
-		if s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket"); err != nil {
-			t.Fatal(err)
-		}
+		s.Core = harness.MustOpen(s, harness.Options{FS: ownDisks{s.fs}, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true})
+		s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 		t.Cleanup(s.close)
 		s.fill()
 		protect := func(q status.ProtectRequest) (status.ProtectPlan, error) { return s.Core.Protect(s.Context(), q) }

@@ -21,19 +21,14 @@ import (
 // openOn opens the store on drives named one by one, as ZONE+NUMBER.
 func (s *store) openOn(drives ...string) {
 	s.Helper()
-	var err error
-	s.Core, err = harness.Open(s.Context(), harness.Options{FS: s.fs, Dir: "/data", Workers: true, Log: testing.Verbose(), Config: func(c *config.Config) {
-		c.Zones, c.DrivesPerZone = config.Default().Zones, config.Default().DrivesPerZone
-		for _, name := range drives {
-			c.Drives = append(c.Drives, config.DriveSpec{Path: "/mnt/" + name, Zone: name[:1]})
-		}
-	}})
-	if err != nil {
-		s.Fatal(err)
-	}
-	if s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket"); err != nil {
-		s.Fatal(err)
-	}
+	s.Core = harness.MustOpen(s, harness.Options{FS: s.fs, Dir: "/data", Workers: true, Log: testing.Verbose(),
+		Config: func(c *config.Config) {
+			c.Zones, c.DrivesPerZone = config.Default().Zones, config.Default().DrivesPerZone
+			for _, name := range drives {
+				c.Drives = append(c.Drives, config.DriveSpec{Path: "/mnt/" + name, Zone: name[:1]})
+			}
+		}})
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }
 
 // left waits until a drive was removed and its directory was released.

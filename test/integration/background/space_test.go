@@ -48,12 +48,11 @@ const (
 // openSmall opens the store with this many drives in one zone, each with its own small disk.
 func (s *store) openSmall(drives int) {
 	s.Helper()
-	var err error
 	var fs vfsx.FS = smallDisks{s.fs, diskBytes}
 	if s.disks != nil {
 		fs = s.disks
 	}
-	s.Core, err = harness.Open(s.Context(), harness.Options{
+	s.Core = harness.MustOpen(s, harness.Options{
 		FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true, Log: testing.Verbose(),
 		Config: func(c *config.Config) { c.Reserve = diskBytes / 100 },
 		Tune: func(t *core.Tuning) {
@@ -61,12 +60,7 @@ func (s *store) openSmall(drives int) {
 			t.Controller.Tick = time.Second
 		},
 	})
-	if err != nil {
-		s.Fatal(err)
-	}
-	if s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket"); err != nil {
-		s.Fatal(err)
-	}
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }
 
 // fullness returns how full the fullest and the emptiest drive are, in percent.

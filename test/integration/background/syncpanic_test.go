@@ -23,12 +23,9 @@ func TestSyncFailsWhileADriveReturns(t *testing.T) {
 			t.Parallel()
 			const dir = "/data/zone-b/drive-1"
 			fs := memfs.New()
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
+			c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
 				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick = 300*time.Millisecond, 50*time.Millisecond, 10*time.Millisecond
 			}})
-			if err != nil {
-				t.Fatal(err)
-			}
 			defer c.Close()
 			await := func(drives int) {
 				wait.Until(t, time.Minute, fmt.Sprintf("%d drives are open", drives), func() bool { return len(c.Controller.Drives()) == drives })

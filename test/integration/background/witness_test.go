@@ -44,15 +44,13 @@ func witness(t *testing.T, format cluster.Format, trail bool, wrong time.Duratio
 	fs := memfs.New()
 	var clock bubble.Clock
 	open := func() (*core.Core, harness.Bucket) {
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
 			Config: func(c *config.Config) { c.LifecycleDay = day },
 			Tune: func(t *core.Tuning) {
 				t.Controller.Format, t.Controller.KeepFormat = format, format != cluster.FormatNewest
 			},
 			Env: func(e *core.Env) { e.Now = clock.Now }})
-		testkit.Must(t, err)
-		b, err := harness.MakeBucket(t.Context(), c, "bucket")
-		testkit.Must(t, err)
+		b := harness.MustMakeBucket(t, c, "bucket")
 		return c, b
 	}
 	c, b := open()

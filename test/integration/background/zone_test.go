@@ -24,19 +24,14 @@ import (
 // openInZones opens the store on /mnt/0, /mnt/1 and so on, configured in these zones.
 func (s *store) openInZones(zones ...string) {
 	s.Helper()
-	var err error
-	s.Core, err = harness.Open(s.Context(), harness.Options{FS: s.fs, Dir: "/data", Workers: true, Log: testing.Verbose(), Config: func(c *config.Config) {
-		c.Zones, c.DrivesPerZone = config.Default().Zones, config.Default().DrivesPerZone
-		for i, zone := range zones {
-			c.Drives = append(c.Drives, config.DriveSpec{Path: fmt.Sprint("/mnt/", i), Zone: zone})
-		}
-	}})
-	if err != nil {
-		s.Fatal(err)
-	}
-	if s.b, err = harness.MakeBucket(s.Context(), s.Core, "bucket"); err != nil {
-		s.Fatal(err)
-	}
+	s.Core = harness.MustOpen(s, harness.Options{FS: s.fs, Dir: "/data", Workers: true, Log: testing.Verbose(),
+		Config: func(c *config.Config) {
+			c.Zones, c.DrivesPerZone = config.Default().Zones, config.Default().DrivesPerZone
+			for i, zone := range zones {
+				c.Drives = append(c.Drives, config.DriveSpec{Path: fmt.Sprint("/mnt/", i), Zone: zone})
+			}
+		}})
+	s.b = harness.MustMakeBucket(s, s.Core, "bucket")
 }
 
 // awaitZones waits until the drives work in these zones, in the order of their paths, and any zone may fail.

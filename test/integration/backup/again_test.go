@@ -217,10 +217,7 @@ func TestRestoreTwice(t *testing.T) {
 			}
 			w.open()
 			time.Sleep(time.Minute)
-			other, err := harness.MakeBucket(t.Context(), w.c, []string{"first", "second"}[round])
-			if err != nil {
-				t.Fatal(err)
-			}
+			other := harness.MustMakeBucket(t, w.c, []string{"first", "second"}[round])
 			b, err := w.c.Objects.HeadBucket(t.Context(), harness.Account, other.Name)
 			if err != nil {
 				t.Fatal(err)

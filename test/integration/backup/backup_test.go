@@ -65,13 +65,8 @@ func (w *world) options(fs *memfs.Mem) harness.Options {
 
 func (w *world) open() {
 	w.t.Helper()
-	var err error
-	if w.c, err = harness.Open(w.t.Context(), w.options(w.fs)); err != nil {
-		w.t.Fatal(err)
-	}
-	if w.b, err = harness.MakeBucket(w.t.Context(), w.c, "bucket"); err != nil {
-		w.t.Fatal(err)
-	}
+	w.c = harness.MustOpen(w.t, w.options(w.fs))
+	w.b = harness.MustMakeBucket(w.t, w.c, "bucket")
 }
 
 func (w *world) close() {
@@ -295,10 +290,7 @@ func (w *world) openIdle() {
 	w.t.Helper()
 	o := w.options(w.fs)
 	o.Workers = false
-	var err error
-	if w.c, err = harness.Open(w.t.Context(), o); err != nil {
-		w.t.Fatal(err)
-	}
+	w.c = harness.MustOpen(w.t, o)
 	w.b = harness.Bucket{Core: w.c, Name: "bucket"}
 }
 

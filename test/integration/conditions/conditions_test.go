@@ -89,10 +89,7 @@ func newWorld(t *testing.T, change func(*harness.Options)) *world {
 
 func (w *world) open() {
 	w.Helper()
-	var err error
-	if w.core, err = harness.Open(w.Context(), w.options); err != nil {
-		w.Fatal(err)
-	}
+	w.core = harness.MustOpen(w, w.options)
 	w.alarms = alarms.New(alarms.Config{
 		Status: w.status, Events: w.core.Events.Status, Leads: w.core.Controller.LeadsSystem, Store: &w.row, Format: func() cluster.Format { return cluster.FormatNewest }, Now: time.Now, Time: w.core.Groups.Time, Logger: slog.New(slog.DiscardHandler),
 		Notify: func(_ context.Context, _ string, message []byte) error {

@@ -93,10 +93,7 @@ func TestOneProcessBecomesSixNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := cores.New(cores.Options{Zones: 3, NodesPerZone: 2, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose})
 		first := c.Nodes[0]
-		one, err := harness.Open(t.Context(), harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		one := harness.MustOpen(t, harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1})
 		b, err := harness.MakeBucket(t.Context(), one, cores.Bucket)
 		if err == nil {
 			err = one.Objects.PutBucketVersioning(t.Context(), harness.Account, cores.Bucket, true)

@@ -51,10 +51,7 @@ func installed(t *testing.T, n *netcluster.Node) {
 	if n.Zone == "a" {
 		return
 	}
-	c, err := harness.Open(t.Context(), harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1, Workers: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1, Workers: true})
 	time.Sleep(time.Minute)
 	if err := c.Close(); err != nil {
 		t.Fatal(err)

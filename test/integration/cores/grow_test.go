@@ -35,10 +35,7 @@ func TestGrowAndShrink(t *testing.T) {
 		if err := c.Nodes[0].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		first, err := harness.MakeBucket(t.Context(), coreOf(c.Nodes[0]).Core, cores.Bucket)
-		if err != nil {
-			t.Fatal(err)
-		}
+		first := harness.MustMakeBucket(t, coreOf(c.Nodes[0]).Core, cores.Bucket)
 		rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 		objects := map[string][]byte{}
 		for i, n := range []int{2000, 50_000, 130_000, 700_000, 2_500_000, 1500} {

@@ -382,14 +382,13 @@ func TestSnapshotFromBeforeTheClusterFoundsNoSecondOne(t *testing.T) {
 			c := cores.New(cores.Options{Zones: 2, NodesPerZone: 1, Plaintext: plaintext, Logf: t.Logf, Config: func(cfg *config.Config) { cfg.ClusterInit = cfg.Node == "a1" }})
 			defer end(t, c)
 			n := c.Nodes[0]
-			single, err := harness.Open(t.Context(), harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1})
-			testkit.Must(t, err)
+			single := harness.MustOpen(t, harness.Options{FS: n.FS(), Dir: n.Dir, Zones: 1, DrivesPerZone: 1})
 			testkit.Must(t, single.Close())
 			image := n.FS().KillClone()
 			testkit.Must(t, c.Start(t.Context()))
 			awaitReady(t, c.Nodes...)
 			testkit.Must(t, errors.Join(n.Stop(), n.FS().RemoveTree(n.Dir)))
-			_, err = vfs.Clone(image, n.FS(), n.Dir, n.Dir, vfs.CloneSync)
+			_, err := vfs.Clone(image, n.FS(), n.Dir, n.Dir, vfs.CloneSync)
 			testkit.Must(t, err)
 			if err := n.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "is already a cluster") {
 				t.Errorf("the snapshot starts with %v, want a refusal", err)

@@ -167,9 +167,7 @@ func TestMasterKeysRotateWhileNodesDie(t *testing.T) {
 		k := &keeper{t: t, c: c, masters: []string{""}, dead: map[*netcluster.Node]bool{}}
 		first := k.any(rnd)
 		for i := range keeperBuckets {
-			if _, err := harness.MakeBucket(t.Context(), first, fmt.Sprintf("keys-%d", i)); err != nil {
-				t.Fatal(err)
-			}
+			harness.MustMakeBucket(t, first, fmt.Sprintf("keys-%d", i))
 		}
 		ids := []string{"store"}
 		for range 2 {

@@ -38,9 +38,7 @@ func threeOfAZone(t *testing.T) (*netcluster.Cluster, *core.Core) {
 	time.Sleep(settle)
 	awaitSpread(t, running(c)...)
 	first := c.Nodes[0].Process().(cores.Node).Core
-	if _, err := harness.MakeBucket(t.Context(), first, cores.Bucket); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, first, cores.Bucket)
 	return c, first
 }
 

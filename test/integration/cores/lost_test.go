@@ -249,9 +249,7 @@ func TestALostNodeIsReplaced(t *testing.T) {
 			}
 		}
 		first := c.Nodes[0].Process().(cores.Node).Core
-		if _, err := harness.MakeBucket(t.Context(), first, cores.Bucket); err != nil {
-			t.Fatal(err)
-		}
+		harness.MustMakeBucket(t, first, cores.Bucket)
 		time.Sleep(settle)
 		awaitSpread(t, running(c)...)
 		putCopies(t, c.Nodes[0], 0, 40)
@@ -304,9 +302,7 @@ func TestLastCopiesAreGivenUpOnWord(t *testing.T) {
 		}
 		start(0, 1, 3, 4, 6, 7)
 		awaitSpread(t, running(c)...)
-		if _, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), cores.Bucket); err != nil {
-			t.Fatal(err)
-		}
+		harness.MustMakeBucket(t, coreAt(c.Nodes[0]), cores.Bucket)
 		keepTwoCopies(t, c.Nodes[0])
 		putCopies(t, c.Nodes[0], 0, 300) // empty groups would need no word
 		lost, first := []*netcluster.Node{c.Nodes[4], c.Nodes[7]}, c.Nodes[0].Process().(cores.Node).Core

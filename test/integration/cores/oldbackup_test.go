@@ -168,10 +168,7 @@ func TestBackupFromBeforeTheCluster(t *testing.T) {
 func backupFromBeforeTheCluster(t *testing.T, rotated bool) {
 	c := cores.New(cores.Options{Zones: 3, NodesPerZone: 1, Seed: seed.Of(t), Logf: t.Logf, Log: *verbose, Workers: true, Env: withGuarded})
 	first := c.Nodes[0]
-	one, err := harness.Open(t.Context(), harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1, Workers: true, Env: withGuarded})
-	if err != nil {
-		t.Fatal(err)
-	}
+	one := harness.MustOpen(t, harness.Options{FS: first.FS(), Dir: first.Dir, Zones: 1, DrivesPerZone: 1, Workers: true, Env: withGuarded})
 	b, err := harness.MakeBucket(t.Context(), one, cores.Bucket)
 	for i := range 20 {
 		if err == nil {

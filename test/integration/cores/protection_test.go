@@ -150,9 +150,7 @@ func newProtectionHistory(t *testing.T, from uint64) *protectionHistory {
 	for range []int{1, 2, 3, 3, 3}[h.rnd.IntN(5)] {
 		t.Log(h.addNode())
 	}
-	if _, err := harness.MakeBucket(t.Context(), coreAt(h.Nodes[0]), cores.Bucket); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, coreAt(h.Nodes[0]), cores.Bucket)
 	time.Sleep(2 * time.Minute)
 	return h
 }
@@ -432,10 +430,7 @@ func TestSmallSecondMachineDoesNotFillTheStore(t *testing.T) {
 		if err := c.Nodes[0].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		b, err := harness.MakeBucket(t.Context(), coreAt(c.Nodes[0]), cores.Bucket)
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := harness.MustMakeBucket(t, coreAt(c.Nodes[0]), cores.Bucket)
 		body := make([]byte, 4<<20)
 		for i := range 15 {
 			if err := b.Put(t.Context(), fmt.Sprint("k", i), body); err != nil {

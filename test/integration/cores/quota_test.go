@@ -161,8 +161,7 @@ func writeForQuota(ctx context.Context, o *objects.Store, acct objects.Account, 
 }
 
 func openForQuota(b *testing.B) *core.Core {
-	c, err := harness.Open(b.Context(), harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1})
-	testkit.Must(b, err)
+	c := harness.MustOpen(b, harness.Options{FS: memfs.New(), Dir: "/data", Zones: 1, DrivesPerZone: 1})
 	b.Cleanup(func() { testkit.Must(b, c.Close()) })
 	return c
 }
@@ -171,8 +170,7 @@ func BenchmarkPutWithQuota(b *testing.B) {
 	for _, size := range []int64{0, 1 << 50} {
 		b.Run(fmt.Sprint("quota=", size > 0), func(b *testing.B) {
 			c, body := openForQuota(b), make([]byte, 100)
-			bucket, err := harness.MakeBucket(b.Context(), c, "bench")
-			testkit.Must(b, err)
+			bucket := harness.MustMakeBucket(b, c, "bench")
 			testkit.Must(b, c.Limits().SetBucketSize(b.Context(), "bench", size))
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
@@ -187,8 +185,7 @@ func BenchmarkIdleQuotas(b *testing.B) {
 	c := openForQuota(b)
 	for i := range 10_000 {
 		name := fmt.Sprint("bucket-", i)
-		bucket, err := harness.MakeBucket(b.Context(), c, name)
-		testkit.Must(b, err)
+		bucket := harness.MustMakeBucket(b, c, name)
 		testkit.Must(b, bucket.Put(b.Context(), "key", []byte("data")))
 		testkit.Must(b, c.Limits().SetBucketSize(b.Context(), name, 1<<30))
 	}

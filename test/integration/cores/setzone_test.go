@@ -35,8 +35,7 @@ func TestNodesChangeZones(t *testing.T) {
 		for _, n := range nodes {
 			testkit.Must(t, n.Start(t.Context()))
 		}
-		_, err := harness.MakeBucket(t.Context(), coreAt(nodes[0]), cores.Bucket)
-		testkit.Must(t, err)
+		harness.MustMakeBucket(t, coreAt(nodes[0]), cores.Bucket)
 		settled := func(zones ...cluster.Zone) {
 			t.Helper()
 			wait.NoError(t, time.Hour, func() error {

@@ -53,8 +53,7 @@ func TestVerifyWithoutAQuorumEndsSoonAndFindsNoDamage(t *testing.T) {
 		defer end(t, c)
 		first := c.Nodes[0].Process().(cores.Node).Core
 		time.Sleep(time.Minute) // the metadata spreads
-		b, err := harness.MakeBucket(t.Context(), first, "bucket")
-		testkit.Must(t, err)
+		b := harness.MustMakeBucket(t, first, "bucket")
 		for i := range 20 {
 			testkit.Must(t, b.Put(t.Context(), fmt.Sprint(i), make([]byte, 5000)))
 		}

@@ -41,16 +41,10 @@ func keysOf(w int) (keys []string) {
 
 func open(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) (*core.Core, harness.Bucket) {
 	t.Helper()
-	ctx := t.Context()
-	c, err := harness.Open(ctx, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(), Tune: tune,
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
+		Tune:   tune,
 		Config: func(cfg *config.Config) { cfg.EncryptMetadata = tune != nil || harness.Encrypted() }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := harness.MakeBucket(ctx, c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	return c, b
 }
 

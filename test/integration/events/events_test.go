@@ -83,27 +83,22 @@ func (b *inbox) taken() []target.Message {
 // open opens a store in which all events go to in; ranges split at so many rows.
 func open(t *testing.T, fs *memfs.Mem, in *inbox, rows int64) *core.Core {
 	t.Helper()
-	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
-		tune.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return in, nil }
-		tune.Raft.HeartbeatTimeout = time.Second
-		if rows > 0 {
-			tune.Splits.RowsMax = rows
-			tune.SplitEvery = 50 * time.Millisecond
-		}
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
+		Tune: func(tune *core.Tuning) {
+			tune.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return in, nil }
+			tune.Raft.HeartbeatTimeout = time.Second
+			if rows > 0 {
+				tune.Splits.RowsMax = rows
+				tune.SplitEvery = 50 * time.Millisecond
+			}
+		}})
 	return c
 }
 
 // configure makes the bucket, with versions, and has all its events sent.
 func configure(t *testing.T, c *core.Core) harness.Bucket {
 	t.Helper()
-	b, err := harness.MakeBucket(t.Context(), c, bucket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, bucket)
 	if err := c.Objects.PutBucketVersioning(t.Context(), harness.Account, bucket, true); err != nil {
 		t.Fatal(err)
 	}

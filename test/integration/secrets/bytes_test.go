@@ -55,16 +55,12 @@ func TestNoBytes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := memfs.New()
 		start := func() *core.Core {
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) { cfg.LifecycleDay = time.Minute }})
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
+				Config: func(cfg *config.Config) { cfg.LifecycleDay = time.Minute }})
 			return c
 		}
 		c := start()
-		if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
-			t.Fatal(err)
-		}
+		harness.MustMakeBucket(t, c, "bucket")
 		bodies(t, c, "old", false)
 		if found := find(t, fs, "/data", []byte(text)); len(found) == 0 {
 			t.Fatal("the search finds nothing where there is something")

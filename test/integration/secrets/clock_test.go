@@ -20,17 +20,11 @@ func TestClockDeletesNoKey(t *testing.T) {
 		fs := memfs.New()
 		var clock bubble.Clock
 		start := func() *core.Core {
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
+			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
 				Env: func(e *core.Env) { e.Now = clock.Now }})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return c
 		}
 		c := start()
-		if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
-			t.Fatal(err)
-		}
+		harness.MustMakeBucket(t, c, "bucket")
 		k, err := c.Keys.Create(t.Context(), kms.Spec{Account: "tester"})
 		if err != nil {
 			t.Fatal(err)

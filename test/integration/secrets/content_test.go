@@ -39,11 +39,8 @@ const vaultDay = time.Minute // of lifecycle rules and restored copies
 
 func (v *vault) open() {
 	v.Helper()
-	var err error
-	v.c, err = harness.Open(v.Context(), harness.Options{FS: v.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) { cfg.LifecycleDay = vaultDay }})
-	if err != nil {
-		v.Fatal(err)
-	}
+	v.c = harness.MustOpen(v, harness.Options{FS: v.fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
+		Config: func(cfg *config.Config) { cfg.LifecycleDay = vaultDay }})
 }
 
 func (v *vault) bucket(name string, encrypted bool) {

@@ -73,9 +73,7 @@ func (d *disks) open() *core.Core {
 // fill writes encrypted objects and gives the drives time to save the keys. The manual promises that within seconds.
 func (d *disks) fill(c *core.Core) {
 	d.Helper()
-	if _, err := harness.MakeBucket(d.Context(), c, "bucket"); err != nil {
-		d.Fatal(err)
-	}
+	harness.MustMakeBucket(d, c, "bucket")
 	for i, mode := range []metapb.Encryption_Mode{metapb.Encryption_SSE_S3, metapb.Encryption_SSE_KMS} {
 		in := &objects.PutInput{Bucket: "bucket", Key: "k", Body: harness.NewBody(bytes.Repeat([]byte{byte(i)}, 50_000)), Encryption: &objects.EncryptionInput{Mode: mode}}
 		in.Key += in.Key[:i]
@@ -178,15 +176,10 @@ func TestPackageIsInstalledAgain(t *testing.T) {
 				d.fill(c)
 				closed(t, c)
 				d.remove(dataDir)
-				c, err := harness.Open(t.Context(), harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true})
-				if err != nil {
-					t.Fatal(err)
-				}
+				c = harness.MustOpen(t, harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true})
 				keys("of the package")
 				if used {
-					if _, err := harness.MakeBucket(t.Context(), c, "new"); err != nil {
-						t.Fatal(err)
-					}
+					harness.MustMakeBucket(t, c, "new")
 				}
 				time.Sleep(time.Minute)
 				closed(t, c)
@@ -234,10 +227,8 @@ func TestRestoredKeysStay(t *testing.T) {
 				for i := sharesLeft; i < d.n; i++ {
 					d.remove(d.drive(i) + "/keys.share")
 				}
-				c, err := harness.Open(t.Context(), harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = false }})
-				if err != nil {
-					t.Fatal(err)
-				}
+				c = harness.MustOpen(t, harness.Options{FS: d.fs, Dir: dataDir, Zones: 1, DrivesPerZone: 1, Workers: true,
+					Config: func(cfg *config.Config) { cfg.EncryptMetadata = false }})
 				time.Sleep(time.Minute)
 				closed(t, c)
 				if err := vfsx.ReplacePrivateFile(d.fs, name, saved); err != nil {

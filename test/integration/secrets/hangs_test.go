@@ -11,7 +11,6 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
-	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -64,8 +63,8 @@ func hangs(t *testing.T, h hang) {
 	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = h.encrypt }})
-		testkit.Must(t, err)
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true,
+			Config: func(cfg *config.Config) { cfg.EncryptMetadata = h.encrypt }})
 		return c
 	}
 	c := open()

@@ -23,11 +23,7 @@ func TestNotHealthyWithoutKeys(t *testing.T) {
 		fs := memfs.New()
 		start := func() *core.Core {
 			t.Helper()
-			c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return c
+			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true})
 		}
 		check := func(c *core.Core, healthy bool) {
 			t.Helper()

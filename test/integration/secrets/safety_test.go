@@ -106,10 +106,8 @@ func TestSystemDiskTakesTheKeys(t *testing.T) {
 	tier.Integration(t)
 	for drives, survives := range map[int]string{2: "nothing: no drive may be lost", 3: "any one drive"} {
 		bubble.Test(t, func(t *testing.T) {
-			c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{memfs.New()}, Dir: "/data", Zones: 1, DrivesPerZone: drives, Workers: true})
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := harness.MustOpen(t, harness.Options{FS: ownDisks{memfs.New()}, Dir: "/data", Zones: 1, DrivesPerZone: drives,
+				Workers: true})
 			defer closed(t, c)
 			check := func(what, survives string) {
 				t.Helper()
@@ -138,10 +136,9 @@ func TestKeySharesOnAMissingDriveDoNotCount(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := memfs.New()
-		c, err := harness.Open(t.Context(), harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
-		testkit.Must(t, err)
+		c := harness.MustOpen(t, harness.Options{FS: ownDisks{fs}, Dir: "/data", Zones: 1, DrivesPerZone: 4, Workers: true})
 		defer closed(t, c)
-		_, err = c.Keys.Create(t.Context(), kms.Spec{})
+		_, err := c.Keys.Create(t.Context(), kms.Spec{})
 		testkit.Must(t, err)
 		protection := func(want string) {
 			t.Helper()
@@ -163,8 +160,7 @@ func TestExportCountsOnlyOnAnotherDiskAndOnceItIsRecorded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := ownDisks{memfs.New()}
 		testkit.Must(t, escrow.CreateKeyFile(fs, "/proc/sys/kernel/random", "boot_id", []byte("here")))
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true})
-		testkit.Must(t, err)
+		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true})
 		defer closed(t, c)
 		time.Sleep(time.Minute)
 		for _, dir := range []string{"/data", "/data/zone-a/drive-2"} {

@@ -32,19 +32,15 @@ const name = "Nadelimheuhaufen"
 
 func open(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
-	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
+		Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
 	return c
 }
 
 // write puts objects of all forms: in their rows, copied and in stripes.
 func write(t *testing.T, c *core.Core, what string) {
 	t.Helper()
-	if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, c, "bucket")
 	for i := range 60 {
 		in := &objects.PutInput{Bucket: "bucket", Key: storage.Key(fmt.Sprintf("%s/%s/%d", what, name, i)), Body: harness.NewBody(bytes.Repeat([]byte{1}, []int{10, 5000, 300_000}[i%3])),
 			Attributes: &metapb.Attributes{User: []*metapb.KV{{Name: "for", Value: name}}, Tags: []*metapb.KV{{Name: "of", Value: name}}}}
@@ -168,10 +164,8 @@ func TestLostKey(t *testing.T) {
 		if err := fs.Rename("/kept", key); err != nil {
 			t.Fatal(err)
 		}
-		c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true, Env: func(env *core.Env) { env.MustExist = true }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c = harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
+			Env: func(env *core.Env) { env.MustExist = true }})
 		read(t, c, "new")
 		time.Sleep(10 * time.Minute)
 		closed(t, c)
@@ -208,10 +202,7 @@ func TestNoKeys(t *testing.T) {
 		t.Setenv("CAIRN_SEAL_KEY", hex.EncodeToString(own[:]))
 		fs := memfs.New()
 		c := open(t, fs, false)
-		b, err := harness.MakeBucket(t.Context(), c, "bucket")
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := harness.MustMakeBucket(t, c, "bucket")
 		key, err := c.Keys.Create(t.Context(), kms.Spec{Account: config.AccountID("root")})
 		if err != nil {
 			t.Fatal(err)

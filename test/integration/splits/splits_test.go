@@ -35,14 +35,12 @@ import (
 // openSmall opens a store whose ranges split at so many rows.
 func openSmall(t *testing.T, fs *memfs.Mem, rows int64) *core.Core {
 	t.Helper()
-	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
-		tune.Splits.RowsMax = rows
-		tune.SplitEvery = 20 * time.Millisecond
-		tune.Raft.HeartbeatTimeout = time.Second // many groups
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
+		Tune: func(tune *core.Tuning) {
+			tune.Splits.RowsMax = rows
+			tune.SplitEvery = 20 * time.Millisecond
+			tune.Raft.HeartbeatTimeout = time.Second // many groups
+		}})
 	return c
 }
 
@@ -93,10 +91,7 @@ func manyRanges(t *testing.T) {
 	seed := seed.Of(t)
 	c := openSmall(t, memfs.New(), 80)
 	defer c.Close()
-	b, err := harness.MakeBucket(t.Context(), c, "bucket")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := harness.MustMakeBucket(t, c, "bucket")
 	m := &model{present: map[string]bool{}}
 	ctx := t.Context()
 	var writing, others sync.WaitGroup
@@ -335,9 +330,7 @@ func verifyWhileSplitting(t *testing.T) {
 	c := openSmall(t, memfs.New(), 1_000_000)
 	defer c.Close()
 	ctx := t.Context()
-	if _, err := harness.MakeBucket(ctx, c, "bucket"); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, c, "bucket")
 	for i := range 300 {
 		if err := put(ctx, c, "bucket", fmt.Sprintf("key-%03d", i), strings.Repeat("x", 2000)); err != nil {
 			t.Fatal(err)
@@ -382,9 +375,7 @@ func wrongBoundsAreFound(t *testing.T) {
 	fs := memfs.New()
 	c := openSmall(t, fs, 1_000_000)
 	ctx := t.Context()
-	if _, err := harness.MakeBucket(ctx, c, "bucket"); err != nil {
-		t.Fatal(err)
-	}
+	harness.MustMakeBucket(t, c, "bucket")
 	for i := range 20 {
 		if err := put(ctx, c, "bucket", fmt.Sprint(i), "x"); err != nil {
 			t.Fatal(err)
@@ -436,13 +427,11 @@ func wrongBoundsAreFound(t *testing.T) {
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
-	c, err = harness.Open(ctx, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
-		tune.SplitEvery, tune.Splits.CheckEvery = 20*time.Millisecond, 50*time.Millisecond
-		tune.Controller.HangAfter = 5 * time.Second
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c = harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
+		Tune: func(tune *core.Tuning) {
+			tune.SplitEvery, tune.Splits.CheckEvery = 20*time.Millisecond, 50*time.Millisecond
+			tune.Controller.HangAfter = 5 * time.Second
+		}})
 	defer c.Close()
 	wait.NoError(t, 2*time.Minute, func() error {
 		good, gone := 0, true

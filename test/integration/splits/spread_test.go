@@ -24,10 +24,10 @@ func TestMetadataSpreadsOverAllDrivesAsItGrows(t *testing.T) {
 func metadataSpreads(t *testing.T, zones, drivesPerZone, voters int) {
 	bubble.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		c, err := harness.Open(ctx, harness.Options{FS: memfs.New(), Dir: "/data", Zones: zones, DrivesPerZone: drivesPerZone, Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
-			tune.Splits.RowsMax, tune.SplitEvery, tune.Load.Every, tune.Load.Cooldown = 100, 200*time.Millisecond, time.Second, 5*time.Second
-		}})
-		testkit.Must(t, err)
+		c := harness.MustOpen(t, harness.Options{FS: memfs.New(), Dir: "/data", Zones: zones, DrivesPerZone: drivesPerZone,
+			Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
+				tune.Splits.RowsMax, tune.SplitEvery, tune.Load.Every, tune.Load.Cooldown = 100, 200*time.Millisecond, time.Second, 5*time.Second
+			}})
 		defer c.Close()
 		testkit.Must(t, c.Objects.CreateBucket(ctx, harness.Account, "bucket", objects.BucketOptions{Region: "us-east-1"}))
 		const count = 300

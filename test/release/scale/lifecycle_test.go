@@ -145,9 +145,7 @@ func (l *lifecycleRun) buckets() {
 	}
 	ctx := l.Context()
 	for _, name := range []string{plainBucket, versionedBucket} {
-		if _, err := harness.MakeBucket(ctx, l.c, name); err != nil {
-			l.Fatal(err)
-		}
+		harness.MustMakeBucket(l, l.c, name)
 	}
 	if err := l.c.Objects.PutBucketVersioning(ctx, harness.Account, versionedBucket, true); err != nil {
 		l.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"cairn/storage/drive"
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/checker"
 )
 
@@ -89,6 +90,14 @@ func Open(ctx context.Context, o Options) (*core.Core, error) {
 	return core.Open(ctx, cfg, env)
 }
 
+// MustOpen is like Open, but ends the test on an error. The caller closes the store.
+func MustOpen(t testing.TB, o Options) *core.Core {
+	t.Helper()
+	c, err := Open(t.Context(), o)
+	testkit.Must(t, err)
+	return c
+}
+
 // TellTime makes a client confirm the store's clock and waits until the store uses this clock for scheduled work. After
 // a start, the store does not know for how long it was stopped.
 func TellTime(c *core.Core) {
@@ -114,6 +123,14 @@ func MakeBucket(ctx context.Context, c *core.Core, name string) (Bucket, error) 
 		err = nil
 	}
 	return Bucket{c, name}, err
+}
+
+// MustMakeBucket is like MakeBucket, but ends the test on an error.
+func MustMakeBucket(t testing.TB, c *core.Core, name string) Bucket {
+	t.Helper()
+	b, err := MakeBucket(t.Context(), c, name)
+	testkit.Must(t, err)
+	return b
 }
 
 // body is an objects.Body without expected checksums.

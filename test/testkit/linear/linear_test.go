@@ -96,13 +96,9 @@ func gateways(c *core.Core, groups func() metaclient.Groups, n int) (stores []St
 
 func openStore(t *testing.T, fs *memfs.Mem, tune func(*core.Tuning)) *core.Core {
 	t.Helper()
-	c, err := harness.Open(t.Context(), harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(), Tune: tune})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := harness.MakeBucket(t.Context(), c, "bucket"); err != nil {
-		t.Fatal(err)
-	}
+	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
+		Tune: tune})
+	harness.MustMakeBucket(t, c, "bucket")
 	return c
 }
 
