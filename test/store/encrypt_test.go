@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	mrand "math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/worker"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
@@ -64,23 +66,10 @@ func (a *aged) fill(rnd *mrand.Rand, prefix string) {
 		}
 	}
 	key := storage.Key(prefix + "-parts")
-	up, err := a.Objects.CreateUpload(ctx, acct, &objects.CreateUploadInput{Bucket: "bucket", Key: key, Attributes: &metapb.Attributes{}})
-	if err != nil {
-		a.Fatal(err)
-	}
-	in := &objects.CompleteInput{Bucket: "bucket", Key: key, UploadID: up.ID}
-	for number, n := range []int{storage.PartBytesMin, storage.PartBytesMin + 1, 700} {
-		p := known(rnd, n)
-		out, err := a.Objects.UploadPart(ctx, acct, &objects.UploadPartInput{Bucket: "bucket", Key: key, UploadID: up.ID, Number: number + 1, Body: harness.NewBody(p)})
-		if err != nil {
-			a.Fatal(err)
-		}
-		a.want[key] = append(a.want[key], p...)
-		in.Parts = append(in.Parts, objects.CompletePart{Number: number + 1, ETag: out.ETag})
-	}
-	if _, err := a.Objects.CompleteUpload(ctx, acct, in); err != nil {
-		a.Fatal(err)
-	}
+	parts := [][]byte{known(rnd, storage.PartBytesMin), known(rnd, storage.PartBytesMin+1), known(rnd, 700)}
+	in := &objects.CreateUploadInput{Bucket: "bucket", Key: key, Attributes: &metapb.Attributes{}}
+	testkit.Must(a, harness.PutParts(ctx, a.Objects, in, parts...))
+	a.want[key] = slices.Concat(parts...)
 }
 
 // wantAll reads all objects and returns how many are encrypted. It reads archived objects in the same way as the

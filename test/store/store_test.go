@@ -371,15 +371,10 @@ func testMultipart(t *testing.T, c *core.Core, b harness.Bucket) {
 		t.Fatalf("%d bytes of %d, %v", len(got), len(want), err)
 	}
 	for _, r := range [][2]int64{{0, 1}, {storage.PartBytesMin - 1, 2}, {storage.PartBytesMin + 5, 1 << 20}, {int64(len(want)) - 800, 800}} {
-		o, err := s.GetObject(ctx, acct, &objects.GetInput{Bucket: "bucket", Key: "mp", Range: &objects.Range{First: r[0], Last: r[0] + r[1] - 1}})
-		if err != nil {
-			t.Fatal(err)
+		in := &objects.GetInput{Bucket: "bucket", Key: "mp", Range: &objects.Range{First: r[0], Last: r[0] + r[1] - 1}}
+		if got, err := harness.ReadObject(ctx, s, in); err != nil || !bytes.Equal(got, want[r[0]:r[0]+r[1]]) {
+			t.Fatalf("range %v: %d bytes, %v", r, len(got), err)
 		}
-		var buf bytes.Buffer
-		if err := o.Send(&buf); err != nil || !bytes.Equal(buf.Bytes(), want[r[0]:r[0]+r[1]]) {
-			t.Fatalf("range %v: %d bytes, %v", r, buf.Len(), err)
-		}
-		o.Close()
 	}
 	o, err := s.HeadObject(ctx, acct, &objects.GetInput{Bucket: "bucket", Key: "mp", PartNumber: 2})
 	if err != nil || o.Length != int64(len(p2)) || o.Offset != int64(len(p1)) || o.Parts != 3 {

@@ -11,12 +11,10 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/storage"
 	"cairn/storage/repair"
 	"cairn/test/testkit"
-	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
 
@@ -64,10 +62,7 @@ func TestWideSchemesSaveSpaceAndCostDiskTime(t *testing.T) {
 
 // putOnly stores the only object of a store, and returns its chunks.
 func (s *store) putOnly(class storage.StorageClass, body []byte) []repair.NamedChunk {
-	_, err := s.Objects.PutObject(s.t.Context(), harness.Account, &objects.PutInput{
-		Bucket: "bucket", Key: "large", Body: harness.NewBody(body), Attributes: &metapb.Attributes{StorageClass: string(class)},
-	})
-	testkit.Must(s.t, err)
+	testkit.Must(s.t, s.bucket.PutInClass(s.t.Context(), "large", class, body))
 	time.Sleep(5 * time.Second) // the last shards arrive
 	chunks, _, err := s.Relinker.Chunks().Named(s.t.Context(), repair.Cursor{})
 	testkit.Must(s.t, err)

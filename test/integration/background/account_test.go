@@ -12,11 +12,10 @@ import (
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/lifecycle/reports"
 	"cairn/server/status"
 	"cairn/storage"
-	"cairn/test/testkit/harness"
+	"cairn/test/testkit"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -24,12 +23,7 @@ import (
 // putNoise stores an object in a storage class.
 func (s *store) putNoise(key string, class storage.StorageClass, n int) {
 	s.Helper()
-	_, err := s.Objects.PutObject(s.Context(), harness.Account, &objects.PutInput{
-		Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(s.noise(n)), Attributes: &metapb.Attributes{StorageClass: string(class)},
-	})
-	if err != nil {
-		s.Fatal(err)
-	}
+	testkit.Must(s, s.b.PutInClass(s.Context(), key, class, s.noise(n)))
 }
 
 // inventory returns the rows of an inventory, by column name.

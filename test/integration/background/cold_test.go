@@ -15,6 +15,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
@@ -46,6 +47,14 @@ func attributes(class storage.StorageClass) *metapb.Attributes {
 		return &metapb.Attributes{}
 	}
 	return &metapb.Attributes{StorageClass: string(class)}
+}
+
+// putPartsIn stores an object in a class, with a multipart upload.
+func (s *store) putPartsIn(key string, class storage.StorageClass, parts ...[]byte) {
+	s.Helper()
+	in := &objects.CreateUploadInput{Bucket: "bucket", Key: storage.Key(key), Attributes: attributes(class)}
+	testkit.Must(s, harness.PutParts(s.Context(), s.Objects, in, parts...))
+	s.want[key] = slices.Concat(parts...)
 }
 
 // held returns how many bytes the drives contain for each key: its frames, with their headers and checksums.
@@ -90,17 +99,11 @@ func (s *store) wantRanges(key string, n int) {
 			from = max(0, min(at, len(p))-1-s.rnd.IntN(3))
 			to = min(len(p), from+1+s.rnd.IntN(5))
 		}
-		o, err := s.Objects.GetObject(s.Context(), harness.Account, &objects.GetInput{
+		got, err := harness.ReadObject(s.Context(), s.Objects, &objects.GetInput{
 			Bucket: "bucket", Key: storage.Key(key), Range: &objects.Range{First: int64(from), Last: int64(to) - 1},
 		})
-		if err != nil {
-			s.Fatal(key, err)
-		}
-		var got bytes.Buffer
-		err = o.Send(&got)
-		o.Close()
-		if err != nil || !bytes.Equal(got.Bytes(), p[from:to]) {
-			s.Fatalf("%s: bytes %d to %d: %d came, %v", key, from, to, got.Len(), err)
+		if err != nil || !bytes.Equal(got, p[from:to]) {
+			s.Fatalf("%s: bytes %d to %d: %d came, %v", key, from, to, len(got), err)
 		}
 	}
 }
@@ -210,23 +213,7 @@ func TestColdMultipart(t *testing.T) {
 	lifecycleStore(t, func(s *store) {
 		for _, class := range []storage.StorageClass{storage.DeepArchive, storage.Standard} {
 			key := storage.Key("multi " + class)
-			up, err := s.Objects.CreateUpload(s.Context(), harness.Account, &objects.CreateUploadInput{Bucket: "bucket", Key: key, Attributes: attributes(class)})
-			if err != nil {
-				s.Fatal(err)
-			}
-			var all []byte
-			var parts []objects.CompletePart
-			for i, p := range [][]byte{prose(s.rnd, storage.PartBytesMin+77), s.noise(storage.PartBytesMin), prose(s.rnd, 900)} {
-				out, err := s.Objects.UploadPart(s.Context(), harness.Account, &objects.UploadPartInput{Bucket: "bucket", Key: key, UploadID: up.ID, Number: i + 1, Body: harness.NewBody(p)})
-				if err != nil {
-					s.Fatal(err)
-				}
-				all, parts = append(all, p...), append(parts, objects.CompletePart{Number: i + 1, ETag: out.ETag})
-			}
-			if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: key, UploadID: up.ID, Parts: parts}); err != nil {
-				s.Fatal(err)
-			}
-			s.want[string(key)] = all
+			s.putPartsIn(string(key), class, prose(s.rnd, storage.PartBytesMin+77), s.noise(storage.PartBytesMin), prose(s.rnd, 900))
 		}
 		standard := s.held()["multi STANDARD"]
 		s.rules(moving("multi STANDARD", 1, storage.DeepArchive))

@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"cairn/proto/metapb"
 	"cairn/s3api/objects"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/drive"
+	"cairn/test/testkit"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/tier"
 )
@@ -88,12 +88,7 @@ func TestLostObjectsAreTold(t *testing.T) {
 	tier.Integration(t)
 	inBubble(t, false, func(s *store) {
 		s.fill()
-		_, err := s.Objects.PutObject(s.Context(), harness.Account, &objects.PutInput{
-			Bucket: "bucket", Key: "copies", Body: harness.NewBody(s.noise(5000)), Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, s.b.PutInClass(s.Context(), "copies", storage.StandardIA, s.noise(5000)))
 		up, parts, _ := s.upload("multi", storage.PartBytesMin, 20_000)
 		if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: "multi", UploadID: up.ID, Parts: parts}); err != nil {
 			t.Fatal(err)

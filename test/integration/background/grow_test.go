@@ -106,15 +106,10 @@ func (s *store) putVersions(bucket string) (out []keptVersion) {
 func (s *store) wantVersions(bucket string, all []keptVersion) {
 	s.Helper()
 	for _, v := range all {
-		o, err := s.Objects.GetObject(s.Context(), harness.Account, &objects.GetInput{Bucket: bucket, Key: storage.Key(v.key), VersionID: v.id})
-		if err != nil {
-			s.Fatal(v.key, v.id, err)
+		got, err := harness.ReadObject(s.Context(), s.Objects, &objects.GetInput{Bucket: bucket, Key: storage.Key(v.key), VersionID: v.id})
+		if err != nil || !bytes.Equal(got, v.data) {
+			s.Fatalf("%s %s: %d bytes of %d, %v", v.key, v.id, len(got), len(v.data), err)
 		}
-		var got bytes.Buffer
-		if err := o.Send(&got); err != nil || !bytes.Equal(got.Bytes(), v.data) {
-			s.Fatalf("%s %s: %d bytes of %d, %v", v.key, v.id, got.Len(), len(v.data), err)
-		}
-		o.Close()
 	}
 }
 
@@ -130,11 +125,7 @@ func TestStoreOfOneDriveGrows(t *testing.T) {
 		s.putIn("restored", storage.DeepArchive, prose(s.rnd, 90_000))
 		s.putIn("one zone", storage.OnezoneIA, s.noise(140_000))
 		s.putIn("infrequent", storage.StandardIA, s.noise(2000))
-		up, parts, data := s.upload("multi", 5<<20, 5<<20+1, 70_000)
-		if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: "multi", UploadID: up.ID, Parts: parts}); err != nil {
-			t.Fatal(err)
-		}
-		s.want["multi"] = data
+		s.putParts("multi", 5<<20, 5<<20+1, 70_000)
 		late, lateParts, lateData := s.upload("under way", 5<<20, 100_000)
 		versions := s.putVersions("locked")
 		s.days(32)

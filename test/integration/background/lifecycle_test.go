@@ -278,11 +278,7 @@ func TestLifecycleMoves(t *testing.T) {
 	tier.Integration(t)
 	lifecycleStore(t, func(s *store) {
 		s.fill()
-		up, parts, data := s.upload("multi", 5<<20, 6<<20, 100_000)
-		if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: "multi", UploadID: up.ID, Parts: parts}); err != nil {
-			s.Fatal(err)
-		}
-		s.want["multi"] = data
+		s.putParts("multi", 5<<20, 6<<20, 100_000)
 		big := rule("big", "")
 		big.Transitions = []*metapb.LifecycleTransition{{Days: 31, StorageClass: "ONEZONE_IA"}}
 		small := rule("small", "small/")
@@ -406,11 +402,7 @@ func TestLifecycleCrash(t *testing.T) {
 		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: aDay}
 		s.open(false)
 		t.Cleanup(func() { s.close() })
-		up, parts, data := s.upload("multi", 5<<20, 5<<20, 300_000)
-		if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: "multi", UploadID: up.ID, Parts: parts}); err != nil {
-			s.Fatal(err)
-		}
-		s.want["multi"] = data
+		s.putParts("multi", 5<<20, 5<<20, 300_000)
 		for i := range 4 {
 			s.put(fmt.Sprint("one/", i), 200_000+i)
 		}

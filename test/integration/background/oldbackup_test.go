@@ -21,6 +21,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/storage"
 	"cairn/storage/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
@@ -358,22 +359,10 @@ func TestBackupBeforeMovesOfOtherKeys(t *testing.T) {
 				}
 			}
 			key := storage.Key(name + "/parts")
-			up, err := s.Objects.CreateUpload(t.Context(), harness.Account, &objects.CreateUploadInput{Bucket: "bucket", Key: key, Encryption: in, Attributes: &metapb.Attributes{}})
-			if err != nil {
-				t.Fatal(err)
-			}
-			done := &objects.CompleteInput{Bucket: "bucket", Key: key, UploadID: up.ID}
-			for i, n := range []int{6 << 20, 90_000} {
-				p := prose(s.rnd, n)
-				out, err := s.Objects.UploadPart(t.Context(), harness.Account, &objects.UploadPartInput{Bucket: "bucket", Key: key, UploadID: up.ID, Number: i + 1, Body: harness.NewBody(p), Customer: in.Customer})
-				if err != nil {
-					t.Fatal(err)
-				}
-				want[key], done.Parts = append(want[key], p...), append(done.Parts, objects.CompletePart{Number: i + 1, ETag: out.ETag})
-			}
-			if _, err := s.Objects.CompleteUpload(t.Context(), harness.Account, done); err != nil {
-				t.Fatal(err)
-			}
+			parts := [][]byte{prose(s.rnd, 6<<20), prose(s.rnd, 90_000)}
+			upload := &objects.CreateUploadInput{Bucket: "bucket", Key: key, Encryption: in, Attributes: &metapb.Attributes{}}
+			testkit.Must(t, harness.PutParts(t.Context(), s.Objects, upload, parts...))
+			want[key] = slices.Concat(parts...)
 		}
 		s.wantClean()
 		from := s.backUp()
@@ -388,14 +377,8 @@ func TestBackupBeforeMovesOfOtherKeys(t *testing.T) {
 			if strings.HasPrefix(string(key), "client") {
 				in.Customer = customer
 			}
-			var got bytes.Buffer
-			o, err := s.Objects.GetObject(t.Context(), harness.Account, in)
-			if err == nil {
-				err = o.Send(&got)
-				o.Close()
-			}
-			if err != nil || !bytes.Equal(got.Bytes(), data) {
-				t.Errorf("%s: %d bytes of %d, %v", key, got.Len(), len(data), err)
+			if got, err := harness.ReadObject(t.Context(), s.Objects, in); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("%s: %d bytes of %d, %v", key, len(got), len(data), err)
 			}
 		}
 		s.wantClean()

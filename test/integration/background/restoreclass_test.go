@@ -11,7 +11,6 @@ import (
 	"cairn/cluster/plan"
 	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
@@ -19,7 +18,6 @@ import (
 	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
-	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
 	"cairn/test/testkit/tier"
@@ -71,18 +69,7 @@ func storeWithSaferIA(t *testing.T) *store {
 	t.Cleanup(func() { s.close() })
 	s.setLevelAndRewrite("drives=1", "STANDARD_IA")
 	s.setLevelAndRewrite("none", "")
-	up, err := s.Objects.CreateUpload(s.Context(), harness.Account, &objects.CreateUploadInput{Bucket: "bucket", Key: "k", Attributes: &metapb.Attributes{StorageClass: "STANDARD_IA"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.want["k"] = s.noise(600_000)
-	out, err := s.Objects.UploadPart(s.Context(), harness.Account, &objects.UploadPartInput{Bucket: "bucket", Key: "k", UploadID: up.ID, Number: 1, Body: harness.NewBody(s.want["k"])})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, &objects.CompleteInput{Bucket: "bucket", Key: "k", UploadID: up.ID, Parts: []objects.CompletePart{{Number: 1, ETag: out.ETag}}}); err != nil {
-		t.Fatal(err)
-	}
+	s.putPartsIn("k", storage.StandardIA, s.noise(600_000))
 	return s
 }
 

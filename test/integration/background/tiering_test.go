@@ -47,14 +47,7 @@ func tieredStore(t *testing.T, workers bool, test func(s *store)) {
 // putTiered stores an object of INTELLIGENT_TIERING.
 func (s *store) putTiered(key string, n int) {
 	s.Helper()
-	p := s.noise(n)
-	_, err := s.Objects.PutObject(s.Context(), harness.Account, &objects.PutInput{
-		Bucket: "bucket", Key: storage.Key(key), Body: harness.NewBody(p), Attributes: &metapb.Attributes{StorageClass: "INTELLIGENT_TIERING"},
-	})
-	if err != nil {
-		s.Fatal(err)
-	}
-	s.want[key] = p
+	s.putIn(key, storage.IntelligentTiering, s.noise(n))
 }
 
 // wantTier checks the tier of a version, by its row and by the location of its data.
@@ -104,30 +97,6 @@ func (s *store) restoreTier(key, tier string) error {
 // days waits for n days.
 func (s *store) days(n int) { time.Sleep(time.Duration(n) * tierDay) }
 
-// putTieredParts is putTiered for a multipart object.
-func (s *store) putTieredParts(key string, sizes ...int) {
-	s.Helper()
-	up, err := s.Objects.CreateUpload(s.Context(), harness.Account, &objects.CreateUploadInput{
-		Bucket: "bucket", Key: storage.Key(key), Attributes: &metapb.Attributes{StorageClass: "INTELLIGENT_TIERING"},
-	})
-	if err != nil {
-		s.Fatal(err)
-	}
-	in := &objects.CompleteInput{Bucket: "bucket", Key: storage.Key(key), UploadID: up.ID}
-	for i, n := range sizes {
-		p := s.noise(n)
-		out, err := s.Objects.UploadPart(s.Context(), harness.Account, &objects.UploadPartInput{Bucket: "bucket", Key: in.Key, UploadID: up.ID, Number: i + 1, Body: harness.NewBody(p)})
-		if err != nil {
-			s.Fatal(err)
-		}
-		in.Parts = append(in.Parts, objects.CompletePart{Number: i + 1, ETag: out.ETag})
-		s.want[key] = append(s.want[key], p...)
-	}
-	if _, err := s.Objects.CompleteUpload(s.Context(), harness.Account, in); err != nil {
-		s.Fatal(err)
-	}
-}
-
 // TestTiers checks that data that is not read moves to colder tiers, and returns when it is read, without any rule of
 // the bucket.
 func TestTiers(t *testing.T) {
@@ -138,7 +107,7 @@ func TestTiers(t *testing.T) {
 		s.putTiered("small", 128<<10-1)
 		s.putTiered("least", 128<<10)
 		s.put("standard", 300_000)
-		s.putTieredParts("multi", 5<<20, 150_000)
+		s.putPartsIn("multi", storage.IntelligentTiering, s.noise(5<<20), s.noise(150_000))
 		all := []string{"cold", "read", "small", "least", "multi"}
 		for _, key := range all {
 			s.wantTier(key, frequent)
@@ -296,7 +265,7 @@ func TestTieringTransitions(t *testing.T) {
 func TestTieringCrash(t *testing.T) {
 	tier.Integration(t)
 	tieredStore(t, false, func(s *store) {
-		s.putTieredParts("multi", 5<<20, 300_000)
+		s.putPartsIn("multi", storage.IntelligentTiering, s.noise(5<<20), s.noise(300_000))
 		for i := range 3 {
 			s.putTiered(fmt.Sprint("one/", i), 200_000+i)
 		}

@@ -34,17 +34,11 @@ func contents(t *testing.T, c *core.Core) map[string][32]byte {
 			all[name] = [32]byte{}
 			continue
 		}
-		o, err := c.Objects.GetObject(t.Context(), harness.Account, &objects.GetInput{Bucket: cores.Bucket, Key: v.Key, VersionID: v.VersionID})
+		body, err := harness.ReadObject(t.Context(), c.Objects, &objects.GetInput{Bucket: cores.Bucket, Key: v.Key, VersionID: v.VersionID})
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		var body bytes.Buffer
-		err = o.Send(&body)
-		o.Close()
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		all[name] = sha256.Sum256(body.Bytes())
+		all[name] = sha256.Sum256(body)
 	}
 	return all
 }

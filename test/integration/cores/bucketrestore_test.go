@@ -78,11 +78,6 @@ func TestBucketRestoreContinuesAtTheNextLeader(t *testing.T) {
 }
 
 func putOnePart(t *testing.T, s *objects.Store, bucket string, i int) {
-	ctx, key := t.Context(), storage.Key(fmt.Sprint(i))
-	up, err := s.CreateUpload(ctx, harness.Account, &objects.CreateUploadInput{Bucket: bucket, Key: key})
-	testkit.Must(t, err)
-	part, err := s.UploadPart(ctx, harness.Account, &objects.UploadPartInput{Bucket: bucket, Key: key, UploadID: up.ID, Number: 1, Body: harness.NewBody(copyBody(i))})
-	testkit.Must(t, err)
-	_, err = s.CompleteUpload(ctx, harness.Account, &objects.CompleteInput{Bucket: bucket, Key: key, UploadID: up.ID, Parts: []objects.CompletePart{{Number: 1, ETag: part.ETag}}})
-	testkit.Must(t, err)
+	in := &objects.CreateUploadInput{Bucket: bucket, Key: storage.Key(fmt.Sprint(i))}
+	testkit.Must(t, harness.PutParts(t.Context(), s, in, copyBody(i)))
 }

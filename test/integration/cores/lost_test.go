@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"cairn/cluster"
-	"cairn/proto/metapb"
-	"cairn/s3api/objects"
 	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/cores"
 	"cairn/test/testkit/harness"
@@ -38,14 +37,9 @@ func keepTwoCopies(t *testing.T, n *netcluster.Node) {
 // putCopies stores small objects in STANDARD_IA, which keeps copies of them.
 func putCopies(t *testing.T, n *netcluster.Node, from, count int) {
 	t.Helper()
+	b := harness.Bucket{Core: n.Process().(cores.Node).Core, Name: cores.Bucket}
 	for i := from; i < from+count; i++ {
-		_, err := n.Process().(cores.Node).Core.Objects.PutObject(t.Context(), harness.Account, &objects.PutInput{
-			Bucket: cores.Bucket, Key: storage.Key(fmt.Sprintf("ia-%d", i)), Body: harness.NewBody(copyBody(i)),
-			Attributes: &metapb.Attributes{StorageClass: string(storage.StandardIA)},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, b.PutInClass(t.Context(), fmt.Sprintf("ia-%d", i), storage.StandardIA, copyBody(i)))
 	}
 }
 

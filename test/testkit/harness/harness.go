@@ -149,7 +149,14 @@ func NewBody(p []byte) objects.Body { return &body{Reader: bytes.NewReader(p)} }
 
 // Put stores an object.
 func (b Bucket) Put(ctx context.Context, key string, p []byte) error {
-	_, err := b.Core.Objects.PutObject(ctx, Account, &objects.PutInput{Bucket: b.Name, Key: storage.Key(key), Body: NewBody(p), Attributes: &metapb.Attributes{}})
+	return b.PutInClass(ctx, key, "", p)
+}
+
+// PutInClass stores an object in a storage class. An empty class selects the default.
+func (b Bucket) PutInClass(ctx context.Context, key string, class storage.StorageClass, p []byte) error {
+	_, err := b.Core.Objects.PutObject(ctx, Account, &objects.PutInput{
+		Bucket: b.Name, Key: storage.Key(key), Body: NewBody(p), Attributes: &metapb.Attributes{StorageClass: string(class)},
+	})
 	return err
 }
 
@@ -194,4 +201,38 @@ func (b Bucket) List(ctx context.Context) (keys []string, err error) {
 		}
 		after = page.Next
 	}
+}
+
+// PutParts stores an object with a multipart upload. The parts are numbered from 1.
+func PutParts(ctx context.Context, s *objects.Store, in *objects.CreateUploadInput, parts ...[]byte) error {
+	up, err := s.CreateUpload(ctx, Account, in)
+	if err != nil {
+		return err
+	}
+	complete := &objects.CompleteInput{Bucket: in.Bucket, Key: in.Key, UploadID: up.ID}
+	for i, p := range parts {
+		part := &objects.UploadPartInput{Bucket: in.Bucket, Key: in.Key, UploadID: up.ID, Number: i + 1, Body: NewBody(p)}
+		if in.Encryption != nil {
+			part.Customer = in.Encryption.Customer
+		}
+		out, err := s.UploadPart(ctx, Account, part)
+		if err != nil {
+			return err
+		}
+		complete.Parts = append(complete.Parts, objects.CompletePart{Number: part.Number, ETag: out.ETag})
+	}
+	_, err = s.CompleteUpload(ctx, Account, complete)
+	return err
+}
+
+// ReadObject returns the bytes of the object, version or range that the input selects.
+func ReadObject(ctx context.Context, s *objects.Store, in *objects.GetInput) ([]byte, error) {
+	o, err := s.GetObject(ctx, Account, in)
+	if err != nil {
+		return nil, err
+	}
+	defer o.Close()
+	var buf bytes.Buffer
+	err = o.Send(&buf)
+	return buf.Bytes(), err
 }
