@@ -117,7 +117,6 @@ func TestManyUsers(t *testing.T) {
 	open := func() time.Duration {
 		t.Helper()
 		began := time.Now()
-		var err error
 		c = harness.MustOpen(t, o)
 		s, err := iam.New(iamtest.Config(c.Meta))
 		if err == nil {

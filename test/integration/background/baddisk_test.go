@@ -38,7 +38,8 @@ func badDisk(t *testing.T, hangs bool) {
 		began := time.Now()
 		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
 			Tune: func(t *core.Tuning) {
-				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout, t.Controller.Tick, t.Controller.HangAfter = 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond, 2*time.Second
+				t.Raft.HeartbeatTimeout, t.Raft.CommitTimeout = 300*time.Millisecond, 100*time.Millisecond
+				t.Controller.Tick, t.Controller.HangAfter = 100*time.Millisecond, 2*time.Second
 			}})
 		if took := time.Since(began); took > 15*time.Second {
 			t.Errorf("the start took %v", took)

@@ -23,13 +23,12 @@ func TestFirstDrivesAreConfigured(t *testing.T) {
 		fs := memfs.New()
 		open := func(drives ...string) *core.Core {
 			t.Helper()
-			c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
+			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
 				Config: func(cfg *config.Config) {
 					for _, path := range drives {
 						cfg.Drives = append(cfg.Drives, config.DriveSpec{Path: path})
 					}
 				}})
-			return c
 		}
 		data := bytes.Repeat([]byte("first"), 50_000)
 		c := open()

@@ -33,9 +33,8 @@ func exchange(t *testing.T, encrypt bool, after int) {
 	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
-		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
+		return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 3, Workers: true,
 			Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
-		return c
 	}
 	c := open()
 	b := harness.MustMakeBucket(t, c, "bucket")

@@ -83,7 +83,7 @@ func (b *inbox) taken() []target.Message {
 // open opens a store in which all events go to in; ranges split at so many rows.
 func open(t *testing.T, fs *memfs.Mem, in *inbox, rows int64) *core.Core {
 	t.Helper()
-	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
+	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 2, Workers: true, Log: testing.Verbose(),
 		Tune: func(tune *core.Tuning) {
 			tune.OpenTarget = func(*metapb.SysTarget) (target.Target, error) { return in, nil }
 			tune.Raft.HeartbeatTimeout = time.Second
@@ -92,7 +92,6 @@ func open(t *testing.T, fs *memfs.Mem, in *inbox, rows int64) *core.Core {
 				tune.SplitEvery = 50 * time.Millisecond
 			}
 		}})
-	return c
 }
 
 // configure makes the bucket, with versions, and has all its events sent.

@@ -55,9 +55,8 @@ func TestNoBytes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		fs := memfs.New()
 		start := func() *core.Core {
-			c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
+			return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true,
 				Config: func(cfg *config.Config) { cfg.LifecycleDay = time.Minute }})
-			return c
 		}
 		c := start()
 		harness.MustMakeBucket(t, c, "bucket")

@@ -63,9 +63,8 @@ func hangs(t *testing.T, h hang) {
 	fs := memfs.New()
 	open := func() *core.Core {
 		t.Helper()
-		c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true,
+		return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 5, Workers: true,
 			Config: func(cfg *config.Config) { cfg.EncryptMetadata = h.encrypt }})
-		return c
 	}
 	c := open()
 	write(t, c, "new")

@@ -32,9 +32,8 @@ const name = "Nadelimheuhaufen"
 
 func open(t *testing.T, fs *memfs.Mem, encrypt bool) *core.Core {
 	t.Helper()
-	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
+	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 1, DrivesPerZone: 2, Workers: true,
 		Config: func(cfg *config.Config) { cfg.EncryptMetadata = encrypt }})
-	return c
 }
 
 // write puts objects of all forms: in their rows, copied and in stripes.

@@ -35,13 +35,12 @@ import (
 // openSmall opens a store whose ranges split at so many rows.
 func openSmall(t *testing.T, fs *memfs.Mem, rows int64) *core.Core {
 	t.Helper()
-	c := harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
+	return harness.MustOpen(t, harness.Options{FS: fs, Dir: "/data", Zones: 3, DrivesPerZone: 1, Workers: true, Log: testing.Verbose(),
 		Tune: func(tune *core.Tuning) {
 			tune.Splits.RowsMax = rows
 			tune.SplitEvery = 20 * time.Millisecond
 			tune.Raft.HeartbeatTimeout = time.Second // many groups
 		}})
-	return c
 }
 
 const (

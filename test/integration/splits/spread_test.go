@@ -26,7 +26,8 @@ func metadataSpreads(t *testing.T, zones, drivesPerZone, voters int) {
 		ctx := t.Context()
 		c := harness.MustOpen(t, harness.Options{FS: memfs.New(), Dir: "/data", Zones: zones, DrivesPerZone: drivesPerZone,
 			Workers: true, Log: testing.Verbose(), Tune: func(tune *core.Tuning) {
-				tune.Splits.RowsMax, tune.SplitEvery, tune.Load.Every, tune.Load.Cooldown = 100, 200*time.Millisecond, time.Second, 5*time.Second
+				tune.Splits.RowsMax, tune.SplitEvery = 100, 200*time.Millisecond
+				tune.Load.Every, tune.Load.Cooldown = time.Second, 5*time.Second
 			}})
 		defer c.Close()
 		testkit.Must(t, c.Objects.CreateBucket(ctx, harness.Account, "bucket", objects.BucketOptions{Region: "us-east-1"}))
