@@ -27,7 +27,7 @@ export MINIO_ROOT_USER=benchkey MINIO_ROOT_PASSWORD=benchsecret MINIO_ROOTDRIVE_
 unset CAIRN_DEFAULT_ENCRYPTION LOAD
 
 if [ -n "${PROFILE:-}" ] && ! command -v perf >/dev/null; then fail "PROFILE needs perf (Debian: linux-perf)"; fi
-if [ -n "${MINIO:-}" ]; then last=${LAST-}; else last=${LAST-52630935}; fi
+if [ -n "${MINIO:-}" ]; then last=${LAST-}; else last=${LAST-e1c92df0}; fi
 
 # The columns of the tables, in order. table.py knows their titles.
 labels=

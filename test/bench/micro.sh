@@ -4,14 +4,14 @@
 #   test/bench/micro.sh            # or: make bench-micro
 #
 # The benchmarks of both are built first and then run in turn, so that a machine that gets slower or faster does so for both. Variables:
-#   LAST   the commit to compare with (26555a0: the last release)
+#   LAST   the commit to compare with (e1c92df0: the last release)
 #   COUNT  rounds (8); TIME for each benchmark of a round (200ms)
 #   ONLY   a regular expression of package:benchmarks lines below to run
 #   OUT    a folder for the results (default: a new one, printed)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-last=${LAST:-26555a0}
+last=${LAST:-e1c92df0}
 count=${COUNT:-8}
 time=${TIME:-200ms}
 out=${OUT:-$(mktemp -d)}

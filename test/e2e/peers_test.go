@@ -184,7 +184,7 @@ func TestClusterOfPeersReplacesALostVolume(t *testing.T) {
 	}
 }
 
-// TestUpgradeSwitchesToPeers follows the switch to the chart: a new pod joins nodes of the last release, and these
+// TestUpgradeSwitchesToPeers follows the switch to the chart: a new pod joins nodes of release 0.3.0, and these
 // restart with --peers.
 func TestUpgradeSwitchesToPeers(t *testing.T) {
 	pods := preparePeers(t, 2)

@@ -9,9 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 
+	"cairn/cluster"
 	"cairn/test/testkit"
 )
 
@@ -21,6 +23,7 @@ const (
 	releasedSecond = "ecb5e3c0e647d234556fbf69a3d30cbdea8dc79c" // format 2
 	releasedThird  = "420e29bb41fb4bcf0ad77c977eb7642fdc095f5b" // format 3
 	releasedFourth = "526309353d91e1d50b5b4544d2e8ce154d57daef" // format 4
+	releasedFifth  = "e1c92df085ad198581f0c717a48fa4634cad3eaa" // format 5
 )
 
 // release is a released commit and the newest data format that it knows.
@@ -29,14 +32,30 @@ type release struct {
 	format uint32
 }
 
-// releases returns the releases to test, oldest first: all of them, or only the newest with CAIRN_RELEASES=last.
+// allReleases returns the releases, oldest first.
+func allReleases() []release {
+	return []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}, {releasedFifth, 5}}
+}
+
+// lastWithOlderFormat returns the newest release from which an upgrade raises the format.
+func lastWithOlderFormat() (last release) {
+	for _, r := range allReleases() {
+		if r.format < uint32(cluster.FormatNewest) {
+			last = r
+		}
+	}
+	return last
+}
+
+// releases returns the releases to test, oldest first: all of them, or the newest with CAIRN_RELEASES=last. If that one
+// already has the newest format, an earlier one joins it, so that every run finalizes an upgrade.
 func releases(t *testing.T) []release {
 	t.Helper()
-	all := []release{{releasedFirst, 1}, {releasedSecond, 2}, {releasedThird, 3}, {releasedFourth, 4}}
+	all := allReleases()
 	switch which := os.Getenv("CAIRN_RELEASES"); which {
 	case "", "all":
 	case "last":
-		return all[len(all)-1:]
+		return slices.Compact([]release{lastWithOlderFormat(), all[len(all)-1]})
 	default:
 		t.Fatalf(`CAIRN_RELEASES is %q: use "last" or "all", or unset it`, which)
 	}

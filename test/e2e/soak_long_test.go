@@ -34,15 +34,16 @@ const (
 // if it has not caused each fault once by then. The nodes are processes in network namespaces, because the links
 // between containers cannot have these faults.
 //
-// The first third upgrades the cluster from 0.4.0, and ends with the baseline for resources. Faults follow each other
-// from the upgrade to the end. The load is light, and no check depends on speed, so other tests can share the machine.
+// The first third upgrades the cluster from the previous format, and ends with the baseline for resources. Faults follow
+// each other from the upgrade to the end. The load is light, and no check depends on speed, so other tests can share
+// the machine.
 //
 // After a failure, the directory CAIRN_TORTURE_KEEP has the nodes' data and profiles, and CAIRN_E2E_KEEP their logs.
 func TestSoakLosesNothingAndLeaksNothing(t *testing.T) {
 	tier.Release(t)
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("CAIRN_SOAK"), "4m"))
 	testkit.Must(t, err)
-	from := release{releasedFourth, 4}
+	from := lastWithOlderFormat()
 	_, err = from.binary() // the namespace has no network from which to download modules
 	testkit.Must(t, err)
 	t.Setenv(networkIn, "namespaces")

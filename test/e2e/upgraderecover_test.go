@@ -13,11 +13,11 @@ import (
 	"cairn/test/testkit/wait"
 )
 
-func TestRecoveryDuringAnUpgradeStopsLostNodesOfTheLastRelease(t *testing.T) {
+// 0.4.0 is the last release that cannot record a recovery.
+func TestRecoveryDuringAnUpgradeStopsLostNodesOfAnOldRelease(t *testing.T) {
 	tier.Release(t)
 	t.Parallel()
-	all := releases(t)
-	c := startNodesOf(t, all[len(all)-1].binary, 3, 2)
+	c := startNodesOf(t, release{commit: releasedFourth}.binary, 3, 2)
 	gone := c.doomed()
 	var lost, left []*process
 	var names []string
