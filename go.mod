@@ -2,8 +2,6 @@ module cairn
 
 go 1.26.0
 
-toolchain go1.26.12
-
 require (
 	github.com/alecthomas/kong v1.17.0
 	github.com/alicebob/miniredis/v2 v2.40.0

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -27,8 +28,8 @@ type build struct {
 	info         *buildinfo.BuildInfo
 }
 
-// release creates the directory out and fills it.
-func release(ctx context.Context, source, out string, targets []string) error {
+// release creates the directory out and fills it. toolchain is a value for GOTOOLCHAIN, or empty for the pinned one.
+func release(ctx context.Context, source, out, toolchain string, targets []string) error {
 	work, err := os.MkdirTemp("", "cairn-release-*")
 	if err != nil {
 		return err
@@ -42,6 +43,11 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	if changed, err := run(ctx, source, nil, "git", "status", "--porcelain"); err == nil && changed != "" {
 		fmt.Fprintln(os.Stderr, "packaging: uncommitted changes are not in the release")
 	}
+	if toolchain == "" {
+		if toolchain, err = pinnedToolchain(tree); err != nil {
+			return err
+		}
+	}
 	// Everything is built in a directory next to out, which replaces out when it is complete.
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return err
@@ -52,7 +58,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 	}
 	defer os.RemoveAll(made)
 
-	host, err := compile(ctx, tree, work, runtime.GOOS, runtime.GOARCH)
+	host, err := compile(ctx, tree, work, toolchain, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
 		return err
 	}
@@ -73,7 +79,7 @@ func release(ctx context.Context, source, out string, targets []string) error {
 		}
 		b := host
 		if goos != host.goos || goarch != host.goarch {
-			if b, err = compile(ctx, tree, work, goos, goarch); err != nil {
+			if b, err = compile(ctx, tree, work, toolchain, goos, goarch); err != nil {
 				return err
 			}
 			b.version, b.extras = host.version, host.extras
@@ -115,14 +121,10 @@ func (b build) files(dir string) error {
 }
 
 // compile builds the command and reads the time of its commit.
-func compile(ctx context.Context, tree, work, goos, goarch string) (build, error) {
+func compile(ctx context.Context, tree, work, toolchain, goos, goarch string) (build, error) {
 	b := build{goos: goos, goarch: goarch, tree: tree, binary: filepath.Join(work, goos+"-"+goarch, "cairn")}
 	if goos == "windows" {
 		b.binary += ".exe"
-	}
-	toolchain, err := toolchain(tree)
-	if err != nil {
-		return b, err
 	}
 	env := []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOTOOLCHAIN=" + toolchain}
 	args := slices.Concat([]string{"build", "-trimpath", "-buildvcs=true"}, sizeFlags(), []string{"-o", b.binary, "./cmd/cairn"})
@@ -160,19 +162,18 @@ func sizeFlags() []string {
 	return flags
 }
 
-// toolchain returns the release of Go that go.mod names. A release is built with it, whatever Go this machine has: so
-// the bytes are the same everywhere, and its security fixes are in them.
-func toolchain(tree string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(tree, "go.mod"))
+// pinnedToolchain returns the release of Go that the Dockerfile names. A release is built with it, whatever Go is
+// installed: so the bytes are the same everywhere, and its security fixes are in them.
+func pinnedToolchain(tree string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(tree, "Dockerfile"))
 	if err != nil {
 		return "", err
 	}
-	for line := range strings.Lines(string(text)) {
-		if name, ok := strings.CutPrefix(strings.TrimSpace(line), "toolchain "); ok {
-			return name, nil
-		}
+	match := regexp.MustCompile(`(?m)^FROM golang:(\d+\.\d+\.\d+) AS build\r?$`).FindSubmatch(text)
+	if match == nil {
+		return "", errors.New(`the Dockerfile pins no release of Go: want a line "FROM golang:X.Y.Z AS build"`)
 	}
-	return "", errors.New("go.mod names no toolchain")
+	return "go" + string(match[1]), nil
 }
 
 // extras runs the binary to write its manual pages and completions, in the layout of /usr/share.

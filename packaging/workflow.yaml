@@ -17,7 +17,8 @@ jobs:
           fetch-depth: 0 # the tests build earlier releases
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: "1.26" # go.mod names only the oldest release that works
+          check-latest: true
       - run: .ci/run
       - if: github.ref_type == 'tag'
         run: make dist

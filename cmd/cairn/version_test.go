@@ -30,6 +30,18 @@ func TestVersionNeedsNoTag(t *testing.T) {
 	}
 }
 
+// go get can add or raise these lines. An older Go then downloads a compiler, which fails without a network.
+func TestModuleDemandsNoPatchReleaseOfGo(t *testing.T) {
+	text, err := os.ReadFile(testkit.RepoPath("go.mod"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, want := regexp.MustCompile(`(?m)^(go|toolchain) \S+`).FindAllString(string(text), -1), []string{"go 1.26.0"}
+	if !slices.Equal(got, want) {
+		t.Errorf("go.mod demands %q, want only %q. The Dockerfile pins Go for releases.", got, want)
+	}
+}
+
 // changelogSections returns the text of each release, newest first.
 func changelogSections(t *testing.T) []string {
 	t.Helper()

@@ -11,4 +11,6 @@ git cat-file -e "$commit^{commit}" 2>/dev/null || { echo "commit $commit is not 
 tree=$(mktemp -d)
 trap 'git worktree remove --force "$tree"' EXIT
 git worktree add --detach --quiet "$tree" "$commit"
-(cd "$tree" && "$@")
+# Up to 0.5.0, go.mod names a toolchain. A comparison needs the same compiler on both sides.
+PATH=$(go env GOROOT)/bin:$PATH
+(cd "$tree" && CGO_ENABLED=0 GOTOOLCHAIN=local "$@")

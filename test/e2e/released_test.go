@@ -129,6 +129,7 @@ func compileRelease(commit, src string) (string, error) {
 	bin := filepath.Join(src, "released-binary")
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", bin, "./cmd/cairn")
 	build.Dir = src
+	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOTOOLCHAIN=local") // up to 0.5.0, go.mod names a compiler to download
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building the released source: %w\n%s", err, out)
 	}

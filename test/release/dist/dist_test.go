@@ -44,7 +44,8 @@ func run(t *testing.T, args ...string) string {
 // nextVersion is the number in cmd/cairn/version.go.
 const nextVersion = "0.5.0"
 
-// releases makes three of this commit: v0.1.0, the same again as somebody else would, and one without a tag.
+// releases makes three of this commit: v0.1.0, the same again as somebody else would, and one without a tag. It uses
+// the installed Go, which needs no download and shares its build cache with the other tests.
 func releases(t *testing.T) (first, again, next string) {
 	t.Helper()
 	root := testkit.RepoPath()
@@ -61,15 +62,16 @@ func releases(t *testing.T) (first, again, next string) {
 		if version != "" {
 			run(t, "git", "-C", clone, "-c", "user.name=t", "-c", "user.email=t@localhost", "tag", "-f", version)
 		}
+		args := []string{program, "--source", clone, "--out", out, "--targets", "linux/amd64", "--toolchain", "local"}
 		wg.Go(func() {
-			if text, err := command(t.Context(), "", env, program, "--source", clone, "--out", out, "--targets", "linux/amd64"); err != nil {
+			if text, err := command(t.Context(), "", env, args...); err != nil {
 				t.Error(text, err)
 			}
 		})
 		return out
 	}
 	first = make("v0.1.0")
-	wg.Wait() // builds that run at the same time would each compile everything with the release's toolchain
+	wg.Wait() // builds that run at the same time would each compile the packages that a release's flags change
 	again, next = make("v0.1.0", "TZ=Asia/Tokyo"), make("")
 	wg.Wait()
 	if t.Failed() {

@@ -84,7 +84,9 @@ func previousRelease(t *testing.T) (image, manifests string) {
 	run(t, "git", "clone", "-q", "--shared", "--no-tags", testkit.RepoPath(), clone)
 	run(t, "git", "-C", clone, "checkout", "-q", "-b", "previous", "420e29bb")
 	run(t, "git", "-C", clone, "tag", "v0.3.0")
-	run(t, "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out, "--targets", "linux/amd64")
+	// Its packaging command has no --toolchain, and would download a compiler.
+	run(t, "sed", "-i", `s/:= toolchain(tree)/:= "local", error(nil)/`, filepath.Join(clone, "packaging", "release.go"))
+	run(t, "env", "GOTOOLCHAIN=local", "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out, "--targets", "linux/amd64")
 	return filepath.Join(out, "cairn-0.3.0-image-amd64.tar"), filepath.Join(out, "cairn-0.3.0-kubernetes.yaml")
 }
 
