@@ -10,7 +10,7 @@ RUN go mod download
 COPY . .
 # Replaces the version number in the source: --build-arg VERSION=v1.2.3
 ARG VERSION=
-RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
+RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w -X main.version=$VERSION" -o /out/cairn ./cmd/cairn && mkdir /out/data /out/tokens /out/tmp
 
 FROM scratch AS cairn
 COPY --from=build /out/cairn /cairn
@@ -33,7 +33,7 @@ ENTRYPOINT ["/cairn"]
 CMD ["server"]
 
 FROM build AS build-minio
-RUN CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags="-s -w" -o /out/cairn-minio ./cmd/cairn-minio
+RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w" -o /out/cairn-minio ./cmd/cairn-minio
 
 FROM debian:12-slim AS shell
 COPY packaging/shell.sh /shell.sh

@@ -149,15 +149,15 @@ func compile(ctx context.Context, tree, work, toolchain, goos, goarch string) (b
 
 // sizeFlags returns the flags of go build that make the binary smaller. Symbol tables are a quarter of it, and only
 // debuggers need them: stack traces keep their names and lines. Inlining adds 1.5 MB to packages that handle no
-// object data.
+// object data. The other packages get no compiler flags, so that the build cache of the tests serves them.
 func sizeFlags() []string {
-	flags := []string{"-ldflags=-s -w", "-gcflags=all=-dwarf=false"}
+	flags := []string{"-ldflags=-s -w"}
 	for _, pattern := range []string{
 		"./cmd/...", "./server/admin", "./server/migration/settings", "./server/monitoring/overview", "./server/status",
 		"github.com/alecthomas/...", "github.com/aws/...", "github.com/go-ldap/...", "github.com/goccy/...",
 		"github.com/gogo/...", "github.com/jackc/...", "github.com/nats-io/...", "github.com/twmb/...",
 	} {
-		flags = append(flags, "-gcflags="+pattern+"=-dwarf=false -l") // only the last match applies to a package
+		flags = append(flags, "-gcflags="+pattern+"=-l")
 	}
 	return flags
 }

@@ -5,8 +5,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 
+export CGO_ENABLED=0 GOFLAGS=-trimpath # as in the Dockerfile
 image=$(sed -n 's/^FROM \(golang:[^ ]*\) AS build$/\1/p' Dockerfile)
-sum=$({ go version; cat go.sum; go list -deps -f '{{if not (and .Module .Module.Main)}}{{.ImportPath}}{{end}}' ./cmd/cairn ./cmd/cairn-minio; } | sha256sum | cut -c 1-16)
+sum=$({ go version; cat go.sum Dockerfile; go list -deps -f '{{if not (and .Module .Module.Main)}}{{.ImportPath}}{{end}}' ./cmd/cairn ./cmd/cairn-minio; } | sha256sum | cut -c 1-16)
 if made=$(docker image inspect --format '{{with .Config}}{{index .Labels "cairn.packages"}}{{end}}' "$image" 2>/dev/null); then
   case $made in
     "" | "<no value>" | "$sum") exit 0 ;; # a registry's, or made from the same packages
@@ -32,7 +33,6 @@ cp -L /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
 
 # Docker goes through all files of an image after each step that is built on it. So of Go and of the modules there are just the files that the Dockerfile compiles. Of each module
 # "go mod download" wants a folder and what it was unpacked from.
-export CGO_ENABLED=0 GOFLAGS="-trimpath -gcflags=all=-dwarf=false"
 go=$(go env GOROOT)
 modules=$(go env GOMODCACHE)
 cache=$(go env GOCACHE)
