@@ -29,7 +29,9 @@ type container struct {
 func newContainer(t *testing.T) *container {
 	c := &container{t: t, dir: t.TempDir()}
 	bin := filepath.Join(c.dir, "bin") + "/"
-	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", bin, ".", "../cairn").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", bin, ".", "../cairn")
+	build.Env = append(build.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build the image's programs: %v\n%s", err, out)
 	}
 	for _, name := range []string{"minio", "mc", "curl", "docker-entrypoint.sh"} {

@@ -21,6 +21,7 @@ out=${OUT:-$(mktemp -d)}
 mkdir -p "$out"
 out=$(cd "$out" && pwd)
 [[ ${RUNS:=1} =~ ^[1-9][0-9]?$ ]] || fail "RUNS must be a number from 1 to 99"
+export CGO_ENABLED=0 # as in releases
 export DUR=${DUR:-10s} TOUCH=${TOUCH-4G}
 export CAIRN_ROOT_ACCESS_KEY=benchkey CAIRN_ROOT_SECRET_KEY=benchsecret
 export MINIO_ROOT_USER=benchkey MINIO_ROOT_PASSWORD=benchsecret MINIO_ROOTDRIVE_THRESHOLD_SIZE=1MB

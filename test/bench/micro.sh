@@ -10,6 +10,7 @@
 #   OUT    a folder for the results (default: a new one, printed)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+export CGO_ENABLED=0 # as in releases
 
 last=${LAST:-e1c92df0}
 count=${COUNT:-8}

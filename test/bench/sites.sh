@@ -12,6 +12,7 @@
 # Variables: LOADS "4096:1000 1048576:60" (bytes:PUTs per second), DUR 5s, CONC 16 clients, ROUNDS 3, DIR (default /dev/shm).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+export CGO_ENABLED=0 # as in releases
 
 out=$(mktemp -d "${DIR:-/dev/shm}/cairn-sites.XXXXXX")
 bin=$(mktemp -d)

@@ -52,7 +52,7 @@ var build = sync.OnceValues(func() (string, error) {
 	binDir.Store(&dir)
 	path := filepath.Join(dir, "cairn")
 	args := []string{"build", "-ldflags=-w", "-o", path} // linking without DWARF is faster
-	env := os.Environ()
+	env := append(os.Environ(), "CGO_ENABLED=0")
 	if os.Getenv("CAIRN_E2E_RACE") != "" {
 		args, env = append(args, "-race"), append(env, "CGO_ENABLED=1")
 	}

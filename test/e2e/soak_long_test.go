@@ -34,7 +34,7 @@ const (
 // if it has not caused each fault once by then. The nodes are processes in network namespaces, because the links
 // between containers cannot have these faults.
 //
-// The first third upgrades the cluster from the previous format, and ends with the baseline for resources. Faults follow
+// The first third upgrades the cluster from an older format, and ends with the baseline for resources. Faults follow
 // each other from the upgrade to the end. The load is light, and no check depends on speed, so other tests can share
 // the machine.
 //

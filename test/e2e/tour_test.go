@@ -51,7 +51,7 @@ func TestTour(t *testing.T) {
 	dir, copies := testkit.FreshClone(t), filepath.Join(t.TempDir(), "tour")
 	// Compiling a new clone can take minutes. It must neither count as the server's start nor slow down parallel tests.
 	compile := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/cairn")
-	compile.Dir = dir
+	compile.Dir, compile.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}

@@ -74,7 +74,9 @@ func (o *options) products(ctx context.Context, dir string) (products []product,
 	if o.Only != "minio" {
 		if o.Cairn == "" {
 			o.Cairn = filepath.Join(dir, "cairn")
-			if _, err := output(exec.CommandContext(ctx, "go", "build", "-o", o.Cairn, "cairn/cmd/cairn")); err != nil {
+			build := exec.CommandContext(ctx, "go", "build", "-o", o.Cairn, "cairn/cmd/cairn")
+			build.Env = append(build.Environ(), "CGO_ENABLED=0")
+			if _, err := output(build); err != nil {
 				return nil, err
 			}
 		}

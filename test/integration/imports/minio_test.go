@@ -89,7 +89,9 @@ func newMigration(t *testing.T, nodes int, tls bool) *migration {
 		t.Fatal("set MINIO to the path of a minio binary, and MC to that of mc")
 	}
 	m := &migration{T: t, dir: t.TempDir()}
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn")
+	build.Env = append(build.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build cairn: %v\n%s", err, out)
 	}
 	testkit.Must(t, os.Symlink(mc, filepath.Join(m.dir, "mc")))

@@ -84,7 +84,9 @@ func binary(t *testing.T, variable string) string {
 // witness imports from one store. Its report must have exactly these problems.
 func witness(t *testing.T, product string, startOld func(addr string) *program, problems ...string) {
 	m, oldAddr, newAddr := &migration{T: t, dir: t.TempDir()}, ports.Reserve(t), ports.Reserve(t)
-	if out, err := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-o", filepath.Join(m.dir, "cairn"), "cairn/cmd/cairn")
+	build.Env = append(build.Environ(), "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build cairn: %v\n%s", err, out)
 	}
 	g, old := startGateway(t, oldAddr), startOld(oldAddr)
