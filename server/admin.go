@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"cairn/cluster"
+	"cairn/cluster/sysstate"
 	"cairn/proto/metapb"
 	"cairn/s3api"
+	"cairn/s3api/iam"
 	"cairn/server/admin"
 	"cairn/server/core"
 	"cairn/server/keys"
@@ -16,6 +18,7 @@ import (
 	"cairn/server/monitoring/livetrace"
 	"cairn/server/replication"
 	"cairn/server/status"
+	"cairn/storage"
 )
 
 // AdminOperations describes the operations of the admin API. They belong to no store, and cannot serve requests.
@@ -24,9 +27,31 @@ func AdminOperations() []admin.Handler { return (&Server{core: &core.Core{}}).ad
 // adminHandlers connects each operation of the admin API with the part that does its work.
 func (s *Server) adminHandlers() []admin.Handler {
 	return slices.Concat(s.monitoringHandlers(), s.clusterHandlers(), s.recoveryHandlers(), s.lifecycleHandlers(), s.eventHandlers(),
-		replication.AdminHandlers(s.core, s.env, ruleChanger, s.nameFilter), admin.ImportHandlers(callersImports{s.core.Imports}), s.ldapHandlers(),
+		s.replicationHandlers(), admin.ImportHandlers(callersImports{s.core.Imports}), s.ldapHandlers(),
 		groupMappings{s: s}.handlers(), s.historyKeeperHandlers(), s.restoreHandlers(),
-		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), keys.AdminHandlers(s.core, &s.cfg, s.env, s.nameFilter))
+		s.userHandlers(), s.applyHandlers(), s.limitHandlers(), s.auditHandlers(), s.keyHandlers())
+}
+
+func (s *Server) replicationHandlers() []admin.Handler {
+	return replication.AdminHandlers(replication.Config{
+		Sites: s.core.Sites, Replication: s.core.Replication, Failover: s.core.Failover, Imports: s.core.Imports,
+		StoreID: s.core.Meta.StoreID, Now: s.env.Now, RuleChanger: ruleChanger, Names: s.nameFilter,
+	})
+}
+
+func (s *Server) keyHandlers() []admin.Handler {
+	return keys.AdminHandlers(keys.Config{
+		Keys: s.core.Keys, Escrow: s.core.Escrow, Store: s.core, Names: s.nameFilter, Logger: s.env.Logger,
+		Accounts: func() []iam.Account { return core.Accounts(&s.cfg) },
+		BucketName: func(ctx context.Context, id storage.BucketID) (name string, err error) {
+			err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
+				b, err := r.BucketByID(id)
+				name = b.GetName()
+				return err
+			})
+			return name, err
+		},
+	})
 }
 
 func (s *Server) monitoringHandlers() []admin.Handler {

@@ -378,7 +378,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	if c.Controller, err = controller.New(tune.Controller); err != nil {
 		return err
 	}
-	c.formats.store.Store(c.Controller)
+	c.formats.topology.Store(new(c.Controller.Topology))
 	meta := metaclient.Config{Groups: c.metered(), Served: c.meter.Read, Topology: c.Controller.Topology, Now: c.env.Now, Rand: c.env.Rand, Day: c.LifecycleDay(), HistoryDay: tune.HistoryDay}
 	meta.WroteEvents = func() { c.Events.Poke() }
 	meta.Queued = func() {

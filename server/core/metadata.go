@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"cairn/cluster"
-	"cairn/cluster/controller"
 	"cairn/cluster/seal"
 	"cairn/server/config"
 	"cairn/server/keys/escrow"
@@ -76,9 +75,12 @@ func (c *Core) metadataSeals() ([]seal.Key, error) {
 type formats struct {
 	fs     vfsx.FS
 	drives []config.DriveSpec
-	store  atomic.Pointer[controller.Controller] // nil: not started yet
 	mu     sync.Mutex
 	ready  map[string]bool
+
+	// topology is nil until the store has started. An atomic.Pointer to the controller itself would make each package
+	// that sees a Core compile wrappers for all of the controller's methods.
+	topology atomic.Pointer[func() *cluster.Topology]
 }
 
 // of reports whether older releases cannot open a directory any longer. That is so if the format of the store is 2 or
@@ -86,7 +88,7 @@ type formats struct {
 // enough. A store whose format is raised while it runs need not wait for the next start, when its drives record the
 // format.
 func (f *formats) of(dir string) bool {
-	if c := f.store.Load(); c != nil && c.Topology().Format >= cluster.Format2 {
+	if topology := f.topology.Load(); topology != nil && (*topology)().Format >= cluster.Format2 {
 		return true
 	}
 	f.mu.Lock()

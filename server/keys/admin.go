@@ -6,42 +6,68 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
 	"cairn/cluster"
-	"cairn/cluster/sysstate"
+	"cairn/s3api/iam"
 	"cairn/s3api/kms"
 	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
-	"cairn/server/core"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
 
-type service struct {
-	core *core.Core
-	cfg  *config.Config
-	env  core.Env
+// Config has the parts of a node that the operations use.
+type Config struct {
+	Keys       *kms.Service
+	Escrow     Escrow
+	Store      Store
+	Accounts   func() []iam.Account
+	BucketName func(context.Context, storage.BucketID) (string, error)
+	Names      func(context.Context) status.NameFilter // hides the names that the caller may not see
+	Logger     *slog.Logger
 }
 
+// Escrow keeps and exports copies of the keys. escrow.Keeper implements it.
+type Escrow interface {
+	Safety(ctx context.Context) (*status.Keys, error)
+	CheckFiles()
+	Export(ctx context.Context) ([]byte, error)
+	Endangers(boot string, disks cluster.Disks) bool
+	Prepare(ctx context.Context) (export []byte, began time.Time, secrets []string, err error)
+	Record(ctx context.Context, began time.Time, secrets []string) error
+	Import(ctx context.Context, export []byte) (kms.Imported, error)
+}
+
+// Store encrypts existing objects and metadata, and reports their state.
+type Store interface {
+	Status(ctx context.Context) status.Status
+	Encrypting(ctx context.Context) []status.Encrypting
+	EncryptAll(ctx context.Context, bucket string, off bool) (buckets int, err error)
+	RotateMetadataKeys() error
+}
+
+type service struct{ Config }
+
 // AdminHandlers serves the operations of the admin API for keys and encryption.
-func AdminHandlers(c *core.Core, cfg *config.Config, env core.Env, names func(context.Context) status.NameFilter) []admin.Handler {
-	s := &service{c, cfg, env}
+func AdminHandlers(cfg Config) []admin.Handler {
+	s := &service{cfg}
 	return append([]admin.Handler{
 		admin.ListKeys.Handle(s.listKeys),
 		admin.CreateKey.Handle(s.createKey),
 		admin.GetKey.Handle(s.getKey),
 		admin.ChangeKey.Handle(s.changeKey),
 		admin.PutKeyService.Handle(s.putKeyService),
-		admin.RemoveKeyService.Handle(c.Keys.RemoveService),
+		admin.RemoveKeyService.Handle(s.Keys.RemoveService),
 		admin.GetEncryption.Handle(func(ctx context.Context, _ admin.None) ([]status.Encrypting, error) {
-			return append([]status.Encrypting{}, names(ctx).Encrypting(c.Encrypting(ctx))...), nil // never null
+			return append([]status.Encrypting{}, s.Names(ctx).Encrypting(s.Store.Encrypting(ctx))...), nil // never null
 		}),
 		admin.EncryptBuckets.Handle(func(ctx context.Context, in admin.EncryptRequest) (admin.EncryptResponse, error) {
-			n, err := c.EncryptAll(ctx, in.Bucket, in.Off)
+			n, err := s.Store.EncryptAll(ctx, in.Bucket, in.Off)
 			return admin.EncryptResponse{Buckets: n}, err
 		}),
 	}, admin.KeyBackupHandlers(s.exportKeys, s.confirmExport, s.importKeys)...)
@@ -59,7 +85,7 @@ func (s *service) findKey(ctx context.Context, name string) (*kms.Key, error) {
 	if strings.HasPrefix(name, "alias/") {
 		number = policy.AccountNumber(config.AccountID(config.RootName))
 	}
-	k, err := s.core.Keys.Key(ctx, number, name)
+	k, err := s.Keys.Key(ctx, number, name)
 	if errs.Is(err, errs.NotFound) {
 		err = errs.New(errs.NotFound, "", name, "there is no such key: 'cairn keys list' shows all")
 	}
@@ -76,7 +102,7 @@ func timeOrNil(t time.Time) *time.Time {
 func (s *service) keyState(k *kms.Key) admin.KeyState {
 	out := admin.KeyState{ID: k.ID, ARN: k.ARN, Description: k.Description, State: "enabled", DeleteAt: timeOrNil(k.DeleteAt), Created: k.Created, Next: timeOrNil(k.NextRotation()),
 		Versions: len(k.Versions), Service: k.Service, Remote: k.Remote}
-	for _, a := range core.Accounts(s.cfg) {
+	for _, a := range s.Accounts() {
 		if a.ID == k.Account {
 			out.Account = a.Name
 		}
@@ -96,29 +122,29 @@ func (s *service) keyState(k *kms.Key) admin.KeyState {
 }
 
 func (s *service) listKeys(ctx context.Context, _ admin.None) (*admin.KeyList, error) {
-	seal, err := s.core.Keys.Root(ctx)
+	seal, err := s.Keys.Root(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := &admin.KeyList{Seal: admin.SealState{Made: seal.Made, Opens: seal.Opens, Operators: seal.Operators, Current: seal.Current, Fingerprint: seal.Fingerprint}, Keys: []admin.KeyState{}}
-	safety, err := s.core.Escrow.Safety(ctx)
+	safety, err := s.Escrow.Safety(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range cmp.Or(s.core.Status(ctx).Keys, &status.Keys{}).Risks {
+	for _, r := range cmp.Or(s.Store.Status(ctx).Keys, &status.Keys{}).Risks {
 		out.Seal.Risks = append(out.Seal.Risks, fmt.Sprintf("If %s is lost, cairn cannot read %s: %s.", r.Failure, r.Loses, r.Do))
 	}
 	if safety = cmp.Or(safety, &status.Keys{}); safety.Exposed != "" {
 		out.Seal.Risks = append(out.Seal.Risks, strings.ToUpper(safety.Exposed[:1])+safety.Exposed[1:]+".")
 	}
 	out.Seal.Exported, out.Seal.Unsaved = safety.Exported, safety.Unsaved
-	keys, _, err := s.core.Keys.Keys(ctx, "", "", keysShownMax)
+	keys, _, err := s.Keys.Keys(ctx, "", "", keysShownMax)
 	if err != nil {
 		return nil, err
 	}
 	names := map[string][]string{} // aliases by key
-	for _, a := range core.Accounts(s.cfg) {
-		aliases, _, err := s.core.Keys.Aliases(ctx, a.ID, "", "", keysShownMax)
+	for _, a := range s.Accounts() {
+		aliases, _, err := s.Keys.Aliases(ctx, a.ID, "", "", keysShownMax)
 		if err != nil {
 			return nil, err
 		}
@@ -131,7 +157,7 @@ func (s *service) listKeys(ctx context.Context, _ admin.None) (*admin.KeyList, e
 		state.Aliases = names[k.ID]
 		out.Keys = append(out.Keys, state)
 	}
-	services, err := s.core.Keys.Services(ctx)
+	services, err := s.Keys.Services(ctx)
 	for _, o := range services {
 		out.Services = append(out.Services, admin.KeyServiceRow{Name: o.Name, Kind: o.Kind, URL: o.URL, Mount: o.Mount, Namespace: o.Namespace, Region: o.Region, CA: o.CA})
 	}
@@ -145,7 +171,7 @@ func (s *service) getKey(ctx context.Context, name string) (*admin.KeyState, err
 	}
 	out := s.keyState(k)
 	if k.Account != "" {
-		aliases, _, err := s.core.Keys.Aliases(ctx, k.Account, k.ID, "", keysShownMax)
+		aliases, _, err := s.Keys.Aliases(ctx, k.Account, k.ID, "", keysShownMax)
 		if err != nil {
 			return nil, err
 		}
@@ -153,12 +179,12 @@ func (s *service) getKey(ctx context.Context, name string) (*admin.KeyState, err
 			out.Aliases = append(out.Aliases, a.Name)
 		}
 	}
-	buckets, err := s.core.Keys.Dependents(ctx, k.ID)
+	buckets, err := s.Keys.Dependents(ctx, k.ID)
 	if err != nil {
 		return nil, err
 	}
 	for _, b := range buckets {
-		name, err := s.bucketName(ctx, b)
+		name, err := s.BucketName(ctx, b)
 		if errs.Is(err, errs.NoSuchBucket) {
 			continue // it was deleted in the meantime
 		}
@@ -170,18 +196,9 @@ func (s *service) getKey(ctx context.Context, name string) (*admin.KeyState, err
 	return &out, nil
 }
 
-func (s *service) bucketName(ctx context.Context, id storage.BucketID) (name string, err error) {
-	err = s.core.Meta.Configuration(ctx, func(r sysstate.Reader) error {
-		b, err := r.BucketByID(id)
-		name = b.GetName()
-		return err
-	})
-	return name, err
-}
-
 func (s *service) createKey(ctx context.Context, spec *admin.KeySpec) (*admin.KeyState, error) {
 	account := ""
-	for _, a := range core.Accounts(s.cfg) {
+	for _, a := range s.Accounts() {
 		if a.Name == spec.Account || spec.Account == "" && a.Name == config.RootName {
 			account = a.ID
 		}
@@ -189,14 +206,14 @@ func (s *service) createKey(ctx context.Context, spec *admin.KeySpec) (*admin.Ke
 	if account == "" {
 		return nil, errs.New(errs.NotFound, "", spec.Account, "there is no such account")
 	}
-	k, err := s.core.Keys.Create(ctx, kms.Spec{Account: account, Description: spec.Description, Service: spec.Service, Remote: spec.Remote})
+	k, err := s.Keys.Create(ctx, kms.Spec{Account: account, Description: spec.Description, Service: spec.Service, Remote: spec.Remote})
 	if err != nil {
 		return nil, err
 	}
 	out := s.keyState(k)
 	if spec.Alias != "" {
 		name := "alias/" + strings.TrimPrefix(spec.Alias, "alias/")
-		if err := s.core.Keys.SetAlias(ctx, account, name, k.ID, false); err != nil {
+		if err := s.Keys.SetAlias(ctx, account, name, k.ID, false); err != nil {
 			return nil, errs.Newf(errs.KindOf(err), "", k.ID, "the key was created, but it has no alias: %s", err)
 		}
 		out.Aliases = []string{name}
@@ -207,14 +224,14 @@ func (s *service) createKey(ctx context.Context, spec *admin.KeySpec) (*admin.Ke
 func (s *service) changeKey(ctx context.Context, in admin.KeyChange) (*admin.KeyChanged, error) {
 	out := &admin.KeyChanged{}
 	if in.Name == admin.MetadataName && in.Change == admin.KeyRotate {
-		return out, s.core.RotateMetadataKeys()
+		return out, s.Store.RotateMetadataKeys()
 	}
 	if in.Name == admin.SealName {
 		if in.Change != admin.KeyRotate {
 			return nil, errs.New(errs.InvalidArgument, "", in.Name, "the seal key can be rotated and nothing else")
 		}
-		defer s.core.Escrow.CheckFiles() // seals the keys of metadata files again, before the operator deletes the old key
-		return out, s.core.Keys.RotateSeal(ctx)
+		defer s.Escrow.CheckFiles() // seals the keys of metadata files again, before the operator deletes the old key
+		return out, s.Keys.RotateSeal(ctx)
 	}
 	id := storeKey // created at its first use
 	if in.Name != storeKey {
@@ -227,15 +244,15 @@ func (s *service) changeKey(ctx context.Context, in admin.KeyChange) (*admin.Key
 	var err error
 	switch in.Change {
 	case admin.KeyRotate:
-		out.Rewrapped, err = s.core.Keys.Rotate(ctx, id)
+		out.Rewrapped, err = s.Keys.Rotate(ctx, id)
 	case admin.KeyEnable, admin.KeyDisable:
-		err = s.core.Keys.SetDisabled(ctx, id, in.Change == admin.KeyDisable)
+		err = s.Keys.SetDisabled(ctx, id, in.Change == admin.KeyDisable)
 	case admin.KeyDelete:
 		var at time.Time
-		at, err = s.core.Keys.ScheduleDeletion(ctx, id, in.Days)
+		at, err = s.Keys.ScheduleDeletion(ctx, id, in.Days)
 		out.DeleteAt = timeOrNil(at)
 	case admin.KeyKeep:
-		err = s.core.Keys.CancelDeletion(ctx, id)
+		err = s.Keys.CancelDeletion(ctx, id)
 	default:
 		err = errs.New(errs.InvalidArgument, "", in.Change, "is nothing that can be done with a key")
 	}
@@ -251,25 +268,25 @@ func (s *service) exportKeys(ctx context.Context, names []string, file *admin.Ex
 		}
 		ids = append(ids, k.ID)
 	}
-	s.env.Logger.Warn("exporting encryption keys", "keys", len(names), "all", len(names) == 0)
+	s.Logger.Warn("exporting encryption keys", "keys", len(names), "all", len(names) == 0)
 	switch {
 	case len(ids) > 0:
-		export, err = s.core.Keys.Export(ctx, ids...)
+		export, err = s.Keys.Export(ctx, ids...)
 	case file == nil:
-		export, err = s.core.Escrow.Export(ctx)
+		export, err = s.Escrow.Export(ctx)
 	default:
-		receipt = &admin.ExportReceipt{Endangered: s.core.Escrow.Endangers(file.Boot, cluster.Disks(file.Disks))}
-		export, receipt.At, receipt.Secrets, err = s.core.Escrow.Prepare(ctx)
+		receipt = &admin.ExportReceipt{Endangered: s.Escrow.Endangers(file.Boot, cluster.Disks(file.Disks))}
+		export, receipt.At, receipt.Secrets, err = s.Escrow.Prepare(ctx)
 	}
 	return export, receipt, err
 }
 
 func (s *service) confirmExport(ctx context.Context, receipt *admin.ExportReceipt) error {
-	return s.core.Escrow.Record(ctx, receipt.At, receipt.Secrets)
+	return s.Escrow.Record(ctx, receipt.At, receipt.Secrets)
 }
 
 func (s *service) importKeys(ctx context.Context, backup []byte) (*admin.KeysImported, error) {
-	out, err := s.core.Escrow.Import(ctx, backup)
+	out, err := s.Escrow.Import(ctx, backup)
 	if err != nil {
 		return nil, err
 	}
@@ -278,5 +295,5 @@ func (s *service) importKeys(ctx context.Context, backup []byte) (*admin.KeysImp
 
 func (s *service) putKeyService(ctx context.Context, spec *admin.KeyServiceSpec) error {
 	o := &kms.ExternalService{Name: spec.Name, Kind: spec.Kind, URL: spec.URL, Mount: spec.Mount, Namespace: spec.Namespace, Region: spec.Region, CA: spec.CA, Secrets: spec.Secrets}
-	return s.core.Keys.PutService(ctx, o, spec.Probe)
+	return s.Keys.PutService(ctx, o, spec.Probe)
 }

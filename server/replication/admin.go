@@ -11,53 +11,78 @@ import (
 
 	"cairn/s3api/objects"
 	"cairn/server/admin"
-	"cairn/server/core"
+	"cairn/server/migration/importer"
 	"cairn/server/replication/replicate"
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
 )
 
-type service struct {
-	core        *core.Core
-	env         core.Env
-	ruleChanger func(context.Context) objects.Account
+// Config has the parts of a node that the operations use.
+type Config struct {
+	Sites       *site.Registry
+	Replication *replicate.Service
+	Failover    Failover
+	Imports     Imports
+	StoreID     func() string
+	Now         func() time.Time
+
+	// RuleChanger returns the account whose permissions apply when a request changes the rules of a bucket.
+	RuleChanger func(context.Context) objects.Account
+	// Names hides the names that the caller may not see.
+	Names func(context.Context) status.NameFilter
 }
 
-// AdminHandlers serves the operations of the admin API for sites, replication and failover. ruleChanger returns the
-// account whose permissions apply when a request changes the rules of a bucket.
-func AdminHandlers(c *core.Core, env core.Env, ruleChanger func(context.Context) objects.Account,
-	names func(context.Context) status.NameFilter) []admin.Handler {
-	s := &service{c, env, ruleChanger}
+// Failover decides which site accepts the writes of a bucket. failover.Service implements it.
+type Failover interface {
+	Status(ctx context.Context, bucket string) (status.Homes, error)
+	ProblemStatus(ctx context.Context) (status.Homes, error)
+	Gaps(ctx context.Context, bucket string) ([]status.ReplicationGap, error)
+	Do(ctx context.Context, in status.Failover) (status.FailoverPlan, error)
+	PrepareSite(ctx context.Context, name string, replaced bool) error
+	PlanHold(ctx context.Context) (status.HoldPlan, error)
+	ConfirmHold(ctx context.Context, token string) error
+}
+
+// Imports reports the import from another store, which needs its site until it ends.
+type Imports interface {
+	Status(ctx context.Context) (*importer.Status, error)
+}
+
+type service struct{ Config }
+
+// AdminHandlers serves the operations of the admin API for sites, replication and failover.
+func AdminHandlers(cfg Config) []admin.Handler {
+	s := &service{cfg}
 	return []admin.Handler{
 		admin.ListSites.Handle(s.listSites),
 		admin.PutSite.Handle(func(ctx context.Context, in admin.PutSiteRequest) (status.SiteTest, error) {
 			test, err := s.putSite(ctx, in)
-			return test, names(ctx).Refusal(err)
+			return test, s.Names(ctx).Refusal(err)
 		}),
 		admin.TestSite.Handle(s.testSite),
 		admin.RemoveSite.Handle(s.removeSite),
 		admin.GetReplication.Handle(func(ctx context.Context, bucket string) ([]status.Replication, error) {
-			all, err := c.Replication.TestedStatus(ctx, bucket)
-			return append([]status.Replication{}, names(ctx).Replication(all)...), err // never null
+			all, err := s.Replication.TestedStatus(ctx, bucket)
+			return append([]status.Replication{}, s.Names(ctx).Replication(all)...), err // never null
 		}),
 		admin.GetReplicationGaps.Handle(func(ctx context.Context, bucket string) ([]status.ReplicationGap, error) {
-			all, err := c.Failover.Gaps(ctx, bucket)
+			all, err := s.Failover.Gaps(ctx, bucket)
 			return append([]status.ReplicationGap{}, all...), err // never null
 		}),
 		admin.PlanReplication.Handle(s.planReplication),
 		admin.AddReplication.Handle(s.addReplication),
 		admin.ReplicateDeletes.Handle(func(ctx context.Context, in admin.DeletesRequest) error {
-			return c.Replication.SetDeletes(ctx, ruleChanger(ctx), in.Bucket, in.On)
+			return s.Replication.SetDeletes(ctx, s.RuleChanger(ctx), in.Bucket, in.On)
 		}),
 		admin.Resync.Handle(s.resync),
 		admin.VerifyReplication.Handle(s.verifyReplication),
-		admin.GetReplicationHold.Handle(func(ctx context.Context, _ admin.None) (status.HoldPlan, error) { return c.Failover.PlanHold(ctx) }),
-		admin.ConfirmReplicationHold.Handle(c.Failover.ConfirmHold),
-		admin.GetHomes.Handle(c.Failover.Status),
+		admin.GetReplicationHold.Handle(func(ctx context.Context, _ admin.None) (status.HoldPlan, error) { return s.Failover.PlanHold(ctx) }),
+		admin.ConfirmReplicationHold.Handle(s.Failover.ConfirmHold),
+		admin.GetHomes.Handle(s.Failover.Status),
 		admin.Failover.Handle(func(ctx context.Context, in status.Failover) (status.FailoverPlan, error) {
 			plan, err := s.failover(ctx, in)
-			return plan, names(ctx).Refusal(err)
+			return plan, s.Names(ctx).Refusal(err)
 		}),
 		admin.Mirror.Handle(s.failover),
 	}
@@ -72,7 +97,7 @@ func (s *service) newDestination(ctx context.Context, bucket, to string) (destin
 	if !isValidBucketName(remote) {
 		return "", by, invalidBucketError(remote)
 	}
-	return name + "/" + remote, s.ruleChanger(ctx), nil
+	return name + "/" + remote, s.RuleChanger(ctx), nil
 }
 
 func (s *service) planReplication(ctx context.Context, in admin.RuleRequest) (status.MergePlan, error) {
@@ -80,7 +105,7 @@ func (s *service) planReplication(ctx context.Context, in admin.RuleRequest) (st
 	if err != nil {
 		return status.MergePlan{}, err
 	}
-	return s.core.Replication.PlanRule(ctx, by, in.Bucket, destination, in.KMSKey)
+	return s.Replication.PlanRule(ctx, by, in.Bucket, destination, in.KMSKey)
 }
 
 func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) error {
@@ -88,32 +113,32 @@ func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) erro
 	if err != nil {
 		return err
 	}
-	return s.core.Replication.AddRule(ctx, by, in.Bucket, destination, replicate.RuleOptions{Deletes: in.Deletes, AllowLoss: in.AllowLoss, KMSKey: in.KMSKey})
+	return s.Replication.AddRule(ctx, by, in.Bucket, destination, replicate.RuleOptions{Deletes: in.Deletes, AllowLoss: in.AllowLoss, KMSKey: in.KMSKey})
 }
 
 func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin.ResyncResponse, err error) {
-	all, err := s.core.Replication.Destinations(ctx, in.Bucket, in.Site)
+	all, err := s.Replication.Destinations(ctx, in.Bucket, in.Site)
 	if err != nil {
 		return out, err
 	}
 	for _, r := range all {
-		if err := s.core.Replication.CheckResync(ctx, in.Bucket, r.Destination(), in.AllowLoss); err != nil {
+		if err := s.Replication.CheckResync(ctx, in.Bucket, r.Destination(), in.AllowLoss); err != nil {
 			return out, err
 		}
 	}
 	for _, r := range all {
 		if in.Undelete {
-			sent, err := s.core.Replication.Undelete(ctx, in.Bucket, r.Destination())
+			sent, err := s.Replication.Undelete(ctx, in.Bucket, r.Destination())
 			if out.Undeleted += sent; err != nil {
 				return out, err
 			}
 		}
 		if in.AllowLoss {
-			if err := s.core.Replication.AllowLoss(ctx, in.Bucket, r.Destination()); err != nil {
+			if err := s.Replication.AllowLoss(ctx, in.Bucket, r.Destination()); err != nil {
 				return out, err
 			}
 		}
-		if err := s.core.Replication.Resync(ctx, in.Bucket, r.Destination(), in.Deletes); err != nil {
+		if err := s.Replication.Resync(ctx, in.Bucket, r.Destination(), in.Deletes); err != nil {
 			return out, err
 		}
 		out.Destinations = append(out.Destinations, r.Destination())
@@ -133,7 +158,7 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 			_ = send(line) // a failure cancels ctx
 		}
 	}
-	found, err := s.core.Failover.Gaps(ctx, bucket)
+	found, err := s.Failover.Gaps(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -147,12 +172,12 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 		})
 		return texts
 	}
-	all, err := s.core.Replication.Destinations(ctx, bucket, at)
+	all, err := s.Replication.Destinations(ctx, bucket, at)
 	if err != nil && !errs.Is(err, errs.NotFound) {
 		return err
 	}
 	none := err
-	paused, err := s.core.Replication.Paused(ctx, bucket, at)
+	paused, err := s.Replication.Paused(ctx, bucket, at)
 	if err != nil {
 		return err
 	}
@@ -164,7 +189,7 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 	}
 	var failed []error
 	for _, r := range all {
-		report, err := s.core.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { emit(admin.ComparisonLine{Progress: &p}) })
+		report, err := s.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { emit(admin.ComparisonLine{Progress: &p}) })
 		if report.Gaps = append(take(r.Bucket, r.Site), report.Gaps...); err == nil {
 			report.Equal = report.Equal && len(report.Gaps) == 0
 			emit(admin.ComparisonLine{Report: &report})
@@ -184,9 +209,9 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 
 func (s *service) failover(ctx context.Context, in status.Failover) (status.FailoverPlan, error) {
 	if in.Action == status.FailoverMove { // it must wait for a site that has lost changes, too
-		if _, err := s.core.Replication.Retest(ctx, in.Bucket); err != nil {
+		if _, err := s.Replication.Retest(ctx, in.Bucket); err != nil {
 			return status.FailoverPlan{}, err
 		}
 	}
-	return s.core.Failover.Do(ctx, in)
+	return s.Failover.Do(ctx, in)
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func (s *service) listSites(ctx context.Context, _ admin.None) ([]status.Site, error) {
-	all, err := s.core.Sites.List(ctx)
+	all, err := s.Sites.List(ctx)
 	out := make([]status.Site, len(all))
 	for i := range all {
 		out[i] = siteStatus(&all[i])
@@ -36,7 +36,7 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	at := site.Site{
 		Name: name, Kind: cmp.Or(site.Kind(spec.Kind), site.Cairn), Endpoint: strings.TrimSuffix(spec.Endpoint, "/"), Region: cmp.Or(spec.Region, site.DefaultRegion),
 		AccessKey: spec.AccessKey, SecretKey: spec.SecretKey, CA: spec.CA, Plaintext: spec.NoTLS, VirtualHost: spec.VirtualHost, BytesPerSecond: spec.BytesPerSecond,
-		AllowUnencrypted: spec.AllowUnencrypted, Added: s.env.Now().UTC(), Rejects: spec.Without,
+		AllowUnencrypted: spec.AllowUnencrypted, Added: s.Now().UTC(), Rejects: spec.Without,
 	}
 	for _, feature := range spec.Without {
 		if at.Kind != site.S3 || !slices.Contains(s3dest.Features(), feature) {
@@ -46,7 +46,7 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	if err := at.Check(); err != nil {
 		return status.SiteTest{}, err
 	}
-	all, err := s.core.Sites.List(ctx)
+	all, err := s.Sites.List(ctx)
 	if err != nil {
 		return status.SiteTest{}, err
 	}
@@ -68,7 +68,7 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	}
 	if old >= 0 && all[old].Store != "" && all[old].Store != at.Store {
 		next := "cairn sends the new store all versions that it lacks"
-		if homes, err := s.core.Failover.ProblemStatus(ctx); err == nil && homes.Mirror != nil && homes.Mirror.Site == name {
+		if homes, err := s.Failover.ProblemStatus(ctx); err == nil && homes.Mirror != nil && homes.Mirror.Site == name {
 			next = "To fill the new store, make sure that this one is the primary, and run 'cairn replication mirror " + name + "'"
 		}
 		test.Notes = append(test.Notes, fmt.Sprintf("The site was store %s before. %s", all[old].Store, next))
@@ -76,10 +76,10 @@ func (s *service) putSite(ctx context.Context, in admin.PutSiteRequest) (status.
 	if old >= 0 && at.Kind == site.S3 && all[old].Endpoint != at.Endpoint {
 		return test, s.moveSite(ctx, at)
 	}
-	if err := s.core.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err != nil {
+	if err := s.Failover.PrepareSite(ctx, name, old >= 0 && all[old].Store != at.Store); err != nil {
 		return test, err
 	}
-	return test, s.core.Sites.Put(ctx, at, spec.Replace)
+	return test, s.Sites.Put(ctx, at, spec.Replace)
 }
 
 // moveSite gives a site of kind s3 another endpoint.
@@ -89,17 +89,17 @@ func (s *service) moveSite(ctx context.Context, at site.Site) error {
 		return err
 	}
 	rules = slices.DeleteFunc(rules, func(r status.Replication) bool { return r.WriteBack }) // the import guards its writes
-	if err := s.core.Replication.CheckEndpoint(ctx, at, rules); err != nil {
+	if err := s.Replication.CheckEndpoint(ctx, at, rules); err != nil {
 		return err
 	}
-	if err := s.core.Failover.PrepareSite(ctx, at.Name, true); err != nil {
+	if err := s.Failover.PrepareSite(ctx, at.Name, true); err != nil {
 		return err
 	}
-	if err := s.core.Sites.Put(ctx, at, true); err != nil {
+	if err := s.Sites.Put(ctx, at, true); err != nil {
 		return err
 	}
 	for i := range rules {
-		if err := s.core.Replication.ResetDestination(ctx, &rules[i]); err != nil {
+		if err := s.Replication.ResetDestination(ctx, &rules[i]); err != nil {
 			return fmt.Errorf("the site has its new endpoint, but you must run 'cairn replication resync BUCKET' for each of its buckets: %w", err)
 		}
 	}
@@ -107,7 +107,7 @@ func (s *service) moveSite(ctx context.Context, at site.Site) error {
 }
 
 func (s *service) testSite(ctx context.Context, in admin.SiteQuery) (status.SiteTest, error) {
-	was, err := s.core.Sites.Get(ctx, in.Site)
+	was, err := s.Sites.Get(ctx, in.Site)
 	if err != nil {
 		return status.SiteTest{}, err
 	}
@@ -141,7 +141,7 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 	if bucket != "" && !isValidBucketName(bucket) {
 		return status.SiteTest{}, invalidBucketError(bucket)
 	}
-	trial, err := s.core.Sites.Test(ctx, *at, s.core.Meta.StoreID(), bucket)
+	trial, err := s.Sites.Test(ctx, *at, s.StoreID(), bucket)
 	if err == nil {
 		at.Region, at.Store = trial.Region, trial.Store
 		if at.Kind == site.S3 {
@@ -157,7 +157,7 @@ func (s *service) connect(ctx context.Context, at *site.Site, bucket string) (st
 
 // probe returns the features that a site of kind s3 rejects.
 func (s *service) probe(ctx context.Context, at site.Site, bucket string) ([]string, error) {
-	link, err := s.core.Sites.TemporaryLink(at)
+	link, err := s.Sites.TemporaryLink(at)
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func printable(text string) string {
 
 // rulesTo returns the destinations at a site, including those whose rules are disabled.
 func (s *service) rulesTo(ctx context.Context, name string) ([]status.Replication, error) {
-	all, err := s.core.Replication.Status(ctx, "")
+	all, err := s.Replication.Status(ctx, "")
 	return slices.DeleteFunc(all, func(r status.Replication) bool { return r.Site != name }), err
 }
 
@@ -196,12 +196,12 @@ func (s *service) removeSite(ctx context.Context, name string) error {
 		return err
 	}
 	if len(rules) > 0 && name == importer.SiteName {
-		if s, err := s.core.Imports.Status(ctx); err == nil && !s.Phase.Ended() {
+		if s, err := s.Imports.Status(ctx); err == nil && !s.Phase.Ended() {
 			return errs.New(errs.InvalidState, "site", name, "an import uses this site, and removes it when it ends: see 'cairn import status'")
 		}
 	}
 	if len(rules) > 0 {
 		return errs.Newf(errs.InvalidState, "site", name, "a replication rule of the bucket %s names the site. Remove all such rules first: 'cairn replication status' lists them, and 'aws s3api delete-bucket-replication --bucket %[1]s' removes those of that bucket", rules[0].Bucket)
 	}
-	return s.core.Sites.Remove(ctx, name)
+	return s.Sites.Remove(ctx, name)
 }

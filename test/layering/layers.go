@@ -156,9 +156,9 @@ func layers() map[string]string {
 		"server/limits":                "8b",
 		"server/recovery/checker":      "8b",
 		"server/recovery":              "8c",
+		"server/keys":                  "8c",
+		"server/replication":           "8c",
 		"server/core":                  "8d",
-		"server/keys":                  "8e",
-		"server/replication":           "8e",
 		"server":                       "8f",
 		// a client of the APIs
 		"cmd/cairn/apply": "8g",
