@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package walks measures background walks on a whole store with simulated hard disks. Time is simulated too, so the
 // figures do not depend on the machine, and leave out the processor.
 package walks

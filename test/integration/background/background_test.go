@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package background checks that the background workers and the checker keep their promises in an entire store: six
 // drives in three zones, in one process, in memory and in fake time.
 package background

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package backup holds backups of metadata to what they promise: after all of it was lost, the store is as it was at
 // the moment of the backup, as far as its data is still on the drives, and nothing else on them is lost.
 package backup

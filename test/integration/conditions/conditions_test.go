@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package conditions brings entire stores into each state that can be wrong, and checks everything that reports it:
 // alarms, status, metrics, readiness and the Prometheus rules. Then it removes the cause, and all of them must follow.
 package conditions

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package crash holds a whole store, six drives in three zones in one process, to
 // its promises over power cuts.
 package crash

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package disasters exposes a store to the accidents of real servers, in random order: clocks that
 // jump by minutes to years, disks that are mounted late or filled by others, lost files in the data
 // directory, power failures, and metadata restored from any earlier backup. Acknowledged data must

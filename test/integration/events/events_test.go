@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package events holds a whole store to what it promises of events: six drives in three zones in one process, in memory
 // and in fake time, with targets that fail as the test wants it.
 package events

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package failover tests homes and whole stores as operators and clients see them: two servers, their command lines and
 // S3, on a simulated network.
 package failover

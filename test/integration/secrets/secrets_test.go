@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package secrets searches all files of a store for what must not lie there as it is.
 package secrets
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 // Package splits holds a whole store to its promises while its ranges split and merge.
 package splits
 
