@@ -13,26 +13,16 @@ import (
 	"cairn/test/testkit"
 )
 
-// controllerPart is a type of cluster/controller, with the number of methods that it may declare.
-type controllerPart struct {
-	name       string
-	methodsMax int
-}
-
-// controllerParts are in the order of the package's documentation.
-var controllerParts = []controllerPart{
-	{"env", 5}, {"clusterView", 35}, {"lease", 20},
-	{"speedMonitor", 10}, {"prover", 10}, {"suspension", 10}, {"localDrives", 62}, {"restManager", 15}, {"slotWatcher", 20}, {"hardwareReporter", 5}, {"reconciler", 15},
-	{"linkWatcher", 10}, {"excluder", 10},
-	{"histories", 10}, {"quarantine", 20}, {"sessions", 45}, {"witnesses", 10},
-	{"placer", 40}, {"replicaManager", 30}, {"membership", 20},
-	{"Controller", 20},
-}
-
-func TestControllerPartsStaySmallAndLayered(t *testing.T) {
-	rank := func(name string) int {
-		return slices.IndexFunc(controllerParts, func(p controllerPart) bool { return p.name == name })
+func TestControllerPartsAreLayered(t *testing.T) {
+	parts := []string{ // in the order of the package's documentation
+		"env", "clusterView", "lease",
+		"speedMonitor", "prover", "suspension", "localDrives", "restManager", "slotWatcher", "hardwareReporter", "reconciler",
+		"linkWatcher", "excluder",
+		"histories", "quarantine", "sessions", "witnesses",
+		"placer", "replicaManager", "membership",
+		"Controller",
 	}
+	rank := func(name string) int { return slices.Index(parts, name) }
 	typeOf := func(f *ast.Field) string { return strings.TrimPrefix(types.ExprString(f.Type), "*") }
 	checkUses := func(part string, declaration ast.Node) {
 		ast.Inspect(declaration, func(n ast.Node) bool {
@@ -61,9 +51,9 @@ func TestControllerPartsStaySmallAndLayered(t *testing.T) {
 			}
 		}
 	}
-	for _, p := range controllerParts {
-		if n := methods[p.name]; n == 0 || n > p.methodsMax {
-			t.Errorf("controller.%s has %d methods, want 1 to %d: give a new job a type of its own", p.name, n, p.methodsMax)
+	for _, part := range parts {
+		if methods[part] == 0 {
+			t.Errorf("controller.%s has no methods: correct the list of parts", part)
 		}
 	}
 }

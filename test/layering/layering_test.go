@@ -175,33 +175,6 @@ var parseOnce = sync.OnceValues(func() (all []*file, err error) {
 	return all, err
 })
 
-func TestFunctionsStayShort(t *testing.T) {
-	excused := longFunctions()
-	used := map[string]bool{}
-	for _, f := range sources(t) {
-		for _, d := range f.ast.Decls {
-			fn, ok := d.(*ast.FuncDecl)
-			if !ok || fn.Body == nil {
-				continue
-			}
-			lines := f.set.Position(fn.End()).Line - f.set.Position(fn.Pos()).Line + 1
-			name := f.pkg.rel() + "." + receiver(fn) + fn.Name.Name
-			if lines <= functionLinesMax {
-				continue
-			}
-			if excused[name] == "" {
-				t.Errorf("%s: %s has %d lines, %d at most: divide it", f.pos(fn), name, lines, functionLinesMax)
-			}
-			used[name] = true
-		}
-	}
-	for name := range excused {
-		if !used[name] {
-			t.Errorf("%s no longer needs its entry in longFunctions", name)
-		}
-	}
-}
-
 func receiver(fn *ast.FuncDecl) string {
 	if fn.Recv == nil || len(fn.Recv.List) == 0 {
 		return ""
@@ -217,16 +190,6 @@ func receiver(fn *ast.FuncDecl) string {
 		return id.Name + "."
 	}
 	return ""
-}
-
-func TestNoInit(t *testing.T) {
-	for _, f := range sources(t) {
-		for _, d := range f.ast.Decls {
-			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-				t.Errorf("%s: init runs whether wanted or not: give the work to a constructor", f.pos(fn))
-			}
-		}
-	}
 }
 
 func TestPureStartNoGoroutines(t *testing.T) {

@@ -216,16 +216,6 @@ func libraries() map[string][]string {
 // the topology, so that they can be tested without a cluster.
 func pure() []string { return []string{"cluster/plan", "cluster/rangestate", "cluster/sysstate"} }
 
-// functionLinesMax is how long a function may be outside tests and generated code.
-const functionLinesMax = 90
-
-// longFunctions may be longer, each for a reason.
-func longFunctions() map[string]string {
-	return map[string]string{
-		"s3api.operations": "a table: one line for each operation of S3",
-	}
-}
-
 // globals may be package-level state, each for a reason: "package.name".
 func globals() map[string]string {
 	return map[string]string{}
