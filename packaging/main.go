@@ -24,7 +24,8 @@ func main() {
 	out := flag.String("out", "../bin/dist", "the directory to create; its contents are replaced")
 	source := flag.String("source", "..", "the clone whose commit is built")
 	targets := flag.String("targets", defaultTargets, "GOOS/GOARCH,... to build for")
-	toolchain := flag.String("toolchain", "", "the Go to build with, such as go1.26.0, or local for the installed one (default: the Dockerfile's)")
+	toolchain := flag.String("toolchain", "",
+		"the Go to build with, such as go1.26.0, or local for the installed one (default: the Dockerfile's)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()

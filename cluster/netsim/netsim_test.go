@@ -140,7 +140,8 @@ func TestWrappedConnCutAndHealed(t *testing.T) {
 func TestLatencyAndOrder(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := netsim.New(1)
-		set(t, s, netsim.Rule{From: "zone:a", To: "zone:b", Latency: netsim.Duration(10 * time.Millisecond), Jitter: netsim.Duration(5 * time.Millisecond)})
+		set(t, s, netsim.Rule{From: "zone:a", To: "zone:b", Latency: netsim.Duration(10 * time.Millisecond),
+			Jitter: netsim.Duration(5 * time.Millisecond)})
 		start := time.Now()
 		c1, c2 := pair(t, memnet.New(s), a1, b1)
 		if took := time.Since(start); took != 20*time.Millisecond {

@@ -15,7 +15,8 @@ func TestTestMessage(t *testing.T) {
 		t.Errorf("%s, %s", plain.ContentType(), plain.Body)
 	}
 	cloud := testMessage(&metapb.SysTarget{CloudEvents: true}, "b", now, plain.Body)
-	want := `{"specversion":"1.0","id":"` + cloud.ID + `","source":"aws:s3","type":"com.amazonaws.s3.TestEvent","time":"2015-05-07T12:04:05.678Z",` +
+	want := `{"specversion":"1.0","id":"` + cloud.ID +
+		`","source":"aws:s3","type":"com.amazonaws.s3.TestEvent","time":"2015-05-07T12:04:05.678Z",` +
 		`"datacontenttype":"application/json","data":{"Event":"s3:TestEvent"}}`
 	if string(cloud.Body) != want || cloud.ContentType() != "application/cloudevents+json; charset=utf-8" {
 		t.Errorf("%s, %s\nwant %s", cloud.ContentType(), cloud.Body, want)

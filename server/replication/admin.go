@@ -113,7 +113,8 @@ func (s *service) addReplication(ctx context.Context, in admin.RuleRequest) erro
 	if err != nil {
 		return err
 	}
-	return s.Replication.AddRule(ctx, by, in.Bucket, destination, replicate.RuleOptions{Deletes: in.Deletes, AllowLoss: in.AllowLoss, KMSKey: in.KMSKey})
+	return s.Replication.AddRule(ctx, by, in.Bucket, destination,
+		replicate.RuleOptions{Deletes: in.Deletes, AllowLoss: in.AllowLoss, KMSKey: in.KMSKey})
 }
 
 func (s *service) resync(ctx context.Context, in admin.ResyncRequest) (out admin.ResyncResponse, err error) {
@@ -189,7 +190,8 @@ func (s *service) verifyReplication(ctx context.Context, q admin.SiteQuery, send
 	}
 	var failed []error
 	for _, r := range all {
-		report, err := s.Replication.Compare(ctx, r.Bucket, r.Destination(), func(p status.ReplicationReport) { emit(admin.ComparisonLine{Progress: &p}) })
+		report, err := s.Replication.Compare(ctx, r.Bucket, r.Destination(),
+			func(p status.ReplicationReport) { emit(admin.ComparisonLine{Progress: &p}) })
 		if report.Gaps = append(take(r.Bucket, r.Site), report.Gaps...); err == nil {
 			report.Equal = report.Equal && len(report.Gaps) == 0
 			emit(admin.ComparisonLine{Report: &report})

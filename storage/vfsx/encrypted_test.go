@@ -20,7 +20,8 @@ import (
 func encryptedOver(t *testing.T, m *memfs.Mem, write bool, seals ...seal.Key) *vfsx.Encrypted {
 	t.Helper()
 	e, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{
-		Dirs: []vfsx.EncryptedDir{{Path: "/d", DirPrefixes: []string{"state"}, Files: []string{"damage"}}, {Path: "/d/inner", DirPrefixes: []string{"index"}}}, Write: write,
+		Dirs: []vfsx.EncryptedDir{{Path: "/d", DirPrefixes: []string{"state"}, Files: []string{"damage"}},
+			{Path: "/d/inner", DirPrefixes: []string{"index"}}}, Write: write,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	do(t, err)
@@ -113,7 +114,8 @@ func TestEncrypted(t *testing.T) {
 	if got := readFile(t, e, "/d/state/a"); !bytes.Equal(got, text) {
 		t.Errorf("by another seal key it reads as %q", got)
 	}
-	if _, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/d"}}, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil }}); err == nil || !strings.Contains(err.Error(), "no seal key") {
+	if _, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/d"}},
+		Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil }}); err == nil || !strings.Contains(err.Error(), "no seal key") {
 		t.Error("without the seal key:", err)
 	}
 	if n, err := e.Rewrite(); n != 1 || err != nil { // encryption is disabled now

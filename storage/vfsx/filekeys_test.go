@@ -21,7 +21,8 @@ import (
 func twoDrives(t *testing.T, m *memfs.Mem, seals ...seal.Key) (*vfsx.Encrypted, error) {
 	t.Helper()
 	e, err := vfsx.NewEncrypted(m, vfsx.EncryptedConfig{
-		Dirs: []vfsx.EncryptedDir{{Path: "/a", DirPrefixes: []string{"state"}, Aside: "replaced-", Drive: true}, {Path: "/b", DirPrefixes: []string{"state"}, Drive: true}}, Write: true,
+		Dirs: []vfsx.EncryptedDir{{Path: "/a", DirPrefixes: []string{"state"}, Aside: "replaced-", Drive: true},
+			{Path: "/b", DirPrefixes: []string{"state"}, Drive: true}}, Write: true,
 		Seals: func() ([]seal.Key, error) { return seals, nil },
 	})
 	return e, err

@@ -38,7 +38,8 @@ func exchanged(t *testing.T, fs vfsx.FS, encrypt bool) {
 	var below vfsx.FS = fs
 	if encrypt {
 		e, err := vfsx.NewEncrypted(fs, vfsx.EncryptedConfig{Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
-			Dirs: []vfsx.EncryptedDir{{Path: a, DirPrefixes: []string{"state"}, Drive: true}, {Path: b, DirPrefixes: []string{"state"}, Drive: true}}})
+			Dirs: []vfsx.EncryptedDir{{Path: a, DirPrefixes: []string{"state"}, Drive: true},
+				{Path: b, DirPrefixes: []string{"state"}, Drive: true}}})
 		do(t, err)
 		below = e
 	}
@@ -67,7 +68,8 @@ func exchanged(t *testing.T, fs vfsx.FS, encrypt bool) {
 		h := held[drive]
 		write(drive, "1.log") // replaces the drive's own file
 		write(drive, "2.log")
-		do(t, h.Rename(h.PathJoin(drive, "state/2.log"), h.PathJoin(drive, "state/3.log")), h.Remove(h.PathJoin(drive, "state/old.log")), vfsx.ReplaceFile(h, h.PathJoin(drive, "mark"), []byte(drive)))
+		do(t, h.Rename(h.PathJoin(drive, "state/2.log"), h.PathJoin(drive, "state/3.log")), h.Remove(h.PathJoin(drive, "state/old.log")),
+			vfsx.ReplaceFile(h, h.PathJoin(drive, "mark"), []byte(drive)))
 		if _, err := h.Open(h.PathJoin(drive, "state/none")); !errors.Is(err, os.ErrNotExist) || !strings.Contains(err.Error(), drive+"/state/none") {
 			t.Errorf("an error does not name the path: %v", err)
 		}

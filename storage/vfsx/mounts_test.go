@@ -191,7 +191,8 @@ func (r *rotator) start() {
 		dirs = append(dirs, vfsx.EncryptedDir{Path: fmt.Sprintf("/%d", i), DirPrefixes: []string{"state"}, Drive: true})
 	}
 	seals := r.seals
-	e, err := vfsx.NewEncrypted(r.m, vfsx.EncryptedConfig{Dirs: dirs, Write: r.rng.IntN(5) > 0, Seals: func() ([]seal.Key, error) { return seals, nil }})
+	e, err := vfsx.NewEncrypted(r.m, vfsx.EncryptedConfig{Dirs: dirs, Write: r.rng.IntN(5) > 0,
+		Seals: func() ([]seal.Key, error) { return seals, nil }})
 	do(r.t, err)
 	r.e, r.locks = e, make([]io.Closer, slots)
 }
@@ -234,7 +235,9 @@ func (r *rotator) hold() {
 	r.t.Helper()
 	for i, d := range r.disks {
 		alone := &mounts{Mem: memfs.New(), at: []*disk{{Mem: d.KillClone(), dev: 2}}}
-		e, err := vfsx.NewEncrypted(alone, vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/0", DirPrefixes: []string{"state"}}}, Seals: func() ([]seal.Key, error) { return r.seals, nil }})
+		e, err := vfsx.NewEncrypted(alone,
+			vfsx.EncryptedConfig{Dirs: []vfsx.EncryptedDir{{Path: "/0", DirPrefixes: []string{"state"}}},
+				Seals: func() ([]seal.Key, error) { return r.seals, nil }})
 		do(r.t, err)
 		for _, name := range slices.Sorted(maps.Keys(d.files)) {
 			f, err := e.Open("/0" + name)

@@ -22,7 +22,8 @@ func TestPrefillKeepsTheLastEncryptedByte(t *testing.T) {
 	mem := memfs.New()
 	check(nil, mem.MkdirAll("d", 0o755))
 	fs, err := vfsx.NewEncrypted(mem, vfsx.EncryptedConfig{
-		Dirs: []vfsx.EncryptedDir{{Path: "d", Files: []string{"wal"}}}, Write: true, Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
+		Dirs: []vfsx.EncryptedDir{{Path: "d", Files: []string{"wal"}}}, Write: true,
+		Seals: func() ([]seal.Key, error) { return []seal.Key{{1}}, nil },
 	})
 	check(fs, err)
 	check(fs.Lock("d/lock"))

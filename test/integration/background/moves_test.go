@@ -22,7 +22,8 @@ import (
 func TestStatusTellsWhatIsAtRisk(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
-		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 3, drives: 2}
+		s := &store{T: t, fs: memfs.New(), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), want: map[string][]byte{}, day: tierDay, zones: 3,
+			drives: 2}
 		s.open(true)
 		defer func() { s.close() }()
 		for i := range 30 {

@@ -55,7 +55,8 @@ func TestSalvageOfAWriteThatLostAZone(t *testing.T) {
 		var dead atomic.Bool
 		gone := w.drives()[2:4]
 		w.fs.SetHook(func(op memfs.Op, path string) error {
-			if dead.Load() && op&memfs.OpMutate != 0 && (strings.HasPrefix(path, gone[0]+"/extents/") || strings.HasPrefix(path, gone[1]+"/extents/")) {
+			if dead.Load() && op&memfs.OpMutate != 0 &&
+				(strings.HasPrefix(path, gone[0]+"/extents/") || strings.HasPrefix(path, gone[1]+"/extents/")) {
 				return errors.New("input/output error")
 			}
 			return nil

@@ -308,7 +308,8 @@ func states() []state {
 				w.must(b.Put(w.Context(), fmt.Sprint(i), make([]byte, 200_000)))
 				time.Sleep(time.Second)
 			}
-			w.caused, remove = time.Now(), w.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/data/zone-a/drive-1/probe", Delay: 200 * time.Millisecond})
+			w.caused, remove = time.Now(), w.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: "/data/zone-a/drive-1/probe",
+				Delay: 200 * time.Millisecond})
 			w.must(b.Put(w.Context(), "last", make([]byte, 200_000)))
 		},
 		mend: func(*world) { remove() },

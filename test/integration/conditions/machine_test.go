@@ -83,7 +83,8 @@ func (receiver) Close() error { return nil }
 
 // newMachine returns a machine whose service is configured with these lines, and not started.
 func newMachine(t *testing.T, settings ...string) *machine {
-	return addMachine(t, memnet.New(netsim.New(1)), "", "", append([]string{"listen: 127.0.0.1:9000", "admin-listen: 127.0.0.1:9001"}, settings...)...)
+	return addMachine(t, memnet.New(netsim.New(1)), "", "",
+		append([]string{"listen: 127.0.0.1:9000", "admin-listen: 127.0.0.1:9001"}, settings...)...)
 }
 
 func addMachine(t *testing.T, network *memnet.Network, name, zone string, settings ...string) *machine {

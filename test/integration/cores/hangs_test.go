@@ -26,7 +26,8 @@ import (
 // drive, and uses it when it responds.
 func TestDriveOfANodeHangs(t *testing.T) {
 	tier.Integration(t)
-	for name, ops := range map[string]memfs.Op{"all": memfs.OpAny, "read": memfs.OpRead, "write": memfs.OpWrite, "sync": memfs.OpSync | memfs.OpSyncDir} {
+	for name, ops := range map[string]memfs.Op{"all": memfs.OpAny, "read": memfs.OpRead, "write": memfs.OpWrite,
+		"sync": memfs.OpSync | memfs.OpSyncDir} {
 		for _, encrypt := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, encrypted metadata %v", name, encrypt), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) { nodeHangs(t, ops, encrypt) })

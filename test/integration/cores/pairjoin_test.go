@@ -28,7 +28,8 @@ func TestPairSurvivesEitherDriveRightAfterANodeHasJoined(t *testing.T) {
 				t.Fatalf("%d of %d nodes have voters, want only the first of two, on two drives", len(voters), len(h.joined))
 			}
 			h.checkSentence()
-			defer a.FS().Inject(memfs.Fault{Path: h.dirs[string(a.Name)][lost], Ops: memfs.OpRead | memfs.OpWrite | memfs.OpSync, Err: syscall.EIO})()
+			defer a.FS().Inject(memfs.Fault{Path: h.dirs[string(a.Name)][lost], Ops: memfs.OpRead | memfs.OpWrite | memfs.OpSync,
+				Err: syscall.EIO})()
 			time.Sleep(30 * time.Second)
 			for _, n := range h.joined {
 				wait.NoError(t, time.Minute, func() error { return putInline(t, n) })

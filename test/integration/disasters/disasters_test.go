@@ -37,7 +37,7 @@ import (
 
 // TestDisasters runs CAIRN_SEEDS random lives, 4 if that is not set. A failure names the seed that repeats it:
 //
-//	CAIRN_TIER=integration CAIRN_SEED=n CAIRN_SEEDS=1 go test ./test/integration/disasters
+//	CAIRN_TIER=integration CAIRN_SEED=n CAIRN_SEEDS=1 go test -tags integration ./test/integration/disasters
 func TestDisasters(t *testing.T) {
 	tier.Integration(t)
 	n, first := 4, seed.Of(t)
@@ -86,7 +86,8 @@ type saved struct {
 }
 
 func newLife(t *testing.T, seed uint64) *life {
-	l := &life{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), fs: memfs.New(), want: map[string][]byte{}, unsure: map[string]bool{}, at: map[string]int{}}
+	l := &life{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), fs: memfs.New(), want: map[string][]byte{}, unsure: map[string]bool{},
+		at: map[string]int{}}
 	l.hide = l.rnd.IntN(2) == 0
 	for i := range 3 + l.rnd.IntN(2)*3 {
 		l.drives = append(l.drives, config.DriveSpec{Path: fmt.Sprintf("/disk/%d", i), Zone: string(rune('a' + i%3))})

@@ -58,7 +58,8 @@ func newSkewedWorld(t *testing.T, seed uint64, nodes int, ahead time.Duration, t
 	return &world{t, newPlace(t, "old", network, seed, 1, ahead), newPlace(t, "new", network, seed+1, nodes, 0, tune...), network}
 }
 
-func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, ahead time.Duration, tune ...func(*core.Tuning)) *place {
+func newPlace(t *testing.T, name string, network *memnet.Network, seed uint64, nodes int, ahead time.Duration,
+	tune ...func(*core.Tuning)) *place {
 	p := &place{handlers: map[*core.Core]http.Handler{}}
 	front := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Date", time.Now().Add(ahead).UTC().Format(http.TimeFormat))

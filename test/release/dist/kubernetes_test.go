@@ -86,7 +86,8 @@ func previousRelease(t *testing.T) (image, manifests string) {
 	run(t, "git", "-C", clone, "tag", "v0.3.0")
 	// Its packaging command has no --toolchain, and would download a compiler.
 	run(t, "sed", "-i", `s/:= toolchain(tree)/:= "local", error(nil)/`, filepath.Join(clone, "packaging", "release.go"))
-	run(t, "env", "GOTOOLCHAIN=local", "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out, "--targets", "linux/amd64")
+	run(t, "env", "GOTOOLCHAIN=local", "go", "run", "-C", filepath.Join(clone, "packaging"), ".", "--source", clone, "--out", out,
+		"--targets", "linux/amd64")
 	return filepath.Join(out, "cairn-0.3.0-image-amd64.tar"), filepath.Join(out, "cairn-0.3.0-kubernetes.yaml")
 }
 

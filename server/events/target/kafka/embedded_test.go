@@ -50,7 +50,8 @@ func held(t *testing.T, c *kfake.Cluster) []*kgo.Record {
 		want[p.Partition] = kgo.NewOffset().AtStart()
 		left += int(p.HighWatermark)
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: want}), kgo.FetchMaxWait(50*time.Millisecond))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: want}),
+		kgo.FetchMaxWait(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,14 +99,15 @@ func harness(refused int) targettest.Harness {
 		Stacks: []string{"kgo.(*Client)", "kgo.(*broker", "kgo.(*sink)"},
 		Start: func(t *testing.T) *targettest.Broker {
 			proxy := targettest.NewProxy(t)
-			c := start(t, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "8192"}), kfake.ListenFn(func(network, address string) (net.Listener, error) {
-				ln, err := net.Listen(network, address)
-				if err != nil {
-					return nil, err
-				}
-				proxy.To(ln.Addr().String())
-				return renamed{ln, proxy.NetAddr()}, nil
-			}))
+			c := start(t, kfake.BrokerConfigs(map[string]string{"message.max.bytes": "8192"}),
+				kfake.ListenFn(func(network, address string) (net.Listener, error) {
+					ln, err := net.Listen(network, address)
+					if err != nil {
+						return nil, err
+					}
+					proxy.To(ln.Addr().String())
+					return renamed{ln, proxy.NetAddr()}, nil
+				}))
 			return &targettest.Broker{
 				Proxy: proxy,
 				Open: func(t *testing.T, timeout time.Duration) target.Target {
@@ -139,7 +141,8 @@ func TestRecord(t *testing.T) {
 		t.Fatalf("%d records", len(all))
 	}
 	r := all[0]
-	if string(r.Key) != "b/k0" || string(r.Value) != `{"Records":[]}` || header(r, "cairn-id") != "0" || header(r, "cairn-event") != "ObjectTagging:Put" ||
+	if string(r.Key) != "b/k0" || string(r.Value) != `{"Records":[]}` || header(r, "cairn-id") != "0" ||
+		header(r, "cairn-event") != "ObjectTagging:Put" ||
 		!r.Timestamp.Equal(time.UnixMilli(1_800_000_000_123)) {
 		t.Errorf("%+v", r)
 	}
@@ -190,7 +193,8 @@ func TestCodes(t *testing.T) {
 		"rejected": {kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp},
 		"doubtful": {kerr.PolicyViolation, kerr.CorruptMessage, kerr.UnknownServerError, kerr.InvalidRequest},
 		"passes": {
-			kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.UnsupportedForMessageFormat,
+			kerr.InvalidTopicException, kerr.InvalidRequiredAcks, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+			kerr.UnsupportedForMessageFormat,
 			kerr.UnsupportedCompressionType, kerr.TransactionalIDAuthorizationFailed,
 		},
 	} {
@@ -274,7 +278,8 @@ func TestCredentials(t *testing.T) {
 		t.Run(mechanism, func(t *testing.T) {
 			c := start(t, kfake.EnableSASL(), kfake.Superuser(mechanism, "u", "p"))
 			for password, ok := range map[string]bool{"p": true, "q": false} {
-				tgt := closing(t, kafka.Config{Brokers: c.ListenAddrs(), Topic: topic, SASL: mechanism, User: "u", Password: password, Timeout: 5 * time.Second})
+				tgt := closing(t, kafka.Config{Brokers: c.ListenAddrs(), Topic: topic, SASL: mechanism, User: "u", Password: password,
+					Timeout: 5 * time.Second})
 				if err := tgt.Check(t.Context()); (err == nil) != ok {
 					t.Errorf("password %s: %v", password, err)
 				}

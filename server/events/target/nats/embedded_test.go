@@ -26,7 +26,8 @@ const subject = "cairn.events"
 // start runs a server with JetStream.
 func start(t *testing.T, change func(*server.Options)) *server.Server {
 	t.Helper()
-	opts := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true, MaxPayload: 64 << 10}
+	opts := &server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), NoLog: true,
+		NoSigs: true, MaxPayload: 64 << 10}
 	if change != nil {
 		change(opts)
 	}
@@ -284,7 +285,8 @@ func TestCredentials(t *testing.T) {
 		admin        natsgo.Option
 		right, wrong nats.Config
 	}{
-		"user":  {func(o *server.Options) { o.Username, o.Password = "u", "p" }, natsgo.UserInfo("u", "p"), nats.Config{User: "u", Password: "p"}, nats.Config{User: "u", Password: "q"}},
+		"user": {func(o *server.Options) { o.Username, o.Password = "u", "p" }, natsgo.UserInfo("u", "p"),
+			nats.Config{User: "u", Password: "p"}, nats.Config{User: "u", Password: "q"}},
 		"token": {func(o *server.Options) { o.Authorization = "tok" }, natsgo.Token("tok"), nats.Config{Token: "tok"}, nats.Config{Token: "kot"}},
 		"nkey": {func(o *server.Options) { o.Nkeys = []*server.NkeyUser{{Nkey: public}} }, natsgo.Nkey(public, pair.Sign),
 			nats.Config{NKeySeed: string(seed)}, nats.Config{NKeySeed: string(otherSeed)}},

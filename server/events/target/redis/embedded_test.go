@@ -86,7 +86,8 @@ func closing(t *testing.T, c redis.Config) target.Target {
 
 func some(n int) (batch []target.Message) {
 	for range n {
-		batch = append(batch, target.Message{ID: "id-1", Bucket: "b", Key: "k\xff", Event: "ObjectRemoved:Delete", Time: time.Unix(1_800_000_000, 5), Body: []byte(`{"Records":[]}`)})
+		batch = append(batch, target.Message{ID: "id-1", Bucket: "b", Key: "k\xff", Event: "ObjectRemoved:Delete",
+			Time: time.Unix(1_800_000_000, 5), Body: []byte(`{"Records":[]}`)})
 	}
 	return batch
 }
@@ -102,7 +103,8 @@ func TestEntry(t *testing.T) {
 		t.Fatalf("%d entries", len(all))
 	}
 	for field, want := range map[string]string{
-		"id": "id-1", "bucket": "b", "key": "k\xff", "event": "ObjectRemoved:Delete", "time": "2027-01-15T08:00:00.000000005Z", "body": `{"Records":[]}`,
+		"id": "id-1", "bucket": "b", "key": "k\xff", "event": "ObjectRemoved:Delete", "time": "2027-01-15T08:00:00.000000005Z",
+		"body": `{"Records":[]}`,
 	} {
 		if got := all[0][field]; got != want {
 			t.Errorf("%s: %q, want %q", field, got, want)
