@@ -26,12 +26,22 @@ func (o *observer) storeFile(s *store) {
 	const file = "buckets: {files: {}}\ngroups: {readers: {}}\nusers: {carol: {}}\neventTargets: {uploads: {kind: log}}\n"
 	must(o.t, os.WriteFile(filepath.Join(o.values["DIR"], "store.yaml"), []byte(file), 0o600))
 	o.run(s, []step{
+		{do: "PUT /v1/apply/lease", body: `{"run": "first", "serial": 0}`},
+		{do: "PUT /v1/apply/lease (taken)", body: `{"run": "second", "serial": 0}`},
+		{do: "PUT /v1/apply/lease (release)", body: `{"run": "first", "serial": 0, "release": true}`},
 		{do: "cairn apply $DIR/store.yaml --plan --json -c $CONFIG"},
 		{do: "cairn apply $DIR/store.yaml --json -c $CONFIG"},
 		{do: "cairn export --json -c $CONFIG"},
 		{do: "GET /v1/caller"},
 		{do: "PUT /v1/userkeys", body: `{"user": "carol", "access_key": "CAROLKEY", "secret_key": "carol-secret-key"}`},
 		{do: "PUT /v1/userkeys (unknown field)", body: `{"nonsense": 1}`},
+		{do: "GET /v1/userkeys/revoke?key=CAROLKEY"},
+		{do: "POST /v1/userkeys/revoke?key=CAROLKEY"},
+		{do: "POST /v1/userkeys/revoke"},
+		{do: "POST /v1/apply/revocation", body: `{"user": "carol", "access_key": "CAROLKEY", "secret_key": "carol-secret-key"}`},
+		{do: "POST /v1/apply/revocation (unknown field)", body: `{"nonsense": 1}`},
+		{do: "PUT /v1/userkeys (second key)", body: `{"user": "carol", "access_key": "SECONDKEY", "secret_key": "second-secret-key"}`},
+		{do: "cairn user revoke SECONDKEY --yes --json -c $CONFIG", like: "POST /v1/userkeys/revoke ."},
 		{do: "POST /v1/events/compare", body: `{"name": "uploads", "secrets": {}}`},
 		{do: "cairn bucket create scratch --json -c $CONFIG"},
 		{do: "cairn bucket list --json -c $CONFIG"},

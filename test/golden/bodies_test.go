@@ -70,6 +70,7 @@ func bodies() map[string]body {
 		"GET /v1/replication/plan":    {nil, status.MergePlan{}},
 		"POST /v1/replication/resync": {nil, admin.ResyncResponse{}},
 		"POST /v1/replication/verify": {nil, comparisonLine{}},
+		"GET /v1/replication/hold":    {nil, status.HoldPlan{}},
 		"GET /v1/homes":               {nil, status.Homes{}},
 		"GET /v1/failover":            {nil, status.FailoverPlan{}},
 		"POST /v1/failover":           {nil, status.FailoverPlan{}},
@@ -118,6 +119,10 @@ func bodies() map[string]body {
 
 		"GET /v1/caller":             {nil, admin.CallerInfo{}},
 		"PUT /v1/userkeys":           {admin.UserKeySpec{}, admin.Comparison{}},
+		"GET /v1/userkeys/revoke":    {nil, admin.RevokedCredentials{}},
+		"POST /v1/userkeys/revoke":   {nil, admin.RevokedCredentials{}},
+		"POST /v1/apply/revocation":  {admin.RevocationQuery{}, admin.Revocation{}},
+		"PUT /v1/apply/lease":        {admin.ApplyLease{}, nil},
 		"POST /v1/events/compare":    {admin.TargetSecrets{}, admin.Comparison{}},
 		"POST /v1/replication/check": {admin.ReplicationCheck{}, nil},
 		"POST /v1/import/compare":    {nil, importReportLine{}},

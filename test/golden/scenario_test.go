@@ -529,6 +529,7 @@ func (o *observer) removals(s *store) {
 func (o *observer) offline(s *store) {
 	o.values["DRIVE"] = filepath.Join(s.dir, "data", "zone-a", "drive-1")
 	s.put(rootKeys(), "/photos/large", strings.Repeat("content ", 1<<15))
+	o.run(s, step{do: "POST /v1/users (so that the restore needs a confirmation)", body: `{"name": "dave", "bucket": "photos"}`})
 	o.run(s, step{do: "cairn backup metadata --to $DIR/backup --json -c $CONFIG"})
 	s.stop()
 	o.run(s, []step{
@@ -542,6 +543,14 @@ func (o *observer) offline(s *store) {
 		{do: "POST /v1/backup/relink", varies: true, until: "^200"},
 		{do: "POST /v1/aside/free?path=$ASIDE", until: "^200"},
 		{do: "POST /v1/aside/free?path=missing"},
+	}...)
+	o.keep("HOLD", `"token": *"(.*?)"`, o.run(s, step{do: "GET /v1/replication/hold"}))
+	o.run(s, []step{
+		{do: "cairn replication confirm --plan --json -c $CONFIG"},
+		{do: "POST /v1/replication/hold"},
+		{do: "POST /v1/replication/hold?plan=outdated"},
+		{do: "POST /v1/replication/hold?plan=$HOLD"},
+		{do: "GET /v1/replication/hold (confirmed)"},
 	}...)
 	s.stop()
 }
