@@ -22,6 +22,7 @@ import (
 	"cairn/s3api/s3err"
 	"cairn/storage"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // formField is a field of a form. The field with the name file is the file.
@@ -476,6 +477,7 @@ func TestPostObjectTagsAndLock(t *testing.T) {
 
 // TestPostObjectTooLong checks that a form cannot be longer than the largest file and its fields.
 func TestPostObjectTooLong(t *testing.T) {
+	tier.CI(t)
 	h := newHarness(t)
 	h.bucket("bucket")
 	c := h.dial()

@@ -21,6 +21,7 @@ import (
 	"cairn/s3api/query"
 	"cairn/s3api/routing"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // people provides the users of Alice's account: ann.
@@ -98,6 +99,7 @@ func (h *harness) asks(form, key, secret, token, service, region string, change 
 }
 
 func TestQueryProtocol(t *testing.T) {
+	tier.CI(t)
 	h, finder := newPeople(t)
 	session, err := finder.Issue(t.Context(), &credentials.Session{Account: "alice-id", From: "AIDAANN", Until: time.Now().Add(time.Hour).Unix()})
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"cairn/s3api/sigv4"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // TestEarlyEnd checks that a body that ends early stores nothing.
@@ -48,6 +49,7 @@ func TestEarlyEnd(t *testing.T) {
 // TestConnectionAfterErrors checks that a connection stays in step after every kind of error: the next request on it
 // gets its response, or the connection is closed.
 func TestConnectionAfterErrors(t *testing.T) {
+	tier.CI(t)
 	h := newHarness(t)
 	h.bucket("bucket")
 	h.fake.PutObject(t.Context(), alice(), putInput("bucket", "there", "content"))
@@ -88,6 +90,7 @@ func TestConnectionAfterErrors(t *testing.T) {
 
 // TestExpectContinue checks that 100 Continue is sent only if the request is accepted.
 func TestExpectContinue(t *testing.T) {
+	tier.CI(t)
 	h := newHarness(t)
 	h.bucket("bucket")
 	c := h.dial()
@@ -153,6 +156,7 @@ func (r refusing) PutObject(_ context.Context, _ objects.Account, in *objects.Pu
 
 // TestExpectInStep checks that after any request with Expect: 100-continue, the connection is in step or closed.
 func TestExpectInStep(t *testing.T) {
+	tier.CI(t)
 	h := newHarness(t)
 	h.bucket("bucket")
 	full := newHarness(t)

@@ -20,6 +20,7 @@ import (
 	"cairn/server/status"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
 )
 
 // request sends a request to S3 with the given credentials. With an empty key, it is anonymous. With presigned, it uses
@@ -205,6 +206,7 @@ func (l *lab) compare(list ...comparison) {
 // TestAccessCases compares access control with AWS. Group A contains privilege escalation, B what AWS denies, C what
 // AWS allows, D console sessions, and E messages about policies.
 func TestAccessCases(t *testing.T) {
+	tier.CI(t)
 	l := newLab(t)
 	prefix, acl := `{"StringLike":{"s3:prefix":"pub/*"}}`, `{"StringEquals":{"s3:x-amz-acl":"bucket-owner-full-control"}}`
 	hasACL := map[string]string{"X-Amz-Acl": "bucket-owner-full-control"}

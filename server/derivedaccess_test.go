@@ -17,6 +17,7 @@ import (
 )
 
 func TestEventStreamEndsWithItsUser(t *testing.T) {
+	tier.CI(t)
 	l := newLab(t)
 	l.user("zoe", `{"Effect":"Allow","Action":"cairn:ReadEvents","Resource":"arn:aws:s3:::team"}`)
 	l.must(l.root.PutBucketNotificationConfiguration(t.Context(), &s3.PutBucketNotificationConfigurationInput{Bucket: new("team"),

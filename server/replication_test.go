@@ -11,10 +11,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"cairn/server/admin"
+	"cairn/test/testkit/tier"
 )
 
 // TestRulesNeedTheSamePermissions: through the admin API, a user needs everything that PutBucketReplication needs.
 func TestRulesNeedTheSamePermissions(t *testing.T) {
+	tier.CI(t)
 	west, east := run(t), run(t)
 	for _, r := range []*running{west, east} {
 		root := r.as("ROOTKEY", "root-secret-key")

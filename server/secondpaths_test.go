@@ -115,6 +115,7 @@ func TestSigningOutEndsStreams(t *testing.T) {
 }
 
 func TestGuessesDoNotLockRootOut(t *testing.T) {
+	tier.CI(t)
 	l := newLab(t)
 	for n := 0; l.adminStatus([2]string{l.keys["root"][0], "wrong"}, "/v1/sites") != 429; n++ {
 		if n == 1000 {

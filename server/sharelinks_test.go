@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"cairn/server/admin"
+	"cairn/test/testkit/tier"
 )
 
 type shareLink struct{ ID, Path string }
@@ -103,6 +104,7 @@ func TestAdministratorsManageAllShareLinks(t *testing.T) {
 }
 
 func TestDisablingAUserEndsEverything(t *testing.T) {
+	tier.CI(t)
 	l, ctx := newLab(t, compat), t.Context()
 	l.wants(200, "root", "PUT", "/team/a", nil)
 	l.user("zoe", allOwn)

@@ -527,6 +527,7 @@ func inMesh(t *testing.T, test func(t *testing.T, m *mesh)) {
 }
 
 func TestSixNodes(t *testing.T) {
+	tier.CI(t)
 	inMesh(t, func(t *testing.T, m *mesh) {
 		m.six()
 		m.within(time.Minute, "placement groups over all", func() string {

@@ -490,6 +490,7 @@ func TestZoneLost(t *testing.T) {
 }
 
 func TestRefusalsAtStart(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	n := newNode(t, 1, 1, 1).mustStart()
 	n.stop()
@@ -1245,6 +1246,7 @@ func idBytes(id storage.DriveID) []byte { return id[:] }
 
 // TestHungDrive has a drive not answer for a while: it is dropped, the others go on, and it returns.
 func TestHungDrive(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	n := newNode(t, 2, 2, 2)
 	n.cfg.HangAfter = time.Second // the others answer sooner, however busy the machine is
@@ -1386,6 +1388,7 @@ func TestForeignContentsOfASlotAreNotUsed(t *testing.T) {
 
 // TestOnlyVoterEmptied loses all metadata: nothing may be made anew in its place.
 func TestOnlyVoterEmptied(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	n := newNode(t, 2)
 	n.cfg.Voters = 1

@@ -16,6 +16,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // gone says why a drive has not left. What was moved counts as filled.
@@ -43,6 +44,7 @@ func (n *node) without(slot int, fs *memfs.Mem) *node {
 // without it. The power may fail at any moment of that. A drive that was not asked to leave belongs to the store, even
 // if no slot is configured for it.
 func TestDriveRetires(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	n := newNode(t, 3, 2, 2).mustStart()
 	if err := n.append(1); err != nil {
@@ -314,6 +316,7 @@ func TestLeavingNodeRefusesToReplaceADrive(t *testing.T) {
 }
 
 func TestGivingUpTheOnlyTargetOfAMoveReturnsItToALeavingNode(t *testing.T) {
+	tier.CI(t)
 	bubble.TestWithFailedDrive(t, func(t *testing.T) {
 		m := newMesh(t)
 		defer m.stopAll()

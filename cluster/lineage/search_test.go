@@ -180,6 +180,7 @@ func (s *search) restoreBackup(w world, i int, what string, found ...side) {
 // only one side has, and a move that the other side misses. A snapshot from the same history is a matter for the
 // checkpoints of package multiraft. The search does not cover the bans of whole nodes: test/integration/cluster does.
 func TestTwoHistoriesNeverBothContinue(t *testing.T) {
+	tier.CI(t)
 	searchAll(t, limits{format5: true, restores: 2}, limits{format5: true, restores: 1, moves: 1},
 		limits{format5: true, backups: 3, writes: 1}, limits{}) // names alone are enough only without snapshots and moves
 }

@@ -25,6 +25,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 var (
@@ -310,6 +311,7 @@ func TestPages(t *testing.T) {
 
 // If the reader of a Walk stops, the Walk is ended and the group continues.
 func TestWalkStalls(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		// The server sees progress only when the reader has emptied a part of its flow control window. For the slow reader
 		// below, that can take more than ten seconds.

@@ -8,6 +8,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // checkpoint lets the drives count a checkpoint, and the witnesses store it.
@@ -118,6 +119,7 @@ func TestRolledBackVoterElectsNoLeader(t *testing.T) {
 
 // The only witness of a rollback is down, so the image and a follower that missed a command continue without it.
 func TestReplicaOfAnotherHistoryIsBanned(t *testing.T) {
+	tier.CI(t)
 	for _, name := range []string{"other term", "same term", "after a power cut"} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // tap is a Transport that counts queries and drops selected messages.
@@ -452,6 +453,7 @@ func TestLeaseArithmetic(t *testing.T) {
 // Reads under leases while the network is interrupted in one or both directions, voters restart faster than a lease
 // expires, drives fail and leaders are moved.
 func TestLinearizableWithLeases(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(seed(t), 5))
 	cfg := hastyConfig()

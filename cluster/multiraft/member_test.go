@@ -22,6 +22,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 func replicaOn(g cluster.GroupID, drive int, n uint64) cluster.Replica {
@@ -289,6 +290,7 @@ func copyTree(t testing.TB, from, to *memfs.Mem, dir string) {
 // After a power failure at any operation of an install, the replica is either unchanged or is filled at the next start,
 // and never incomplete.
 func TestCrashInInstall(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(seed(t), 3))
 	cfg := fastConfig()

@@ -17,6 +17,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 type registerOp struct {
@@ -273,6 +274,7 @@ func (e end) ConfirmMerge(ctx context.Context, env Envelope, m cluster.Merge) er
 // Three hosts with a network that is partitioned. The same guarantees apply through the Transport interface.
 // Leases are disabled, because the elections in this test do not respect them.
 func TestLinearizableOverNetwork(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	n := &net{cut: map[[2]int]bool{}}
 	g := testGroup(1, 0, 1, 2)

@@ -13,6 +13,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // lose kills process i and returns the data that remains on its disk.
@@ -113,6 +114,7 @@ func TestRecover(t *testing.T) {
 // Whatever happened before the loss, the newest of the remaining replicas has every write that any of them knows to be
 // committed. If a process dies during the recovery, a repeated request completes it.
 func TestRecoverHistories(t *testing.T) {
+	tier.CI(t)
 	rnd := rand.New(rand.NewPCG(seed(t), 1))
 	for range 8 {
 		bubble.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -17,6 +18,7 @@ import (
 // and repeats the removal. Until a majority has committed the removal, the replica's data is needed: without it, a
 // failure of the leader's drive would lose the last acknowledged writes.
 func TestRemovalThatIsNotCommitted(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	cfg := fastConfig()
 	cfg.StallTimeout = time.Minute

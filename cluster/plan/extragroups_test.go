@@ -9,6 +9,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit/tier"
 )
 
 // newStoreOn returns a store with the automatic level and its planned groups of STANDARD. Each machine is a list of
@@ -43,6 +44,7 @@ func recordPGs(top *cluster.Topology, pgs []cluster.PG) {
 }
 
 func TestGroupsHoldWhatCapacityPredictsOnUnequalDrives(t *testing.T) {
+	tier.CI(t)
 	rnd, classes := rand.New(rand.NewPCG(1, 2)), []storage.StorageClass{storage.Standard}
 	for range 150 {
 		machines := make([][]int64, 1+rnd.IntN(2)*rnd.IntN(5))

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit/tier"
 )
 
 // physicalStore is a store whose drives report their hardware.
@@ -161,6 +162,7 @@ func TestRestoredSettingsNeedConfirmationOnlyIfDataIsSafer(t *testing.T) {
 }
 
 func TestGroupsAndVotersSurviveEachDiskAndMachine(t *testing.T) {
+	tier.CI(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 100 {
 		machines, words := 1+rnd.IntN(4), ""

@@ -12,11 +12,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // TestPowerCutsAtStart simulates a power failure at every operation of an engine's start, which changes to a new
 // manifest and a new log. At the next start, all data that was synced before must exist.
 func TestPowerCutsAtStart(t *testing.T) {
+	tier.CI(t)
 	open := func(fs *memfs.Mem) (*Engine, error) { return OpenEngine(EngineOptions{FS: fs, Dir: "log"}) }
 	fs := memfs.New()
 	for start := range byte(3) {

@@ -14,6 +14,7 @@ import (
 	"cairn/cluster/netsim"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // If the leader of a group stops responding, the group continues over the network within about 2 s. In the meantime it
@@ -58,6 +59,7 @@ func TestSilentLeader(t *testing.T) {
 // A follower whose connections are refused is retried without raft's long pauses, and gets the missing entries after
 // its return.
 func TestFollowerAway(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 3, nil)
 		w.birth(1, 0, 1, 2)

@@ -10,6 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 // examined returns the problems that an Examiner finds in a group. It adds the differences of the counters to over,
@@ -59,6 +60,7 @@ func off(over map[CounterOf]*metapb.CounterRow) (out []CounterOf) {
 // TestExamine checks that the Examiner finds no problem in states created by commands, and finds one if any row is
 // missing or damaged.
 func TestExamine(t *testing.T) {
+	tier.CI(t)
 	traced, tried := map[string]bool{}, map[string]int{}
 	for seed := range uint64(3) {
 		w := runWorld(t, seed+1000)

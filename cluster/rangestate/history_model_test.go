@@ -12,6 +12,7 @@ import (
 	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // historyWorld runs random commands on a bucket with history, and remembers what clients saw after each one.
@@ -156,6 +157,7 @@ func (w *historyWorld) checkSurvey() {
 }
 
 func TestRestoresGiveThePastAndEveryChunkHasOneRow(t *testing.T) {
+	tier.CI(t)
 	w := &historyWorld{mSite: historySite(t, versioningOff), rnd: rand.New(rand.NewPCG(seed.Of(t), 0)), past: map[int64]string{}}
 	for step := 0; step < 600 && !t.Failed(); step++ {
 		w.past[w.moment()] = w.visible()

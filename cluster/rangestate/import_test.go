@@ -10,6 +10,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // importWorld is a bucket that is imported while clients write to both stores. Every write has its own date.
@@ -187,6 +188,7 @@ func (w *importWorld) listLast(key string) {
 // TestImportConvergesDespiteReorderedCommands mixes repeated, reordered and stale commands of an import with writes of
 // clients and with splits. After a last listing, the bucket must have the writes of both stores in their order.
 func TestImportConvergesDespiteReorderedCommands(t *testing.T) {
+	tier.CI(t)
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newImportWorld(t, seed, []metapb.Versioning{metapb.Versioning_VERSIONING_NEVER, metapb.Versioning_VERSIONING_ENABLED}[seed%2])

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"cairn/proto/metapb"
+	"cairn/test/testkit/tier"
 )
 
 var awkwardKeys = []string{
@@ -58,6 +59,7 @@ func FuzzEscapedKeys(f *testing.F) {
 // Every row of a key within the bounds is in a span, every other row is outside all spans, and the spans of adjacent
 // ranges do not overlap.
 func TestSpans(t *testing.T) {
+	tier.CI(t)
 	places := []*metapb.PosPB{nil}
 	for _, k := range awkwardKeys {
 		for _, b := range []uint64{1, 2, 1<<64 - 1} {

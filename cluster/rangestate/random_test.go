@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // world runs random commands on a machine and on its model.
@@ -641,6 +642,7 @@ func runWorld(t *testing.T, seed uint64) *world {
 // TestRandom runs random histories and compares them with the model. A failure reports the seed with which it can be
 // repeated.
 func TestRandom(t *testing.T) {
+	tier.CI(t)
 	for seed := range *worldSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			w := runWorld(t, seed)

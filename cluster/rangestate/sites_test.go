@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 const minuteMS = 60_000
@@ -556,6 +557,7 @@ var meshSeeds = flag.Uint64("meshes", 6, "random histories of sites to run")
 // TestSitesConverge: two or three sites that all accept writes end with the same versions in the same order, although
 // messages are reordered, lost and repeated, queues overflow, ranges split and clocks differ.
 func TestSitesConverge(t *testing.T) {
+	tier.CI(t)
 	seen := map[string]int{}
 	for seed := range *meshSeeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { runMesh(t, seed, seen) })

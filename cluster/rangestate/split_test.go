@@ -12,6 +12,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // family contains a range and the ranges that were split off from it, all in one state store, as on a drive.
@@ -250,6 +251,7 @@ func (f *family) do2(cmd *metapb.RangeCommand) *metapb.RangeResult { return f.st
 // A bucket's row reaches every range that can contain its keys, whenever the ranges are split: a client that always
 // continues where the last range said that it ends finds all of them.
 func TestBucketRowsWhileSplitting(t *testing.T) {
+	tier.CI(t)
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
 		f := newFamily(t)

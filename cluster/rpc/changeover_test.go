@@ -13,6 +13,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // replacedCA is a store whose certificate authority is being replaced.
@@ -92,6 +93,7 @@ func (d *dials) dial(ctx context.Context, addr string) (net.Conn, error) {
 // caller because of the handover but stopped trusting it a moment later, so that the caller connected again and again
 // without a pause.)
 func TestConnectionsWhileTheAuthorityIsReplaced(t *testing.T) {
+	tier.CI(t)
 	type state struct{ file, record string }
 	states := []state{{"old", "older"}, {"old", "changing"}, {"old", "only renews"}, {"new", "older"}, {"new", "changing"}, {"new", "only renews"}, {"new", "ended"}}
 	for _, from := range states {

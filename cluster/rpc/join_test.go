@@ -19,6 +19,7 @@ import (
 	"cairn/proto/nodepb"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // members is a small replacement for the system group: tokens and a CA.
@@ -224,6 +225,7 @@ func TestRenewAfterALongSleep(t *testing.T) {
 }
 
 func TestRenewer(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		m := &members{ca: newCA(t, storeID)}

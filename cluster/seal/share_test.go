@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"math/rand/v2"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // TestField checks the arithmetic: each number except 0 has an inverse, and the product of two such numbers is never 0.
@@ -24,6 +26,7 @@ func TestField(t *testing.T) {
 }
 
 func TestShares(t *testing.T) {
+	tier.CI(t)
 	rnd := rand.New(rand.NewPCG(2, 2))
 	for _, c := range []struct{ n, need int }{{1, 1}, {2, 2}, {3, 2}, {5, 3}, {12, 7}, {300, 151}} {
 		key, seed := NewKey(), NewKey()

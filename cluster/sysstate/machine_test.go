@@ -17,6 +17,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 func openDB(t testing.TB) *pebble.DB {
@@ -881,6 +882,7 @@ func TestDamagedRowStops(t *testing.T) {
 }
 
 func TestTenThousandBuckets(t *testing.T) {
+	tier.CI(t)
 	s := newSim(t)
 	const n = 10000
 	var entries []cluster.Entry

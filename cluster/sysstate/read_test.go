@@ -8,11 +8,13 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // TestReadsWhileRowsChange reads from a store that changes at the same time, like the readers of a leader and a
 // follower do. Each response must be from a single point in time.
 func TestReadsWhileRowsChange(t *testing.T) {
+	tier.CI(t)
 	s := newSim(t)
 	if _, err := Topology(s.db); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -85,6 +86,7 @@ func TestVerifyMakesNothing(t *testing.T) {
 }
 
 func TestOfflineVerifyNamesTheMetadataThatItSetsAside(t *testing.T) {
+	tier.CI(t)
 	cfg := config.Default()
 	cfg.DataDir, cfg.Zones = t.TempDir(), 3
 	c, err := core.Open(t.Context(), cfg, server.Env{})

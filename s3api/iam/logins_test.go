@@ -10,6 +10,7 @@ import (
 	"cairn/s3api/iam"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 const password = "Correct-horse 7"
@@ -112,6 +113,7 @@ func TestNewPasswords(t *testing.T) {
 // TestManyWrongPasswords: a client that guesses passwords is throttled. The user, who has another address, is not, and
 // neither are other users at the same address.
 func TestManyWrongPasswords(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		b := newBench(t)
 		ctx := t.Context()

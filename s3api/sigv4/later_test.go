@@ -9,6 +9,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 func testSeed() Seed {
@@ -66,6 +68,7 @@ func readLater(body []byte, size, buffer int, see bool) ([]byte, error) {
 
 // TestLater: with Later, chunks of any size return the same data, and every error is found before the end.
 func TestLater(t *testing.T) {
+	tier.CI(t)
 	rng := rand.New(rand.NewPCG(4, 4))
 	for _, sizes := range [][]int{{65536}, {8192}, {100}, {65536, 100, 100, 70000, 65536}, {1 << 20}, {5_000_000}, {8191, 8192, 8193}} {
 		for _, size := range []int{1, 100, 65536, 1 << 20, 1<<20 + 1, 2_700_000} {

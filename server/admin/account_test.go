@@ -14,6 +14,7 @@ import (
 
 	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // accounting is a backend with predefined results.
@@ -151,6 +152,7 @@ func TestInventoryIsWholeOrAnError(t *testing.T) {
 }
 
 func TestSimulate(t *testing.T) {
+	tier.CI(t)
 	a, c := accountant(t)
 	at := time.Date(2027, 1, 2, 3, 4, 5, 6000, time.UTC)
 	none := func(status.SimulationProgress) {}

@@ -22,6 +22,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // silence is a listener without any connections.
@@ -122,6 +123,7 @@ func storeToAdopt(t *testing.T) *memfs.Mem {
 // cluster. The next start continues. A start without the cluster's settings opens the store as before, or reports how
 // to continue.
 func TestAdoptCutOff(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		fs := storeToAdopt(t)
 

@@ -9,9 +9,11 @@ import (
 	"cairn/server/events/target/catalog"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 func TestOwnSealKeyProtectsTargetsOfAClusterWithoutTLS(t *testing.T) {
+	tier.CI(t)
 	fs, secrets := memfs.New(), map[string]string{"secret": "sesame"}
 	first, second := strings.Repeat("1", 64), strings.Repeat("2", 64)
 	for _, keys := range []string{"", first, second + "\n" + first, second} {

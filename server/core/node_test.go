@@ -19,6 +19,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
 )
 
 // openFirst opens the first node of a cluster on a file system.
@@ -42,6 +43,7 @@ func openFirst(t *testing.T, fs vfsx.FS, plaintext bool, advertise string) (*Cor
 // TestInterruptedInit: if the creation of a store was interrupted, it continues with the ID that was generated first,
 // and leaves no files behind.
 func TestInterruptedInit(t *testing.T) {
+	tier.CI(t)
 	for _, plaintext := range []bool{true, false} {
 		t.Run(fmt.Sprint("plaintext ", plaintext), func(t *testing.T) {
 			fs := memfs.New()

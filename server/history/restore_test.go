@@ -19,9 +19,11 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
 )
 
 func TestRestoreAndItsUndoGiveTheEarlierStates(t *testing.T) {
+	tier.CI(t)
 	for name, kind := range map[string]bucketKind{
 		"history": {history: true}, "versioning": {versioning: true}, "both": {history: true, versioning: true},
 		"suspended": {versioning: true, suspended: true}, "suspended with history": {history: true, versioning: true, suspended: true},
@@ -113,6 +115,7 @@ func TestRestoreLeavesKeysThatClientsChangeAndSurvivesACrash(t *testing.T) {
 }
 
 func TestRestoreCoversKeysAcrossPagesAndBatches(t *testing.T) {
+	tier.CI(t)
 	withBothMethods(t, func(t *testing.T, f *restoreFixture) {
 		keys := numberedKeys("k", 700)
 		f.put("old", keys...)

@@ -13,6 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 func expiring(id, prefix string, days uint32) *metapb.LifecycleRule {
@@ -222,6 +223,7 @@ func (w *world) class(t *testing.T, i int) string {
 }
 
 func TestMove(t *testing.T) {
+	tier.CI(t)
 	inDay(t, func(t *testing.T) {
 		w := newWorld()
 		row := w.put("a", 5000)

@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 // TestMD5s hashes bodies of all sizes at the same time, in pieces of all lengths. Some are settled in between and some
 // are dropped. Every hash must match crypto/md5.
 func TestMD5s(t *testing.T) {
+	tier.CI(t)
 	var m MD5s
 	var wg sync.WaitGroup
 	other := m.New(md5LargeMin) // makes hashes lag from the first one on

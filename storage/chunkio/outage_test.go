@@ -9,10 +9,12 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit/tier"
 )
 
 // TestWritesHaveRedundancyWheneverActiveDrivesAllowIt takes down every set of drives that leaves at least two.
 func TestWritesHaveRedundancyWheneverActiveDrivesAllowIt(t *testing.T) {
+	tier.CI(t)
 	auto := cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: 2, Nodes: true}}
 	for name, layout := range map[string]struct {
 		machines   []int

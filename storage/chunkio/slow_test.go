@@ -13,6 +13,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // drip is a body that delivers the first bytes immediately and then step bytes per second, until it is stopped.
@@ -198,6 +199,7 @@ func TestSlowReadersHoldLittle(t *testing.T) {
 
 // TestBackgroundMemory checks that repair and other background work have memory that clients cannot use.
 func TestBackgroundMemory(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, []int{2, 2, 2}, standard, withClock)
 		data := randomBytes(rand.New(rand.NewPCG(4, 4)), 3<<20)

@@ -12,6 +12,7 @@ import (
 	"cairn/storage/chunkio"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // lateDigest looks at its bytes as late as it may, so it gets wrong ones if a buffer is reused too early.
@@ -62,6 +63,7 @@ func (b *pacedBody) Read(p []byte) (int, error) {
 // Bodies arrive intact at the drives, Tee and Digest, whichever buffers are available and
 // however their speed changes, and that all buffers are released.
 func TestWideBuffersKeepBodiesIntact(t *testing.T) {
+	tier.CI(t)
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 2))
 	all := make([]byte, 4<<20+opened)
 	_, _ = rand.NewChaCha8([32]byte{1}).Read(all)

@@ -23,6 +23,7 @@ import (
 	"cairn/storage/widegcm"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // ahead is the memory for reading bodies ahead, as in the default configuration.
@@ -112,6 +113,7 @@ func text(rnd *rand.Rand, n int) []byte {
 // TestRanges checks that ranges of bodies of any length are read as they were written, with and without compression,
 // even after their chunks were rewritten without the key. The stored bytes must not contain any of the data.
 func TestRanges(t *testing.T) {
+	tier.CI(t)
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	f := newFake(rnd)
 	c, plane := New(f, ahead), f.compress(t)

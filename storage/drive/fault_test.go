@@ -23,6 +23,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // liveFrames returns all live frames in the extents of d.
@@ -41,6 +42,7 @@ func liveFrames(t *testing.T, d *Drive) (fs []FrameInfo) {
 // TestAnyFlippedByte flips bytes in all parts of a frame. A read must return Corrupt or the correct data, Scan must
 // report the damage, and another append of the shard must repair it.
 func TestAnyFlippedByte(t *testing.T) {
+	tier.CI(t)
 	seed := seed.Of(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	m := newMem(t)
@@ -176,6 +178,7 @@ func TestNotReadableNow(t *testing.T) {
 
 // TestFailedIO checks that a failed write or sync fails the drive, and that the data is not acknowledged.
 func TestFailedIO(t *testing.T) {
+	tier.CI(t)
 	for name, fault := range map[string]memfs.Fault{
 		"write":              {Ops: memfs.OpWrite, Path: "/extents/"},
 		"sync":               {Ops: memfs.OpSync, Path: "/extents/"},
@@ -483,6 +486,7 @@ func TestIndexRotten(t *testing.T) {
 // TestIndexRottenAnywhere corrupts the index block by block, including blocks that only Open reads. The drive must
 // still open, with all its data.
 func TestIndexRottenAnywhere(t *testing.T) {
+	tier.CI(t)
 	m := newMem(t)
 	cfg := small(m)
 	cfg.ExtentBytes = 8 << 10

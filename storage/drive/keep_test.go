@@ -20,6 +20,7 @@ import (
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // noHoles is a file system without support for holes.
@@ -553,6 +554,7 @@ func TestOpenExtentStaysOpen(t *testing.T) {
 // TestTornBatch crashes during the sync of a batch with several frames. Each frame must exist completely or not at all,
 // and appending it again must make it durable in both cases.
 func TestTornBatch(t *testing.T) {
+	tier.CI(t)
 	const shards, n = 4, 20_000
 	whole, none := 0, 0
 	for seed := range uint64(60) {

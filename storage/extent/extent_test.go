@@ -14,6 +14,7 @@ import (
 	"cairn/storage"
 	"cairn/test/testkit"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // memSource is an in-memory extent. Reads of a block in bad fail.
@@ -173,6 +174,7 @@ func TestEveryFlippedBit(t *testing.T) {
 
 // TestScanStepsOverDamage damages frames and checks that the scan finds all others, and also the damage.
 func TestScanStepsOverDamage(t *testing.T) {
+	tier.CI(t)
 	rng := seeded(t)
 	for range 200 {
 		b, ws := build(rng, 1+rng.IntN(12))

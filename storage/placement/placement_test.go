@@ -10,6 +10,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // drivesIn returns counts[i] active drives in zone i, two per node.
@@ -182,6 +183,7 @@ func TestColdDrivesAreForArchives(t *testing.T) {
 // follow the rule of the plan, and the audit must agree. After any failures that the plan should survive are recorded,
 // data must be readable, and some group must accept writes.
 func TestMatrix(t *testing.T) {
+	tier.CI(t)
 	layouts := [][]int{{3, 1, 1}, {4, 1, 1}, {5, 1}, {2, 2, 1}, {1, 2, 3, 4}, {4, 4, 4}, {12}}
 	for zones := 1; zones <= 4; zones++ {
 		for n := zones; n <= 9; n++ {

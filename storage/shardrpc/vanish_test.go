@@ -18,6 +18,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/storagetest"
 	"cairn/test/testkit/memnet"
+	"cairn/test/testkit/tier"
 )
 
 // machines contains nodes 1 to 6 in three zones. Their machines can disappear, with all data in transit to them, and
@@ -174,6 +175,7 @@ func (m *machines) use(bodies [][]byte, span time.Duration) (most time.Duration)
 // payloads, and return with each other's addresses. Clients must be delayed by at most five seconds, even if other
 // machines disappear next. Old connections must not count as connections to the nodes.
 func TestMachinesVanishAndReturnElsewhere(t *testing.T) {
+	tier.CI(t)
 	eachBubble(t, func(t *testing.T, w way) {
 		m := newMachines(t, w)
 		ctx, cancel := context.WithCancel(t.Context())

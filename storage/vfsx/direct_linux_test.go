@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // TestLarge appends writes of all sizes, including those that bypass the page cache, and reads each of them and the
 // entire file through the cache.
 func TestLarge(t *testing.T) {
+	tier.CI(t)
 	fs := OS()
 	f, err := fs.CreateFile(filepath.Join(t.TempDir(), "f"))
 	if err != nil {

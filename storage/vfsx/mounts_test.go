@@ -18,6 +18,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // disk is a file system that can be mounted. files contains the files that must survive a power failure, with their
@@ -371,6 +372,7 @@ func (r *rotator) step() {
 // rotate, the process is killed and the power fails. All data that was synced on a disk must be readable with the keys
 // on that disk.
 func TestEncryptedWhileDisksComeAndGo(t *testing.T) {
+	tier.CI(t)
 	first := seed.Of(t)
 	wrote, swaps := 0, 0
 	for n := range uint64(60) {

@@ -81,6 +81,7 @@ func TestCounterWrapsWithoutChangingTheNonce(t *testing.T) {
 
 // Signals of the collector interrupt the assembly, and goroutines share a cipher.
 func TestPreemptionChangesNoResult(t *testing.T) {
+	tier.CI(t)
 	std, wide := ciphers(t, bytes.Repeat([]byte{9}, 32))
 	var wg sync.WaitGroup
 	for i := range 4 {

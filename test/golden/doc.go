@@ -21,8 +21,8 @@
 //
 // Run this on the released commit, and commit the new directory:
 //
-//	CAIRN_TEST_RECORD=$(git rev-parse --short=8 HEAD) go test -count=1 ./test/golden
-//	go test -count=20 ./test/golden
+//	CAIRN_TEST_RECORD=$(git rev-parse --short=8 HEAD) go test -tags integration -count=1 ./test/golden
+//	go test -tags integration -count=20 ./test/golden
 //
 // The second command finds properties that depend on timing. If a new route has no successful request, it also fails:
 // add a step to scenario_test.go and its types to bodies_test.go, delete the new directory, and record again.

@@ -4,11 +4,14 @@ import (
 	"go/ast"
 	"slices"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // TestDeferredResults finds deferred code that uses a named result which some return statement sets to nil: "return
 // nil, err" runs first, and then the deferred call crashes on it.
 func TestDeferredResults(t *testing.T) {
+	tier.CI(t)
 	for _, f := range sources(t) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			switch fn := n.(type) {

@@ -20,6 +20,7 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 const module = "cairn"
@@ -354,6 +355,7 @@ func TestBubbles(t *testing.T) {
 // belongs to the machine it was written on. The patterns are put together here
 // so that this file does not match itself. In a work tree of git .git is a file.
 func TestNothingOfTheMachine(t *testing.T) {
+	tier.CI(t)
 	var bad []*regexp.Regexp
 	for _, parts := range [][]string{{`/wo`, `rk/`}, {`/ro`, `ot/`}, {`/ho`, `me/[a-z]`}, {`/Us`, `ers/`}, {`/tmp/`, `contracts`}, {`C:`, `\\`}} {
 		bad = append(bad, regexp.MustCompile(strings.Join(parts, "")))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 // once says which packages or files may call what there should be one way for, each with what for. Whoever else needs
@@ -123,6 +124,7 @@ const byLibraries = `AppendEntriesPipeline AuthType BeforeResolve Cancel ClientH
 // TestUnused finds functions and methods that nothing calls, tests included. It goes by their names, so one that shares
 // its name with another passes.
 func TestUnused(t *testing.T) {
+	tier.CI(t)
 	named := map[string]int{}
 	for _, name := range strings.Fields(byLibraries) {
 		named[name] = 2

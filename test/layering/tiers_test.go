@@ -79,6 +79,12 @@ func (s testSource) calls(names ...string) (found bool) {
 	return found
 }
 
+// runsIn reports whether the test runs with this value of CAIRN_TIER.
+func (s testSource) runsIn(tier string) bool {
+	included := slices.Index([]string{"ci", "integration", "release"}, tier) + 1
+	return !s.calls([]string{"tier.CI", "tier.Integration", "tier.Release"}[included:]...)
+}
+
 // TestDocumentedTestsRun checks that a go test command in the documentation sets CAIRN_TIER if it names a test that
 // would otherwise be skipped.
 func TestDocumentedTestsRun(t *testing.T) {
@@ -99,7 +105,10 @@ func TestDocumentedTestsRun(t *testing.T) {
 			found++
 			tier, named := m[1], regexp.MustCompile(m[2])
 			for name, test := range index.in(t, m[3]) {
-				if named.MatchString(name) && (tier == "" && test.calls("tier.Integration") || tier != "release" && test.calls("tier.Release")) {
+				if named.MatchString(name) && strings.HasPrefix(test.constraint, "integration") && !strings.Contains(m[0], "-tags integration") {
+					t.Errorf("docs/%s: %s does not compile %s: add -tags integration", filepath.Base(page), m[0], name)
+				}
+				if named.MatchString(name) && !test.runsIn(tier) {
 					t.Errorf("docs/%s: %s skips %s: set CAIRN_TIER", filepath.Base(page), m[0], name)
 				}
 			}

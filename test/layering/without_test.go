@@ -9,11 +9,13 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 // TestRemovalsFitTheCode checks the scripts that remove rules from the code, which take too long for CI: each text that
 // they replace and each test that they run still exists. docs/design-rules.md names the tests of the safeguards.
 func TestRemovalsFitTheCode(t *testing.T) {
+	tier.CI(t)
 	index := testIndex{}
 	base := testkit.RepoPath()
 	check := func(script string) string {

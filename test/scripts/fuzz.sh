@@ -14,7 +14,7 @@ guided=-fuzz=.
 if [ "${GUIDED:-1}" = 0 ]; then guided=; fi
 read -ra packages <<<"${PACKAGES:-$(grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u | tr '\n' ' ')}"
 for dir in "${packages[@]}"; do
-  go test -c $guided -o "$scratch/fuzz" "$dir"
+  go test -tags integration -c $guided -o "$scratch/fuzz" "$dir"
   for target in $(cd "$dir" && "$scratch/fuzz" -test.list '^Fuzz'); do
     echo "$dir $target"
     # An input that fails is written to the package's testdata. With goroutines, most inputs seem to reach new code,

@@ -9,7 +9,7 @@ profile=bin/model.cover mode=${1:-} status=0
 
 if [[ $mode != --check ]]; then
   mkdir -p bin
-  CAIRN_TIER=integration go test -covermode count -coverpkg ./cluster/...,./s3api/...,./server/...,./storage/... -coverprofile $profile ./test/model
+  CAIRN_TIER=integration go test -tags integration -covermode count -coverpkg ./cluster/...,./s3api/...,./server/...,./storage/... -coverprofile $profile ./test/model
 fi
 
 # reaches requires a hit in the last block that begins on the line with the text: the body of a func, if or case.

@@ -17,6 +17,6 @@ while [ $SECONDS -lt $((minutes * 60)) ]; do
   round=$((round + 1))
   echo "== round $round (after $SECONDS s)"
   # A test's log, with its seed, is shown if it fails.
-  go test -count=1 -timeout 20m "${packages[@]}"
+  go test -tags integration -count=1 -timeout 20m "${packages[@]}"
 done
 echo "== $round rounds without a failure"

@@ -30,7 +30,7 @@ without() { # RULE PACKAGE TEST FILE OLD NEW
   printf '%s\n' "${text/"$5"/"$6"}" >"$dir/changed.go"
   printf '{"Replace": {"%s": "%s"}}' "$PWD/$4" "$dir/changed.go" >"$dir/overlay.json"
   # Only an assertion counts. A compile error or a crash shows that the edit is wrong, not that the test notices it.
-  if go test -overlay "$dir/overlay.json" -vet=off -failfast -count=1 -run "^$3\$" "./$2" >"$dir/out" 2>&1 ||
+  if go test -tags integration -overlay "$dir/overlay.json" -vet=off -failfast -count=1 -run "^$3\$" "./$2" >"$dir/out" 2>&1 ||
     ! grep -q -- "--- FAIL: $3" "$dir/out" || grep -q '^panic: \(runtime error\|test timed out\)' "$dir/out"; then
     echo "NOT NOTICED $1"
     tail -n 5 "$dir/out"

@@ -21,6 +21,7 @@ import (
 	"cairn/storage/vfsx"
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/sdktest"
+	"cairn/test/testkit/tier"
 )
 
 // Limits for an operation through HTTP and an entire store, with three drives that each have a voter. When this was
@@ -97,6 +98,7 @@ func spent(rounds int, call func()) (allocs, bytes float64) {
 
 // TestAllocations keeps the cost of the hot path constant, because allocations tend to increase unnoticed.
 func TestAllocations(t *testing.T) {
+	tier.CI(t)
 	c := harness.MustOpen(t, harness.Options{FS: vfsx.OS(), Dir: t.TempDir(), Zones: 3, DrivesPerZone: 1, Tune: func(t *core.Tuning) {
 		t.Drive = func(*drive.Config) {} // otherwise, the small files of tests would be started and sealed all the time
 	}})

@@ -182,6 +182,7 @@ func TestEncryptInPlace(t *testing.T) {
 // TestEncryptedObjectsMove checks that encrypted objects are archived, and compressed before that. Objects whose key
 // only the client has are moved unchanged. No worker requests a key if the coding stays the same.
 func TestEncryptedObjectsMove(t *testing.T) {
+	tier.CI(t)
 	a, rnd := openAged(t)
 	defer a.closes()
 	ctx := t.Context()

@@ -19,6 +19,7 @@ import (
 	"cairn/storage/checksum"
 	"cairn/storage/errs"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
 )
 
 // counting counts the reads of ranges.
@@ -254,6 +255,7 @@ func (b *lateBody) Rest() (int64, error) {
 // TestLateBodies checks that a body whose size is known late is stored like any other, and that one that is rejected at
 // its end is not stored.
 func TestLateBodies(t *testing.T) {
+	tier.CI(t)
 	c, _ := open(t)
 	ctx := t.Context()
 	for _, n := range [][2]int64{{100_000, 0}, {100_000, 1}, {storage.StripeBytes, 20_000}, {storage.StripeBytes + 1, storage.ReplicateBelow}, {storage.ChunkBytesMax + 5, 7}} {

@@ -122,6 +122,7 @@ func TestRateLimitRejectionUsesUpNoOtherLimit(t *testing.T) {
 }
 
 func TestRateLimitDelaysBytesAndCutsNothingOff(t *testing.T) {
+	tier.CI(t)
 	withThrottled(t, func(t *testing.T, s *throttled) {
 		for _, rate := range []int64{500, 400_000} { // the first is below what slow clients must reach
 			data := strings.Repeat("012345", int(rate))

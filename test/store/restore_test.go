@@ -16,6 +16,7 @@ import (
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/harness"
+	"cairn/test/testkit/tier"
 )
 
 const day = 600_000 // of an archiving store, ms
@@ -173,6 +174,7 @@ func (a *archiving) restore(v objects.VersionRef, days int, tier string, already
 func (a *archiving) until(ms int64) { time.Sleep(time.Until(time.UnixMilli(ms))) }
 
 func TestRestore(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		a := newArchiving(t)
 		for _, class := range []storage.StorageClass{storage.Glacier, storage.DeepArchive} {

@@ -31,6 +31,7 @@ import (
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -314,7 +315,10 @@ func TestInterruptedBuckets(t *testing.T) {
 	}
 }
 
-func TestMultipart(t *testing.T) { planes(t, testMultipart) }
+func TestMultipart(t *testing.T) {
+	tier.CI(t)
+	planes(t, testMultipart)
+}
 
 func testMultipart(t *testing.T, c *core.Core, b harness.Bucket) {
 	s, ctx := b.Core.Objects, t.Context()

@@ -24,13 +24,17 @@ import (
 	"cairn/test/testkit/harness"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // TestVersionsModel runs random operations on an entire store and compares it with a model of what S3 documents. The
 // operations go through the store's own gateway, through one without local metadata, and through the SDK and the S3
 // handler in front of either. The test runs in fake time, so that retention expires.
-func TestVersionsModel(t *testing.T) { bubble.Test(t, versionsModel) }
+func TestVersionsModel(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, versionsModel)
+}
 
 var stepsFlag = flag.Int("store.steps", 6000, "operations of TestVersionsModel")
 

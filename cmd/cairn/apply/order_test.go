@@ -260,6 +260,7 @@ buckets:
 
 // Only old permissions reach a new bucket before its Deny does, wherever the run is interrupted.
 func TestNewBucketHasItsDenyBeforeAnyGrant(t *testing.T) {
+	tier.CI(t)
 	const (
 		key  = "keys: {%[1]s: {secret: {env: SECRET}}}"
 		deny = `{Effect: Deny, Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::%[1]s/*"}`

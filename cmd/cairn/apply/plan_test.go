@@ -15,6 +15,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -31,6 +32,7 @@ func (s testStore) addSite(name string, to testStore) {
 }
 
 func TestExportOfEverySettingSurvivesAnEmptyStore(t *testing.T) {
+	tier.CI(t)
 	first, second, east := startStore(t), startStore(t), startStore(t)
 	east.apply("buckets: {copy: &b {versioning: Enabled, objectLock: {ObjectLockEnabled: Enabled}}, locked: *b}")
 	first.addSite("east", east)

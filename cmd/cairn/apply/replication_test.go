@@ -11,6 +11,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -29,6 +30,7 @@ func replicationFile(bucket, destination, more string) string {
 }
 
 func TestOmittedDeleteReplicationIsDisabled(t *testing.T) {
+	tier.CI(t)
 	s := startStoreWithSite(t)
 	s.apply(replicationFile("data", "copy", ", DeleteReplication: {Status: Enabled}"))
 	s.apply(replicationFile("data", "copy", ""))
@@ -55,6 +57,7 @@ func TestDestinationsAreTestedBeforeTheFirstChange(t *testing.T) {
 }
 
 func TestRuleOfTheWholeStoreIsKeptAndNotExported(t *testing.T) {
+	tier.CI(t)
 	s, secondary := startStoreWithSite(t), startStore(t)
 	s.addSite("north", secondary)
 	secondary.addSite("west", s)
@@ -80,6 +83,7 @@ func TestRuleOfTheWholeStoreIsKeptAndNotExported(t *testing.T) {
 }
 
 func TestDiscardingUnsentChangesNeedsAConfirmation(t *testing.T) {
+	tier.CI(t)
 	s, east := startStore(t), startStore(t)
 	east.apply("buckets: {copy: {versioning: Enabled}}")
 	s.addSite("east", east)

@@ -16,6 +16,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/clitest"
 	"cairn/test/testkit/servertest"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -50,6 +51,7 @@ func wantExit(t *testing.T, want int, args ...string) string {
 }
 
 func TestApplyManualRunsAsWritten(t *testing.T) {
+	tier.CI(t)
 	page, err := os.ReadFile(testkit.RepoPath("docs", "apply.md"))
 	testkit.Must(t, err)
 	t.Chdir(t.TempDir())

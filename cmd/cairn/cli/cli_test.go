@@ -19,6 +19,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/tier"
 )
 
 // run carries out a command line and gives its exit code and output.
@@ -93,6 +94,7 @@ func runningAs(t *testing.T, b fakeServer) (dir, addr string) {
 }
 
 func TestHelpAndUsage(t *testing.T) {
+	tier.CI(t)
 	for _, args := range [][]string{nil, {"--help"}, {"server", "--help"}, {"status", "--help"}, {"verify", "--help"}, {"dev", "--help"}, {"cluster", "token", "--help"}, {"health", "--help"}} {
 		code, out, errOut := run(t, Deps{}, args...)
 		if code != ExitOK || !strings.Contains(out, "cairn") || errOut != "" {
@@ -129,6 +131,7 @@ func TestHelpAndUsage(t *testing.T) {
 
 // TestNearest: what is misspelt, or stands below another command, is named as it should be.
 func TestNearest(t *testing.T) {
+	tier.CI(t)
 	for wrong, right := range map[string]string{
 		"srever": `"server"`, "events tial": `"tail"`, "tail": `"cairn events tail"`, "token": `"cairn cluster token"`, "help srever": `"server"`,
 		"server --datadir x": `"--data-dir"`, "status --jsn": `"--json"`, "events target ad x y": `"add"`,

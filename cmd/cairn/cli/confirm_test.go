@@ -16,6 +16,7 @@ import (
 	"cairn/server/history"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/test/testkit/tier"
 )
 
 // TestEffects: the effect of every command is known, and those that remove something ask for confirmation.
@@ -41,6 +42,7 @@ func TestEffects(t *testing.T) {
 // TestConfirm: on a terminal each remover tells what it does and does it only after a yes; a script needs --yes or
 // CAIRN_YES, except for the commands of released versions. What changes nothing never asks.
 func TestConfirm(t *testing.T) {
+	tier.CI(t)
 	changed := 0 // requests that are more than a question
 	s3 := publicBuckets(t, func() { changed++ })
 	removing := map[string][]string{

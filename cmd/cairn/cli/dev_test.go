@@ -25,6 +25,7 @@ import (
 	"cairn/server/config"
 	"cairn/test/testkit/ports"
 	"cairn/test/testkit/shellenv"
+	"cairn/test/testkit/tier"
 )
 
 // childVariable makes the test binary play a node: dev's tests start it as one. It
@@ -66,7 +67,10 @@ func child(how string) int {
 	return Run(ctx, os.Args[1:], Deps{Stdout: os.Stdout, Stderr: os.Stderr, Now: time.Now, Serve: serveChild(how)})
 }
 
-func TestDev(t *testing.T) { onFreePorts(t, 24, testDev) }
+func TestDev(t *testing.T) {
+	tier.CI(t)
+	onFreePorts(t, 24, testDev)
+}
 
 func testDev(t *testing.T, port string) (taken bool) {
 	dir := filepath.Join(t.TempDir(), "dev")

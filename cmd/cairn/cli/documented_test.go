@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 // shell finds the blocks of commands in a page, each with the mark in front of it, by which a test runs it.
@@ -105,6 +107,7 @@ func TestDocumentedPaths(t *testing.T) {
 // TestDocumentedCommands: cairn accepts every command that the manual shows in blocks, and knows those that sentences
 // mention.
 func TestDocumentedCommands(t *testing.T) {
+	tier.CI(t)
 	file := serviceFile(t)
 	tried := 0
 	try := func(page, line string, whole bool) {
@@ -188,6 +191,7 @@ func mentions() []string {
 // TestAdvisedCommands: each command that a text of the program recommends is in quotes, and cairn accepts it as it
 // stands. Then an operator can copy it.
 func TestAdvisedCommands(t *testing.T) {
+	tier.CI(t)
 	all, err := newParser(t.Context(), Deps{}, &commands{})
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage/errs"
 	"cairn/storage/textfile"
+	"cairn/test/testkit/tier"
 )
 
 // sending is a server with events.
@@ -249,6 +250,7 @@ func TestEventsTail(t *testing.T) {
 
 // TestTailGoesOn: a tail that was cut off goes on from where it was; one that the server ends does not.
 func TestTailGoesOn(t *testing.T) {
+	tier.CI(t)
 	dir := t.TempDir()
 	if _, _, err := config.EnsureCredentials(dir); err != nil {
 		t.Fatal(err)

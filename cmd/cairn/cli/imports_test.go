@@ -10,6 +10,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/migration/importer"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 )
 
 // importing is an import that goes through its phases, one for each request for its status. "" is a server that is not
@@ -86,6 +87,7 @@ func (fakeImports) Cancel(context.Context) error   { return nil }
 
 // Each command waits for its result, and its exit code tells a script whether to continue.
 func TestImportCommandsWaitAndSetTheExitCode(t *testing.T) {
+	tier.CI(t)
 	old := " --endpoint https://old.example.com --access-key KEY --secret-key-file " + secretFile(t, "\xef\xbb\xbfhunter2\r\n")
 	problems := importer.Problems{ByKind: map[string]int64{"unreadable": 2}, First: []importer.Problem{{Kind: "unreadable", Bucket: "photos", Key: "a\nb"}}}
 	phases := func(list ...importer.Phase) *importing { return &importing{phases: list} }

@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 func TestSavedKeys(t *testing.T) {
+	tier.CI(t)
 	text := []byte(`{"a secret":1}`)
 	file, err := saveKeys(text, "right")
 	if err != nil || bytes.Contains(file, []byte("secret")) {
@@ -28,6 +31,7 @@ func TestSavedKeys(t *testing.T) {
 // TestSavedKeysFromElsewhere: a passphrase works in either form of its umlauts, and an error names what an editor has
 // broken.
 func TestSavedKeysFromElsewhere(t *testing.T) {
+	tier.CI(t)
 	var file []byte
 	for saved, typed := range map[string]string{"gr\u00fcn": "gru\u0308n", "gru\u0308n": "gr\u00fcn"} {
 		var err error

@@ -17,11 +17,13 @@ import (
 	"cairn/server/core"
 	"cairn/server/keys/escrow"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
 // The system disk takes the data directory, the operator's seal key and one of two shares with it.
 func TestImportOfKeysNeedsNoServer(t *testing.T) {
+	tier.CI(t)
 	dir := t.TempDir()
 	cfg := config.Default()
 	cfg.DataDir, cfg.SealKeyFile, cfg.Reserve, cfg.EncryptMetadata = filepath.Join(dir, "data"), filepath.Join(dir, "seal.key"), 1, true

@@ -1,3 +1,5 @@
+//go:build integration
+
 package cli_test
 
 import (
@@ -6,9 +8,11 @@ import (
 
 	"cairn/cmd/cairn/cli"
 	"cairn/test/model"
+	"cairn/test/testkit/tier"
 )
 
 func TestEveryCommandThatChangesAStoreHasAnOperationInTheModel(t *testing.T) {
+	tier.CI(t)
 	modeled := model.Commands()
 	for _, command := range cli.ChangingCommands() {
 		// dev only starts other processes with the command "server".

@@ -19,6 +19,7 @@ import (
 	"cairn/server/admin"
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/test/testkit/tier"
 )
 
 // all is a server that can do everything.
@@ -158,6 +159,7 @@ func commandArguments(t *testing.T) map[string][]string {
 // TestFullDisk: what every command prints is looked at. Into a full disk it ends with a message and as failed, also if
 // a verification found problems.
 func TestFullDisk(t *testing.T) {
+	tier.CI(t)
 	t.Setenv("CAIRN_YES", "true")
 	dir, addr := runningAs(t, &all{sending: sending{backend: backend{report: status.Report{Found: 1}}}})
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"cairn/server/status"
+	"cairn/test/testkit/tier"
 )
 
 func runPlan(t *testing.T, args ...string) (code int, stdout, stderr string) {
@@ -16,6 +17,7 @@ func runPlan(t *testing.T, args ...string) (code int, stdout, stderr string) {
 }
 
 func TestPlanPredictsSpaceAndProtection(t *testing.T) {
+	tier.CI(t)
 	const (
 		oneDrive, twoDrives = "Any one drive can fail.", "Any two drives can fail."
 		machine             = "Any one machine can fail."

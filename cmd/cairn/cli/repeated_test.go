@@ -3,9 +3,12 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"cairn/test/testkit/tier"
 )
 
 func TestRemoversRejectRepeatedSelectors(t *testing.T) {
+	tier.CI(t)
 	for line, want := range map[string]bool{
 		"bucket purge b --key a --key b": true, "bucket restore b --at now --prefix a --prefix=b": true,
 		"replication failover b --to east --to west": true, "bucket purge b --key a --yes --yes": false,

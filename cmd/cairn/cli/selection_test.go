@@ -16,9 +16,11 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 func TestContextsNeverMixStores(t *testing.T) {
+	tier.CI(t)
 	local, remote, s := startLiveStore(t), startLiveStore(t), newSession(t)
 	s.deps.Installed = secretFile(t, "data-dir: "+local.dir)
 	add := "context add prod --admin " + remote.admin

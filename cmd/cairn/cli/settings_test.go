@@ -10,11 +10,14 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"cairn/test/testkit/tier"
 )
 
 // TestOwnSettings: the configuration file of a server gives a value only to those flags of other commands that are its
 // settings. A flag that merely has the name of one, such as "cluster leave --zone", is what the command line says.
 func TestOwnSettings(t *testing.T) {
+	tier.CI(t)
 	file := filepath.Join(t.TempDir(), "cairn.yaml")
 	settings := map[string]string{}
 	var lines []string

@@ -15,6 +15,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/status"
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 func wholeGrammar(t *testing.T) *kong.Kong {
@@ -159,6 +160,7 @@ func TestStatusHasAnExitCodeOnlyWithCheck(t *testing.T) {
 }
 
 func TestHabitsNameTheirEquivalent(t *testing.T) {
+	tier.CI(t)
 	t.Chdir(t.TempDir())
 	s := newSession(t)
 	for line, want := range map[string]string{

@@ -17,6 +17,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/storage/errs"
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 func key(i int) string { return fmt.Sprint("key", i%7) }
@@ -157,6 +158,7 @@ func TestDownForAnHour(t *testing.T) {
 
 // TestProbesAlone: of all ranges, only one target queue retries a target that hangs.
 func TestProbesAlone(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		var groups []cluster.GroupID
 		for g := range 50 {
@@ -1073,6 +1075,7 @@ func TestRetainBytes(t *testing.T) {
 }
 
 func TestTimers(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		worker := w.worker(1)

@@ -14,6 +14,7 @@ import (
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/tier"
 )
 
 // testDrive is the directory of a drive.
@@ -154,6 +155,7 @@ func (m *shareModel) check(when string) {
 // TestOnlyAMajorityOfDrivesRestoresKeys lets drives join, leave, fail and return, and secrets change, while the power
 // fails at any moment. A majority of the drives can always restore the data directory, and fewer drives never can.
 func TestOnlyAMajorityOfDrivesRestoresKeys(t *testing.T) {
+	tier.CI(t)
 	s := seed.Of(t)
 	for round := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(s, round))

@@ -144,6 +144,7 @@ func TestQuotaIsSetAtTheEndAndReplacesNone(t *testing.T) {
 // The plan, the import and its repetition say the same, and no user gains permissions from what cairn
 // already has under the same name.
 func TestUsersAreImportedAsPlannedAndGainNothing(t *testing.T) {
+	tier.CI(t)
 	t.Parallel() // it mostly waits between repeated requests
 	b, ctx := newBench(t), t.Context()
 	d, err := b.core.Identities.In(b.cfg.Account)

@@ -25,6 +25,7 @@ import (
 	"cairn/server/replication/site"
 	"cairn/server/status"
 	"cairn/storage/errs"
+	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -156,6 +157,7 @@ func (b *bench) importRules(bucket string, rules ...string) ([]settings.Item, er
 }
 
 func TestImportedAndSentFiltersKeepMinIOsMeaning(t *testing.T) {
+	tier.CI(t)
 	b := newBench(t)
 	hook, own, plain := b.deliverToWebhook(), b.compatible(), b.link(b.endpoint, ownRoot)
 	for i, c := range []struct{ prefix, suffix, selected, other string }{
@@ -248,6 +250,7 @@ func TestImportReportsRulesThatWorkDifferently(t *testing.T) {
 }
 
 func TestRulesOfFormat4KeepTheirMeaningUntilTheyAreReplaced(t *testing.T) {
+	tier.CI(t)
 	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
 	own := b.compatible()
 	if err := b.core.Events.AddTarget(t.Context(), &metapb.SysTarget{Name: "hook", Kind: "log", MinioFormat: true}, nil, false); !errs.Is(err, errs.NotImplemented) {
@@ -311,6 +314,7 @@ func TestEarlierFiltersSurviveARoundTripAndChangeWithMinIOsARN(t *testing.T) {
 }
 
 func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
+	tier.CI(t)
 	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})
@@ -347,6 +351,7 @@ func TestRepeatingEarlierRulesLosesNoEvents(t *testing.T) {
 }
 
 func TestImportOfAnEarlierReleaseReportsDifferencesAndOnlyRealChanges(t *testing.T) {
+	tier.CI(t)
 	b := newBench(t, func(t *core.Tuning) { t.Controller.Format = cluster.Format4 })
 	own := b.compatible()
 	b.addTarget(&metapb.SysTarget{Name: "hook", Kind: "log"})

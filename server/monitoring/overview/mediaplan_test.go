@@ -10,6 +10,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/placement"
+	"cairn/test/testkit/tier"
 )
 
 type mediaStore struct {
@@ -99,6 +100,7 @@ func TestWrongLabelCannotOverfillAMedium(t *testing.T) {
 }
 
 func TestLeavingAMediumNeedsConfirmationWithUnknownSizes(t *testing.T) {
+	tier.CI(t)
 	for _, m := range []string{"ashhh ashhh ashhh", "ashhh bshhh cshhh", "asshhhhhh ass ass", "ashhhhhh as as"} {
 		for _, level := range []string{"auto", "drives=1", "drives=2", "redundant-disks"} {
 			w := newMediaStore(m, level, "STANDARD=ssd", 0.1)

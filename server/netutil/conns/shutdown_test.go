@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/tier"
 )
 
 // TestShutdownHangsUpOnNobody sends requests on new connections while a server is shutting down. A connection that was
 // opened before the listener closed gets its response.
 func TestShutdownHangsUpOnNobody(t *testing.T) {
+	tier.CI(t)
 	for round := range 20 {
 		tcp, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

@@ -58,6 +58,7 @@ func installing() map[string]string {
 		`eval "$(sudo cairn credentials)"`: byClients, "aws s3 ls": byClients, "docker compose up --build": "TestZones in test/release/compose runs it",
 		"go install ./cmd/cairn":    source,
 		"go run ./cmd/cairn server": byServers, "go run ./cmd/cairn dev": byServers, "go test ./...": "CI runs it",
+		"export CGO_ENABLED=0": "CI runs it",
 	}
 }
 

@@ -88,7 +88,7 @@ func TestPowerCuts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) { rounds(t, seed, *roundsFlag, nil) })
 }
 
-// TestPowerCutsUnencrypted is one round of TestPowerCuts on a store that encrypts nothing. make release-check repeats
+// TestPowerCutsUnencrypted is one round of TestPowerCuts on a store that encrypts nothing. make unencrypted repeats
 // all suites that way.
 func TestPowerCutsUnencrypted(t *testing.T) {
 	harness.Unencrypted(t)

@@ -47,7 +47,7 @@ func seedCount(t *testing.T) uint64 {
 // replicas are filled from snapshots and leaders move, while clients write and read. What they saw can be explained,
 // and in the end every replica says the same. 200 seeds take two minutes:
 //
-//	CAIRN_TIER=integration CAIRN_SEEDS=200 go test ./test/integration/splits -run TestSeeds -count=1 -timeout 30m
+//	CAIRN_TIER=integration CAIRN_SEEDS=200 go test -tags integration ./test/integration/splits -run TestSeeds -count=1 -timeout 30m
 //
 // CAIRN_SEED=4228518382 loses acknowledged writes if drives that were set back may vote. CAIRN_SEED=4228518417 loses
 // rows if a snapshot is held only against replicas that have started; which start first is chance, so about one run in

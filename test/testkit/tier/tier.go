@@ -1,6 +1,6 @@
-// Package tier assigns tests to tiers, so that go test ./... takes minutes. A test that calls nothing here is in the
-// first tier and always runs. The environment variable CAIRN_TIER adds the others: "integration" adds the second tier,
-// and "release" runs every test. CONTRIBUTING.md says which tests belong where.
+// Package tier assigns tests to tiers, so that go test ./... is quick. A test that calls nothing here is in the first
+// tier and always runs. The environment variable CAIRN_TIER names the last tier to run: "ci", "integration" or
+// "release". CONTRIBUTING.md says which tests belong where.
 package tier
 
 import (
@@ -10,15 +10,24 @@ import (
 
 const variable = "CAIRN_TIER"
 
-// Integration skips the test unless CAIRN_TIER is "integration" or "release". CI runs such tests.
-func Integration(t testing.TB) {
+// CI skips the test unless CAIRN_TIER is set. CI runs such tests for every change. It must be the test's first
+// statement, where test/scripts/slow-tests.sh finds it.
+func CI(t testing.TB) {
 	t.Helper()
 	if selected(t) == "" {
+		t.Skip("ci tier: set " + variable + "=ci")
+	}
+}
+
+// Integration skips the test unless CAIRN_TIER is "integration" or "release". The release check runs such tests.
+func Integration(t testing.TB) {
+	t.Helper()
+	if name := selected(t); name == "" || name == "ci" {
 		t.Skip("integration tier: set " + variable + "=integration")
 	}
 }
 
-// Release skips the test unless CAIRN_TIER is "release". make release-check runs such tests.
+// Release skips the test unless CAIRN_TIER is "release". The release check or a search runs such tests.
 func Release(t testing.TB) {
 	t.Helper()
 	if selected(t) != "release" {
@@ -40,8 +49,8 @@ func Unavailable(t testing.TB, format string, args ...any) {
 func selected(t testing.TB) string {
 	t.Helper()
 	name := os.Getenv(variable)
-	if name != "" && name != "integration" && name != "release" {
-		t.Fatalf(`%s is %q: use "integration" or "release", or unset it`, variable, name)
+	if name != "" && name != "ci" && name != "integration" && name != "release" {
+		t.Fatalf(`%s is %q: use "ci", "integration" or "release", or unset it`, variable, name)
 	}
 	return name
 }

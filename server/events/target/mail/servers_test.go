@@ -16,6 +16,7 @@ import (
 	"cairn/server/events/target"
 	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/tier"
 )
 
 // TestStartTLS: a private authority also works with STARTTLS, and if TLS is configured, a connection without it is
@@ -196,6 +197,7 @@ func word(w, no string) func(string) string {
 
 // TestSlowAnswer: if a server needs long only to accept the mail's text, it gets the mail once.
 func TestSlowAnswer(t *testing.T) {
+	tier.CI(t)
 	s := start(t)
 	s.taken = func(string) string { time.Sleep(time.Second); return "" }
 	to := open(t, Config{Server: s.addr, From: "cairn@example.com", To: []string{"ops@example.com"}, Timeout: time.Second / 4})

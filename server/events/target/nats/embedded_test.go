@@ -258,7 +258,8 @@ func TestCredentialsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	good := "-----BEGIN NATS USER JWT-----\r\neyJ0.eyJq.c2ln\r\n------END NATS USER JWT------\r\n\r\n-----BEGIN USER NKEY SEED-----\r\n" + string(seed) + "\r\n------END USER NKEY SEED------\r\n"
+	good := "-----BEGIN NATS USER JWT-----\r\neyJ0.eyJq.c2ln\r\n------END NATS USER JWT------\r\n\r\n" +
+		"-----BEGIN USER NKEY SEED-----\r\n" + string(seed) + "\r\n------END USER NKEY SEED------\r\n"
 	path := filepath.Join(t.TempDir(), "creds")
 	for text, want := range map[string]string{good: "", "\xef\xbb\xbf" + good: "", "": "empty", "\xfc": "not UTF-8"} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -9,6 +9,19 @@ type outcome struct {
 
 func (o *outcome) Fatalf(string, ...any) { o.result += "failed" }
 func (o *outcome) Skipf(string, ...any)  { o.result += "skipped" }
+func (o *outcome) Skip(...any)           { o.result += "skipped" }
+
+func TestEachTierIncludesTheEarlierOnes(t *testing.T) {
+	for included, name := range []string{"", "ci", "integration", "release"} {
+		t.Setenv(variable, name)
+		for i, enter := range []func(testing.TB){CI, Integration, Release} {
+			o := &outcome{TB: t}
+			if enter(o); (o.result == "") != (i < included) {
+				t.Errorf("%s=%s: a test of tier %d has the result %q, want it to run: %t", variable, name, i+2, o.result, i < included)
+			}
+		}
+	}
+}
 
 func TestUnavailableFailsOnlyTheReleaseTier(t *testing.T) {
 	for name, want := range map[string]string{"": "skipped", "integration": "skipped", "release": "failed"} {

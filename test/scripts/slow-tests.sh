@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Runs the tests that CI needs for every change, but that its other steps skip: those that begin with tier.CI, and the
+# slow ones among those that docs/design-rules.md and test/layering/destroy.go name. With --print, it only prints the
+# command, and test/layering checks that no test is missing.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+named() { # as in "directory TestOne, TestTwo, other/directory TestThree"
+  awk -F'|' '/^\| S?[0-9]+ \|/ { print $(NF - 1) }' docs/design-rules.md
+  grep -oE '"[a-z0-9/-]+ Test[^"]*"' test/layering/destroy.go
+}
+in_tier() { # TIER: prints "<directory TestName>" for each of its tests
+  grep -rE -B3 --include='*_test.go' --exclude-dir=model "^.tier\.$1\(" cluster cmd s3api server storage test |
+    sed -nE 's|^(.*)/[^/]*_test\.go-func (Test[^(]*).*|<\1 \2>|p'
+}
+slow=$(in_tier '(CI|Integration)')
+packages=()
+tests=()
+for word in $(named | tr '",' '  ') $(in_tier CI | tr -d '<>'); do
+  if [[ $word != Test* ]]; then
+    dir=$word
+  elif [[ $dir == test/e2e || $slow == *"<$dir $word>"* ]]; then
+    packages+=("./$dir")
+    tests+=("$word")
+  fi
+done
+command=(env CAIRN_TIER=integration go test -tags integration,e2e -run "^($(IFS='|' && echo "${tests[*]}"))\$" "${packages[@]}")
+if [ "${1:-}" = --print ]; then echo "${command[*]}"; else "${command[@]}"; fi
