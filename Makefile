@@ -1,11 +1,12 @@
-# The checks are in .ci/steps. Each of its steps is also a target.
+# The checks are in .ci/steps and .ci/searches. Each of their steps is also a target.
 GO ?= go
-STEPS := $(sort $(shell awk '$$1 == "step" { print $$2; sub("/.*", "", $$2); print $$2 }' .ci/steps))
+export CGO_ENABLED = 0
+STEPS := $(sort $(shell awk '$$1 == "step" { print $$2; sub("/.*", "", $$2); print $$2 }' .ci/steps .ci/searches))
 .PHONY: $(STEPS) $(shell sed -n 's/^\([a-z0-9-]*\):.*/\1/p' Makefile)
 
 help: ## this list
 	@grep -E '^[a-z0-9-]+:.*##' Makefile | sed -E 's/:.*## /\t/' | expand -t 18
-	@printf '\nSteps of .ci/steps: %s\n' '$(STEPS)' | fold -s -w 120
+	@printf '\nSteps: %s\n' '$(STEPS)' | fold -s -w 120
 
 $(STEPS):
 	.ci/run $@
@@ -28,13 +29,16 @@ tools: ## install the tools of all tests (Debian, Ubuntu)
 
 test: first-tier ## package tests and a smoke test for each feature
 
-lint: vet staticcheck ## gofmt, vet and staticcheck
+lint: ## gofmt and vet, and golangci-lint on new lines
 
-release-check: ## every step that has no result for the present files, for hours (as root; needs Docker)
+release-check: ## what one commit must pass before a release (as root; needs Docker)
 	.ci/run release
 
+explore: ## search for new faults for MINUTES (30), continuing where the last run ended
+	.ci/run explore
+
 model: ## explore the model of the whole store with new seeds for MINUTES (30)
-	CAIRN_TIER=release CAIRN_SEED=$${CAIRN_SEED:-random} $(GO) test -trimpath -count=1 -timeout 0 -v -run '^TestExplore$$' ./test/model -model.for $${MINUTES:-30}m $(ARGS)
+	CAIRN_TIER=release CAIRN_SEED=$${CAIRN_SEED:-random} $(GO) test -tags integration -trimpath -count=1 -timeout 0 -v -run '^TestExplore$$' ./test/model -model.for $${MINUTES:-30}m $(ARGS)
 
 pictures: ## regenerate the pictures of the console in docs
 	CAIRN_E2E_DOCS=1 .ci/run e2e/console

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Gives the project its public addresses, and installs the workflow for GitHub Actions. It publishes nothing.
+# Gives the project its public addresses, and installs the workflows for GitHub Actions. It publishes nothing.
 # Run it once in a clean clone, then review and commit the changes. Needs Go and GNU sed.
 #
 #   packaging/set-address.sh example.org/team/cairn images.example.org/team/cairn security@example.org
@@ -41,5 +41,6 @@ edit "s,^Report a vulnerability privately.*,Report a vulnerability privately to 
 
 mkdir -p .github/workflows
 git mv packaging/workflow.yaml .github/workflows/ci.yaml
+git mv packaging/workflow-explore.yaml .github/workflows/explore.yaml
 git diff --name-only -z -- '*.go' | xargs -0 gofmt -w
 echo "Changed $(git diff --name-only HEAD | wc -l) files. Run .ci/run, commit them, and then tag the first release."

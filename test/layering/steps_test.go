@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"cairn/test/steps"
 	"cairn/test/testkit"
@@ -24,22 +25,18 @@ type stepCommand struct {
 }
 
 var stepCommands = sync.OnceValues(func() (all []stepCommand, err error) {
-	text, err := os.ReadFile(testkit.RepoPath(".ci", "steps"))
-	if err != nil {
-		return nil, err
-	}
-	const script = "test/scripts/design-rules.sh"
+	const script = "test/scripts/slow-tests.sh"
 	rules, err := exec.Command("bash", testkit.RepoPath(script), "--print").Output()
 	if err != nil {
 		return nil, err
 	}
-	table, err := steps.Parse(strings.ReplaceAll(string(text), script, strings.TrimSpace(string(rules))))
+	table, err := steps.Load(testkit.RepoPath())
 	if err != nil {
 		return nil, err
 	}
 	for _, step := range table.Steps {
 		for _, command := range step.Commands {
-			if g, ok := steps.ParseGoTest(command); ok {
+			if g, ok := steps.ParseGoTest(strings.ReplaceAll(command, script, string(rules))); ok {
 				run, _, _ := strings.Cut(g.Run, "/")
 				all = append(all, stepCommand{g, step, regexp.MustCompile(run), regexp.MustCompile(g.Skip)})
 			}
@@ -62,7 +59,7 @@ func (c stepCommand) selects(dir string, test testSource) bool {
 			return false
 		}
 	}
-	return c.Tier == "release" || !test.calls("tier.Release") && (c.Tier == "integration" || !test.calls("tier.Integration"))
+	return test.runsIn(c.Tier)
 }
 
 // outsideCI returns the reason why .ci/run may not run the test, or "".
@@ -71,7 +68,7 @@ func (s testSource) outsideCI(t *testing.T, dir string) string {
 	commands, err := stepCommands()
 	testkit.Must(t, err)
 	switch {
-	case !slices.ContainsFunc(commands, func(c stepCommand) bool { return c.step.Gate == steps.Always && c.selects(dir, s) }):
+	case !slices.ContainsFunc(commands, func(c stepCommand) bool { return c.step.HasGate(steps.Always) && c.selects(dir, s) }):
 		return "no step with the gate always selects it"
 	case s.calls("t.Skip", "t.Skipf", "t.SkipNow"):
 		return "it can skip itself"
@@ -91,15 +88,23 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 			return fs.SkipDir
 		}
 		for name, test := range (testIndex{}).in(t, dir) {
-			found := false
+			var found, released, always bool
 			for i, c := range commands {
-				// A manual step counts only for tests that it names, so that none leaves the release check by accident.
+				// A manual step counts only for tests that it names, so that none stops running by accident.
 				if c.selects(dir, test) {
-					used[i], found = true, found || c.step.Gate != steps.Manual || c.Run != ""
+					used[i], found = true, found || !c.step.HasGate(steps.Manual) || c.Run != ""
+					released = released || c.step.HasGate(steps.Release)
+					always = always || c.step.HasGate(steps.Always)
 				}
 			}
-			if !found {
-				t.Errorf("no step runs %s %s: add it to .ci/steps", dir, name)
+			needsOnlyGo := test.constraint == "" || strings.HasPrefix(test.constraint+" ||", "integration ||")
+			switch {
+			case !found:
+				t.Errorf("no step runs %s %s: add it to .ci/steps or .ci/searches", dir, name)
+			case !always && needsOnlyGo && test.runsIn("ci") && !strings.HasPrefix(dir, "packaging"):
+				t.Errorf("CI does not run %s %s for every change: add its package to the step suites", dir, name)
+			case !released && (needsOnlyGo || test.constraint == "e2e") && !test.calls("tier.Release"):
+				t.Errorf("the release check does not run %s %s: add its package to a step of .ci/steps", dir, name)
 			}
 		}
 		return nil
@@ -116,28 +121,14 @@ func TestEveryTestHasAStepAndEveryStepHasTests(t *testing.T) {
 	}
 }
 
-// An interrupted release check repeats a whole step, so long steps must remain the exception.
-func TestOnlyOneStepRunsTheSoakAndOnlyItIsLong(t *testing.T) {
-	const soak, dir, name = "cluster-soak", "test/e2e", "TestSoakLosesNothingAndLeaksNothing"
-	text, err := os.ReadFile(testkit.RepoPath(".ci", "steps"))
+func TestCIAndTheReleaseCheckArePlannedWithinTheirLimits(t *testing.T) {
+	table, err := steps.Load(testkit.RepoPath())
 	testkit.Must(t, err)
-	table, err := steps.Parse(string(text))
-	testkit.Must(t, err)
-	for _, step := range table.ForRelease() {
-		if step.Reason != "" && step.Name != soak {
-			t.Errorf("step %s has a reason to be long, want that only for %s: split it", step.Name, soak)
-		}
+	if chosen, _ := table.ForChange(nil); steps.Total(chosen) > table.Budget {
+		t.Errorf("the steps for every change take %v, want at most %v", steps.Total(chosen), table.Budget)
 	}
-	test, ok := testIndex{}.in(t, dir)[name]
-	if !ok {
-		t.Fatalf("%s has no %s", dir, name)
-	}
-	commands, err := stepCommands()
-	testkit.Must(t, err)
-	for _, c := range commands {
-		if got, want := c.selects(dir, test), c.step.Name == soak; got != want {
-			t.Errorf("step %s selects %s: got %t, want %t", c.step.Name, name, got, want)
-		}
+	if total, limit := steps.Total(table.ForRelease()), 90*time.Minute; total > limit {
+		t.Errorf("the release check takes %v, want at most %v: move searches to .ci/searches", total, limit)
 	}
 }
 

@@ -21,17 +21,17 @@ import (
 func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result, err error) {
 	met := map[string]bool{}
 	for i, s := range steps {
-		files, err := readTree() // for each step, because files may be edited during a run of hours
+		files, err := readTree() // for each step, because files may be edited during a long run
 		if err != nil {
 			return results, err
 		}
 		key := files.key(s)
-		if r, err := load(s, key); resume && err == nil && s.Gate != Fresh && r.Outcome != NotRun {
+		if r, err := load(s, key); resume && err == nil && !s.HasGate(Fresh) && r.Outcome != NotRun {
 			results = append(results, r)
 			continue
 		}
 		fmt.Fprintf(out, "\n== %s (%d of %d, about %v)\n", s.Name, i+1, len(steps), s.Expected)
-		if s.Gate == Fresh {
+		if s.HasGate(Fresh) {
 			_ = os.Remove(recordPath(s, key)) // there may be none
 		}
 		r, err := t.runStep(out, s, met)

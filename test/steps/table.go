@@ -1,10 +1,12 @@
-// Package steps reads and runs the table of checks in .ci/steps, which explains its own format. It imports nothing of
-// cairn, so that it can report code that does not compile.
+// Package steps reads and runs the checks in .ci/steps and .ci/searches. The first file explains their format. The package
+// imports nothing of cairn, so that it can report code that does not compile.
 package steps
 
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -13,54 +15,60 @@ import (
 // Gate says when a step runs.
 type Gate string
 
-// The release check runs the steps of all gates but Manual.
+// A step may have several gates.
 const (
 	Always  Gate = "always"  // in every run of CI
 	Changed Gate = "changed" // in CI, if one of its paths has changed and the budget allows it
-	Release Gate = "release" // not in CI
+	Release Gate = "release" // in the release check
 	Fresh   Gate = "fresh"   // like Release, but its result can change without a change of the code
+	Explore Gate = "explore" // in turn with the other searches
 	Manual  Gate = "manual"  // only by name
 )
-
-// durationMax limits the work that an interrupted release check loses.
-const durationMax = 15 * time.Minute
 
 // Step is an entry of the table.
 type Step struct {
 	Name     string
-	Gate     Gate
+	Gates    []Gate
 	Expected time.Duration // for planning; a step may take longer
 	Needs    []string
 	Paths    []string
-	Reason   string // why it is manual, or takes more than durationMax
 	Commands []string
 }
 
-// Table is the content of .ci/steps.
+// HasGate reports whether the step has one of these gates.
+func (s Step) HasGate(gates ...Gate) bool {
+	return slices.ContainsFunc(s.Gates, func(g Gate) bool { return slices.Contains(gates, g) })
+}
+
+// Table is the content of both files.
 type Table struct {
-	Budget time.Duration
+	Budget time.Duration     // of CI
 	Needs  map[string]string // for each name, a command that succeeds if the need is met
 	Steps  []Step
 }
 
-// Parse reads a table and checks it.
-func Parse(text string) (*Table, error) {
+func tableFiles() []string { return []string{".ci/steps", ".ci/searches"} }
+
+// Load reads the table of the repository at root, and checks it.
+func Load(root string) (*Table, error) {
 	t := &Table{Needs: map[string]string{}}
-	for i, line := range strings.Split(text, "\n") {
-		if err := t.parseLine(line); err != nil {
-			return nil, fmt.Errorf("line %d of the table of steps: %w", i+1, err)
+	for _, name := range tableFiles() {
+		text, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			return nil, err
+		}
+		for i, line := range strings.Split(string(text), "\n") {
+			if err := t.parseLine(line); err != nil {
+				return nil, fmt.Errorf("line %d of %s: %w", i+1, name, err)
+			}
 		}
 	}
 	for _, s := range t.Steps {
 		switch {
 		case len(s.Commands) == 0:
 			return nil, fmt.Errorf("step %s has no command: add a line with run", s.Name)
-		case (s.Gate == Changed) != (len(s.Paths) > 0):
+		case s.HasGate(Changed) != (len(s.Paths) > 0):
 			return nil, fmt.Errorf("step %s must have both the gate changed and paths, or neither", s.Name)
-		case s.Gate == Manual && s.Reason == "":
-			return nil, fmt.Errorf("step %s is manual: add a line with the reason", s.Name)
-		case s.Reason == "" && s.Expected > durationMax:
-			return nil, fmt.Errorf("step %s takes more than %v: split it, or add a line with the reason", s.Name, durationMax)
 		}
 	}
 	return t, nil
@@ -82,23 +90,27 @@ func (t *Table) parseLine(line string) (err error) {
 		err = t.parseStep(strings.Fields(rest))
 	case word == "paths" && last >= 0:
 		t.Steps[last].Paths = append(t.Steps[last].Paths, strings.Fields(rest)...)
-	case word == "reason" && last >= 0:
-		t.Steps[last].Reason = rest
 	case word == "run" && last >= 0:
 		t.Steps[last].Commands = append(t.Steps[last].Commands, rest)
 	case word == "split" && last >= 0:
 		t.Steps = append(t.Steps[:last], t.Steps[last].split(strings.Fields(rest))...)
 	default:
-		err = fmt.Errorf("%q is not allowed here: see the top of the table", word)
+		err = fmt.Errorf("%q is not allowed here: see the top of .ci/steps", word)
 	}
 	return err
 }
 
 func (t *Table) parseStep(fields []string) (err error) {
-	if len(fields) < 3 || !slices.Contains([]Gate{Always, Changed, Release, Fresh, Manual}, Gate(fields[1])) {
-		return errors.New("write: step NAME always|changed|release|fresh|manual DURATION [NEED...]")
+	if len(fields) < 3 {
+		return errors.New("write: step NAME GATE[,GATE] DURATION [NEED...]")
 	}
-	s := Step{Name: fields[0], Gate: Gate(fields[1]), Needs: fields[3:]}
+	s := Step{Name: fields[0], Needs: fields[3:]}
+	for gate := range strings.SplitSeq(fields[1], ",") {
+		if !slices.Contains([]Gate{Always, Changed, Release, Fresh, Explore, Manual}, Gate(gate)) {
+			return fmt.Errorf("the gate %q is unknown: use always, changed, release, fresh, explore or manual", gate)
+		}
+		s.Gates = append(s.Gates, Gate(gate))
+	}
 	if slices.ContainsFunc(t.Steps, func(other Step) bool { return other.Name == s.Name }) {
 		return fmt.Errorf("step %s exists already: choose another name", s.Name)
 	}
@@ -107,7 +119,7 @@ func (t *Table) parseStep(fields []string) (err error) {
 			return fmt.Errorf("the need %s is unknown: define it before the step", need)
 		}
 	}
-	s.Expected, err = time.ParseDuration(strings.TrimPrefix(fields[2], "~"))
+	s.Expected, err = time.ParseDuration(fields[2])
 	t.Steps = append(t.Steps, s)
 	return err
 }
@@ -134,7 +146,7 @@ func (t *Table) Named(names []string) (steps []Step, err error) {
 	for _, name := range names {
 		found := t.filter(func(s Step) bool { return within(s.Name, name) })
 		if len(found) == 0 {
-			return nil, fmt.Errorf("there is no step %q: .ci/steps lists the steps and the commands", name)
+			return nil, fmt.Errorf("there is no step %q: .ci/steps and .ci/searches list the steps", name)
 		}
 		steps = append(steps, found...)
 	}
@@ -142,15 +154,17 @@ func (t *Table) Named(names []string) (steps []Step, err error) {
 }
 
 // ForRelease returns the steps that a release must pass.
-func (t *Table) ForRelease() []Step { return t.filter(func(s Step) bool { return s.Gate != Manual }) }
+func (t *Table) ForRelease() []Step {
+	return t.filter(func(s Step) bool { return s.HasGate(Release, Fresh) })
+}
 
 // ForChange returns the steps that CI runs for these changed files, and those that do not fit into the budget. Without
 // files, everything counts as changed. Only expected durations count, so that every machine runs the same steps.
 func (t *Table) ForChange(files []string) (chosen, deferred []Step) {
-	chosen = t.filter(func(s Step) bool { return s.Gate == Always })
+	chosen = t.filter(func(s Step) bool { return s.HasGate(Always) })
 	for _, s := range t.Steps {
 		switch {
-		case s.Gate != Changed:
+		case !s.HasGate(Changed):
 		case len(files) > 0 && !slices.ContainsFunc(files, func(file string) bool { return within(file, s.Paths...) }):
 		case Total(chosen)+s.Expected <= t.Budget:
 			chosen = append(chosen, s)

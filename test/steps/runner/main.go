@@ -4,12 +4,16 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"cairn/test/steps"
 )
@@ -22,25 +26,26 @@ func main() {
 }
 
 func run(out io.Writer, args []string) error {
-	text, err := os.ReadFile(".ci/steps")
-	if err != nil {
-		return err
-	}
-	table, err := steps.Parse(string(text))
+	table, err := steps.Load(".")
 	if err != nil {
 		return err
 	}
 	var results []steps.Result
+	optional := func(steps.Result) bool { return false }
 	switch command := strings.Join(args, " "); command {
 	case "", "plan":
+		optional = func(r steps.Result) bool { return r.Step.HasGate(steps.Changed) || r.Missing == "history" }
 		chosen, deferred := table.ForChange(steps.ChangedFiles(os.Getenv("CI_BASE")))
 		list(out, "Steps for this change", chosen)
 		if command == "" {
 			results, err = table.Run(out, chosen, false)
 		}
-		list(out, "NOT RUN, because they exceed the budget, and left to the release check", deferred)
+		list(out, "NOT RUN, because they exceed the budget. Run them by name after a risky change", deferred)
 	case "release":
 		results, err = table.Run(out, table.ForRelease(), true)
+	case "explore":
+		optional = func(steps.Result) bool { return true }
+		results, err = explore(out, table, cmp.Or(os.Getenv("MINUTES"), "30"))
 	case "results":
 		results, err = steps.Recorded(table.ForRelease())
 	default:
@@ -52,7 +57,20 @@ func run(out io.Writer, args []string) error {
 	if len(results) == 0 {
 		return err
 	}
-	return errors.Join(err, report(out, results, len(args) == 0))
+	return errors.Join(err, report(out, results, optional))
+}
+
+func explore(out io.Writer, table *steps.Table, minutes string) ([]steps.Result, error) {
+	n, err := strconv.ParseUint(minutes, 10, 16)
+	if err != nil {
+		return nil, fmt.Errorf("MINUTES is %q: use a whole number up to 65535, as in make explore MINUTES=30", minutes)
+	}
+	results, deferred, err := table.Explore(out, time.Duration(n)*time.Minute)
+	list(out, "Left for later runs", deferred)
+	if err == nil && !slices.ContainsFunc(results, func(r steps.Result) bool { return r.Outcome != steps.NotRun }) {
+		err = fmt.Errorf("no search that this machine can run fits into MINUTES=%d: allow more time", n)
+	}
+	return results, err
 }
 
 func list(out io.Writer, title string, all []steps.Step) {
@@ -64,16 +82,16 @@ func list(out io.Writer, title string, all []steps.Step) {
 	}
 }
 
-// report prints the results, and returns an error unless they are sufficient. CI accepts a machine that cannot run a
-// step of the gate changed, and a clone without history.
-func report(out io.Writer, results []steps.Result, ci bool) error {
+// report prints the results, and returns an error unless they are sufficient. A step that this machine cannot run
+// is accepted only if it is optional.
+func report(out io.Writer, results []steps.Result, optional func(steps.Result) bool) error {
 	var open []string
 	for _, r := range results {
 		if r.Outcome == steps.Failed { // again, because many viewers show only the end
 			summary, _ := exec.Command("awk", "-f", "test/scripts/failures.awk", r.Log).Output() // the table names the log
 			fmt.Fprintf(out, "\n== FAILED: %s\n%.6000s", r.Step.Name, summary)
 		}
-		excused := ci && r.Outcome == steps.NotRun && (r.Step.Gate == steps.Changed || r.Missing == "history")
+		excused := r.Outcome == steps.NotRun && optional(r)
 		if r.Outcome != steps.Passed && !excused {
 			open = append(open, r.Step.Name)
 		}

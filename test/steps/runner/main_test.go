@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"cairn/test/testkit"
+	"cairn/test/testkit/tier"
 )
 
 const childVariable = "STEPS_TEST_CHILD"
@@ -39,12 +40,13 @@ const commit = "git add -A; git -c user.name=test -c user.email=test@localhost c
 func repository(t *testing.T, table string) {
 	t.Chdir(t.TempDir())
 	t.Setenv("CI_BASE", "")
+	t.Setenv("MINUTES", "")
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	for _, name := range []string{"GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"} { // set in the hooks of another repository
 		t.Setenv(name, "")
 		testkit.Must(t, os.Unsetenv(name))
 	}
-	sh(t, "git init -q; mkdir .ci bin a b; echo /bin >.gitignore; touch bin/marks")
+	sh(t, "git init -q; mkdir .ci bin a b; echo /bin >.gitignore; touch bin/marks .ci/searches")
 	testkit.Must(t, os.WriteFile(".ci/steps", []byte(strings.ReplaceAll(table, "mark ", "echo >>bin/marks ")), 0o644))
 	sh(t, commit)
 }
@@ -67,7 +69,7 @@ func expect(t *testing.T, args string, success bool, marks string, patterns ...s
 
 func TestFailureHidesNoLaterStepAndIsNotErasedByAPass(t *testing.T) {
 	repository(t, `
-		step a always 1s
+		step a always,release 1s
 		  run test -e bin/lucky | cat
 		  run mark a
 		step b release 1s
@@ -117,9 +119,9 @@ func TestUnmetNeedIsNeverAPass(t *testing.T) {
 		budget 1m
 		need client test -e bin/client
 		need docker test -e bin/docker
-		step a always 1s client
+		step a always,release 1s client
 		  run mark a
-		step b changed 1s docker
+		step b changed,release 1s docker
 		  paths b
 		  run mark b`)
 	expect(t, "", false, "", `a +NOT RUN.*needs client`)
@@ -134,12 +136,11 @@ func TestUnmetNeedIsNeverAPass(t *testing.T) {
 
 func TestOnlyTheReleaseCheckReliesOnRecords(t *testing.T) {
 	repository(t, `
-		step a/1 always 1ns
+		step a/1 always,release 1ns
 		  run mark a1
 		step a/2 fresh 1ns
 		  run mark a2
 		step ab manual 1h
-		  reason It is slow.
 		  run mark $CAIRN_TIER`)
 	expect(t, "release", true, "a1 a2")
 	expect(t, "release", true, "a2")
@@ -149,6 +150,43 @@ func TestOnlyTheReleaseCheckReliesOnRecords(t *testing.T) {
 	expect(t, "a typo", false, "")
 }
 
+func TestEachCommandRunsOnlyTheStepsOfItsGates(t *testing.T) {
+	repository(t, `
+		step quick always 1s
+		  run mark quick
+		step both always,release 1s
+		  run mark both
+		step search explore 1s
+		  run mark search`)
+	expect(t, "", true, "quick both")
+	sh(t, "touch a/a.go")
+	expect(t, "release", true, "both")
+	expect(t, "explore", true, "search")
+}
+
+func TestExploreContinuesWithTheSearchThatHasWaitedLongest(t *testing.T) {
+	repository(t, `
+		need tool false
+		step unavailable explore 1m tool
+		  run mark unavailable
+		step a explore 1m
+		  run mark a
+		step b explore 1m
+		  run mark b; false
+		step long explore 2m
+		  run mark long`)
+	t.Setenv("MINUTES", "1")
+	expect(t, "explore", true, "a", `unavailable +NOT RUN.*needs tool`, `Left for later runs.*\n  b .*\n  long `)
+	sh(t, "touch -t 200001010000 bin/steps/a.*.log")
+	expect(t, "explore", false, "b", `b +FAILED`)
+	t.Setenv("MINUTES", "60")
+	expect(t, "explore", false, "long a b")
+	for _, minutes := range []string{"0", "-1", "1h"} {
+		t.Setenv("MINUTES", minutes)
+		expect(t, "explore", false, "")
+	}
+}
+
 func TestPartsOfASplitStepAreRecordedSeparately(t *testing.T) {
 	repository(t, "step a release 1s\nrun mark {}\nsplit x y z")
 	expect(t, "a/2", true, "y")
@@ -156,6 +194,7 @@ func TestPartsOfASplitStepAreRecordedSeparately(t *testing.T) {
 }
 
 func TestPassCountsOnlyForItsInputs(t *testing.T) {
+	tier.CI(t)
 	repository(t, `
 		step a release 1s
 		  run mark a; : go test ./a ${TEST_ARGS:-}
@@ -186,13 +225,13 @@ func TestCIChoosesByChangeWithinTheBudget(t *testing.T) {
 		step a changed 5m
 		  paths a
 		  run mark a
-		step b changed ~5m
+		step b changed 5m
 		  paths b
 		  run mark b
 		step small changed 1m
 		  paths a
 		  run mark small`)
-	const deferred = `left to the release check.*\n  b `
+	const deferred = `exceed the budget.*\n  b `
 	expect(t, "", true, "base a small", deferred) // without an origin
 	sh(t, "git update-ref refs/remotes/origin/main HEAD")
 	expect(t, "", true, "base a small", deferred)
@@ -207,15 +246,14 @@ func TestInvalidTableIsRejectedWithItsCause(t *testing.T) {
 	repository(t, "")
 	for table, want := range map[string]string{
 		"run true":                           "line 1",
-		"step a often 1s":                    "always|changed",
+		"step a often 1s":                    "always, changed",
 		"step a always soon":                 "invalid duration",
 		"step a always 1s":                   "no command",
 		"step a always 1s\nrun":              "needs a value",
 		"step a always 1s tool":              "tool is unknown",
 		"step a always 1s\nstep a always 1s": "exists already",
 		"step a changed 1s\nrun true":        "paths",
-		"step a manual 1s\nrun true":         "reason",
-		"step a release 16m\nrun true":       "split it",
+		"step a always, 1s":                  "is unknown",
 	} {
 		testkit.Must(t, os.WriteFile(".ci/steps", []byte(table), 0o644))
 		if err := run(io.Discard, nil); err == nil || !strings.Contains(err.Error(), want) {
