@@ -16,6 +16,7 @@ import (
 	"cairn/s3api/policy"
 	"cairn/server/admin"
 	"cairn/server/config"
+	"cairn/server/keys/escrow"
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
@@ -24,23 +25,12 @@ import (
 // Config has the parts of a node that the operations use.
 type Config struct {
 	Keys       *kms.Service
-	Escrow     Escrow
+	Escrow     *escrow.Keeper
 	Store      Store
 	Accounts   func() []iam.Account
 	BucketName func(context.Context, storage.BucketID) (string, error)
 	Names      func(context.Context) status.NameFilter // hides the names that the caller may not see
 	Logger     *slog.Logger
-}
-
-// Escrow keeps and exports copies of the keys. escrow.Keeper implements it.
-type Escrow interface {
-	Safety(ctx context.Context) (*status.Keys, error)
-	CheckFiles()
-	Export(ctx context.Context) ([]byte, error)
-	Endangers(boot string, disks cluster.Disks) bool
-	Prepare(ctx context.Context) (export []byte, began time.Time, secrets []string, err error)
-	Record(ctx context.Context, began time.Time, secrets []string) error
-	Import(ctx context.Context, export []byte) (kms.Imported, error)
 }
 
 // Store encrypts existing objects and metadata, and reports their state.
