@@ -16,9 +16,9 @@ import (
 )
 
 // Run runs the steps in the working directory, continues after failures, and records the results. It runs one step at a
-// time, so that tests with real processes do not share the cores with heavy work. With resume, it skips the steps that
-// have passed or failed with their present inputs.
-func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result, err error) {
+// time, so that tests with real processes do not share the cores with heavy work. For a release, it skips the steps that
+// have passed or failed with their present inputs, and lets no test skip itself for lack of a tool.
+func (t *Table) Run(out io.Writer, steps []Step, release bool) (results []Result, err error) {
 	met := map[string]bool{}
 	for i, s := range steps {
 		files, err := readTree() // for each step, because files may be edited during a long run
@@ -26,7 +26,7 @@ func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result,
 			return results, err
 		}
 		key := files.key(s)
-		if r, err := load(s, key); resume && err == nil && !s.HasGate(Fresh) && r.Outcome != NotRun {
+		if r, err := load(s, key); release && err == nil && !s.HasGate(Fresh) && r.Outcome != NotRun {
 			results = append(results, r)
 			continue
 		}
@@ -34,7 +34,7 @@ func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result,
 		if s.HasGate(Fresh) {
 			_ = os.Remove(recordPath(s, key)) // there may be none
 		}
-		r, err := t.runStep(out, s, met)
+		r, err := t.runStep(out, s, met, release)
 		if err == nil {
 			err = save(r, key)
 		}
@@ -47,7 +47,7 @@ func (t *Table) Run(out io.Writer, steps []Step, resume bool) (results []Result,
 	return results, nil
 }
 
-func (t *Table) runStep(out io.Writer, s Step, met map[string]bool) (Result, error) {
+func (t *Table) runStep(out io.Writer, s Step, met map[string]bool, release bool) (Result, error) {
 	commit, _ := git("describe", "--always", "--dirty") // only for the reader
 	r := Result{Step: s, Outcome: Passed, Commit: strings.Join(commit, ""), Go: runtime.Version()}
 	dir, name := path.Split(recordDir + s.Name)
@@ -74,6 +74,9 @@ func (t *Table) runStep(out io.Writer, s Step, met map[string]bool) (Result, err
 	out = io.MultiWriter(out, log)
 	for _, command := range s.Commands {
 		fmt.Fprintln(out, "$", command)
+		if release { // see tier.Unavailable
+			command = "export CAIRN_TEST_REQUIRE_TOOLS=1; " + command
+		}
 		cpu, err := shell(out, command)
 		if r.CPUSeconds += cpu.Seconds(); err != nil {
 			fmt.Fprintln(out, "The command failed:", err)

@@ -41,6 +41,7 @@ func repository(t *testing.T, table string) {
 	t.Chdir(t.TempDir())
 	t.Setenv("CI_BASE", "")
 	t.Setenv("MINUTES", "")
+	t.Setenv("CAIRN_TEST_REQUIRE_TOOLS", "")
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	for _, name := range []string{"GIT_DIR", "GIT_INDEX_FILE", "GIT_WORK_TREE"} { // set in the hooks of another repository
 		t.Setenv(name, "")
@@ -155,12 +156,12 @@ func TestEachCommandRunsOnlyTheStepsOfItsGates(t *testing.T) {
 		step quick always 1s
 		  run mark quick
 		step both always,release 1s
-		  run mark both
+		  run mark both ${CAIRN_TEST_REQUIRE_TOOLS:+strictly}
 		step search explore 1s
 		  run mark search`)
 	expect(t, "", true, "quick both")
 	sh(t, "touch a/a.go")
-	expect(t, "release", true, "both")
+	expect(t, "release", true, "both strictly")
 	expect(t, "explore", true, "search")
 }
 

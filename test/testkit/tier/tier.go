@@ -35,11 +35,12 @@ func Release(t testing.TB) {
 	}
 }
 
-// Unavailable ends a test that this machine cannot run. It fails in the release tier, and is skipped in the others.
+// Unavailable ends a test that this machine cannot run. It fails in the release tier and in all steps of the release
+// check, and is skipped otherwise.
 func Unavailable(t testing.TB, format string, args ...any) {
 	t.Helper()
-	if selected(t) == "release" {
-		t.Fatalf("the release tier must run this test: "+format, args...)
+	if selected(t) == "release" || os.Getenv("CAIRN_TEST_REQUIRE_TOOLS") != "" {
+		t.Fatalf("this test must run, but cannot: "+format, args...)
 	} else {
 		t.Skipf("NOT RUN: "+format, args...)
 	}

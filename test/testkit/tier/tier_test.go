@@ -23,7 +23,17 @@ func TestEachTierIncludesTheEarlierOnes(t *testing.T) {
 	}
 }
 
+func TestUnavailableFailsAnyTierOfTheReleaseCheck(t *testing.T) {
+	t.Setenv(variable, "integration")
+	t.Setenv("CAIRN_TEST_REQUIRE_TOOLS", "1")
+	o := &outcome{TB: t}
+	if Unavailable(o, "no device"); o.result != "failed" {
+		t.Errorf("got %q, want a failure", o.result)
+	}
+}
+
 func TestUnavailableFailsOnlyTheReleaseTier(t *testing.T) {
+	t.Setenv("CAIRN_TEST_REQUIRE_TOOLS", "")
 	for name, want := range map[string]string{"": "skipped", "integration": "skipped", "release": "failed"} {
 		t.Setenv(variable, name)
 		o := &outcome{TB: t}
