@@ -23,6 +23,7 @@ import (
 // TestDocsAccessCommandsWork runs every command of docs/access.md, word for word but for addresses, in one shell, as
 // somebody who reads the page from its beginning to its end. What the page says of a command's answer must be so.
 func TestDocsAccessCommandsWork(t *testing.T) {
+	t.Parallel()
 	cli, knows := awsPath(t)
 	if !knows {
 		tier.Unavailable(t, "aws-cli before 1.29 and 2.13 asks AWS itself for the sessions of profiles with a role")

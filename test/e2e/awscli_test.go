@@ -113,6 +113,7 @@ func copiesFiles(t *testing.T, p endpoint, cli, cert string, client *http.Client
 // TestAWSCLIVersions uses the low-level commands, which say one operation each, on a versioned bucket with locks. Both
 // versions of aws-cli take turns.
 func TestAWSCLIVersions(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	cli := awsInTurn(t)
 	bucket := fmt.Sprintf("awscli-versions-%d", os.Getpid())

@@ -39,6 +39,7 @@ func TestBoto3(t *testing.T) {
 
 // TestMinioGo runs a program of a module of its own.
 func TestMinioGo(t *testing.T) {
+	t.Parallel()
 	e := anyServer(t, zones()...)
 	dir := t.TempDir()
 	t.Log(strings.TrimSpace(command(t, e.env(), dir, minioGo(t, dir), fmt.Sprintf("miniogo-%d", os.Getpid()))))
@@ -226,6 +227,7 @@ func TestS3cmd(t *testing.T) {
 }
 
 func TestRestic(t *testing.T) {
+	t.Parallel()
 	restic := tool(t, "restic", []string{"version"}, "restic")
 	e := anyServer(t, zones()...)
 	bucket := newBucket(t, e)

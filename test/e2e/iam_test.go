@@ -69,6 +69,7 @@ type sessionAnswer struct {
 // TestUsersAndSessions is how a team gets keys of its own: a user with a policy, a role to act as for a while, and the
 // end of both.
 func TestUsersAndSessions(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	root := (&awsAccess{T: t, cli: awsInTurn(t), dir: t.TempDir(), e: p.endpoint}).as(p.access, p.secret, "")
 	if err := os.WriteFile(filepath.Join(root.dir, "file"), []byte("hello"), 0o600); err != nil {

@@ -12,6 +12,7 @@ import (
 
 // TestKeysByTheirTools is a key's life with aws-cli, and what cairn's own command says of it, saves and brings back.
 func TestKeysByTheirTools(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	aws := (&awsAccess{T: t, cli: awsInTurn(t), dir: t.TempDir(), e: p.endpoint}).as(p.access, p.secret, "")
 	aws.env = append(aws.env, "AWS_MAX_ATTEMPTS=1")

@@ -107,6 +107,7 @@ func (s *ldapStore) lists(want int, all ...sdktest.Signer) {
 }
 
 func TestDocsLDAPCommandsWorkWithSlapd(t *testing.T) {
+	t.Parallel()
 	d := startSlapd(t)
 	s := startLDAPStore(t, d)
 	ann := s.followDirectory()

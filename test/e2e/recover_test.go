@@ -164,6 +164,7 @@ func TestRecover(t *testing.T) {
 // TestRecoverOneProcess: two of three drives of a store of one process are lost, and with them the majority of its
 // metadata.
 func TestRecoverOneProcess(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--zones", "3")
 	bucket := newBucket(t, p.endpoint)
 	data := noiseBytes(1, 300_000)

@@ -60,6 +60,7 @@ func refuses(t *testing.T, what string, p *process, words ...string) {
 
 // TestRefusesToStart is all that can be wrong with folders: cairn says what, and what to do, and does not start half.
 func TestRefusesToStart(t *testing.T) {
+	t.Parallel()
 	p := start(t, zones()...)
 	bucket := newBucket(t, p.endpoint)
 	data := noiseBytes(1, 300<<10)
@@ -242,6 +243,7 @@ func certificate(t *testing.T, name string) (certPEM, keyPEM []byte) {
 }
 
 func TestTLS(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	cert, key := filepath.Join(dir, "s3.crt"), filepath.Join(dir, "s3.key")
 	write := func(name string) (pool *x509.CertPool) {

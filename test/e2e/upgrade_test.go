@@ -131,6 +131,7 @@ func (p *process) finalize() {
 func TestUpgradeOfOneProcess(t *testing.T) {
 	for _, from := range releases(t) {
 		t.Run(from.String(), func(t *testing.T) {
+			t.Parallel()
 			p := prepare(t, "--zones", "3", "--drives-per-zone", "2", "--restore-time-max", "1ms").runs(from.binary)
 			console, password := freePorts(t, 1)[0], ""
 			if from.format >= 2 {

@@ -83,6 +83,7 @@ func tagsOf(t *testing.T, c *s3.Client, bucket, key string, id *string) string {
 // A bucket that was unversioned, then versioned, then suspended keeps what each time promised, also when the power
 // goes.
 func TestVersionedBucket(t *testing.T) {
+	t.Parallel()
 	p := start(t, zones()...)
 	c := p.client()
 	ctx := t.Context()
@@ -231,6 +232,7 @@ func TestVersionedBucket(t *testing.T) {
 
 // What is locked stays, whatever is tried, also when the power goes.
 func TestLockedBucket(t *testing.T) {
+	t.Parallel()
 	p := start(t, zones()...)
 	c := p.client()
 	ctx := t.Context()
