@@ -8,7 +8,8 @@
 #             unencrypted  --default-encryption none
 #             plaintext    the same with --cluster-plaintext (only cluster.sh)
 #   CLIENT  "warp" (WARP names its binary, or it is on the PATH) or "load" (test/bench/load). Default: warp if available
-#   DUR     10s for each row. warp waits another 3 s before each
+#   DUR     15s for each row. warp waits another 3 s before each
+#   MD5     1: uploads send Content-MD5
 #   RUNS    1: how often each server is measured. The servers take turns, and a row shows the run with the median CPU time
 #   TOUCH   4G: memory that is used once before each PUT row of 64 KiB or more, see s3bench. Empty: none
 #   PROFILE 1: add a table of where the time goes, and the minimum of each row (perf)
@@ -22,7 +23,7 @@ mkdir -p "$out"
 out=$(cd "$out" && pwd)
 [[ ${RUNS:=1} =~ ^[1-9][0-9]?$ ]] || fail "RUNS must be a number from 1 to 99"
 export CGO_ENABLED=0 # as in releases
-export DUR=${DUR:-10s} TOUCH=${TOUCH-4G}
+export DUR=${DUR:-15s} TOUCH=${TOUCH-4G}
 export CAIRN_ROOT_ACCESS_KEY=benchkey CAIRN_ROOT_SECRET_KEY=benchsecret
 export MINIO_ROOT_USER=benchkey MINIO_ROOT_PASSWORD=benchsecret MINIO_ROOTDRIVE_THRESHOLD_SIZE=1MB
 unset CAIRN_DEFAULT_ENCRYPTION LOAD

@@ -25,6 +25,7 @@ const (
 type body struct {
 	data []byte
 	sums []string // of the chunks in order, and of nothing
+	md5  string   // for Content-MD5; empty: none is sent
 }
 
 func newBody(size int) *body {
@@ -81,6 +82,9 @@ func (s *signer) request(method, host, path string, b *body, last bool) net.Buff
 		length += len(b.data)
 	}
 	head, signature := s.head(method, host, path, "", payload, more, names, length)
+	if b != nil && b.md5 != "" {
+		head = fmt.Appendf(head, "Content-MD5: %s\r\n", b.md5)
+	}
 	if last {
 		head = append(head, "Connection: close\r\n"...)
 	}

@@ -12,6 +12,8 @@
 package main
 
 import (
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -35,6 +37,7 @@ type options struct {
 	rate        float64 // operations a second of all clients; 0: as many as they can
 	fresh       bool    // a new connection for each
 	secure      bool    // TLS
+	contentMD5  bool
 	access, key string
 	keys        int64 // how many different ones a put writes; 0: one for each object
 	prefixes    int64 // number of prefixes that the keys use in turn
@@ -57,6 +60,7 @@ func main() {
 	flag.Float64Var(&o.rate, "rate", 0, "operations a second of all clients; 0: as many as they can")
 	flag.BoolVar(&o.fresh, "fresh", false, "a new connection for each operation")
 	flag.BoolVar(&o.secure, "tls", false, "with TLS, whatever the server's certificate says")
+	flag.BoolVar(&o.contentMD5, "md5", false, "a put sends Content-MD5")
 	flag.StringVar(&o.access, "access-key", "", "")
 	flag.StringVar(&o.key, "secret-key", "", "")
 	flag.Int64Var(&o.keys, "keys", 0, "of the objects: a put begins again at the first after so many; 0: one for each object")
@@ -101,6 +105,10 @@ func run(o *options) error {
 	var body *body
 	if o.op == "put" {
 		body = newBody(o.size)
+		if o.contentMD5 {
+			sum := md5.Sum(body.data)
+			body.md5 = base64.StdEncoding.EncodeToString(sum[:])
+		}
 	}
 	var (
 		wg     sync.WaitGroup
