@@ -32,7 +32,7 @@ const xmlBodyMax = 8 << 20
 // xmlElementsMax limits the elements of one XML body. It allows 10,000 parts with all checksums.
 const xmlElementsMax = 200_000
 
-var _ objects.Body = (*body)(nil)
+var _ objects.MD5Body = (*body)(nil)
 
 // body is a request's body. It decodes aws-chunked and verifies everything that the client promised about the body,
 // while the bytes are in the caller's buffer. See objects.Body.
@@ -218,12 +218,31 @@ func (b *body) Checksums() []*metapb.Checksum { return b.sums }
 // Algorithm returns the algorithm of the checksum that Read computes.
 func (b *body) Algorithm() metapb.ChecksumAlgorithm { return b.alg }
 
-// ContentMD5 returns the MD5 that the client announced, or nil. After Read has returned io.EOF, it is the body's MD5.
+// ContentMD5 returns the MD5 that the client announced, or nil. After Read has returned io.EOF, it is the body's MD5,
+// unless DeferMD5 has left its verification to the caller.
 func (b *body) ContentMD5() []byte {
 	if b.wantMD5 == nil && b.alg == metapb.ChecksumAlgorithm_CHECKSUM_MD5 && b.trailer == "" {
 		return b.want
 	}
 	return b.wantMD5
+}
+
+// DeferMD5 implements objects.MD5Body.
+func (b *body) DeferMD5() bool {
+	if b.left == b.size {
+		b.md5 = nil
+	}
+	return b.wantMD5 != nil && b.md5 == nil
+}
+
+// VerifyMD5 implements objects.MD5Body.
+func (b *body) VerifyMD5(sum [md5.Size]byte) error {
+	if bytes.Equal(sum[:], b.wantMD5) {
+		return nil
+	}
+	return b.stop(b.refuse(s3err.New(s3err.BadDigest, "The Content-MD5 you specified did not match what we received.",
+		s3err.Field{Name: "ExpectedDigest", Value: base64.StdEncoding.EncodeToString(b.wantMD5)},
+		s3err.Field{Name: "CalculatedDigest", Value: base64.StdEncoding.EncodeToString(sum[:])})))
 }
 
 // ProveLater defers the verification of chunk signatures to the function that it returns. That function must receive
@@ -383,9 +402,10 @@ func (b *body) finish() error {
 		return b.refuse(s3err.New(s3err.XAmzContentSHA256Mismatch, "",
 			s3err.Field{Name: "ClientComputedContentSHA256", Value: hex.EncodeToString(b.wantSHA)}, s3err.Field{Name: "S3ComputedContentSHA256", Value: hex.EncodeToString(b.sha.Sum(nil))}))
 	}
-	if b.md5 != nil && !bytes.Equal(b.md5.Sum(nil), b.wantMD5) {
-		return b.refuse(s3err.New(s3err.BadDigest, "The Content-MD5 you specified did not match what we received.",
-			s3err.Field{Name: "ExpectedDigest", Value: base64.StdEncoding.EncodeToString(b.wantMD5)}, s3err.Field{Name: "CalculatedDigest", Value: base64.StdEncoding.EncodeToString(b.md5.Sum(nil))}))
+	if b.md5 != nil {
+		if err := b.VerifyMD5([md5.Size]byte(b.md5.Sum(nil))); err != nil {
+			return err
+		}
 	}
 	if err := b.trailers(); err != nil {
 		return err

@@ -92,10 +92,13 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	owner, class := to.owner, to.class
 	var sum etag
 	var known []byte
-	if to.seal == nil || !to.seal.opaque || size == 0 { // that an object is empty is no secret
+	var unverified MD5Body // a small body verifies itself, so that none of it reaches a drive if it is damaged
+	if b, ok := body.(MD5Body); ok && size >= storage.ReplicateBelow && b.DeferMD5() {
+		sum, unverified = etag{s.md5s.New(size)}, b
+	} else if to.seal == nil || !to.seal.opaque || size == 0 { // that an object is empty is no secret
 		sum, known = s.newETag(body, size)
-		defer sum.release()
 	}
+	defer sum.release()
 	var key *crypt.Key
 	var spare *crypt.RecoveryKey
 	if to.seal != nil {
@@ -147,6 +150,11 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	}
 	if err := write(body, rest); err != nil {
 		return nil, err
+	}
+	if unverified != nil {
+		if err := unverified.VerifyMD5(sum.Sum()); err != nil {
+			return nil, err
+		}
 	}
 	st = to.stored(&metapb.Data{Chunks: refs}, key, sum.text(known), size)
 	st.staging = staging

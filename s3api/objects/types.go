@@ -19,6 +19,7 @@
 package objects
 
 import (
+	"crypto/md5"
 	"io"
 	"time"
 
@@ -293,6 +294,17 @@ type Body interface {
 	// Algorithm returns the algorithm of one of the later Checksums. It is known before the first Read, so that callers do
 	// not compute the same checksum. NONE promises none.
 	Algorithm() metapb.ChecksumAlgorithm
+}
+
+// MD5Body is a Body whose Content-MD5 the store may compute instead. The store hashes the bodies of several requests in
+// parallel, which costs a fraction: see checksum.MD5s.
+type MD5Body interface {
+	Body
+	// DeferMD5 reports whether there is a Content-MD5 that Read does not verify from now on. The caller must then call
+	// VerifyMD5 before any metadata refers to the data. Once DeferMD5 has returned true, it always does.
+	DeferMD5() bool
+	// VerifyMD5 returns BadDigest unless sum, the MD5 of all that Read has returned, is the announced one.
+	VerifyMD5(sum [md5.Size]byte) error
 }
 
 // LateBody is a Body whose size is known only near its end, such as the file of a form (POST Object). Size returns an
