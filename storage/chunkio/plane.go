@@ -166,6 +166,7 @@ type Plane struct {
 
 	began        time.Time
 	burstWriters atomic.Int64 // writes that share the memory for bursts
+	smallWriters atomic.Int64 // writes of clients in progress whose chunks are copied: see sharedGroup
 }
 
 // New returns a Plane.

@@ -42,6 +42,7 @@ type choice struct {
 	// or a single late drive would.
 	detours [][]*group
 	weights atomic.Pointer[groupWeights]
+	shared  atomic.Pointer[sharedGroup]
 
 	judged  atomic.Pointer[placement.Spaces] // the spaces from which crowded was computed
 	crowded atomic.Bool                      // no group has space
@@ -436,6 +437,14 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 	if n.original != nil {
 		return p.chooseForRewrite(v, c, n)
 	}
+	if p.sharesGroup(v, c, n) {
+		return p.pickShared(v, c, n)
+	}
+	return p.pickAtRandom(v, c, n)
+}
+
+// pickAtRandom is choose for a chunk whose place does not depend on other chunks.
+func (p *Plane) pickAtRandom(v *view, c *choice, n *need) (best *group, try uint64, err error) {
 	if best = p.pickByWeight(v, c, n); best != nil {
 		return best, best.all, nil
 	}

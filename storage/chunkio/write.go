@@ -33,6 +33,10 @@ func (p *Plane) Write(ctx context.Context, req WriteRequest) ([]*metapb.ChunkRef
 		w.req.Staging = &Staging{}
 		defer w.req.Staging.Close()
 	}
+	if w.lane < background && req.Size < placement.CopiedBelow(req.Class) {
+		p.smallWriters.Add(1)
+		defer p.smallWriters.Add(-1)
+	}
 	defer w.close()
 	if err := w.run(); err != nil {
 		return nil, err
