@@ -1,6 +1,9 @@
 package chunkio
 
-import "sync/atomic"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 // A shared group is replaced after this many chunks or bytes. Beyond that, a sync is a small part of a drive's work, and
 // the drives would fill unevenly.
@@ -34,7 +37,8 @@ func (p *Plane) pickShared(v *view, c *choice, n *need) (best *group, try uint64
 			return s.group, fine, nil
 		}
 	}
-	if best, try, err = p.pickAtRandom(v, c, n); err == nil {
+	best, try, err = p.pickAtRandom(v, c, n)
+	if err == nil && slices.Contains(c.ranks[0], best) { // other writes may not need the fallback that this one has taken
 		next := &sharedGroup{group: best}
 		next.used.Store(cost)
 		c.shared.Store(next)

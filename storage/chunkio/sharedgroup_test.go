@@ -92,3 +92,18 @@ func TestSharedGroupEndsWhenOneOfItsDrivesIsFullOrFails(t *testing.T) {
 		})
 	}
 }
+
+func TestFallbackOfOneWriteIsNotShared(t *testing.T) {
+	c := newCluster(t, []int{2, 2, 2}, standard)
+	v := c.plane.view()
+	groups := v.choiceFor(storage.Standard, true).ranks[0]
+	planned, failed := groups[0], groups[0].pg.Drives
+	outage := &choice{ranks: [][]*group{{planned}}, detours: [][]*group{{planned}, groups[1:]}}
+	fallback, _, err := c.plane.pickShared(v, outage, &need{small: true, avoid: failed[:2]})
+	if err != nil || fallback == planned {
+		t.Fatalf("want a fallback for a write that two drives have failed, got the error %v", err)
+	}
+	if next, _, err := c.plane.pickShared(v, outage, &need{small: true}); next != planned {
+		t.Errorf("want the planned group for the next write, got another one or the error %v", err)
+	}
+}
