@@ -73,7 +73,7 @@ func (w *writer) oldestResponded() bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.window[0].ship.answered == w.window[0].ship.all
+	return w.window[0].ship.pendingLocked().empty()
 }
 
 // adaptLane is congestion control for burstLane and rebuildLane. The lane grows by the size of each buffer that drives

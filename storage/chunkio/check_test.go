@@ -61,7 +61,7 @@ func (p *Plane) checkStripe(ctx context.Context, c *readChunk, stripe int) (bad 
 			answers <- answer{i, (&reader{plane: p}).readShard(ctx, piece{chunk: c, stripe: stripe}, i, 0, read[i])}
 		}()
 	}
-	bad = c.group.all
+	bad = uint64(c.group.all)
 	for range shards {
 		select {
 		case a := <-answers:

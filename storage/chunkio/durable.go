@@ -2,7 +2,7 @@ package chunkio
 
 import (
 	"context"
-	"math/bits"
+	"slices"
 
 	"cairn/cluster"
 	"cairn/proto/metapb"
@@ -40,17 +40,9 @@ func RebuildMissing(ctx context.Context, r Rebuilder, owner storage.Owner, ref *
 	if ref.Missing == 0 {
 		return nil
 	}
-	if err := r.Rebuild(ctx, owner, ref, indexesOf(ref.Missing)); err != nil {
+	if err := r.Rebuild(ctx, owner, ref, slices.Collect(shardSet(ref.Missing).indexes())); err != nil {
 		return err
 	}
 	ref.Missing = 0
 	return nil
-}
-
-// indexesOf returns the indexes of a set of shards.
-func indexesOf(set uint64) (indexes []int) {
-	for ; set != 0; set &= set - 1 {
-		indexes = append(indexes, bits.TrailingZeros64(set))
-	}
-	return indexes
 }

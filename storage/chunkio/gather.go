@@ -2,7 +2,7 @@ package chunkio
 
 import (
 	"context"
-	"math/bits"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +24,7 @@ type stripeRead struct {
 	wants    []wanted
 	fetches  []*fetch
 	results  chan *fetch // never full
-	skip     uint64      // shards that must not be read
+	skip     shardSet    // shards that must not be read
 	byRuns   bool        // some fetches use runs, see take
 	degraded bool
 	rebuild  bool      // see bestSource
@@ -91,16 +91,17 @@ func (s *stripeRead) want() {
 	computed := s.computed()
 	for i := range s.wants {
 		w := &s.wants[i]
-		if p := s.r.plane.preference(c, w.index); p == good && computed&(1<<w.index) == 0 || c.layout.Scheme.K == 1 && p != unreachable {
+		if p := s.r.plane.preference(c, w.index); p == good && !computed.has(w.index) || c.layout.Scheme.K == 1 && p != unreachable {
 			w.fetch = &fetch{s: s, index: w.index, lo: w.lo, hi: w.hi, buf: s.out, mem: w.mem, pad: w.pad, begun: s.begun, run: s.r.runFor(&s.piece, w)}
 			s.launch(w.fetch)
 		} else {
 			s.degraded = true
 		}
 	}
-	for rest := c.standIns; rest != 0 && s.entire(); rest &= rest - 1 {
-		i := bits.TrailingZeros64(rest)
-		s.launchSpare(i, s.r.runFor(&s.piece, &wanted{index: i, hi: s.hi}))
+	if !c.standIns.empty() && s.entire() {
+		for i := range c.standIns.indexes() {
+			s.launchSpare(i, s.r.runFor(&s.piece, &wanted{index: i, hi: s.hi}))
+		}
 	}
 	if s.degraded {
 		s.launchSpares()
@@ -136,7 +137,7 @@ func (s *stripeRead) bestSource(ok func(i int) bool) int {
 	best, bestCost := -1, costs*unreachable
 	for n := range s.failures {
 		i := (n + int(s.first)) % len(s.failures)
-		if s.skip&(1<<i) != 0 || !ok(i) {
+		if s.skip.has(i) || !ok(i) {
 			continue
 		}
 		cost := s.r.cost(s.chunk, i)
@@ -329,14 +330,9 @@ func (s *stripeRead) launchSpare(i int, from *run) {
 // takeTurns makes each run of a chunk begin with a different shard.
 func (s *stripeRead) takeTurns(run int) {
 	s.rebuild = true
-	there := s.chunk.group.all &^ s.skip
-	if there == 0 {
-		return
+	if sources := slices.Collect(s.chunk.group.all.without(s.skip).indexes()); len(sources) > 0 {
+		s.first = uint8(sources[(int(s.chunk.id[len(s.chunk.id)-1])+run)%len(sources)])
 	}
-	for n := (int(s.chunk.id[len(s.chunk.id)-1]) + run) % bits.OnesCount64(there); n > 0; n-- {
-		there &= there - 1
-	}
-	s.first = uint8(bits.TrailingZeros64(there))
 }
 
 // notAsked reports whether the columns needed for decoding were not requested from shard i yet.
@@ -409,7 +405,7 @@ func (s *stripeRead) took(f *fetch) {
 	}
 	s.degraded, s.chunk.byShard = true, false
 	s.chunk.replaced, s.chunk.standIns, s.chunk.far = 0, 0, 0
-	s.chunk.failed |= 1 << f.index
+	s.chunk.failed.add(f.index)
 	s.failures[f.index] = f.err
 	switch kind := errs.KindOf(f.err); {
 	case s.r.ctx.Err() != nil:
@@ -424,7 +420,7 @@ func (s *stripeRead) took(f *fetch) {
 func (s *stripeRead) hopeless() error {
 	may := 0
 	for i := range s.failures {
-		if s.failures[i] == nil && s.skip&(1<<i) == 0 && (s.asked(i) || s.r.plane.preference(s.chunk, i) != unreachable) {
+		if s.failures[i] == nil && !s.skip.has(i) && (s.asked(i) || s.r.plane.preference(s.chunk, i) != unreachable) {
 			may++
 		}
 	}
@@ -452,7 +448,7 @@ func (s *stripeRead) failed() error {
 	var cause error
 	for i, err := range s.failures {
 		switch k := errs.KindOf(err); {
-		case s.skip&(1<<i) != 0:
+		case s.skip.has(i):
 		case err == nil || k != errs.Corrupt && k != errs.NotFound && k != errs.Gone:
 			may++
 		default:
@@ -480,10 +476,10 @@ func (s *stripeRead) decode() ([][]byte, error) {
 			}
 		}
 	}
-	var lost uint64
+	var lost shardSet
 	for i := range s.wants {
 		if w := &s.wants[i]; !w.fetch.ok() {
-			lost |= 1 << w.index
+			lost.add(w.index)
 		}
 	}
 	if err := s.compute(shards, lost); err != nil {
@@ -492,7 +488,7 @@ func (s *stripeRead) decode() ([][]byte, error) {
 	parts := make([][]byte, len(s.wants))
 	for i := range s.wants {
 		w := &s.wants[i]
-		if lost&(1<<w.index) != 0 {
+		if lost.has(w.index) {
 			parts[i] = shards[w.index][w.lo-s.lo : w.hi-s.lo]
 		} else {
 			parts[i] = w.mem
@@ -517,15 +513,15 @@ func (s *stripeRead) shards() [][]byte {
 
 // compute fills the columns of lost shards in separate memory. It may exceed the budget, with the same limit as
 // launchSpares.
-func (s *stripeRead) compute(shards [][]byte, lost uint64) error {
-	for rest := lost; rest != 0; rest &= rest - 1 {
-		if i := bits.TrailingZeros64(rest); len(shards[i]) == 0 {
+func (s *stripeRead) compute(shards [][]byte, lost shardSet) error {
+	for i := range lost.indexes() {
+		if len(shards[i]) == 0 {
 			buf := s.r.plane.buffers.force(s.r.lane, s.hi-s.lo)
 			s.spare = append(s.spare, buf)
 			shards[i] = buf.b[:0]
 		}
 	}
-	return s.chunk.codec.Reconstruct(shards, lost)
+	return s.chunk.codec.Reconstruct(shards, uint64(lost))
 }
 
 // close releases the buffers. Fetches that are still running keep theirs.

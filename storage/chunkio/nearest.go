@@ -1,7 +1,6 @@
 package chunkio
 
 import (
-	"math/bits"
 	"slices"
 	"time"
 
@@ -53,7 +52,7 @@ func (r *reader) preferNearest(c *readChunk) {
 		return
 	}
 	for i := range n {
-		if c.failed&(1<<i) != 0 || p.preference(c, i) != good {
+		if c.failed.has(i) || p.preference(c, i) != good {
 			all[i] = costs
 		}
 	}
@@ -76,14 +75,14 @@ func (r *reader) preferNearest(c *readChunk) {
 
 // farShards returns the replaced shards that are much farther away than all sources, which have these costs. It
 // returns none if computing a range would move more bytes between zones than fetching it.
-func (r *reader) farShards(c *readChunk, sources []int) (far uint64) {
+func (r *reader) farShards(c *readChunk, sources []int) (far shardSet) {
 	slices.Sort(sources)
 	if sources[len(sources)-2] >= otherZone {
 		return 0
 	}
-	for rest := c.replaced; rest != 0; rest &= rest - 1 {
-		if i := bits.TrailingZeros64(rest); r.cost(c, i) >= sources[len(sources)-1]+farSteps {
-			far |= 1 << i
+	for i := range c.replaced.indexes() {
+		if r.cost(c, i) >= sources[len(sources)-1]+farSteps {
+			far.add(i)
 		}
 	}
 	return far
@@ -97,11 +96,11 @@ func (s *stripeRead) entire() bool {
 
 // computed returns the data shards that the read computes although their drives are in order. Decoding needs the same
 // columns of k shards, so for a part of a stripe, it pays only to avoid a far one.
-func (s *stripeRead) computed() uint64 {
+func (s *stripeRead) computed() shardSet {
 	if s.entire() {
 		return s.chunk.replaced
 	}
-	if !s.r.scarce && s.hi-s.lo <= s.to-s.from && slices.ContainsFunc(s.wants, func(w wanted) bool { return s.chunk.far&(1<<w.index) != 0 }) {
+	if !s.r.scarce && s.hi-s.lo <= s.to-s.from && slices.ContainsFunc(s.wants, func(w wanted) bool { return s.chunk.far.has(w.index) }) {
 		return s.chunk.group.all
 	}
 	return 0

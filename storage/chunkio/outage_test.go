@@ -80,7 +80,7 @@ func (c *testCluster) wantRedundancy(what string, needs []need, mustAccept bool)
 		switch g, try, err := c.plane.choose(c.plane.view(), &n); {
 		case err != nil && mustAccept:
 			c.t.Fatalf("%s, %+v: got %v, want a group", what, n, err)
-		case err == nil && bits.OnesCount64(try) <= int(g.pg.Scheme.K):
+		case err == nil && try.count() <= int(g.pg.Scheme.K):
 			c.t.Fatalf("%s, %+v: writes the shards %b of %s, want redundancy", what, n, try, g.pg.Scheme)
 		}
 	}

@@ -3,7 +3,6 @@ package chunkio
 import (
 	"context"
 	"io"
-	"math/bits"
 	"time"
 
 	"cairn/cluster"
@@ -93,10 +92,10 @@ type readChunk struct {
 	byShard bool
 	// replaced are data shards on other nodes that reads of entire stripes compute from the parity shards standIns, which
 	// are nearer. See preferNearest.
-	replaced, standIns uint64
-	far                uint64 // the part of replaced that is computed for smaller pieces, too
-	failed             uint64 // shards that this read could not get
-	firstStripe        int    // where the read has entered the chunk
+	replaced, standIns shardSet
+	far                shardSet // the part of replaced that is computed for smaller pieces, too
+	failed             shardSet // shards that this read could not get
+	firstStripe        int      // where the read has entered the chunk
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -343,8 +342,9 @@ func (p *Plane) readChunk(ctx context.Context, ref *metapb.ChunkRef) (*readChunk
 
 // allGood reports whether every data shard, and every parity shard that replaces one, is where it should be.
 func (p *Plane) allGood(c *readChunk) bool {
-	for rest := uint64(1)<<c.layout.Scheme.K - 1 | c.standIns; rest != 0; rest &= rest - 1 {
-		if p.preference(c, bits.TrailingZeros64(rest)) != good {
+	data := shardSet(1)<<c.layout.Scheme.K - 1
+	for i := range data.union(c.standIns).indexes() {
+		if p.preference(c, i) != good {
 			return false
 		}
 	}
@@ -415,7 +415,7 @@ func (p *Plane) preference(c *readChunk, i int) int {
 // mayLack reports whether the drive of shard i is known to lack it, or has missed writes since before the chunk was
 // written.
 func (c *readChunk) mayLack(i int) bool {
-	if c.ref.Missing&(1<<i) != 0 {
+	if shardSet(c.ref.Missing).has(i) {
 		return true
 	}
 	if _, before := placement.DriveAt(&c.group.pg, i); !before.IsZero() {

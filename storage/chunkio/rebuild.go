@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"math/bits"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,17 +46,17 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 	if err != nil {
 		return err
 	}
-	var lost uint64
+	var lost shardSet
 	for _, i := range indexes {
 		if i < 0 || i >= c.layout.Scheme.Shards() {
 			return errs.Newf(errs.InvalidArgument, "chunkio.rebuild", c.id.String(), "shard %d of %s", i, c.layout.Scheme)
 		}
-		lost |= 1 << i
+		lost.add(i)
 	}
 	if lost == 0 {
 		return nil
 	}
-	needed := func(p *Plane, g *group, waking uint64) bool { return waking&lost == 0 && canRead(p, g, waking|lost) }
+	needed := func(p *Plane, g *group, waking shardSet) bool { return waking&lost == 0 && canRead(p, g, waking|lost) }
 	if err := p.wake(ctx, c.group, background, needed); err != nil {
 		return err
 	}
@@ -100,8 +99,8 @@ type runRebuild struct {
 	used   int     // bytes of memory
 	shards []rebuiltShard
 
-	lateTarget   error  // a current drive did not respond in time, which ends the run
-	latePrevious uint64 // shards whose previous drive did not, and is not asked again
+	lateTarget   error    // a current drive did not respond in time, which ends the run
+	latePrevious shardSet // shards whose previous drive did not, and is not asked again
 }
 
 type rebuiltShard struct {
@@ -110,13 +109,14 @@ type rebuiltShard struct {
 	store   storage.ShardStore // the drive to which it was appended
 }
 
-func (r *runRebuild) do(ctx context.Context, lost uint64, onlyMissing bool) (err error) {
+func (r *runRebuild) do(ctx context.Context, lost shardSet, onlyMissing bool) (err error) {
 	// Wait for the budget only once. It also limits the other buffers, which hold one stripe at a time.
 	lane, wait := background+outbound, r.plane.cfg.BufferWait
 	if r.to-r.from > 1 {
 		lane, wait = rebuildLane, runWait
 	}
-	if r.memory, err = r.plane.buffers.getWithin(ctx, lane, (r.to-r.from)*bits.OnesCount64(lost)*r.chunk.layout.ShardLen(r.from), wait); err != nil {
+	size := (r.to - r.from) * lost.count() * r.chunk.layout.ShardLen(r.from)
+	if r.memory, err = r.plane.buffers.getWithin(ctx, lane, size, wait); err != nil {
 		return err
 	}
 	defer r.memory.release()
@@ -126,9 +126,9 @@ func (r *runRebuild) do(ctx context.Context, lost uint64, onlyMissing bool) (err
 	}
 	for stripe := r.from; stripe < r.to; stripe++ {
 		left := lost
-		for rest := lost; rest != 0; rest &= rest - 1 {
-			if i := bits.TrailingZeros64(rest); onlyMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
-				left &^= 1 << i
+		for i := range lost.indexes() {
+			if onlyMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
+				left.remove(i)
 			}
 		}
 		if r.lateTarget != nil {
@@ -207,7 +207,7 @@ func (r *runRebuild) present(ctx context.Context, stripe, i int) bool {
 // matters if the network is slow. If it fails for any reason, the shard is computed from the others.
 func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	p, c := r.plane, r.chunk
-	if c.movingShards()&^r.latePrevious&(1<<i) == 0 {
+	if !c.movingShards().without(r.latePrevious).has(i) {
 		return false
 	}
 	_, before := placement.DriveAt(&c.group.pg, i)
@@ -217,13 +217,13 @@ func (r *runRebuild) copyFromPrevious(ctx context.Context, stripe, i int) bool {
 	}
 	err := r.read(ctx, p.drive(before), storage.Behind(store), r.id(stripe, i), func(shard []byte) { r.add(stripe, i, shard) })
 	if errs.Is(err, errs.Timeout) {
-		r.latePrevious |= 1 << i
+		r.latePrevious.add(i)
 	}
 	return err == nil
 }
 
 // compute decodes the lost shards of a stripe from the others.
-func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error {
+func (r *runRebuild) compute(ctx context.Context, stripe int, lost shardSet) error {
 	if lost == 0 || ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -231,7 +231,7 @@ func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error
 	s := newStripeRead(&reader{plane: r.plane, ctx: ctx, owner: r.owner, lane: background + outbound}, piece{chunk: c, stripe: stripe, ahead: r.ahead(stripe)})
 	defer s.close()
 	s.lo, s.hi, s.skip = 0, c.layout.ShardLen(stripe), lost
-	if scheme := c.layout.Scheme; scheme.Shards()-bits.OnesCount64(lost) < int(scheme.K) {
+	if scheme := c.layout.Scheme; scheme.Shards()-lost.count() < int(scheme.K) {
 		s.skip = lost &^ c.movingShards()
 	}
 	s.takeTurns(r.number)
@@ -242,14 +242,13 @@ func (r *runRebuild) compute(ctx context.Context, stripe int, lost uint64) error
 	lacking := lost
 	for i, shard := range shards {
 		if len(shard) > 0 {
-			lacking &^= 1 << i
+			lacking.remove(i)
 		}
 	}
 	if err := s.compute(shards, lacking); err != nil {
 		return err
 	}
-	for rest := lost; rest != 0; rest &= rest - 1 {
-		i := bits.TrailingZeros64(rest)
+	for i := range lost.indexes() {
 		r.add(stripe, i, shards[i])
 	}
 	return nil
@@ -338,13 +337,13 @@ func (r *runRebuild) verify(ctx context.Context, store storage.ShardStore, id st
 
 // movingShards returns the shards whose positions have moved and are being filled. Their previous drives still have
 // them.
-func (c *readChunk) movingShards() (bits uint64) {
+func (c *readChunk) movingShards() (moving shardSet) {
 	for i := range c.layout.Scheme.Shards() {
 		if now, before := placement.DriveAt(&c.group.pg, i); !before.IsZero() && before != now {
-			bits |= 1 << i
+			moving.add(i)
 		}
 	}
-	return bits
+	return moving
 }
 
 // target returns the current drive of shard i.
@@ -356,7 +355,7 @@ func (p *Plane) target(c *readChunk, i int) (storage.ShardStore, storage.Epoch, 
 	}
 	d := g.drives[i].id
 	store := storage.Behind(p.cfg.Store(d))
-	if g.active&(1<<i) == 0 || store == nil {
+	if !g.active.has(i) || store == nil {
 		return nil, 0, errs.New(errs.Unavailable, "chunkio.rebuild", d.Short(), "the drive for the shard is down")
 	}
 	return store, g.pg.Epoch, nil

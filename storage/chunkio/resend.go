@@ -46,7 +46,7 @@ func (p *Plane) lagIsDraining() bool {
 
 // resendOrMove handles a stripe whose quorum needs shards that have failed. The cause may be over, like a connection
 // that was reset, so they are sent again: once immediately, and then for as long as no other group can do without their
-// drives. An append may be repeated, and the shards that are durable do not cross the network again.
+// drives. An append may be repeated, and the shards that are stored do not cross the network again.
 func (w *writer) resendOrMove(s *stripe) error {
 	c := s.chunk
 	w.mu.Lock()
@@ -54,7 +54,7 @@ func (w *writer) resendOrMove(s *stripe) error {
 	want := w.need(c.layout.Length - int64(s.index)*int64(c.layout.StripeBytes))
 	want.avoid = slices.Clone(w.avoid)
 	w.mu.Unlock()
-	for _, i := range indexesOf(failed) {
+	for i := range failed.indexes() {
 		want.avoid = append(want.avoid, c.group.drives[i].id)
 	}
 	if w.quorumWaitLeft() <= 0 {
@@ -76,20 +76,20 @@ func (w *writer) resendOrMove(s *stripe) error {
 	return nil
 }
 
-// failedLocked returns the shards that would count for the quorum, and are neither durable nor on their way.
-func (s *shipment) failedLocked() uint64 {
-	return s.answered &^ s.durable & s.chunk.durable & s.chunk.group.active
+// failedLocked returns the shards that would count for the quorum, and are neither stored nor on their way.
+func (s *shipment) failedLocked() shardSet {
+	return s.answered.without(s.stored).intersect(s.chunk.stored).intersect(s.chunk.group.active)
 }
 
 // resend starts the appends of the failed shards again, except on drives that still hold the buffer.
 func (s *shipment) resend() {
 	var ready []*slot
 	s.w.mu.Lock()
-	for _, i := range indexesOf(s.failedLocked() &^ s.out) {
+	for i := range s.failedLocked().without(s.lent).indexes() {
 		l := &s.slots[i]
 		l.epoch, l.drive, l.again = s.chunk.group.pg.Epoch, s.chunk.group.drives[i], false
-		s.answered &^= 1 << i
-		s.chunk.try |= 1 << i
+		s.answered.remove(i)
+		s.chunk.try.add(i)
 		if l.readyLocked() {
 			ready, s.sent = append(ready, l), time.Now()
 		}

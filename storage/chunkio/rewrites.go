@@ -54,7 +54,7 @@ func (o *original) excludes(g *group, d *drive, bytes int64) bool {
 }
 
 // chooseForRewrite is choose for a chunk that has an original.
-func (p *Plane) chooseForRewrite(v *view, c *choice, n *need) (*group, uint64, error) {
+func (p *Plane) chooseForRewrite(v *view, c *choice, n *need) (*group, shardSet, error) {
 	o := n.original
 	o.useReserve, o.noCopies = false, false
 	if best := p.pickByWeight(v, c, n); best != nil {
@@ -98,7 +98,7 @@ func (r *rewritePacer) admit(g *group, bytes int64, nodes int) (wait time.Durati
 }
 
 // choosePaced is chooseInTime, but lets a rewrite wait for its turn.
-func (w *writer) choosePaced(want *need) (*group, uint64, error) {
+func (w *writer) choosePaced(want *need) (*group, shardSet, error) {
 	for {
 		g, try, err := w.chooseInTime(want)
 		if err != nil || want.original == nil {

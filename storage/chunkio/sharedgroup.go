@@ -30,7 +30,7 @@ func (p *Plane) sharesGroup(v *view, c *choice, n *need) bool {
 
 // pickShared returns the shared group. It chooses the next one if the group has had its turn, or if any of its drives is
 // full, slow or failing.
-func (p *Plane) pickShared(v *view, c *choice, n *need) (best *group, try uint64, err error) {
+func (p *Plane) pickShared(v *view, c *choice, n *need) (best *group, try shardSet, err error) {
 	cost := max(n.length, sharedBytesMax/sharedChunksMax)
 	if s := c.shared.Load(); s != nil && s.used.Add(cost) <= sharedBytesMax && !s.group.hasFullDrive(n.exceeds) {
 		if fine, _ := p.condition(s.group, n); fine == s.group.all {

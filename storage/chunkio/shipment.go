@@ -1,7 +1,6 @@
 package chunkio
 
 import (
-	"math/bits"
 	"time"
 
 	"cairn/storage"
@@ -18,17 +17,17 @@ type shipment struct {
 	shards [][]byte
 	slots  []slot
 	sent   time.Time
-	all    uint64
+	all    shardSet
 
-	// Guarded by w.mu. Bit i represents shard i.
-	answered uint64 // has a result
-	durable  uint64 // is on disk
-	out      uint64 // its drive holds the buffer
-	lagging  uint64 // its drive was already late, or is slow: do not wait for it
-	slow     uint64 // its drive is slow: pending shards will be stored there later
-	late     uint64 // counted in the lag of its drive
-	left     bool   // the write no longer waits for this shipment; until then, the stripe holds the buffer
-	full     bool   // a drive has rejected its shard for lack of space
+	// Guarded by w.mu.
+	answered shardSet // has a result
+	stored   shardSet // its append has succeeded
+	lent     shardSet // its drive holds the buffer
+	lagging  shardSet // its drive was already late, or is slow: do not wait for it
+	slow     shardSet // its drive is slow: pending shards will be stored there later
+	late     shardSet // counted in the lag of its drive
+	left     bool     // the write no longer waits for this shipment; until then, the stripe holds the buffer
+	full     bool     // a drive has rejected its shard for lack of space
 	quorumAt time.Time
 	lastAt   time.Time // of the latest result from a hard disk that is waited for
 	why      error     // error of the last shard that failed
@@ -60,32 +59,33 @@ func newShipment(w *writer, s *stripe) *shipment {
 }
 
 // send starts the append of every shard in try.
-func (s *shipment) send(try uint64) {
+func (s *shipment) send(try shardSet) {
 	w := s.w
 	w.mu.Lock()
-	var ready uint64
+	var ready shardSet
 	for i := range s.slots {
-		if l, bit := &s.slots[i], uint64(1)<<i; try&bit == 0 {
-			s.answered |= bit
-		} else if l.readyLocked() {
-			ready |= bit
+		if !try.has(i) {
+			s.answered.add(i)
+		} else if s.slots[i].readyLocked() {
+			ready.add(i)
 		}
 	}
 	w.mu.Unlock()
-	for i := range s.slots {
-		if ready&(1<<i) != 0 {
-			s.slots[i].start()
-		}
+	for i := range ready.indexes() {
+		s.slots[i].start()
 	}
 }
 
+// pendingLocked returns the shards without a result.
+func (s *shipment) pendingLocked() shardSet { return s.all.without(s.answered) }
+
 // readyLocked lends the buffer to the shard's drive. If the drive is unreachable, it records an error for the shard.
 func (l *slot) readyLocked() bool {
-	s, bit := l.ship, uint64(1)<<l.index
+	s := l.ship
 	lag := l.drive.lag.Load()
 	if l.store = s.w.plane.cfg.Store(l.drive.id); l.store == nil || lag > s.w.plane.lagMax {
 		// Not added to w.avoid: choose checks both conditions itself, so the write can use the drive as soon as it is back.
-		s.answered |= bit
+		s.answered.add(l.index)
 		s.why = errs.New(errs.DriveFailed, "chunkio.write", l.drive.id.Short(), "the drive is unreachable or does not respond")
 		l.drive.shun()
 		return false
@@ -93,14 +93,14 @@ func (l *slot) readyLocked() bool {
 	if s.w.lane >= background {
 		l.store = storage.Behind(l.store)
 	} else if l.drive.slow.Load() {
-		s.slow |= bit
+		s.slow.add(l.index)
 	}
 	// After one drive was full, others may be, too. Their lag is then usually this write's own earlier attempt.
-	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow&bit != 0) && !errs.Is(s.w.why, errs.DriveFull) {
-		s.lagging |= bit
+	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow.has(l.index)) && !errs.Is(s.w.why, errs.DriveFull) {
+		s.lagging.add(l.index)
 	}
 	s.buf.retain()
-	s.out |= bit
+	s.lent.add(l.index)
 	s.w.borrowed++
 	return true
 }
@@ -167,13 +167,13 @@ func (l *slot) answer(err error) {
 }
 
 func (s *shipment) answerLocked(l *slot, err error) {
-	s.answered |= 1 << l.index
-	if s.chunk.group.rotating&^s.lagging&(1<<l.index) != 0 {
+	s.answered.add(l.index)
+	if s.chunk.group.rotating.without(s.lagging).has(l.index) {
 		s.lastAt = time.Now()
 	}
 	switch {
 	case err == nil:
-		s.durable |= 1 << l.index
+		s.stored.add(l.index)
 		l.drive.answered()
 		s.w.plane.noteProgress(s.chunk.group, l.index, inbound)
 	case errs.Is(err, errs.StaleEpoch):
@@ -207,26 +207,25 @@ func (l *slot) sendAgain() bool {
 
 // decidedLocked reports whether the writer should check the shipment.
 func (s *shipment) decidedLocked() bool {
-	pending := s.all &^ s.answered
-	q := &s.chunk.group.quorum
-	if !q.Holds(s.durable) {
-		return !q.Holds(s.durable | pending)
+	pending := s.pendingLocked()
+	if g := s.chunk.group; !g.isQuorum(s.stored) {
+		return !g.isQuorum(s.stored.union(pending))
 	}
 	if s.quorumAt.IsZero() {
 		s.quorumAt = time.Now()
 	}
-	return pending&^s.lagging == 0
+	return pending.without(s.lagging).empty()
 }
 
 // returned takes the buffer back from the shard's drive.
 func (l *slot) returned() {
-	s, bit := l.ship, uint64(1)<<l.index
+	s := l.ship
 	s.w.mu.Lock()
-	if s.late&bit != 0 {
+	if s.late.has(l.index) {
 		l.drive.lag.Add(-lagOf(s.buf))
 	}
-	s.out &^= bit
-	s.late &^= bit
+	s.lent.remove(l.index)
+	s.late.remove(l.index)
 	s.w.borrowed--
 	s.w.mu.Unlock()
 	s.buf.release()
@@ -239,9 +238,9 @@ func (s *shipment) leaveLocked() {
 		return
 	}
 	s.left = true
-	s.late = s.out &^ s.answered
-	for late := s.late; late != 0; late &= late - 1 {
-		if s.slots[bits.TrailingZeros64(late)].drive.lag.Add(lagOf(s.buf)) > s.w.plane.lagMax {
+	s.late = s.lent.without(s.answered)
+	for i := range s.late.indexes() {
+		if s.slots[i].drive.lag.Add(lagOf(s.buf)) > s.w.plane.lagMax {
 			s.w.plane.buffers.chargeAsLag(s.buf)
 		}
 	}
@@ -250,9 +249,8 @@ func (s *shipment) leaveLocked() {
 // giveUpLocked is leaveLocked for a shipment that failed. The rest of the write avoids the drives that did not respond
 // in time, but not those whose shards are only in a queue.
 func (s *shipment) giveUpLocked() {
-	pending := s.all &^ s.answered
-	for i := range s.slots {
-		if pending&(1<<i) != 0 && s.w.plane.timeLeft(s.chunk.group, 1<<i, s.w.lane, s.sent) <= 0 {
+	for i := range s.pendingLocked().indexes() {
+		if s.w.plane.timeLeft(s.chunk.group, 1<<i, s.w.lane, s.sent) <= 0 {
 			s.w.avoidLocked(s.slots[i].drive)
 			s.why = errs.New(errs.Timeout, "chunkio.write", s.slots[i].drive.id.Short(), "the drive does not respond")
 		}
@@ -262,7 +260,7 @@ func (s *shipment) giveUpLocked() {
 
 // tookLocked returns how long a settled shipment needed for its quorum and for the drives that it has waited for.
 func (s *shipment) tookLocked() time.Duration {
-	if s.all&^s.answered&^s.lagging != 0 {
+	if !s.pendingLocked().without(s.lagging).empty() {
 		return time.Since(s.sent)
 	}
 	return max(s.quorumAt.Sub(s.sent), s.lastAt.Sub(s.sent))

@@ -50,10 +50,10 @@ type stagedChunk struct {
 	id         storage.ChunkID
 	epoch      storage.Epoch
 	layout     storage.Layout
-	background bool   // it is not written for a client
-	group      *group // has the drives on which the shards are stored
-	missing    uint64 // shards that some stripe lacks
-	sealed     bool   // a repair has begun, and would not cover further stripes
+	background bool     // it is not written for a client
+	group      *group   // has the drives on which the shards are stored
+	missing    shardSet // shards that some stripe lacks
+	sealed     bool     // a repair has begun, and would not cover further stripes
 }
 
 // ref returns the reference to the chunk for its row.
@@ -61,7 +61,7 @@ func (c *stagedChunk) ref() *metapb.ChunkRef {
 	return &metapb.ChunkRef{
 		Id: c.id[:], Pg: uint32(c.group.pg.ID), Epoch: uint64(c.epoch),
 		K: uint32(c.layout.Scheme.K), M: uint32(c.layout.Scheme.M),
-		StripeBytes: uint32(c.layout.StripeBytes), Length: uint64(c.layout.Length), Missing: c.missing,
+		StripeBytes: uint32(c.layout.StripeBytes), Length: uint64(c.layout.Length), Missing: uint64(c.missing),
 	}
 }
 
@@ -97,7 +97,7 @@ func (all *stagedChunks) extend(s *stripe) bool {
 	c := &s.chunk.staged
 	if !c.sealed {
 		c.group = s.chunk.group
-		c.missing |= c.group.all &^ s.ship.durable
+		c.missing = c.missing.union(c.group.all.without(s.ship.stored))
 		c.layout.Length += int64(s.length)
 	}
 	return !c.sealed

@@ -2,7 +2,6 @@ package chunkio
 
 import (
 	"context"
-	"math/bits"
 	"time"
 
 	"cairn/storage"
@@ -42,7 +41,7 @@ func (p *Plane) untilFailed(w wait) time.Duration {
 // was silent for the time after, or twice that for a hard disk, or has let it wait for half of ShardTimeout.
 func (p *Plane) untilLate(g *group, i int, d direction, link storage.LinkState, since time.Time, after time.Duration) time.Duration {
 	w, silence := p.waitOf(g.drives[i], d, link, since), after
-	if g.rotating&(1<<i) != 0 {
+	if g.rotating.has(i) {
 		silence *= 2
 	}
 	if link.Slow {
@@ -53,9 +52,8 @@ func (p *Plane) untilLate(g *group, i int, d direction, link storage.LinkState, 
 
 // graceLeft returns how much longer a write that has had its quorum since quorumAt waits for the pending shards. It
 // waits for a slow link only if its other shards have used one, too. So a single slow node does not set the pace.
-func (p *Plane) graceLeft(g *group, pending uint64, lane direction, quorumAt time.Time) (left time.Duration) {
-	for rest := pending; rest != 0; rest &= rest - 1 {
-		i := bits.TrailingZeros64(rest)
+func (p *Plane) graceLeft(g *group, pending shardSet, lane direction, quorumAt time.Time) (left time.Duration) {
+	for i := range pending.indexes() {
 		if link := p.link(g.drives[i].id, lane); !link.Slow || p.anySlowLink(g, g.active&^pending, lane) {
 			left = max(left, p.untilLate(g, i, inbound, link, quorumAt, p.cfg.QuorumGrace))
 		} else {
@@ -65,9 +63,9 @@ func (p *Plane) graceLeft(g *group, pending uint64, lane direction, quorumAt tim
 	return left
 }
 
-func (p *Plane) anySlowLink(g *group, shards uint64, lane direction) bool {
-	for ; shards != 0; shards &= shards - 1 {
-		if p.link(g.drives[bits.TrailingZeros64(shards)].id, lane).Slow {
+func (p *Plane) anySlowLink(g *group, shards shardSet, lane direction) bool {
+	for i := range shards.indexes() {
+		if p.link(g.drives[i].id, lane).Slow {
 			return true
 		}
 	}
@@ -75,11 +73,12 @@ func (p *Plane) anySlowLink(g *group, shards uint64, lane direction) bool {
 }
 
 // timeLeft returns how much longer a stripe without a quorum waits for its pending shards.
-func (p *Plane) timeLeft(g *group, pending uint64, lane direction, sent time.Time) time.Duration {
+func (p *Plane) timeLeft(g *group, pending shardSet, lane direction, sent time.Time) time.Duration {
 	left := p.cfg.ShardTimeout - time.Since(sent)
-	for ; pending != 0 && left <= 0; pending &= pending - 1 {
-		d := g.drives[bits.TrailingZeros64(pending)]
-		left = p.untilFailed(p.waitOf(d, inbound, p.link(d.id, lane), sent))
+	for i := range pending.indexes() {
+		if d := g.drives[i]; left <= 0 {
+			left = p.untilFailed(p.waitOf(d, inbound, p.link(d.id, lane), sent))
+		}
 	}
 	return left
 }

@@ -33,7 +33,7 @@ func (r UploadRepair) Left() (n int64, ok bool) {
 	v := r.Plane.view()
 	for _, c := range r.Plane.openChunks() {
 		now := r.Plane.staged.read(c)
-		if g, missing := now.lacks(v); g != nil && (!g.quorum.Holds(^missing) || missing&^g.active != 0) {
+		if g, missing := now.lacks(v); g != nil && (!g.isQuorum(^missing) || missing&^g.active != 0) {
 			n++
 		}
 	}
@@ -48,7 +48,7 @@ func (r UploadRepair) Step(ctx context.Context) (done int64, more bool, err erro
 	repairs.SetLimit(uploadRepairsMax)
 	for _, c := range p.openChunks() {
 		v, now := p.view(), p.staged.read(c)
-		if g, missing := now.lacks(v); g == nil || g.quorum.Holds(^missing) || missing&g.active == 0 {
+		if g, missing := now.lacks(v); g == nil || g.isQuorum(^missing) || missing&g.active == 0 {
 			continue
 		}
 		repairs.Go(func() error {
@@ -74,26 +74,26 @@ func (p *Plane) openChunks() []*stagedChunk {
 }
 
 // lacks returns the chunk's group in v, or nil if that is gone, and the shards that its drives lack.
-func (c *stagedChunk) lacks(v *view) (g *group, missing uint64) {
+func (c *stagedChunk) lacks(v *view) (g *group, missing shardSet) {
 	if g = v.groups[c.group.pg.ID]; g == c.group {
 		return g, c.missing
 	}
-	missing, _, ok := placement.Recheck(&c.group.pg, v.topology, c.group.pg.ID, c.missing)
+	lacking, _, ok := placement.Recheck(&c.group.pg, v.topology, c.group.pg.ID, uint64(c.missing))
 	if !ok {
 		return nil, c.missing
 	}
-	return g, missing
+	return g, shardSet(lacking)
 }
 
 // restoreQuorum rebuilds the shards that active drives lack, if the chunk has no quorum in v without them. It returns
 // the shards that are still missing. Several calls may work on the same chunk.
-func (p *Plane) restoreQuorum(ctx context.Context, v *view, c *stagedChunk) (missing uint64, err error) {
+func (p *Plane) restoreQuorum(ctx context.Context, v *view, c *stagedChunk) (missing shardSet, err error) {
 	now := p.staged.read(c)
 	g, missing := now.lacks(v)
 	if g == nil {
 		return 0, errs.Newf(errs.Gone, "chunkio.write", "", "placement group %d ended during the write", now.group.pg.ID)
 	}
-	if g.quorum.Holds(^missing) {
+	if g.isQuorum(^missing) {
 		return missing, nil
 	}
 	p.staged.mu.Lock()
@@ -101,10 +101,10 @@ func (p *Plane) restoreQuorum(ctx context.Context, v *view, c *stagedChunk) (mis
 	now = *c
 	p.staged.mu.Unlock()
 	_, now.missing = now.lacks(v)
-	if missing = now.missing &^ g.active; !g.quorum.Holds(^missing) {
+	if missing = now.missing &^ g.active; !g.isQuorum(^missing) {
 		return 0, errs.Newf(errs.Unavailable, "chunkio.write", "", "too few drives of placement group %d are up", g.pg.ID)
 	}
-	if err := p.RebuildMissing(ctx, now.owner, now.ref(), indexesOf(now.missing&g.active)); err != nil {
+	if err := p.RebuildMissing(ctx, now.owner, now.ref(), slices.Collect(now.missing.intersect(g.active).indexes())); err != nil {
 		return 0, err
 	}
 	p.staged.mu.Lock()
@@ -149,7 +149,7 @@ func (p *Plane) ensureDurableIn(ctx context.Context, v *view, refs []*metapb.Chu
 		if err != nil {
 			return err
 		}
-		ref.Missing = missing
+		ref.Missing = uint64(missing)
 	}
 	return nil
 }

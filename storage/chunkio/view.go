@@ -3,7 +3,6 @@ package chunkio
 import (
 	"context"
 	"maps"
-	"math/bits"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,9 +51,9 @@ type choice struct {
 type group struct {
 	pg       cluster.PG
 	quorum   placement.Quorum
-	all      uint64        // bit mask of its shards
-	active   uint64        // shards on drives that are recorded as active
-	rotating uint64        // shards on hard disks
+	all      shardSet      // its shards
+	active   shardSet      // shards on drives that are recorded as active
+	rotating shardSet      // shards on hard disks
 	drives   []*drive      // Drives[i]
 	load     atomic.Uint32 // average fill level of its drives
 }
@@ -191,10 +190,10 @@ func (p *Plane) view() *view {
 		for i, id := range pg.Drives {
 			g.drives[i] = p.drive(id)
 			if t.Drives[id].State == cluster.DriveActive {
-				g.active |= 1 << i
+				g.active.add(i)
 			}
 			if t.Drives[id].Label.Rotating() {
-				g.rotating |= 1 << i
+				g.rotating.add(i)
 			}
 		}
 		v.groups[id] = g
@@ -352,7 +351,7 @@ func (v *view) rankGroups(c *choice, class storage.StorageClass, small bool) {
 	default:
 		return
 	}
-	lacksQuorum := func(g *group) bool { return !g.quorum.Holds(g.active) }
+	lacksQuorum := func(g *group) bool { return !g.isQuorum(g.active) }
 	if plan.Scheme.M == 1 && placement.HasLevel(v.topology, class) || slices.ContainsFunc(c.ranks[0], lacksQuorum) {
 		during := plan.ForOutage(v.topology, homes)
 		temporary = slices.DeleteFunc(temporary, func(g *group) bool { return !during.Fits(v.topology, &g.pg) })
@@ -417,7 +416,7 @@ func crowded(groups []*group, full func(*group, *drive) bool) bool {
 // drives are a quorum: a drive that is down or late gets its shards later, but a full one may never get them.
 func (g *group) hasFullDrive(full func(*group, *drive) bool) bool {
 	for i, d := range g.drives {
-		if g.active&(1<<i) != 0 && full(g, d) {
+		if g.active.has(i) && full(g, d) {
 			return true
 		}
 	}
@@ -428,7 +427,7 @@ func (g *group) hasFullDrive(full func(*group, *drive) bool) bool {
 // all its drives are good. Otherwise, it selects another group with only good drives or, if there is none, the group
 // with the fewest problematic drives that can reach its quorum. It also returns the shards to write. Errors:
 // Unavailable if there is no suitable group; DriveFull if the reason is a lack of space.
-func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
+func (p *Plane) choose(v *view, n *need) (best *group, try shardSet, err error) {
 	p.weigh(v)
 	c := v.choiceFor(n.class, n.small)
 	if c == nil || len(c.ranks) == 0 {
@@ -444,7 +443,7 @@ func (p *Plane) choose(v *view, n *need) (best *group, try uint64, err error) {
 }
 
 // pickAtRandom is choose for a chunk whose place does not depend on other chunks.
-func (p *Plane) pickAtRandom(v *view, c *choice, n *need) (best *group, try uint64, err error) {
+func (p *Plane) pickAtRandom(v *view, c *choice, n *need) (best *group, try shardSet, err error) {
 	if best = p.pickByWeight(v, c, n); best != nil {
 		return best, best.all, nil
 	}
@@ -452,7 +451,7 @@ func (p *Plane) pickAtRandom(v *view, c *choice, n *need) (best *group, try uint
 }
 
 // pickByRank is choose without weights.
-func (p *Plane) pickByRank(c *choice, n *need) (best *group, try uint64, err error) {
+func (p *Plane) pickByRank(c *choice, n *need) (best *group, try shardSet, err error) {
 	for _, groups := range c.detours {
 		if best, try = p.pick(groups, n); best != nil {
 			return best, try, nil
@@ -472,12 +471,12 @@ func (p *Plane) pickByRank(c *choice, n *need) (best *group, try uint64, err err
 // detoursCrowded reports whether there are groups that have a quorum despite an outage, and each of them has a full
 // drive.
 func detoursCrowded(c *choice, n *need) bool {
-	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return !g.quorum.Holds(g.active) })
+	working := slices.DeleteFunc(slices.Concat(c.detours...), func(g *group) bool { return !g.isQuorum(g.active) })
 	return len(working) > 0 && crowded(working, n.exceeds)
 }
 
 // pick is choose, limited to these groups.
-func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
+func (p *Plane) pick(groups []*group, want *need) (best *group, try shardSet) {
 	random, n, bestScore := p.cfg.Rand(), uint64(len(groups)), -1
 	start := int(random % n)
 	if other := int(random >> 32 % n); groups[other].load.Load() < groups[start].load.Load() {
@@ -492,11 +491,11 @@ func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 		if fine == g.all {
 			return g, fine
 		}
-		if !g.quorum.Holds(usable) {
+		if !g.isQuorum(usable) {
 			continue
 		}
-		score := bits.OnesCount64(fine)
-		if g.quorum.Holds(fine) {
+		score := fine.count()
+		if g.isQuorum(fine) {
 			score += 64
 		}
 		if score > bestScore {
@@ -507,9 +506,9 @@ func (p *Plane) pick(groups []*group, want *need) (best *group, try uint64) {
 }
 
 // condition returns which drives of a group are good, and which are usable at all.
-func (p *Plane) condition(g *group, n *need) (fine, usable uint64) {
+func (p *Plane) condition(g *group, n *need) (fine, usable shardSet) {
 	for i, d := range g.drives {
-		bit := uint64(1) << i
+		bit := shardSet(1) << i
 		if g.active&bit == 0 || p.cfg.Store(d.id) == nil || slices.Contains(n.avoid, d.id) {
 			continue
 		}

@@ -2,7 +2,6 @@ package chunkio
 
 import (
 	"context"
-	"math/bits"
 	"time"
 
 	"cairn/storage"
@@ -47,14 +46,13 @@ func (p *Plane) beginWake(d *drive, lane direction, now time.Duration) *wakeCall
 
 // wake spins up the hard disks of a group together. It returns when all of them have woken, failed or gone down, or
 // when enough accepts those that are still waking and they have had QuorumGrace. enough may be nil. Error: ctx's.
-func (p *Plane) wake(ctx context.Context, g *group, lane direction, enough func(p *Plane, g *group, waking uint64) bool) error {
+func (p *Plane) wake(ctx context.Context, g *group, lane direction, enough func(p *Plane, g *group, waking shardSet) bool) error {
 	for waking := g.rotating; waking != 0; {
 		var latest *wakeCall
 		now := time.Since(p.began)
-		for rest := waking & g.active; rest != 0; rest &= rest - 1 {
-			i := bits.TrailingZeros64(rest)
+		for i := range waking.intersect(g.active).indexes() {
 			if call := p.beginWake(g.drives[i], lane, now); call == nil {
-				waking &^= 1 << i
+				waking.remove(i)
 			} else if latest == nil || call.began.After(latest.began) {
 				latest = call
 			}
@@ -76,23 +74,23 @@ func (p *Plane) wake(ctx context.Context, g *group, lane direction, enough func(
 }
 
 // canRead reports whether the other drives have enough shards, if none of them is missing. See reader.tryAgain.
-func canRead(_ *Plane, g *group, waking uint64) bool {
-	return bits.OnesCount64(g.active&^waking) >= int(g.pg.Scheme.K)
+func canRead(_ *Plane, g *group, waking shardSet) bool {
+	return g.active.without(waking).count() >= int(g.pg.Scheme.K)
 }
 
 // canWrite reports whether the other drives are a quorum. A write still waits for a drive that is known to rest, or
 // every spin-up would cause repairs.
-func canWrite(p *Plane, g *group, waking uint64) bool {
+func canWrite(p *Plane, g *group, waking shardSet) bool {
 	var spaces placement.Spaces
 	if known := p.cfg.Spaces(); known != nil {
 		spaces = *known
 	}
-	for rest := waking; rest != 0; rest &= rest - 1 {
-		if spaces[g.drives[bits.TrailingZeros64(rest)].id].Resting {
+	for i := range waking.indexes() {
+		if spaces[g.drives[i].id].Resting {
 			return false
 		}
 	}
-	return g.quorum.Holds(g.active &^ waking)
+	return g.isQuorum(g.active &^ waking)
 }
 
 // wokeLately reports whether a drive of the group is waking, or was while a read waited for it.

@@ -83,8 +83,8 @@ type chunk struct {
 	id      storage.ChunkID
 	codec   *erasure.Codec
 	layout  storage.Layout
-	try     uint64      // shards to write
-	durable uint64      // shards that are on disk for every stripe settled so far
+	try     shardSet    // shards to write
+	stored  shardSet    // shards that are stored for every stripe settled so far
 	stripes int         // number of stripes so far
 	staged  stagedChunk // valid once a stripe was sent
 }
@@ -299,7 +299,7 @@ func (w *writer) newChunk(at, length int64, stripeBytes int) (*chunk, error) {
 		return nil, err
 	}
 	return &chunk{
-		group: g, codec: codec, try: try, durable: g.all,
+		group: g, codec: codec, try: try, stored: g.all,
 		id:     storage.NewChunkID(w.req.BirthMS(), p.cfg.Rand()).At(w.req.At + at),
 		layout: storage.Layout{Scheme: g.pg.Scheme, StripeBytes: stripeBytes, Length: length},
 	}, nil
@@ -316,7 +316,7 @@ func (w *writer) need(length int64) need {
 
 // chooseInTime chooses a group. If a zone fails, no group has a quorum until the failure is recorded, which takes a
 // moment. The write waits for that, and meanwhile tries drives again whose appends have ended or advance.
-func (w *writer) chooseInTime(want *need) (g *group, try uint64, err error) {
+func (w *writer) chooseInTime(want *need) (g *group, try shardSet, err error) {
 	p := w.plane
 	for waited := false; ; waited = true {
 		w.mu.Lock()
@@ -431,10 +431,10 @@ func (w *writer) judge(s *stripe) (v verdict, again time.Duration) {
 		return lost, 0
 	}
 	s.ship.leaveLocked()
-	s.chunk.durable &= s.ship.durable
+	s.chunk.stored = s.chunk.stored.intersect(s.ship.stored)
 	// A shard that lacks one stripe is rebuilt completely, so do not write its other stripes. But a slow drive will
 	// eventually have all of them.
-	s.chunk.try &= s.chunk.durable | s.ship.late&s.ship.slow
+	s.chunk.try = s.chunk.try.intersect(s.chunk.stored.union(s.ship.late.intersect(s.ship.slow)))
 	w.avoid, w.moves, w.stalledAt = nil, 0, time.Time{}
 	if s.chunk.usesBursts() {
 		w.plane.adaptLane(burstLane, s.buf, s.ship.tookLocked())
@@ -456,19 +456,19 @@ func (w *writer) giveUp(s *stripe) {
 func (w *writer) judgeLocked(s *stripe) (verdict, time.Duration) {
 	ship, c, cfg := s.ship, s.chunk, &w.plane.cfg
 	open := w.refreshLocked(c)
-	pending := ship.all &^ ship.answered & c.group.active
-	have := ship.durable & c.durable
-	if c.group.quorum.Holds(have) {
+	pending := ship.pendingLocked().intersect(c.group.active)
+	have := ship.stored.intersect(c.stored)
+	if c.group.isQuorum(have) {
 		if ship.quorumAt.IsZero() {
 			ship.quorumAt = time.Now()
 		}
-		if left := w.plane.graceLeft(c.group, pending&^ship.lagging, w.lane, ship.quorumAt); left > 0 {
+		if left := w.plane.graceLeft(c.group, pending.without(ship.lagging), w.lane, ship.quorumAt); left > 0 {
 			return waiting, left
 		}
 		return settled, 0
 	}
-	if expected := have | pending&c.durable; !c.group.quorum.Holds(expected) {
-		if open && c.group.quorum.Holds(expected|ship.failedLocked()) {
+	if expected := have.union(pending.intersect(c.stored)); !c.group.isQuorum(expected) {
+		if open && c.group.isQuorum(expected.union(ship.failedLocked())) {
 			return interrupted, 0
 		}
 		return lost, 0
@@ -489,7 +489,7 @@ func (w *writer) refreshLocked(c *chunk) bool {
 			w.stalledAt = time.Time{}
 		}
 		c.group = g
-		c.try &= g.active
+		c.try = c.try.intersect(g.active)
 	}
 	return g == c.group
 }
