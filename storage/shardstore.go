@@ -12,6 +12,9 @@ type ShardHeader struct {
 	Epoch  Epoch // of the placement group, as known to the writer
 	Owner  Owner
 	Layout Layout // of the whole chunk, as far as known: Length is 0 while the chunk is still being written
+
+	// Deferred allows a ChunkSyncer to answer the append before its sync. It is not stored.
+	Deferred bool
 }
 
 // ShardStore is one drive as seen by the data plane. A local drive (storage/drive) implements it directly, a remote
@@ -27,6 +30,8 @@ type ShardStore interface {
 	// If the shard already exists with the same bytes and owner, Append returns nil. Errors: StaleEpoch; Gone (chunk
 	// removed); DriveFull; DriveFailed (also for every later call); Conflict (the shard exists with other bytes). After
 	// any error except StaleEpoch, Gone, DriveFull and Conflict, the shard may or may not be durable.
+	//
+	// The one exception to durability is h.Deferred: see ChunkSyncer.
 	Append(ctx context.Context, h ShardHeader, payload []byte, done func()) error
 
 	// ReadAt fills p with the bytes of the shard that start at off. Before it returns nil, it verifies every checksum
@@ -50,7 +55,8 @@ type ShardStore interface {
 	List(ctx context.Context, pg PGID, from ChunkID, fn func(ShardInfo) bool) error
 
 	// SetEpochs durably raises the epochs of placement groups. It ignores epochs lower than the known ones. After a start,
-	// a drive rejects appends (StaleEpoch) to a group until SetEpochs has set the epoch of that group.
+	// a drive rejects appends (StaleEpoch) to a group until SetEpochs has set the epoch of that group. SetEpochs also
+	// syncs all deferred appends that have returned, so that later lists contain them.
 	SetEpochs(ctx context.Context, epochs map[PGID]Epoch) error
 }
 
@@ -133,4 +139,13 @@ type AsyncAppender interface {
 	// keeps the payload. done must not block and may call AppendAsync. If the queue is full, the result is immediately
 	// Busy, whereas Append would wait.
 	AppendAsync(h ShardHeader, payload []byte, done func(error))
+}
+
+// ChunkSyncer is an optional capability of a ShardStore that can sync once for many appends. If ShardHeader.Deferred is
+// set, a successful append means only that the shard is written. A crash can lose it, and reads and lists do not find it
+// until the store has synced, which it does by itself after about a second. Other stores ignore that field.
+type ChunkSyncer interface {
+	// SyncChunk returns nil if the shard last is durable, and so are those with its index in all earlier stripes of the
+	// chunk. Their appends must have returned. NotFound means that one of them is missing. It may be repeated.
+	SyncChunk(ctx context.Context, last ShardID) error
 }

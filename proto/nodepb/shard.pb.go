@@ -210,6 +210,7 @@ type ShardAppend struct {
 	PayloadCrc    uint32                 `protobuf:"fixed32,5,opt,name=payload_crc,json=payloadCrc,proto3" json:"payload_crc,omitempty"` // CRC32C
 	TimeoutMs     uint32                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`     // how long the caller waits; 0: as long as the node allows
 	Behind        bool                   `protobuf:"varint,7,opt,name=behind,proto3" json:"behind,omitempty"`                            // clients go first
+	Deferred      bool                   `protobuf:"varint,8,opt,name=deferred,proto3" json:"deferred,omitempty"`                        // SyncChunk makes it durable; nodes before 0.6.0 ignore this, and sync immediately
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,6 +294,13 @@ func (x *ShardAppend) GetBehind() bool {
 	return false
 }
 
+func (x *ShardAppend) GetDeferred() bool {
+	if x != nil {
+		return x.Deferred
+	}
+	return false
+}
+
 type ShardAppendBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Appends       []*ShardAppend         `protobuf:"bytes,1,rep,name=appends,proto3" json:"appends,omitempty"`
@@ -340,7 +348,7 @@ func (x *ShardAppendBatch) GetAppends() []*ShardAppend {
 type ShardAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // none: the shard is durable
+	Error         *Error                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"` // none: the shard is durable, or only written if it was deferred
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1545,6 +1553,94 @@ func (*ShardWakeResponse) Descriptor() ([]byte, []int) {
 	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{26}
 }
 
+type ShardSyncRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drive         []byte                 `protobuf:"bytes,1,opt,name=drive,proto3" json:"drive,omitempty"`
+	Last          *ShardID               `protobuf:"bytes,2,opt,name=last,proto3" json:"last,omitempty"` // also stands for the shards with its index in all earlier stripes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardSyncRequest) Reset() {
+	*x = ShardSyncRequest{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardSyncRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardSyncRequest) ProtoMessage() {}
+
+func (x *ShardSyncRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardSyncRequest.ProtoReflect.Descriptor instead.
+func (*ShardSyncRequest) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ShardSyncRequest) GetDrive() []byte {
+	if x != nil {
+		return x.Drive
+	}
+	return nil
+}
+
+func (x *ShardSyncRequest) GetLast() *ShardID {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+type ShardSyncResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardSyncResponse) Reset() {
+	*x = ShardSyncResponse{}
+	mi := &file_proto_nodepb_shard_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardSyncResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardSyncResponse) ProtoMessage() {}
+
+func (x *ShardSyncResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_nodepb_shard_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardSyncResponse.ProtoReflect.Descriptor instead.
+func (*ShardSyncResponse) Descriptor() ([]byte, []int) {
+	return file_proto_nodepb_shard_proto_rawDescGZIP(), []int{28}
+}
+
 var File_proto_nodepb_shard_proto protoreflect.FileDescriptor
 
 const file_proto_nodepb_shard_proto_rawDesc = "" +
@@ -1565,7 +1661,7 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x01k\x18\x06 \x01(\rR\x01k\x12\f\n" +
 	"\x01m\x18\a \x01(\rR\x01m\x12!\n" +
 	"\fstripe_bytes\x18\b \x01(\x04R\vstripeBytes\x12\x16\n" +
-	"\x06length\x18\t \x01(\x04R\x06length\"\xe9\x01\n" +
+	"\x06length\x18\t \x01(\x04R\x06length\"\x85\x02\n" +
 	"\vShardAppend\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
 	"\x05drive\x18\x02 \x01(\fR\x05drive\x12/\n" +
@@ -1575,7 +1671,8 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"payloadCrc\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x06 \x01(\rR\ttimeoutMs\x12\x16\n" +
-	"\x06behind\x18\a \x01(\bR\x06behind\"E\n" +
+	"\x06behind\x18\a \x01(\bR\x06behind\x12\x1a\n" +
+	"\bdeferred\x18\b \x01(\bR\bdeferred\"E\n" +
 	"\x10ShardAppendBatch\x121\n" +
 	"\aappends\x18\x01 \x03(\v2\x17.cairn.node.ShardAppendR\aappends\"K\n" +
 	"\bShardAck\x12\x16\n" +
@@ -1651,7 +1748,11 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x10ShardWakeRequest\x12\x14\n" +
 	"\x05drive\x18\x01 \x01(\fR\x05drive\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\bR\x06behind\"\x13\n" +
-	"\x11ShardWakeResponse2\xc6\x04\n" +
+	"\x11ShardWakeResponse\"Q\n" +
+	"\x10ShardSyncRequest\x12\x14\n" +
+	"\x05drive\x18\x01 \x01(\fR\x05drive\x12'\n" +
+	"\x04last\x18\x02 \x01(\v2\x13.cairn.node.ShardIDR\x04last\"\x13\n" +
+	"\x11ShardSyncResponse2\x90\x05\n" +
 	"\x06Shards\x12I\n" +
 	"\x06Remove\x12\x1e.cairn.node.ShardRemoveRequest\x1a\x1f.cairn.node.ShardRemoveResponse\x12A\n" +
 	"\x04List\x12\x1c.cairn.node.ShardListRequest\x1a\x19.cairn.node.ShardListPage0\x01\x12L\n" +
@@ -1660,7 +1761,8 @@ const file_proto_nodepb_shard_proto_rawDesc = "" +
 	"\x05Sizes\x12\x1d.cairn.node.ShardSizesRequest\x1a\x1e.cairn.node.ShardSizesResponse\x12?\n" +
 	"\x06Digest\x12\x1c.cairn.node.ShardReadRequest\x1a\x17.cairn.node.ShardDigest\x12G\n" +
 	"\bListSums\x12 .cairn.node.ShardListSumsRequest\x1a\x19.cairn.node.ShardListSums\x12C\n" +
-	"\x04Wake\x12\x1c.cairn.node.ShardWakeRequest\x1a\x1d.cairn.node.ShardWakeResponse2M\n" +
+	"\x04Wake\x12\x1c.cairn.node.ShardWakeRequest\x1a\x1d.cairn.node.ShardWakeResponse\x12H\n" +
+	"\tSyncChunk\x12\x1c.cairn.node.ShardSyncRequest\x1a\x1d.cairn.node.ShardSyncResponse2M\n" +
 	"\aGateway\x12B\n" +
 	"\aQuiesce\x12\x1a.cairn.node.QuiesceRequest\x1a\x1b.cairn.node.QuiesceResponseB\x14Z\x12cairn/proto/nodepbb\x06proto3"
 
@@ -1676,7 +1778,7 @@ func file_proto_nodepb_shard_proto_rawDescGZIP() []byte {
 	return file_proto_nodepb_shard_proto_rawDescData
 }
 
-var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_proto_nodepb_shard_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardID)(nil),              // 0: cairn.node.ShardID
 	(*ShardHeader)(nil),          // 1: cairn.node.ShardHeader
@@ -1705,42 +1807,47 @@ var file_proto_nodepb_shard_proto_goTypes = []any{
 	(*ShardListSums)(nil),        // 24: cairn.node.ShardListSums
 	(*ShardWakeRequest)(nil),     // 25: cairn.node.ShardWakeRequest
 	(*ShardWakeResponse)(nil),    // 26: cairn.node.ShardWakeResponse
-	(*Error)(nil),                // 27: cairn.node.Error
+	(*ShardSyncRequest)(nil),     // 27: cairn.node.ShardSyncRequest
+	(*ShardSyncResponse)(nil),    // 28: cairn.node.ShardSyncResponse
+	(*Error)(nil),                // 29: cairn.node.Error
 }
 var file_proto_nodepb_shard_proto_depIdxs = []int32{
 	0,  // 0: cairn.node.ShardHeader.id:type_name -> cairn.node.ShardID
 	1,  // 1: cairn.node.ShardAppend.header:type_name -> cairn.node.ShardHeader
 	2,  // 2: cairn.node.ShardAppendBatch.appends:type_name -> cairn.node.ShardAppend
-	27, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
+	29, // 3: cairn.node.ShardAck.error:type_name -> cairn.node.Error
 	4,  // 4: cairn.node.ShardAcks.acks:type_name -> cairn.node.ShardAck
 	0,  // 5: cairn.node.ShardReadRequest.id:type_name -> cairn.node.ShardID
 	9,  // 6: cairn.node.ShardRemoveRequest.chunks:type_name -> cairn.node.ShardRemoval
 	14, // 7: cairn.node.ShardEpochsRequest.epochs:type_name -> cairn.node.ShardEpoch
 	0,  // 8: cairn.node.ShardHeaderRequest.id:type_name -> cairn.node.ShardID
 	1,  // 9: cairn.node.ShardHeaderResponse.header:type_name -> cairn.node.ShardHeader
-	10, // 10: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
-	12, // 11: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
-	15, // 12: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
-	17, // 13: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
-	19, // 14: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
-	7,  // 15: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
-	23, // 16: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
-	25, // 17: cairn.node.Shards.Wake:input_type -> cairn.node.ShardWakeRequest
-	21, // 18: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
-	11, // 19: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
-	13, // 20: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
-	16, // 21: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
-	18, // 22: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
-	20, // 23: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
-	6,  // 24: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
-	24, // 25: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
-	26, // 26: cairn.node.Shards.Wake:output_type -> cairn.node.ShardWakeResponse
-	22, // 27: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
-	19, // [19:28] is the sub-list for method output_type
-	10, // [10:19] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	0,  // 10: cairn.node.ShardSyncRequest.last:type_name -> cairn.node.ShardID
+	10, // 11: cairn.node.Shards.Remove:input_type -> cairn.node.ShardRemoveRequest
+	12, // 12: cairn.node.Shards.List:input_type -> cairn.node.ShardListRequest
+	15, // 13: cairn.node.Shards.SetEpochs:input_type -> cairn.node.ShardEpochsRequest
+	17, // 14: cairn.node.Shards.Header:input_type -> cairn.node.ShardHeaderRequest
+	19, // 15: cairn.node.Shards.Sizes:input_type -> cairn.node.ShardSizesRequest
+	7,  // 16: cairn.node.Shards.Digest:input_type -> cairn.node.ShardReadRequest
+	23, // 17: cairn.node.Shards.ListSums:input_type -> cairn.node.ShardListSumsRequest
+	25, // 18: cairn.node.Shards.Wake:input_type -> cairn.node.ShardWakeRequest
+	27, // 19: cairn.node.Shards.SyncChunk:input_type -> cairn.node.ShardSyncRequest
+	21, // 20: cairn.node.Gateway.Quiesce:input_type -> cairn.node.QuiesceRequest
+	11, // 21: cairn.node.Shards.Remove:output_type -> cairn.node.ShardRemoveResponse
+	13, // 22: cairn.node.Shards.List:output_type -> cairn.node.ShardListPage
+	16, // 23: cairn.node.Shards.SetEpochs:output_type -> cairn.node.ShardEpochsResponse
+	18, // 24: cairn.node.Shards.Header:output_type -> cairn.node.ShardHeaderResponse
+	20, // 25: cairn.node.Shards.Sizes:output_type -> cairn.node.ShardSizesResponse
+	6,  // 26: cairn.node.Shards.Digest:output_type -> cairn.node.ShardDigest
+	24, // 27: cairn.node.Shards.ListSums:output_type -> cairn.node.ShardListSums
+	26, // 28: cairn.node.Shards.Wake:output_type -> cairn.node.ShardWakeResponse
+	28, // 29: cairn.node.Shards.SyncChunk:output_type -> cairn.node.ShardSyncResponse
+	22, // 30: cairn.node.Gateway.Quiesce:output_type -> cairn.node.QuiesceResponse
+	21, // [21:31] is the sub-list for method output_type
+	11, // [11:21] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_proto_nodepb_shard_proto_init() }
@@ -1755,7 +1862,7 @@ func file_proto_nodepb_shard_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_nodepb_shard_proto_rawDesc), len(file_proto_nodepb_shard_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -30,6 +30,7 @@ const (
 	Shards_Digest_FullMethodName    = "/cairn.node.Shards/Digest"
 	Shards_ListSums_FullMethodName  = "/cairn.node.Shards/ListSums"
 	Shards_Wake_FullMethodName      = "/cairn.node.Shards/Wake"
+	Shards_SyncChunk_FullMethodName = "/cairn.node.Shards/SyncChunk"
 )
 
 // ShardsClient is the client API for Shards service.
@@ -49,6 +50,7 @@ type ShardsClient interface {
 	Digest(ctx context.Context, in *ShardReadRequest, opts ...grpc.CallOption) (*ShardDigest, error)
 	ListSums(ctx context.Context, in *ShardListSumsRequest, opts ...grpc.CallOption) (*ShardListSums, error)
 	Wake(ctx context.Context, in *ShardWakeRequest, opts ...grpc.CallOption) (*ShardWakeResponse, error)
+	SyncChunk(ctx context.Context, in *ShardSyncRequest, opts ...grpc.CallOption) (*ShardSyncResponse, error)
 }
 
 type shardsClient struct {
@@ -148,6 +150,16 @@ func (c *shardsClient) Wake(ctx context.Context, in *ShardWakeRequest, opts ...g
 	return out, nil
 }
 
+func (c *shardsClient) SyncChunk(ctx context.Context, in *ShardSyncRequest, opts ...grpc.CallOption) (*ShardSyncResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShardSyncResponse)
+	err := c.cc.Invoke(ctx, Shards_SyncChunk_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ShardsServer is the server API for Shards service.
 // All implementations must embed UnimplementedShardsServer
 // for forward compatibility.
@@ -165,6 +177,7 @@ type ShardsServer interface {
 	Digest(context.Context, *ShardReadRequest) (*ShardDigest, error)
 	ListSums(context.Context, *ShardListSumsRequest) (*ShardListSums, error)
 	Wake(context.Context, *ShardWakeRequest) (*ShardWakeResponse, error)
+	SyncChunk(context.Context, *ShardSyncRequest) (*ShardSyncResponse, error)
 	mustEmbedUnimplementedShardsServer()
 }
 
@@ -198,6 +211,9 @@ func (UnimplementedShardsServer) ListSums(context.Context, *ShardListSumsRequest
 }
 func (UnimplementedShardsServer) Wake(context.Context, *ShardWakeRequest) (*ShardWakeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Wake not implemented")
+}
+func (UnimplementedShardsServer) SyncChunk(context.Context, *ShardSyncRequest) (*ShardSyncResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SyncChunk not implemented")
 }
 func (UnimplementedShardsServer) mustEmbedUnimplementedShardsServer() {}
 func (UnimplementedShardsServer) testEmbeddedByValue()                {}
@@ -357,6 +373,24 @@ func _Shards_Wake_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Shards_SyncChunk_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShardSyncRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ShardsServer).SyncChunk(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Shards_SyncChunk_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ShardsServer).SyncChunk(ctx, req.(*ShardSyncRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Shards_ServiceDesc is the grpc.ServiceDesc for Shards service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -391,6 +425,10 @@ var Shards_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Wake",
 			Handler:    _Shards_Wake_Handler,
+		},
+		{
+			MethodName: "SyncChunk",
+			Handler:    _Shards_SyncChunk_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -6,10 +6,15 @@
 //
 // A Write reads the body directly into pooled stripe buffers. Encoding adds the parity after the
 // data, and slices of the buffer go to the drives. At most windowStripes stripes of a write are in
-// progress. A stripe is settled when its durable shards satisfy the quorum rule (package placement)
+// progress. A stripe is settled when its stored shards satisfy the quorum rule (package placement)
 // and the others have responded or had QuorumGrace to do so. ChunkRef.missing names the shards that
-// are not durable by then. Failed shards that the quorum needs are sent again. If a stripe still
+// are not stored by then. Failed shards that the quorum needs are sent again. If a stripe still
 // cannot reach its quorum, the chunk ends before it, and the rest continues in a new chunk.
+//
+// The drives sync a long chunk only once (sync.go). Its settled stripes are then merely written, and
+// their buffers are free. At its end, each drive confirms that it has all its shards durably, or
+// they count as missing. If the quorum needs them and they cannot be rebuilt, the write fails.
+// Concurrent small writes share a placement group for a moment, and so its syncs (sharedgroup.go).
 //
 // Until its commit, a chunk belongs to a Staging. UploadRepair gives it the shards that it missed in
 // an outage, and Staging.Close discards it if the write fails.
@@ -45,10 +50,10 @@
 //
 // # Hard disks
 //
-// A sync of a hard disk takes as long as writing several MiB. So a write to hard disks collects the
+// A seek or sync of a hard disk takes as long as several MiB. So a write to hard disks collects the
 // stripes of a run (storage.RunBytes) and sends them in one burst, while earlier bursts are being
-// synced. These stripes use separate memory. No write waits for it, so clients that stall there
-// cost others only speed. As on other drives, a stripe keeps its buffer until it is durable, and
+// stored. These stripes use separate memory. No write waits for it, so clients that stall there
+// cost others only speed. As on other drives, a stripe keeps its buffer until it is settled, and
 // can move to another group. Reads announce their runs, and rebuilds work run by run.
 //
 // A disk may have stopped. So the disks of a group are woken together before any deadline starts.

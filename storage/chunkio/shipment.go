@@ -7,7 +7,7 @@ import (
 	"cairn/storage/errs"
 )
 
-// shipment is one attempt to store a stripe durably in one placement group. It outlives the write if drives are late.
+// shipment is one attempt to store a stripe in one placement group. It outlives the write if drives are late.
 // These drives hold the buffer until they return it, and until then, it counts as their lag.
 type shipment struct {
 	w      *writer
@@ -26,6 +26,7 @@ type shipment struct {
 	lagging  shardSet // its drive was already late, or is slow: do not wait for it
 	slow     shardSet // its drive is slow: pending shards will be stored there later
 	late     shardSet // counted in the lag of its drive
+	deferred shardSet // its append does not wait for a sync
 	left     bool     // the write no longer waits for this shipment; until then, the stripe holds the buffer
 	full     bool     // a drive has rejected its shard for lack of space
 	quorumAt time.Time
@@ -41,6 +42,8 @@ type slot struct {
 	store storage.ShardStore
 	epoch storage.Epoch
 	again bool // sent a second time, after StaleEpoch
+
+	deferred bool // see storage.ShardHeader
 }
 
 func newShipment(w *writer, s *stripe) *shipment {
@@ -99,6 +102,10 @@ func (l *slot) readyLocked() bool {
 	if (lag > 0 && !s.w.plane.isProgressing(s.chunk.group, l.index) || s.slow.has(l.index)) && !errs.Is(s.w.why, errs.DriveFull) {
 		s.lagging.add(l.index)
 	}
+	_, syncsChunks := l.store.(storage.ChunkSyncer)
+	if l.deferred = s.chunk.defersSyncs && syncsChunks && !s.slow.has(l.index); l.deferred {
+		s.deferred.add(l.index)
+	}
 	s.buf.retain()
 	s.lent.add(l.index)
 	s.w.borrowed++
@@ -147,7 +154,7 @@ func (l *slot) payload() []byte { return l.ship.shards[l.index] }
 
 func (l *slot) header() storage.ShardHeader {
 	h := l.ship.head
-	h.ID.Index, h.Epoch = uint8(l.index), l.epoch
+	h.ID.Index, h.Epoch, h.Deferred = uint8(l.index), l.epoch, l.deferred
 	return h
 }
 

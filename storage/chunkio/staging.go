@@ -53,6 +53,7 @@ type stagedChunk struct {
 	background bool     // it is not written for a client
 	group      *group   // has the drives on which the shards are stored
 	missing    shardSet // shards that some stripe lacks
+	unsynced   shardSet // shards that are not known to be durable in some stripe, until syncStaged
 	sealed     bool     // a repair has begun, and would not cover further stripes
 }
 
@@ -90,7 +91,7 @@ func (p *Plane) StagedChunks() (open map[storage.ChunkID]storage.PGID, ever int6
 	return open, p.staged.ever
 }
 
-// extend adds a durable stripe to its chunk. It returns false if the chunk is sealed.
+// extend adds a settled stripe to its chunk. It returns false if the chunk is sealed.
 func (all *stagedChunks) extend(s *stripe) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -98,6 +99,7 @@ func (all *stagedChunks) extend(s *stripe) bool {
 	if !c.sealed {
 		c.group = s.chunk.group
 		c.missing = c.missing.union(c.group.all.without(s.ship.stored))
+		c.unsynced = c.unsynced.union(s.ship.deferred)
 		c.layout.Length += int64(s.length)
 	}
 	return !c.sealed

@@ -98,8 +98,11 @@ func (p *Plane) restoreQuorum(ctx context.Context, v *view, c *stagedChunk) (mis
 	}
 	p.staged.mu.Lock()
 	c.sealed = true
-	now = *c
 	p.staged.mu.Unlock()
+	if err := p.syncStaged(ctx, c); err != nil { // only synced shards can be read
+		return 0, err
+	}
+	now = p.staged.read(c)
 	_, now.missing = now.lacks(v)
 	if missing = now.missing &^ g.active; !g.isQuorum(^missing) {
 		return 0, errs.Newf(errs.Unavailable, "chunkio.write", "", "too few drives of placement group %d are up", g.pg.ID)
@@ -144,6 +147,9 @@ func (p *Plane) ensureDurableIn(ctx context.Context, v *view, refs []*metapb.Chu
 		p.staged.mu.Unlock()
 		if c == nil {
 			continue
+		}
+		if err := p.syncStaged(ctx, c); err != nil {
+			return err
 		}
 		missing, err := p.restoreQuorum(ctx, v, c)
 		if err != nil {

@@ -87,9 +87,11 @@ type chunk struct {
 	stored  shardSet    // shards that are stored for every stripe settled so far
 	stripes int         // number of stripes so far
 	staged  stagedChunk // valid once a stripe was sent
+
+	defersSyncs bool // see mayDeferSyncs; valid once a stripe was sent
 }
 
-// stripe is data that is not durable yet. buf contains it in the layout of its codec.
+// stripe is data that is not stored yet. buf contains it in the layout of its codec.
 type stripe struct {
 	chunk  *chunk
 	index  int
@@ -366,14 +368,15 @@ func (w *writer) ship(s *stripe) error {
 	}
 	if s.index == 0 {
 		w.stage(s.chunk)
+		s.chunk.defersSyncs = w.mayDeferSyncs(s.chunk)
 	}
 	s.ship, s.resends = newShipment(w, s), 0
 	s.ship.send(s.chunk.try)
 	return nil
 }
 
-// settleFirst waits until the oldest stripe in the window is durable, and releases its buffer. If the stripe cannot
-// become durable in its placement group, it moves the stripe.
+// settleFirst waits until the oldest stripe in the window is stored, and releases its buffer. If the stripe cannot
+// reach its quorum in its placement group, it moves the stripe.
 func (w *writer) settleFirst() error {
 	if w.window[0].ship == nil {
 		if err := w.sendHeld(); err != nil {
@@ -386,7 +389,9 @@ func (w *writer) settleFirst() error {
 		case settled:
 			w.settleDigest(s)
 			w.window = append(w.window[:0], w.window[1:]...)
-			s.buf.release()
+			if s.buf.release(); s.index == 0 {
+				return w.syncPrevious(s.chunk)
+			}
 			return nil
 		case interrupted:
 			if err := w.resendOrMove(s); err != nil {
@@ -408,9 +413,9 @@ type verdict int
 
 const (
 	waiting     verdict = iota
-	settled             // durable, and no shard is worth waiting for
+	settled             // stored by a quorum, and no shard is worth waiting for
 	interrupted         // needs shards that have failed
-	lost                // cannot become durable here
+	lost                // cannot reach its quorum here
 )
 
 // judge returns the state of a stripe. While the stripe is waiting, again is the time until the next check.
@@ -606,7 +611,7 @@ func (w *writer) recode(s *stripe, old *erasure.Codec) error {
 	return nil
 }
 
-// refs returns the references to the chunks, which are durable in the current topology.
+// refs makes the chunks durable in the current topology, and returns the references to them.
 func (w *writer) refs() ([]*metapb.ChunkRef, error) {
 	refs := make([]*metapb.ChunkRef, len(w.chunks))
 	w.plane.staged.mu.Lock()

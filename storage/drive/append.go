@@ -25,6 +25,7 @@ const (
 	kindKeep                // tombstones copied from another extent
 	kindEpochs              // raise epochs, or (keep) write them again
 	kindJob                 // run a function between two batches
+	kindSync                // sync the deferred appends of the chunk in id
 )
 
 // request is one call to the writer. It belongs to the writer from when it is queued until it is answered. The caller
@@ -48,6 +49,7 @@ type request struct {
 	at      location // set by the writer: the location of the new frame
 
 	background bool // an append that may use a part of the reserve
+	deferred   bool // an append that may be answered before its sync
 
 	removals   []storage.ChunkRemoval
 	tombstones []extent.Tombstone
@@ -170,6 +172,7 @@ func (d *Drive) append(ctx context.Context, h storage.ShardHeader, payload []byt
 	r := d.newRequest(kindAppend)
 	r.id, r.epoch, r.done, r.payload = h.ID, h.Epoch, done, payload
 	r.inRun, r.background = d.partOfRun(&h), background
+	r.deferred = h.Deferred && (!background || !d.HasClients()) // the turn of background work must include its sync
 	r.header = extent.AppendShard(r.header[:0], &h, payload)
 	if err := d.hide(r.header, &h); err != nil {
 		r.bufferDone()
@@ -208,7 +211,7 @@ func (d *Drive) AppendAsync(h storage.ShardHeader, payload []byte, done func(err
 	}
 	r := d.newRequest(kindAppend)
 	r.id, r.epoch, r.payload, r.then = h.ID, h.Epoch, payload, done
-	r.inRun = d.partOfRun(&h)
+	r.inRun, r.deferred = d.partOfRun(&h), h.Deferred
 	r.header = extent.AppendShard(r.header[:0], &h, payload)
 	if err := d.hide(r.header, &h); err != nil {
 		d.finishAsync(r, err)
@@ -256,7 +259,7 @@ func (d *Drive) appendExisting(ctx context.Context, r *request, h *storage.Shard
 	case tries > 10:
 		return true, errs.New(errs.Busy, "drive.append", h.ID.String(), "the shard moves all the time")
 	}
-	r.replace = r.found
+	r.replace, r.deferred = r.found, false // otherwise, the damaged frame would pass for the synced one
 	return d.call(ctx, r)
 }
 

@@ -32,6 +32,10 @@
 // file still exist, adds the frames to the index, and only then returns to the callers. Callers
 // compute checksums and headers beforehand, and payloads are not copied.
 //
+// A deferred append returns after the write (sync.go). Its frame waits for a later sync, and until
+// then, nothing names it: no row, not the size of the extent, and no frame's "synced before". So to
+// a recovery, also that of an earlier release, all frames since the last sync are one batch.
+//
 // A failed write or sync fails the drive, with two exceptions. If the drive is out of space, the
 // extent is sealed at its last good byte, and appends return DriveFull. If the process runs out of
 // file descriptors or memory, callers get Busy, and the index waits.

@@ -528,7 +528,7 @@ type Stats struct {
 	LostShards    int64 // live shards in extent files that do not exist
 	Appends       int64 // since the start, like all following fields
 	AppendedBytes int64
-	Batches       int64 // each is one write with one sync
+	Batches       int64 // syncs of new frames
 	SyncTime      time.Duration
 	Queued        int // calls that wait for the writer
 }

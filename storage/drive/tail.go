@@ -31,7 +31,7 @@ func roundUp(n, multiple int64) int64 { return (n + multiple - 1) / multiple * m
 
 // batchStart returns the offset for a batch of this size.
 func (w *writer) batchStart(bytes int64) int64 {
-	start := max(w.cur.size.Load(), w.tail.next)
+	start := max(w.writtenEnd(), w.tail.next)
 	if w.d.cfg.Rotating && bytes >= alignedBatchMin {
 		return roundUp(start, sectorBytes)
 	}

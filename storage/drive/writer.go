@@ -57,6 +57,8 @@ type writer struct {
 	next uint32       // number of the next extent
 	tail tail
 
+	unsynced unsynced
+
 	lastWithShards uint32 // number of the last extent that got a shard
 
 	recent recent
@@ -91,21 +93,31 @@ func newWriter(d *Drive) *writer {
 		d: d, ended: make(chan struct{}), next: 1,
 		known: map[storage.PGID]storage.Epoch{}, told: map[storage.PGID]storage.Epoch{},
 		inBatch: map[storage.ShardID]struct{}{}, removed: map[storage.ChunkRemoval]int{},
-		rows: d.index.db.NewBatch(),
+		rows: d.index.db.NewBatch(), unsynced: unsynced{ids: map[storage.ShardID]struct{}{}},
 	}
 }
 
 // run processes batches from the queue until stop is closed and the queue is empty.
 func (w *writer) run() {
 	defer close(w.ended)
+	timer := time.NewTimer(unsyncedTimeMax)
+	defer timer.Stop()
 	for {
 		var first *request
 		if len(w.carry) == 0 {
 			select {
 			case first = <-w.d.queue:
 			default:
+				var syncDue <-chan time.Time
+				if len(w.unsynced.shards) > 0 && w.d.Failed() == nil {
+					timer.Reset(unsyncedTimeMax - time.Since(w.unsynced.since))
+					syncDue = timer.C
+				}
 				select {
 				case first = <-w.d.queue:
+				case <-syncDue:
+					_ = w.syncDeferred() // an error fails the drive
+					continue
 				case <-w.d.stop:
 					return // the gate is closed, so there are no more senders
 				}
@@ -154,7 +166,8 @@ func (r *request) bytes() int {
 	return len(r.payload) + len(r.header) + extent.TombstoneBytes*(len(r.removals)+len(r.tombstones))
 }
 
-// commit writes one batch, syncs it, adds it to the index and answers its requests.
+// commit writes one batch and answers its requests. Unless all of them are deferred appends, it first syncs the open
+// extent and adds the new frames to the index.
 func (w *writer) commit() {
 	if err := w.d.Failed(); err != nil {
 		w.answerAll(w.batch, err)
@@ -166,8 +179,14 @@ func (w *writer) commit() {
 	for _, r := range w.batch {
 		w.stage(r)
 	}
+	if len(w.shards)+len(w.others) == 0 && !w.unsynced.overLimit() {
+		return
+	}
+	if len(w.shards)+len(w.tombs)+len(w.epochs)+len(w.unsynced.shards) > 0 {
+		defer w.d.acquireHead()()
+	}
 	if len(w.shards)+len(w.tombs)+len(w.epochs) == 0 {
-		w.answerAll(w.others, w.d.Failed())
+		w.answerAll(w.others, w.syncDeferred())
 		return
 	}
 	shardsEnd, end, err := w.write()
@@ -175,10 +194,18 @@ func (w *writer) commit() {
 		w.refuse(err)
 		return
 	}
-	if err == nil {
-		err = w.enterIndex(shardsEnd, end)
+	waiting := w.shards[:0]
+	for _, r := range w.shards {
+		if r.deferred {
+			w.d.finish(r, err)
+		} else {
+			waiting = append(waiting, r)
+		}
 	}
-	w.answerAll(w.shards, err)
+	if err == nil && (len(waiting)+len(w.others) > 0 || end > shardsEnd || w.unsynced.overLimit()) {
+		err = w.syncAndIndex(shardsEnd, end)
+	}
+	w.answerAll(waiting, err)
 	w.answerAll(w.others, err)
 }
 
@@ -205,6 +232,8 @@ func (w *writer) stage(r *request) {
 		w.others = append(w.others, r)
 	case kindEpochs:
 		w.stageEpochs(r)
+	case kindSync:
+		w.stageSync(r)
 	case kindJob:
 		w.d.finish(r, r.job())
 	}
@@ -232,6 +261,11 @@ func (w *writer) waitsForSpaceQuery(r *request) bool {
 // admit checks whether a shard may be written.
 func (w *writer) admit(r *request) error {
 	const op = "drive.append"
+	if _, repeated := w.unsynced.ids[r.id]; repeated { // only a frame in the index can be compared
+		if err := w.syncDeferred(); err != nil {
+			return err
+		}
+	}
 	if r.kind == kindAppend {
 		if told, ok := w.told[r.id.PG]; !ok || r.epoch != told {
 			return w.staleEpoch(r, told)
@@ -385,11 +419,10 @@ func (w *writer) stageEpochs(r *request) {
 	w.others = append(w.others, r)
 }
 
-// write writes the frames of the batch to the open extent and syncs them. It returns the end of the shards' frames and
-// the end of all frames. After an error for lack of space, file descriptors or memory, nothing is synced and the drive
-// stays usable. Any other error fails the drive.
+// write writes the frames of the batch to the open extent, without a sync. It returns the end of the shards' frames and
+// the end of all frames. After an error for lack of space, file descriptors or memory, the drive stays usable. Any other
+// error fails the drive.
 func (w *writer) write() (shardsEnd, end int64, err error) {
-	defer w.d.acquireHead()()
 	if w.d.cfg.Rotating { // the shards of a batch are all different, so their order has no meaning
 		slices.SortFunc(w.shards, func(a, b *request) int {
 			return cmp.Or(bytes.Compare(a.id.Chunk[:], b.id.Chunk[:]), cmp.Compare(a.id.Stripe, b.id.Stripe))
@@ -399,8 +432,11 @@ func (w *writer) write() (shardsEnd, end int64, err error) {
 	for _, r := range w.shards {
 		total += int64(len(r.header) + extent.Padded(len(r.payload)))
 	}
-	if w.cur != nil && w.cur.size.Load() > fileHeaderBytes && w.cur.size.Load()+total > w.d.cfg.ExtentBytes {
+	if w.cur != nil && w.writtenEnd() > fileHeaderBytes && w.writtenEnd()+total > w.d.cfg.ExtentBytes {
 		w.sealCurrent()
+	}
+	if err := w.d.Failed(); err != nil { // a sync of earlier batches may just have failed
+		return 0, 0, err
 	}
 	if w.cur == nil {
 		if err := w.begin(); err != nil {
@@ -418,15 +454,12 @@ func (w *writer) write() (shardsEnd, end int64, err error) {
 	if len(w.shards) > 0 && w.d.cfg.ReserveBytes <= 0 {
 		w.d.counters.full.Store(false) // with a reserve, room updates it
 	}
-	began := time.Now()
-	if err := w.cur.file.SyncData(); err != nil {
-		w.d.Fail(err) // even for lack of space: it is unknown which data a failed sync has lost
-		return 0, 0, w.d.Failed()
-	}
-	w.d.counters.syncNanos.Add(int64(time.Since(began)))
-	w.d.counters.batches.Add(1)
-	return shardsEnd, end, w.checkAfterSync()
+	w.unsynced.add(w.shards, start, shardsEnd)
+	return shardsEnd, end, nil
 }
+
+// writtenEnd returns the end of the last frame of the open extent, whether it is synced or not.
+func (w *writer) writtenEnd() int64 { return max(w.cur.size.Load(), w.unsynced.to) }
 
 func (w *writer) failUnlessPasses(err error) error {
 	if vfsx.IsNoSpace(err) || vfsx.IsShortage(err) {
@@ -490,9 +523,9 @@ func (w *writer) prepareLists() (total int64) {
 // place seals the frames in sequence, beginning at start, and collects their buffers.
 func (w *writer) place(start int64) (shardsEnd, end int64) {
 	w.bufs = w.bufs[:0]
-	off := start
+	off, syncedBefore := start, cmp.Or(w.unsynced.from, start)
 	put := func(header, payload []byte) {
-		extent.Seal(header, w.cur.salt, off, start)
+		extent.Seal(header, w.cur.salt, off, syncedBefore)
 		w.bufs = append(w.bufs, header, payload)
 		if pad := extent.Padded(len(payload)) - len(payload); pad > 0 {
 			w.bufs = append(w.bufs, padding[:pad])
@@ -535,9 +568,9 @@ func (w *writer) begin() error {
 	return nil
 }
 
-// sealCurrent seals the open extent. The next batch updates its row.
+// sealCurrent syncs and seals the open extent. The next batch updates its row.
 func (w *writer) sealCurrent() {
-	if w.d.Failed() == nil {
+	if w.syncDeferred() == nil {
 		freePrefill(w.cur.file, w.cur.size.Load(), w.tail.written)
 	}
 	w.tail = tail{}
@@ -557,12 +590,12 @@ func (w *writer) refuse(err error) {
 	w.shards = w.shards[:0]
 	switch {
 	case len(w.tombs)+len(w.epochs) == 0:
-		err = w.d.Failed() // there was nothing to write
+		err = w.d.Failed() // there was nothing to write, and earlier batches were synced with their extent
 	case again:
 		w.lists = w.lists[:0]
 		var shardsEnd, end int64
 		if shardsEnd, end, err = w.write(); err == nil {
-			err = w.enterIndex(shardsEnd, end)
+			err = w.syncAndIndex(shardsEnd, end)
 		} else if w.d.Failed() == nil {
 			err = w.refusal(err)
 		}
@@ -590,7 +623,7 @@ func (w *writer) refusal(err error) error {
 // that write. Otherwise, an index rebuilt from the extents could contain frames whose appends were rejected.
 func (w *writer) cutTail() {
 	e := w.cur
-	size := e.size.Load()
+	size := w.writtenEnd()
 	cut := false
 	err := w.d.outlast(func() error {
 		fi, err := e.file.Stat()
@@ -601,7 +634,7 @@ func (w *writer) cutTail() {
 		_, err = clearRange(e.file, size, fi.Size()-size)
 		return err
 	})
-	if err == nil && cut {
+	if err == nil && cut && len(w.unsynced.shards) == 0 { // otherwise, sealCurrent syncs, and tolerates no error
 		err = e.file.SyncData()
 	}
 	if err != nil && !vfsx.IsNoSpace(err) {
@@ -610,7 +643,7 @@ func (w *writer) cutTail() {
 	w.sealCurrent()
 }
 
-// enterIndex adds the frames of the batch, which are now durable, to the index. If it is interrupted, only recovery can
+// enterIndex adds the new frames, which are now durable, to the index. If it is interrupted, only recovery can
 // continue from there.
 func (w *writer) enterIndex(shardsEnd, end int64) error {
 	err := w.enterRows(shardsEnd, end)
@@ -623,20 +656,20 @@ func (w *writer) enterIndex(shardsEnd, end int64) error {
 
 func (w *writer) enterRows(shardsEnd, end int64) error {
 	w.d.keeper.appended(end - w.cur.size.Load())
-	if len(w.shards) > 0 && w.lastWithShards != w.cur.number {
+	if len(w.unsynced.shards) > 0 && w.lastWithShards != w.cur.number {
 		w.lastWithShards = w.cur.number
 		w.d.keeper.set(&w.d.keeper.due.flush, firstFlush)
 	}
 	w.rows.Reset()
-	for _, r := range w.shards {
-		if err := w.putShard(r.id, r.at, extent.ShardSums(r.header), r.replace, r.replace != location{}); err != nil {
+	for _, s := range w.unsynced.shards {
+		if err := w.putShard(s.id, s.at, s.sums, s.replace, s.replace != location{}); err != nil {
 			return w.d.readFailed("drive.append", err)
 		}
-		if r.kind == kindMove {
+		if s.moved {
 			w.d.counters.moves.Add(1)
 		} else {
 			w.d.counters.appends.Add(1)
-			w.d.counters.appendBytes.Add(int64(r.at.payload))
+			w.d.counters.appendBytes.Add(int64(s.at.payload))
 		}
 	}
 	w.cur.size.Store(shardsEnd)
@@ -890,9 +923,12 @@ func (w *writer) commitRows() error {
 
 // sealOpen seals the open extent between two batches.
 func (w *writer) sealOpen() error {
-	w.rows.Reset()
 	if w.cur != nil {
 		w.sealCurrent()
 	}
+	if err := w.d.Failed(); err != nil {
+		return err
+	}
+	w.rows.Reset()
 	return w.commitRows()
 }

@@ -35,7 +35,7 @@ func (o *outgoing) batch() *nodepb.ShardAppendBatch {
 	for i, c := range o.calls {
 		batch.Appends[i] = &nodepb.ShardAppend{
 			Number: c.number, Drive: c.store.drive[:], Header: toHeader(&c.header), PayloadBytes: uint32(len(c.payload)),
-			TimeoutMs: uint32(max(1, o.timeout.Milliseconds())), Behind: c.store.behind,
+			TimeoutMs: uint32(max(1, o.timeout.Milliseconds())), Behind: c.store.behind, Deferred: c.header.Deferred,
 		}
 	}
 	return batch

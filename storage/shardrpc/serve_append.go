@@ -292,6 +292,7 @@ func (r *arrival) prepare(s *Server, m *nodepb.ShardAppend) (err error) {
 	if r.header, err = fromHeader(m.Header); err != nil {
 		return err
 	}
+	r.header.Deferred = m.Deferred
 	r.timeout = min(s.cfg.AppendTimeout, time.Duration(m.TimeoutMs)*time.Millisecond)
 	if m.TimeoutMs == 0 {
 		r.timeout = s.cfg.AppendTimeout

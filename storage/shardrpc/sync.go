@@ -1,0 +1,50 @@
+package shardrpc
+
+import (
+	"context"
+
+	"cairn/cluster/rpc"
+	"cairn/proto/nodepb"
+	"cairn/storage"
+	"cairn/storage/errs"
+)
+
+// SyncChunk implements storage.ChunkSyncer. It does not wait for the limits of reads or appends, because each write has
+// at most one call for a drive.
+func (s *store) SyncChunk(ctx context.Context, last storage.ShardID) error {
+	ctx, cancel := context.WithTimeout(ctx, queueTimeouts*s.peer.client.cfg.AppendTimeout)
+	defer cancel()
+	c, err := s.control()
+	if err == nil {
+		_, err = c.SyncChunk(ctx, &nodepb.ShardSyncRequest{Drive: s.drive[:], Last: toID(last)})
+	}
+	err = callError(err)
+	if unknown := errs.Is(err, errs.NotImplemented) || rpc.IsTransport(err) && errs.Is(err, errs.Unavailable); !unknown {
+		return err
+	}
+	// A node before 0.6.0 syncs every append. But the error does not prove that such a node took the shards, so look for
+	// them: in every release, reads find only durable shards.
+	for id := last; ; id.Stripe-- {
+		if err := s.ReadAt(ctx, id, 0, nil); err != nil || id.Stripe == 0 {
+			return err
+		}
+	}
+}
+
+// SyncChunk calls storage.ChunkSyncer for another node.
+func (s *Server) SyncChunk(ctx context.Context, req *nodepb.ShardSyncRequest) (*nodepb.ShardSyncResponse, error) {
+	last, err := fromID(req.Last)
+	if err != nil {
+		return nil, err
+	}
+	store, leave, err := s.call(req.Drive)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	syncer, ok := store.(storage.ChunkSyncer)
+	if !ok {
+		return nil, errs.New(errs.NotImplemented, "shardrpc.sync", last.String(), "the drive syncs every append")
+	}
+	return &nodepb.ShardSyncResponse{}, syncer.SyncChunk(ctx, last)
+}
