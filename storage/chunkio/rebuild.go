@@ -30,18 +30,32 @@ const (
 // drive is unreachable); Corrupt (too few shards are intact); Conflict, DriveFull, StaleEpoch and others from
 // ShardStore.Append; Gone (the chunk was removed).
 func (p *Plane) Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
-	return p.rebuild(ctx, owner, ref, indexes, false)
+	return p.rebuild(ctx, owner, ref, indexes, rebuildAll)
 }
 
 // RebuildMissing is Rebuild for only those of the shards that their drives lack. A write records a shard index as
 // missing if its drive was late for a single stripe, and most of these shards exist a moment later. Checking a shard
 // takes one read, and rebuilding it k reads and a write.
 func (p *Plane) RebuildMissing(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
-	return p.rebuild(ctx, owner, ref, indexes, true)
+	return p.rebuild(ctx, owner, ref, indexes, rebuildMissing)
 }
 
+// RebuildUnverified is Rebuild without the read-back, and with deferred appends (storage.ChunkSyncer). The caller must
+// read the shards later, before it relies on them.
+func (p *Plane) RebuildUnverified(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return p.rebuild(ctx, owner, ref, indexes, rebuildUnverified)
+}
+
+type rebuildMode int
+
+const (
+	rebuildAll rebuildMode = iota
+	rebuildMissing
+	rebuildUnverified
+)
+
 // rebuild starts no further runs after an error. Those in progress finish, so that their work is kept.
-func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int, onlyMissing bool) error {
+func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int, mode rebuildMode) error {
 	c, err := p.readChunk(ctx, ref)
 	if err != nil {
 		return err
@@ -75,8 +89,8 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 		own := *c // it stores what a read has learned
 		wg.Go(func() {
 			for n := int(next.Add(1)) - 1; n < runs && more.Err() == nil; n = int(next.Add(1)) - 1 {
-				r := runRebuild{plane: p, owner: owner, chunk: &own, number: n, from: n * length, to: min((n+1)*length, stripes)}
-				if err := r.do(ctx, lost, onlyMissing); err != nil {
+				r := runRebuild{plane: p, mode: mode, owner: owner, chunk: &own, number: n, from: n * length, to: min((n+1)*length, stripes)}
+				if err := r.do(ctx, lost); err != nil {
 					stop(err) // only the first one has an effect
 				}
 			}
@@ -90,6 +104,7 @@ func (p *Plane) rebuild(ctx context.Context, owner storage.Owner, ref *metapb.Ch
 // computes all of them, then appends them together, and then reads them back.
 type runRebuild struct {
 	plane    *Plane
+	mode     rebuildMode
 	owner    storage.Owner
 	chunk    *readChunk
 	number   int // among the runs of the chunk
@@ -109,7 +124,7 @@ type rebuiltShard struct {
 	store   storage.ShardStore // the drive to which it was appended
 }
 
-func (r *runRebuild) do(ctx context.Context, lost shardSet, onlyMissing bool) (err error) {
+func (r *runRebuild) do(ctx context.Context, lost shardSet) (err error) {
 	// Wait for the budget only once. It also limits the other buffers, which hold one stripe at a time.
 	lane, wait := background+outbound, r.plane.cfg.BufferWait
 	if r.to-r.from > 1 {
@@ -127,7 +142,7 @@ func (r *runRebuild) do(ctx context.Context, lost shardSet, onlyMissing bool) (e
 	for stripe := r.from; stripe < r.to; stripe++ {
 		left := lost
 		for i := range lost.indexes() {
-			if onlyMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
+			if r.mode == rebuildMissing && r.present(ctx, stripe, i) || r.copyFromPrevious(ctx, stripe, i) {
 				left.remove(i)
 			}
 		}
@@ -141,7 +156,7 @@ func (r *runRebuild) do(ctx context.Context, lost shardSet, onlyMissing bool) (e
 	if err := r.appendAll(ctx); err != nil {
 		return err
 	}
-	if err != nil {
+	if err != nil || r.mode == rebuildUnverified {
 		return err
 	}
 	return r.readBack(ctx)
@@ -269,7 +284,7 @@ func (r *runRebuild) appendAll(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for n := range r.shards {
 		s := &r.shards[n]
-		header := storage.ShardHeader{ID: s.id, Owner: r.owner, Layout: r.chunk.layout}
+		header := storage.ShardHeader{ID: s.id, Owner: r.owner, Layout: r.chunk.layout, Deferred: r.mode == rebuildUnverified}
 		if s.store, header.Epoch, results[n] = r.plane.target(r.chunk, int(s.id.Index)); results[n] == nil {
 			wg.Go(func() { results[n] = r.append(ctx, s, header) })
 		}

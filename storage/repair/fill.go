@@ -123,6 +123,8 @@ func (r *Resync) fill(ctx context.Context, run *resyncRun, c *chunk) (f filled) 
 	rebuild := r.cfg.Plane.Rebuild
 	if r.filledMeanwhile(ctx, run, c, stripesOf(ref), lacking[0]) {
 		rebuild = r.cfg.Plane.RebuildMissing
+	} else if run.verifiesLater(lacking) {
+		rebuild = r.cfg.Plane.RebuildUnverified
 	}
 	err = rebuild(ctx, h.Owner, ref, lacking)
 	if err == nil || errs.Is(err, errs.Gone) {

@@ -12,8 +12,8 @@
 //   - Interrupted: reports the space of writes that a crash has interrupted.
 //   - DamageRegistry: everything that the others and verifications found and that is not repaired yet.
 //
-// They have common rules. "Done" means verified: a shard counts as repaired after Plane.Rebuild has
-// read it back, and only then a row or a slot changes. Repair removes nothing, and the only removal
+// They have common rules. "Done" means verified: a shard counts as repaired only after it has been
+// read back, and only then a row or a slot changes. Repair removes nothing, and the only removal
 // in this package is that of orphans (orphan.go). An item that cannot be repaired is skipped, shown
 // in the status and tried again after a growing back-off, and never delays others. Every worker can
 // be stopped or killed at any time, because all of its work can be repeated.
@@ -52,6 +52,8 @@ type Plane interface {
 	Rebuild(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
 	// RebuildMissing is Rebuild for only those of the shards that their drives lack.
 	RebuildMissing(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
+	// RebuildUnverified is Rebuild without waiting for a sync or reading back.
+	RebuildUnverified(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, indexes []int) error
 	// Remove makes every drive of the chunks' placement groups record that the chunks are removed. done reports whether
 	// all drives did so. Remove may be repeated.
 	Remove(ctx context.Context, refs []*metapb.ChunkRef) (done bool, err error)

@@ -51,7 +51,8 @@ type ResyncConfig struct {
 //  2. It merges the shard lists of the group's drives chunk by chunk, in pages. Where k shards of every stripe are
 //     listed, it calls Plane.Rebuild to create the shards that the dirty drives lack. It probes the shards that dirty
 //     drives list, so that an index that survived its extents does not pass for data. (Scrub finds corrupt shards.)
-//  3. It clears the slots at the epoch at which the pass began, if no chunks are left over.
+//  3. It clears the slots at the epoch at which the pass began, if no chunks are left over. A slot that is
+//     rebuilt on a hard disk needs a second pass first (resyncverify.go).
 //
 // After an outage, step 2 covers only the days for which the checksums of the lists differ (storage.ListSums). That
 // depends on no clock, and also finds old shards that a drive has lost while it was away.
@@ -83,6 +84,8 @@ type Resync struct {
 		// passed contains groups whose slots were cleared, or that changed since their pass began. It prevents another,
 		// useless pass while the topology does not contain the change yet.
 		passed map[storage.PGID]passed
+		// written contains the groups that wait for their second pass, with the epoch of the first one.
+		written map[storage.PGID]storage.Epoch
 	}
 }
 
@@ -130,6 +133,10 @@ type resyncRun struct {
 	left    int     // chunks that were not repaired
 	lastErr error
 	days    dayFilter
+
+	rebuilt    []int              // the slots that need two passes
+	verifying  bool               // this is the second one
+	unverified []unverifiedShards // of page
 }
 
 // NewResync returns a Resync.
@@ -148,6 +155,7 @@ func NewResync(cfg ResyncConfig) *Resync {
 		bad: newStuck[chunkKey](cfg.StuckMax, time.Second, time.Second),
 	}
 	r.mu.runs, r.mu.warner, r.mu.passed = make([]*resyncRun, cfg.Groups), warner{log: cfg.Logger}, map[storage.PGID]passed{}
+	r.mu.written = map[storage.PGID]storage.Epoch{}
 	return r
 }
 
@@ -295,6 +303,9 @@ func (r *Resync) goOn(ctx context.Context, run *resyncRun, until time.Time) (don
 				return done, err
 			}
 		}
+		if err := run.verifyPage(ctx, until); err != nil || len(run.unverified) > 0 {
+			return done, err
+		}
 		n, err := r.doPage(ctx, run, until)
 		done += n
 		if err != nil {
@@ -321,6 +332,7 @@ func (r *Resync) count(t *cluster.Topology) {
 	}
 	r.mu.status.DirtySlots, r.mu.status.WaitSlots = dirty, wait
 	maps.DeleteFunc(r.mu.passed, func(id storage.PGID, _ passed) bool { _, ok := t.PGs[id]; return !ok })
+	maps.DeleteFunc(r.mu.written, func(id storage.PGID, epoch storage.Epoch) bool { return t.PGs[id].Epoch != epoch })
 	if !r.busyLocked() {
 		r.mu.status.PG, r.mu.status.Cursor = 0, storage.ChunkID{}
 	}
@@ -328,7 +340,8 @@ func (r *Resync) count(t *cluster.Topology) {
 
 // pickLocked returns the next dirty group, or nil if no group may be tried now. It chooses from the groups that are not
 // in progress. Groups that did not fail at their current epoch come first, and among them the group with the least
-// remaining redundancy. Otherwise, it chooses the group that has waited longest.
+// remaining redundancy. Otherwise, it chooses the group that has waited longest. Second passes come last,
+// and do not begin while a first one uses the disks.
 func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
 	spare := func(pg *cluster.PG) int { // number of further shards that may be lost
 		n := int(pg.Scheme.M)
@@ -340,7 +353,10 @@ func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
 		return n
 	}
 	now := time.Now()
-	var best *resyncRun
+	writing := slices.ContainsFunc(r.mu.runs, func(run *resyncRun) bool {
+		return run != nil && run.onlyWrites() && r.off.due(keyOf(&run.pg)).IsZero() // a group that keeps failing delays no other
+	})
+	var best, second *resyncRun
 	var bestDue time.Time // zero if it did not fail
 	for _, pg := range t.PGs {
 		slots, _ := dirtySlots(t, &pg)
@@ -353,9 +369,18 @@ func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
 		if now.Before(due) || !r.mine(&pg, slots) {
 			continue
 		}
+		if r.mu.written[pg.ID] == pg.Epoch {
+			if !writing && (second == nil || pg.ID < second.pg.ID) {
+				second = &resyncRun{pg: pg, slots: slots, verifying: true}
+			}
+			continue
+		}
 		if best == nil || cmp.Or(due.Compare(bestDue), cmp.Compare(spare(&pg), spare(&best.pg)), cmp.Compare(pg.ID, best.pg.ID)) < 0 {
 			best, bestDue = &resyncRun{pg: pg, slots: slots}, due
 		}
+	}
+	if best = cmp.Or(best, second); best != nil {
+		best.rebuilt = rebuiltOnHardDisks(t, &best.pg, best.slots)
 	}
 	return best
 }
@@ -415,6 +440,9 @@ func (r *Resync) nextPage(ctx context.Context, run *resyncRun) (err error) {
 		return err
 	}
 	run.page = slices.DeleteFunc(run.page, run.days.skips)
+	if run.verifying {
+		run.listUnverified()
+	}
 	for _, s := range run.srcs {
 		if s.err != nil && run.targets(s.drive) {
 			return s.err
@@ -431,6 +459,12 @@ func (r *Resync) nextPage(ctx context.Context, run *resyncRun) (err error) {
 func (r *Resync) end(ctx context.Context, run *resyncRun) error {
 	if run.left > 0 {
 		return errs.Newf(errs.KindOf(run.lastErr), "resync", "", "%d chunks are left over, the last because: %v", run.left, run.lastErr)
+	}
+	if run.onlyWrites() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.mu.written[run.pg.ID] = run.pg.Epoch
+		return nil
 	}
 	for _, i := range run.slots {
 		err := r.cfg.Slots.ClearDirty(ctx, run.pg.ID, i, run.pg.Epoch)

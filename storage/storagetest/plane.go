@@ -350,3 +350,8 @@ func (c *Cluster) Missing(ref *metapb.ChunkRef) (bits uint64) {
 	}
 	return bits
 }
+
+// RebuildUnverified is Rebuild, because these drives store what they get.
+func (c *Cluster) RebuildUnverified(ctx context.Context, o storage.Owner, ref *metapb.ChunkRef, indexes []int) error {
+	return c.Rebuild(ctx, o, ref, indexes)
+}
