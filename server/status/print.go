@@ -309,6 +309,9 @@ func (s *Status) moving(line func(what, format string, args ...any)) {
 
 // text returns a move in one line.
 func (m *Move) text() string {
+	if m.Kind == MoveRepair && m.Left == 0 && m.WaitsFor == "" {
+		return "repairing missing shards: checking that all are present and intact"
+	}
 	why := map[string]string{
 		MoveRepair:   "repairing missing shards",
 		MoveRemove:   fmt.Sprintf("removing %s", m.Who),

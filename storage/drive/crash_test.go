@@ -310,13 +310,19 @@ func (c *crasher) append(d *Drive, rng *rand.Rand) {
 		return // there are no appends to chunks that were removed so long ago
 	}
 	h := header(id)
-	h.Epoch = e.acked
+	h.Epoch, h.Deferred = e.acked, rng.IntN(2) == 0
 	err := d.Append(ctx, h, payload(id, s.bytes), nil)
+	synced := err == nil && h.Deferred && rng.IntN(3) == 0 && d.SyncChunk(ctx, id) == nil
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
 	case err == nil && goneAcked:
 		c.t.Errorf("appended %v of a removed chunk", id)
+	case synced:
+		for earlier := id; earlier.Stripe <= id.Stripe; earlier.Stripe-- { // until it wraps around
+			m.shards[earlier].acked = m.shards[earlier].acked || !m.releasing(id.PG, releases)
+		}
+	case err == nil && h.Deferred:
 	case err == nil:
 		s.acked = s.acked || !m.releasing(id.PG, releases)
 	case errs.Is(err, errs.Gone) && m.removed[chunkOf(id)] != nil:

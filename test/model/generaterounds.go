@@ -20,7 +20,8 @@ func roundsHistory(seed uint64) Script {
 	add := func(operations string) {
 		for name := range strings.FieldsSeq(operations) {
 			g.script.Steps = append(g.script.Steps, Step{
-				Operation: name, Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: g.IntN(100_000), Durable: name == "put-large",
+				Operation: name, Site: siteNames()[0], Bucket: versionedBucket, Key: "a", Variant: g.IntN(100_000),
+				Durable: name == "put-large" || name == "put-long",
 			})
 		}
 	}
@@ -61,12 +62,12 @@ func roundsFor(l layout) []string {
 		return []string{powerCut, "burst-across-resets", "stop wait exact-requests"}
 	case l.cluster:
 		return []string{
-			powerCut + " put-large", resplit, "burst-across-resets read-at-isolated-nodes", "kill wait exact-requests",
+			powerCut + " put-long", resplit, "burst-across-resets read-at-isolated-nodes", "kill wait exact-requests",
 			"destroy-drives exact-requests", "put-in-outage",
 		}
 	case l.drives > 1:
 		return []string{
-			powerCut + " put-large", "unplug-drive exact-requests", "exact-requests destroy-drives", "exact-requests rot-drive",
+			powerCut + " put-long", "unplug-drive exact-requests", "exact-requests destroy-drives", "exact-requests rot-drive",
 			"io-error exact-requests power-cut", "add-drives exact-requests retire-drive await-moves",
 		}
 	}

@@ -193,3 +193,49 @@ func uploadAcrossRotation(c *call) error {
 	}
 	return nil
 }
+
+// longBytes is the size of an object whose stripes are synced together at its end.
+const longBytes = 5_000_000
+
+func putLong(c *call) error { return c.putObject(&version{size: c.ref.uniqueSize(longBytes)}, nil) }
+
+// uploadAcrossPowerCut cuts the power of another node that has written stripes of an upload, but has not synced them.
+// The node returns before or after the end of the body. The upload must succeed, and the object must get all its shards.
+func uploadAcrossPowerCut(c *call) error {
+	s := c.site
+	bucket, err := c.prepareLossOfNode()
+	if err != nil {
+		return err
+	}
+	pause := oneOf(c, 200*time.Millisecond, 15*time.Second)
+	gateway, result := oneOf(c, s.machines...), make(chan error, 1)
+	victim := oneOf(c, filter(s.machines, func(m *machine) bool { return m != gateway })...)
+	r := request{method: http.MethodPut, via: gateway, bucket: bucket, key: c.Key, body: content(longBytes)}
+	r.wrapBody = func(body io.Reader) io.Reader {
+		return io.MultiReader(io.LimitReader(body, 7<<19), delayReader(pause), body)
+	}
+	go func() {
+		_, err := s.send(r)
+		result <- err
+	}()
+	time.Sleep(100 * time.Millisecond)
+	victim.kill(afterPowerCut)
+	if pause > time.Second {
+		victim.start()
+	}
+	err = <-result
+	s.startAndWait()
+	if c.count(NoProgress); err != nil {
+		c.refute(NoProgress, "an upload fails after a power cut of another node: %v", err)
+		return nil
+	}
+	if healthy(s.awaitRepair()) {
+		gateway.stop()
+		time.Sleep(takeoverTime)
+		if err := victim.readAndDelete(bucket, c.Key, longBytes); err != nil {
+			c.refute(FalseTolerance, "an object that was uploaded across a power cut needs %s: %v", gateway.name, err)
+		}
+		s.startAndWait()
+	}
+	return nil
+}

@@ -128,6 +128,8 @@ func operatorOperations() []operation {
 		{name: "start", weight: 8, commands: "server,cluster init", run: startMachines},
 		{name: "finalize", weight: 8, commands: "cluster finalize", run: finalize},
 		{name: "upload-across-restarts", feature: clusterFaults, weight: 1, run: uploadAcrossRestarts, disruptive: true},
+		{name: "upload-across-power-cut", feature: clusterFaults, weight: 1, run: uploadAcrossPowerCut, disruptive: true},
+		{name: "put-long", feature: machineFaults, run: putLong},
 		{name: "upload-across-reset", feature: clusterFaults, weight: 1, run: uploadAcrossReset, disruptive: true},
 		{name: "upload-across-rotation", feature: clusterFaults, weight: 1, run: uploadAcrossRotation, disruptive: true},
 		{name: "put-in-outage", feature: clusterFaults, weight: 1, run: putInOutage, disruptive: true},

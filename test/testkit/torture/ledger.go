@@ -24,9 +24,9 @@ import (
 // Value names a body; 0 is no object.
 type Value uint64
 
-// sizes are around the borders of inline, copied, coded and several stripes; small ones are likelier.
+// sizes are around the borders of inline, copied, coded and several stripes with one sync; small ones are likelier.
 func sizes() []int {
-	return []int{8, 100, 900, 1024, 4 << 10, 4 << 10, 20 << 10, 70 << 10, 128 << 10, 300 << 10, 1<<20 + 1, 2500 << 10}
+	return []int{8, 100, 900, 1024, 4 << 10, 4 << 10, 20 << 10, 70 << 10, 128 << 10, 300 << 10, 1<<20 + 1, 3200 << 10}
 }
 
 // Body makes the bytes of a value: its number and noise.

@@ -1,0 +1,121 @@
+package chunkio
+
+import (
+	"bytes"
+	"io"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/storage"
+	disk "cairn/storage/drive"
+	"cairn/storage/errs"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
+	"cairn/test/testkit/tier"
+)
+
+// interruption is an empty part of a body that runs a function when all earlier stripes have reached their drives.
+type interruption func()
+
+func (f interruption) Read([]byte) (int, error) {
+	synctest.Wait()
+	f()
+	return 0, io.EOF
+}
+
+// writeAcross calls fault after three stripes.
+func (c *testCluster) writeAcross(data []byte, fault func()) ([]*metapb.ChunkRef, error) {
+	body := io.MultiReader(bytes.NewReader(data[:3<<20]), interruption(fault), bytes.NewReader(data[3<<20:]))
+	return c.plane.Write(c.t.Context(), WriteRequest{
+		Owner: testOwner, Class: storage.Standard, Size: int64(len(data)), Body: body, BirthMS: func() int64 { return 1000 },
+	})
+}
+
+func TestLongChunkIsSyncedOnceOnEachDrive(t *testing.T) {
+	for _, zones := range [][]int{{1}, {6}, {2, 2, 2}} {
+		bubble.Test(t, func(t *testing.T) {
+			c := newCluster(t, zones, standard, withClock)
+			drives := c.withDrives(memfs.New(), "/d")
+			c.mustWrite(mebibytes(5))
+			for _, d := range drives {
+				if s := d.Stats(); s.Batches != 2 || s.Shards != 5 {
+					t.Errorf("in %v, a drive has %d shards after %d syncs, want 5 after one each for epochs and chunk", zones, s.Shards, s.Batches)
+				}
+			}
+		})
+	}
+}
+
+func TestShardsThatMissTheLastSyncAreRecordedAsMissing(t *testing.T) {
+	tier.CI(t)
+	for name, fault := range map[string]memfs.Fault{
+		"failed sync":  {Ops: memfs.OpSync, Path: "/d/0/extents", Err: syscall.EIO},
+		"hanging sync": {Ops: memfs.OpSync, Path: "/d/0/extents", Delay: time.Minute},
+		"full drive":   {Ops: memfs.OpWrite, Path: "/d/0/extents", Times: 1, Err: syscall.ENOSPC},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c, fs, data, began := newCluster(t, []int{2, 2, 2}, standard, withClock), memfs.New(), mebibytes(5), time.Now()
+				if name == "full drive" { // the rest needs a group without that drive
+					c = newCluster(t, []int{3, 2, 2}, standard, withClock)
+				}
+				c.withDrives(fs, "/d")
+				refs, err := c.writeAcross(data, func() { fs.Inject(fault) })
+				if err != nil || time.Since(began) > time.Second {
+					t.Fatalf("the write returned %v after %v, want success within a second", err, time.Since(began))
+				}
+				c.withDrives(fs.CrashClone(1), "/d")
+				for _, ref := range refs {
+					if lost, err := c.plane.CheckChunk(t.Context(), testOwner, ref); lost&^ref.Missing != 0 || err != nil {
+						t.Errorf("a power cut has lost the shards %b (%v), want at most %b", lost, err, ref.Missing)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestWriteFailsIfTheLastSyncLacksAQuorum(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, fs := newCluster(t, []int{2, 2, 2}, standard, withClock), memfs.New()
+		c.withDrives(fs, "/d")
+		_, err := c.writeAcross(mebibytes(5), func() { fs.Inject(memfs.Fault{Ops: memfs.OpSync, Path: "extents", Err: syscall.EIO}) })
+		if !errs.Is(err, errs.Unavailable) {
+			t.Errorf("the write returned %v, want Unavailable", err)
+		}
+	})
+}
+
+func TestZoneThatLostUnsyncedShardsIsRebuiltBeforeTheResponse(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, data := newCluster(t, []int{2, 2, 2}, standard, withClock), mebibytes(5)
+		restarted := c.withDrives(memfs.New(), "/d")
+		drives := c.withDrives(memfs.New(), "/d")
+		refs, err := c.writeAcross(data, func() {
+			for _, d := range c.order[:2] {
+				drives[d.ID] = restarted[d.ID]
+			}
+		})
+		testkit.Must(t, err)
+		if lost, err := c.plane.CheckChunk(t.Context(), testOwner, refs[0]); lost != 0 || err != nil {
+			t.Errorf("the shards %b are missing (%v), want none", lost, err)
+		}
+	})
+}
+
+func TestGroupsWithoutASpareShardSyncEachStripe(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, []int{2}, standard, withClock)
+		c.withDrives(memfs.New(), "/d")
+		_, err := c.writeAcross(mebibytes(5), func() {
+			if _, shards := c.plane.cfg.Store(c.order[0].ID).(*disk.Drive).Held(); shards != 3 {
+				t.Errorf("a mirror has synced %d of three stripes, want all", shards)
+			}
+		})
+		testkit.Must(t, err)
+	})
+}
