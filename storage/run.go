@@ -1,6 +1,9 @@
 package storage
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // RunBytes is the approximate size of a run: the shards of consecutive stripes of a chunk that a hard disk writes or
 // reads without a seek between them. At 200 MB/s, a run takes 21 ms, and the seek before it 8 ms. Longer runs would
@@ -37,4 +40,15 @@ type RunVerifier interface {
 	// VerifyRun reads the first shards with their headers from the medium, about RunBytes at most. It returns how many
 	// consecutive ones it has found intact. That says nothing about the next one, and a store may always return 0.
 	VerifyRun(ctx context.Context, shards []ShardInfo) int
+}
+
+// CachedRunReader is an optional capability of a ShardStore in this process. It reads shards from the page cache in the
+// caller's goroutine, which saves a goroutine and two wake-ups for each, and never waits for the disk.
+type CachedRunReader interface {
+	// ReadCachedRun begins to read a shard, and those with the same index in the following count-1 stripes. Each call of
+	// next fills p with the beginning of the next shard, and takes at most about the time within. If unverified is true,
+	// shards after the first may be corrupt.
+	//
+	// If next is nil or has failed, the caller must use ReadAt. Its errors are Timeout, and Closed for any other reason.
+	ReadCachedRun(id ShardID, count int, unverified bool) (next func(p []byte, within time.Duration) error)
 }

@@ -9,6 +9,7 @@ import (
 
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 )
 
 // buffers provides memory from several budgets: one for incoming and one for outgoing data, so that slow downloads
@@ -238,7 +239,7 @@ func (p *buffers) take(d direction, n int) *buffer {
 	size := sizeFor(n)
 	b := p.reuse(sizeClass(n))
 	if b == nil {
-		b = &buffer{b: make([]byte, size), pool: p}
+		b = &buffer{b: vfsx.NewBuffer(size), pool: p}
 	} else if cap(b.b) > size {
 		p.mu.Lock()
 		p.mu.lanes[d].add(int64(size), -1)

@@ -15,7 +15,7 @@ import (
 // reads each into its part of one buffer. If one of them fails or is late, the read becomes degraded: it reads the
 // columns [lo, hi) of as many other shards as are needed to have k, and computes the missing data.
 //
-// A late read may still write to its part of the buffer, so computed data gets separate memory.
+// A late read may still write to its part of the buffer, so the data that replaces it gets separate memory.
 type stripeRead struct {
 	piece
 	r        *reader
@@ -479,7 +479,9 @@ func (s *stripeRead) decode() ([][]byte, error) {
 	var lost shardSet
 	for i := range s.wants {
 		if w := &s.wants[i]; !w.fetch.ok() {
-			lost.add(w.index)
+			if lost.add(w.index); w.fetch == nil && s.entire() && len(shards[w.index]) == 0 {
+				shards[w.index] = w.mem[: 0 : len(w.mem)+w.pad] // no read can write there, and decoding then needs no further buffer
+			}
 		}
 	}
 	if err := s.compute(shards, lost); err != nil {
@@ -511,11 +513,11 @@ func (s *stripeRead) shards() [][]byte {
 	return shards
 }
 
-// compute fills the columns of lost shards in separate memory. It may exceed the budget, with the same limit as
+// compute fills the columns of lost shards, in new buffers unless they have memory. It may exceed the budget, with the same limit as
 // launchSpares.
 func (s *stripeRead) compute(shards [][]byte, lost shardSet) error {
 	for i := range lost.indexes() {
-		if len(shards[i]) == 0 {
+		if cap(shards[i]) < s.hi-s.lo {
 			buf := s.r.plane.buffers.force(s.r.lane, s.hi-s.lo)
 			s.spare = append(s.spare, buf)
 			shards[i] = buf.b[:0]

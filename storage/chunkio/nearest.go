@@ -37,7 +37,8 @@ func (r *reader) preferNearest(c *readChunk) {
 	if k == 1 || r.copying {
 		return
 	}
-	if r.scarce || slices.ContainsFunc(r.runs, func(n *run) bool { return !r.runless && n.chunk == c.id && n.stripe < n.until }) {
+	requested := func(n *run) bool { return !r.runless && !n.local && n.chunk == c.id && n.stripe < n.until }
+	if r.scarce || slices.ContainsFunc(r.runs, requested) {
 		if c.replaced == 0 || p.allGood(c) {
 			return
 		}

@@ -96,6 +96,7 @@ type readChunk struct {
 	far                shardSet // the part of replaced that is computed for smaller pieces, too
 	failed             shardSet // shards that this read could not get
 	firstStripe        int      // where the read has entered the chunk
+	uncached           bool     // a local run has failed: start no others
 }
 
 // piece is the range [from, to) of one stripe: all of it or a part of one data shard.
@@ -254,6 +255,11 @@ func (r *reader) memoryFor(pc *piece) (*buffer, error) {
 // pieces, the data would no longer be in the processor's cache when it is sent.
 func (r *reader) aheadMax() int {
 	if r.pieceMax < storage.StripeBytes {
+		return 0
+	}
+	// Runs deliver only when they are asked, so reading ahead would merely use more buffers. The last stripe is the time to
+	// begin the runs of the next chunk.
+	if n := len(r.ahead); n == 1 && r.ahead[0].servedByRuns() && r.ahead[0].stripe+2 < r.ahead[0].chunk.layout.Stripes() {
 		return 0
 	}
 	if r.chunk != nil && r.chunk.byShard {

@@ -31,6 +31,7 @@ type run struct {
 	until  int // end of the run (exclusive)
 	next   func(p []byte, within time.Duration) error
 	end    func()
+	local  bool // it reads the page cache of this machine
 }
 
 // runFor returns the run that delivers a wanted part of a piece, which begins at the current offset of the read, or nil
@@ -46,7 +47,7 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 		return nil
 	}
 	for at, n := range r.runs {
-		if n.chunk != pc.chunk.id || n.index != w.index || n.stripe == n.until {
+		if n.chunk != pc.chunk.id || n.index != w.index || n.stripe == n.until || n.local && pc.chunk.uncached {
 			continue
 		}
 		if n.stripe == pc.stripe {
@@ -58,18 +59,27 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 		break
 	}
 	now, before := placement.DriveAt(&pc.chunk.group.pg, w.index)
-	store, ok := r.plane.cfg.Store(now).(runReader)
-	if !ok || !before.IsZero() && before != now {
+	if !before.IsZero() && before != now {
 		return nil
 	}
 	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
 	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
-	next, end := store.ReadRun(id, w.hi, until-pc.stripe, r.authenticating && w.index < int(l.Scheme.K))
-	if next == nil {
+	n := &run{chunk: pc.chunk.id, index: w.index, stripe: pc.stripe + 1, until: until}
+	unverified := r.authenticating && w.index < int(l.Scheme.K)
+	switch store := r.plane.cfg.Store(now).(type) {
+	case runReader:
+		n.next, n.end = store.ReadRun(id, w.hi, until-pc.stripe, unverified)
+	case storage.CachedRunReader:
+		if !pc.chunk.uncached {
+			n.next, n.end, n.local = store.ReadCachedRun(id, until-pc.stripe, unverified), func() {}, true
+		}
+	}
+	if n.next == nil {
 		return nil
 	}
-	n := &run{chunk: pc.chunk.id, index: w.index, stripe: pc.stripe + 1, until: until, next: next, end: end}
+	// A long object has thousands of chunks. The pieces that still need a local run refer to it themselves.
+	r.runs = slices.DeleteFunc(r.runs, func(old *run) bool { return old.local && old.chunk != n.chunk })
 	r.runs = append(r.runs, n)
 	return n
 }
@@ -90,6 +100,7 @@ func (s *stripeRead) take() {
 			continue
 		}
 		err := f.run.next(f.mem, max(after-time.Since(began), after/8))
+		local := f.run.local
 		f.run = nil
 		if kind := errs.KindOf(err); kind != errs.Closed && kind != errs.Timeout {
 			if f.err = err; err == nil {
@@ -98,7 +109,11 @@ func (s *stripeRead) take() {
 			s.took(f)
 			continue
 		}
-		s.r.runless = true
+		if local {
+			s.chunk.uncached = true
+		} else {
+			s.r.runless = true
+		}
 		if f.begun = time.Now(); errs.Is(err, errs.Timeout) {
 			f.begun = began.Add(-after)
 		}
@@ -106,4 +121,9 @@ func (s *stripeRead) take() {
 		f.phase.Store(running)
 		go f.start(s.contextFor(f.index))
 	}
+}
+
+// servedByRuns reports whether runs deliver all data of the read.
+func (s *stripeRead) servedByRuns() bool {
+	return s.byRuns && !slices.ContainsFunc(s.fetches, func(f *fetch) bool { return f.run == nil })
 }

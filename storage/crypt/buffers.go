@@ -1,6 +1,7 @@
 package crypt
 
 import (
+	"cairn/storage/vfsx"
 	"sync"
 	"sync/atomic"
 )
@@ -36,7 +37,7 @@ func take(from *sync.Pool, size int) *[]byte {
 	if b, ok := from.Get().(*[]byte); ok {
 		return b
 	}
-	b := make([]byte, size)
+	b := vfsx.NewBuffer(size)
 	return &b
 }
 

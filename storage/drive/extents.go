@@ -149,21 +149,24 @@ func (t *extents) from(number uint32) *extentState {
 // acquire returns an extent whose file stays open until release. It returns nil without an error if the extent does not
 // exist or no longer exists.
 func (t *extents) acquire(number uint32) (*extentState, error) {
-	t.mu.RLock()
-	e := t.mu.byNumber[number]
-	if e != nil && e.file != nil {
-		e.refs.Add(1)
-		t.mu.RUnlock()
-		if !e.used.Load() {
-			e.used.Store(true)
-		}
+	if e := t.acquireOpen(number); e != nil {
 		return e, nil
 	}
-	t.mu.RUnlock()
-	if e == nil {
-		return nil, nil
-	}
 	return t.acquireClosed(number)
+}
+
+// acquireOpen is acquire without I/O. It returns nil unless the file is open.
+func (t *extents) acquireOpen(number uint32) *extentState {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	e := t.mu.byNumber[number]
+	if e == nil || e.file == nil {
+		return nil
+	}
+	if e.refs.Add(1); !e.used.Load() {
+		e.used.Store(true)
+	}
+	return e
 }
 
 // acquireClosed opens the file, or waits until another goroutine has opened it.
@@ -254,20 +257,22 @@ func closeFiles(files []vfsx.File) {
 	}
 }
 
-func (t *extents) release(e *extentState) {
+func (t *extents) release(e *extentState) { closeFiles(t.unreference(e)) }
+
+// unreference is release without I/O. The caller must close the returned files.
+func (t *extents) unreference(e *extentState) []vfsx.File {
 	if e.refs.Add(-1) > 0 {
-		return
+		return nil
 	}
 	t.mu.RLock()
 	gone := e.gone
 	t.mu.RUnlock()
 	if !gone {
-		return
+		return nil
 	}
 	t.mu.Lock()
-	last := e.takeGoneLocked()
-	t.mu.Unlock()
-	closeFiles(last)
+	defer t.mu.Unlock()
+	return e.takeGoneLocked()
 }
 
 // takeGoneLocked returns the file of a removed extent for the caller to close, if it is no longer in use.

@@ -20,7 +20,7 @@ const (
 //
 // A partial sector is written separately, and may have to be read first. So every write ends at a sector boundary. A
 // large batch has its sectors to itself, which wastes at most 3% and usually 0.1%. Small batches share them through the
-// page cache.
+// page cache. Other drives align only large batches, which then need one direct write.
 type tail struct {
 	next       int64 // the earliest offset of the next batch
 	written    int64 // end of the file
@@ -32,7 +32,7 @@ func roundUp(n, multiple int64) int64 { return (n + multiple - 1) / multiple * m
 // batchStart returns the offset for a batch of this size.
 func (w *writer) batchStart(bytes int64) int64 {
 	start := max(w.writtenEnd(), w.tail.next)
-	if w.d.cfg.Rotating && bytes >= alignedBatchMin {
+	if bytes >= alignedBatchMin {
 		return roundUp(start, sectorBytes)
 	}
 	return start
@@ -41,16 +41,17 @@ func (w *writer) batchStart(bytes int64) int64 {
 // writeBatch writes w.bufs, which contain the frames from start to end. It does not sync them.
 func (w *writer) writeBatch(start, end int64) error {
 	t, padded := &w.tail, roundUp(end, sectorBytes)
-	if w.d.cfg.Rotating && padded > end {
+	large := end-start >= alignedBatchMin
+	if (w.d.cfg.Rotating || large) && padded > end {
 		w.bufs = append(w.bufs, padding[:padded-end])
 	}
 	_, err := w.cur.file.WriteV(start, w.bufs)
 	clear(w.bufs) // do not keep references to the buffers
+	if large {
+		t.next = padded
+	}
 	if err != nil || !w.d.cfg.Rotating {
 		return err
-	}
-	if end-start >= alignedBatchMin {
-		t.next = padded
 	}
 	grown := padded > t.written
 	t.written = max(t.written, padded)

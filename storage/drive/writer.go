@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	batchRequestsMax = 256 // per write: with three buffers each, they fit into one pwritev
+	batchRequestsMax = 256 // per write: with three buffers each, small ones fit into one pwritev
 	spaceCheckBytes  = 64 << 20
 	spaceCheckEvery  = time.Second
 	spaceCheckParts  = 64       // a query of the free space is good for one part in this many of the space above the reserve
@@ -444,7 +444,7 @@ func (w *writer) write() (shardsEnd, end int64, err error) {
 		}
 	}
 	start := w.batchStart(total)
-	shardsEnd, end = w.place(start)
+	shardsEnd, end = w.place(start, total)
 	if err := w.writeBatch(start, end); err != nil {
 		return 0, 0, w.failUnlessPasses(err)
 	}
@@ -520,8 +520,8 @@ func (w *writer) prepareLists() (total int64) {
 	return total
 }
 
-// place seals the frames in sequence, beginning at start, and collects their buffers.
-func (w *writer) place(start int64) (shardsEnd, end int64) {
+// place seals the frames in sequence, beginning at start, and collects their buffers. total is the sum of their lengths.
+func (w *writer) place(start, total int64) (shardsEnd, end int64) {
 	w.bufs = w.bufs[:0]
 	off, syncedBefore := start, cmp.Or(w.unsynced.from, start)
 	put := func(header, payload []byte) {
@@ -533,6 +533,12 @@ func (w *writer) place(start int64) (shardsEnd, end int64) {
 		off += int64(len(header) + extent.Padded(len(payload)))
 	}
 	for _, r := range w.shards {
+		if total >= alignedBatchMin && len(r.payload) >= vfsx.InPlaceMin {
+			// These zeros save a copy of the payload. Every release skips them.
+			if gap := vfsx.AlignmentGap(off+int64(len(r.header)), r.payload); gap > 0 && gap%extent.Align == 0 {
+				w.bufs, off = append(w.bufs, padding[:gap]), off+gap
+			}
+		}
 		r.at = location{place{w.cur.number, uint32(off)}, uint16(len(r.header)), uint32(len(r.payload))}
 		put(r.header, r.payload)
 	}

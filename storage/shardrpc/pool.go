@@ -1,6 +1,7 @@
 package shardrpc
 
 import (
+	"cairn/storage/vfsx"
 	"math/bits"
 	"sync"
 )
@@ -35,7 +36,7 @@ func (p *pool) Get(n int) *[]byte {
 			return b
 		}
 	}
-	b := make([]byte, n, size)
+	b := vfsx.NewBuffer(size)[:n]
 	return &b
 }
 

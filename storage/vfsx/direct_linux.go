@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -17,11 +18,9 @@ import (
 // if at all. Reads use the cache, because most of them are repeated. Bypassing it for the first few reads of a location
 // nearly doubled the CPU time of a 16 MiB GET.
 const (
-	directMin    = 256 << 10 // minimum size of a direct write
-	directAlign  = 4096      // alignment of offsets, lengths and memory, sufficient for every disk in use
-	directPiece  = 2 << 20   // bytes written at a time: a huge page
-	piecesAtOnce = 4         // in one system call of writeBlocks
-	piecesKept   = 32        // number of buffers kept for reuse
+	directMin   = 256 << 10 // minimum size of a direct write
+	directPiece = 2 << 20   // bytes written at a time: a huge page
+	piecesKept  = 32        // number of buffers kept for reuse
 )
 
 // directFile is a second handle of a file. It is opened with O_DIRECT when it is first needed.
@@ -131,7 +130,7 @@ func (f *osFile) writeDirect(off int64, bufs [][]byte, total int64) (written int
 		return 0, nil
 	}
 	defer f.direct.release()
-	if total > directPiece && off%directAlign == 0 && total%directAlign == 0 && f.writeBlocks(fd, off, bufs, total) {
+	if off%directAlign == 0 && total%directAlign == 0 && f.writeBlocks(fd, off, bufs) {
 		return total, nil
 	}
 	p, err := f.direct.shared.get()
@@ -160,30 +159,66 @@ func (f *osFile) writeDirect(off int64, bufs [][]byte, total int64) (written int
 	return written, nil
 }
 
-// writeBlocks writes whole blocks, as the batches of hard disks are, with several pieces in each system call. Between
-// two calls, a disk is idle until the caller gets a core, and then waits for a rotation. If writeBlocks returns false,
-// the caller must repeat the entire write, which handles the reason.
-func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte, total int64) bool {
-	var pieces, filled [][]byte
-	for range min(piecesAtOnce, (total+directPiece-1)/directPiece) {
-		p, err := f.direct.shared.get()
-		if err != nil {
-			return false
-		}
-		defer f.direct.shared.put(p)
-		pieces = append(pieces, p.b)
+// writeBlocks writes whole blocks with as few system calls as possible. Between two calls, a disk is idle until the
+// caller gets a core, and then waits for a rotation. Large buffers whose addresses match their offsets (see AlignmentGap)
+// go to the disk from where they are, and the rest is copied. If writeBlocks returns false, the caller must repeat the
+// entire write, which handles the reason.
+func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte) bool {
+	p, err := f.direct.shared.get()
+	if err != nil {
+		return false
 	}
-	for end := off + total; off < end; {
-		at := off
-		for filled = filled[:0]; len(filled) < len(pieces) && off < end; {
-			p := pieces[len(filled)][:min(end-off, directPiece)]
-			bufs, filled, off = gather(p, bufs), append(filled, p), off+int64(len(p))
-		}
-		if n, err := unix.Pwritev(fd, filled, at); err != nil || int64(n) != off-at {
-			return false
+	defer f.direct.shared.put(p)
+	var vector []unix.Iovec
+	var bytes int64   // in vector
+	copied := p.b[:0] // not in vector yet; it begins at a block
+	add := func(blocks []byte) {
+		if len(blocks) > 0 {
+			vector, bytes = append(vector, unix.Iovec{Base: &blocks[0]}), bytes+int64(len(blocks))
+			vector[len(vector)-1].SetLen(len(blocks))
 		}
 	}
-	return true
+	flush := func() bool {
+		if add(copied); len(vector) == 0 {
+			return true
+		}
+		// 64-bit kernels ignore the last argument.
+		n, errno := blockingSyscall(unix.SYS_PWRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)),
+			uintptr(off), uintptr(off>>32))
+		complete := errno == 0 && int64(n) == bytes
+		vector, off, bytes, copied = vector[:0], off+bytes, 0, p.b[:0]
+		return complete
+	}
+	for _, b := range bufs {
+		if len(b) >= InPlaceMin && AlignmentGap(int64(len(copied)), b) == 0 {
+			lead := -len(copied) & (directAlign - 1)
+			end := lead + (len(b)-lead)&^(directAlign-1)
+			copied = append(copied, b[:lead]...)
+			add(copied)
+			add(b[lead:end])
+			copied, b = copied[len(copied):], b[end:]
+		}
+		for len(b) > 0 {
+			if len(copied) == cap(copied) && !flush() {
+				return false
+			}
+			n := min(len(b), cap(copied)-len(copied))
+			copied, b = append(copied, b[:n]...), b[n:]
+		}
+	}
+	return flush()
+}
+
+// NewBuffer returns n bytes, in huge pages if they are enough to be written in place and the kernel has such pages. See
+// piece for the reason. The advice includes the neighbors in the heap, because a huge page is larger than most buffers.
+func NewBuffer(n int) []byte {
+	b := make([]byte, n)
+	if n >= InPlaceMin {
+		at := uintptr(unsafe.Pointer(&b[0]))
+		from, to := at&^(directPiece-1), (at+uintptr(n)+directPiece-1)&^(directPiece-1)
+		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE) // this is only advice
+	}
+	return b
 }
 
 // gather fills p from the beginning of bufs and returns the rest of bufs.

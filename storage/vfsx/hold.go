@@ -118,7 +118,7 @@ func (f *heldFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *heldFile) Sync() error     { return f.named(f.File.Sync()) }
-func (f *heldFile) SyncData() error { return f.named(f.File.SyncData()) }
+func (f *heldFile) SyncData() error { return f.named(syncData(f.File)) }
 
 func (f *heldFile) SyncTo(n int64) (bool, error) {
 	full, err := f.File.SyncTo(n)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -145,10 +146,28 @@ func (f *osFile) SeekData(off int64) (int64, error) {
 }
 
 func (f *osFile) SyncData() error {
-	if err := retryInterrupted(func() error { return unix.Fdatasync(int(f.fd)) }); err != nil {
+	if err := fdatasync(f.fd); err != nil {
 		return &os.PathError{Op: "fdatasync", Path: f.Name(), Err: err}
 	}
 	return nil
+}
+
+func fdatasync(fd uintptr) error {
+	return retryInterrupted(func() error {
+		if _, errno := blockingSyscall(unix.SYS_FDATASYNC, fd, 0, 0, 0, 0); errno != 0 {
+			return errno
+		}
+		return nil
+	})
+}
+
+// syncData is f.SyncData for a file that Pebble's file system has opened, such as the Raft log.
+func syncData(f vfs.File) error {
+	if f.Fd() == vfs.InvalidFd {
+		return f.SyncData()
+	}
+	defer runtime.KeepAlive(f)
+	return fdatasync(f.Fd())
 }
 
 // Pin returns the path of the directory among the open files of this process. It refers to the directory even after the

@@ -70,3 +70,8 @@ func (f *osFile) WriteV(off int64, bufs [][]byte) (written int64, err error) {
 func (f *osFile) PunchHole(off, n int64) error      { return ErrUnsupported }
 func (f *osFile) SeekData(off int64) (int64, error) { return off, nil }
 func (f *osFile) SyncData() error                   { return f.File.Sync() }
+
+// NewBuffer returns n bytes.
+func NewBuffer(n int) []byte { return make([]byte, n) }
+
+func syncData(f vfs.File) error { return f.SyncData() }

@@ -1,6 +1,8 @@
 package vfsx
 
 import (
+	"errors"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sys/unix"
 )
@@ -30,4 +32,19 @@ func ReadAhead(f File, off, n int64) {
 func Cached(f File, off int64) bool {
 	var stat unix.Cachestat_t
 	return f.Fd() != vfs.InvalidFd && unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(off), Len: 1}, &stat, 0) == nil && stat.Cache > 0
+}
+
+// ReadCached fills p with the bytes at off, and reports whether that was possible without waiting for a disk.
+func ReadCached(f File, p []byte, off int64) bool {
+	if f.Fd() == vfs.InvalidFd {
+		return false
+	}
+	n, err := unix.Preadv2(int(f.Fd()), [][]byte{p}, off, unix.RWF_NOWAIT)
+	if errors.Is(err, unix.EOPNOTSUPP) {
+		// Only files in memory have seals. Unlike statfs, this question never reaches a network or FUSE file system.
+		if _, err = unix.FcntlInt(f.Fd(), unix.F_GET_SEALS, 0); err == nil {
+			n, err = f.ReadAt(p, off)
+		}
+	}
+	return err == nil && n == len(p)
 }
