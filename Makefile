@@ -46,8 +46,8 @@ pictures: ## regenerate the pictures of the console in docs
 screenshots: ## every page of the console in both themes and three widths, in bin/screenshots
 	mkdir -p bin/screenshots && CAIRN_E2E_PICTURES=$(CURDIR)/bin/screenshots .ci/run e2e/screens
 
-bench: ## the default configuration and one without encryption, compared with MinIO (MINIO=binary) or the last release
-	test/bench/bench.sh
+bench: ## cairn compared with MinIO (MINIO=binary) or the last release. ARGS=--help lists the variables
+	test/bench/compare.py $(ARGS)
 
 bench-disks: ## cairn and MinIO (MINIO=binary) on simulated hard disks; needs root. ARGS=--help lists the variables
 	$(GO) run ./test/bench/disks $(ARGS)

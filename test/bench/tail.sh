@@ -13,7 +13,7 @@ cd "$(dirname "$0")/../.."
 
 rate=${RATE:-1000}
 known_ways="default unencrypted"
-WAYS=${WAYS-default} CLIENT=load
+WAYS=${WAYS-default}
 . test/bench/common.sh
 trap stop EXIT
 trap 'exit 1' INT TERM

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"crypto/hmac"
 	"crypto/md5"
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/base64"
@@ -30,9 +31,7 @@ type body struct {
 
 func newBody(size int) *body {
 	b := &body{data: make([]byte, size)}
-	for i := range b.data {
-		b.data[i] = byte(i*7 + i>>9)
-	}
+	rand.Read(b.data) // a store must not be able to compress it
 	for p := b.data; ; {
 		n := min(len(p), chunkBytes)
 		sum := sha256.Sum256(p[:n])
@@ -153,21 +152,27 @@ func (c *client) close() {
 	}
 }
 
-// do sends a request and reads the answer to its end. It answers the status.
-func (c *client) do(req net.Buffers, head bool) (status string, err error) {
+// send connects if necessary, and sends a request.
+func (c *client) send(req net.Buffers) (err error) {
 	if c.conn == nil {
 		if c.conn, err = net.Dial("tcp", c.host); err != nil {
-			return "", err
+			return err
 		}
 		if c.secure {
 			c.conn = tls.Client(c.conn, &tls.Config{InsecureSkipVerify: true}) // a server that is measured made its certificate itself
 		}
 		c.in.Reset(c.conn)
 	}
+	_, err = req.WriteTo(c.conn)
+	return err
+}
+
+// do sends a request, reads the response to its end, and returns its status.
+func (c *client) do(req net.Buffers, head bool) (status string, err error) {
 	if c.fresh {
 		defer c.close()
 	}
-	if _, err := req.WriteTo(c.conn); err != nil {
+	if err := c.send(req); err != nil {
 		return "", err
 	}
 	length := 0

@@ -7,7 +7,7 @@
 //	load -hosts 127.0.0.1:9000 -bucket b -op versions -objects 5000
 //	load -hosts 127.0.0.1:9000 -bucket b -op delete -objects 5000
 //
-// versions and delete take a thousand keys at once, and count keys. With -pids it also prints the processor time of the
+// list, versions and delete take a thousand keys at once, and count keys. With -pids it also prints the processor time of the
 // server for each operation or key.
 package main
 
@@ -45,6 +45,7 @@ type options struct {
 	versioned   bool
 	pids        string // of the server's processes
 	settle      time.Duration
+	upload      *upload // for the operation part
 }
 
 func main() {
@@ -52,7 +53,7 @@ func main() {
 	var hosts string
 	flag.StringVar(&hosts, "hosts", "127.0.0.1:9000", "host:port, several with commas: clients use them in turn")
 	flag.StringVar(&o.bucket, "bucket", "load", "is made if it is not there")
-	flag.StringVar(&o.op, "op", "put", "put, get, stat, versions or delete")
+	flag.StringVar(&o.op, "op", "put", "put, part, get, stat, list, versions or delete")
 	flag.IntVar(&o.size, "size", 4096, "bytes of an object")
 	flag.Int64Var(&o.objects, "objects", 0, "how many a put before has made; a put ends when it has made so many")
 	flag.IntVar(&o.clients, "clients", 16, "")
@@ -60,7 +61,7 @@ func main() {
 	flag.Float64Var(&o.rate, "rate", 0, "operations a second of all clients; 0: as many as they can")
 	flag.BoolVar(&o.fresh, "fresh", false, "a new connection for each operation")
 	flag.BoolVar(&o.secure, "tls", false, "with TLS, whatever the server's certificate says")
-	flag.BoolVar(&o.contentMD5, "md5", false, "a put sends Content-MD5")
+	flag.BoolVar(&o.contentMD5, "md5", false, "a put or part sends Content-MD5")
 	flag.StringVar(&o.access, "access-key", "", "")
 	flag.StringVar(&o.key, "secret-key", "", "")
 	flag.Int64Var(&o.keys, "keys", 0, "of the objects: a put begins again at the first after so many; 0: one for each object")
@@ -89,7 +90,7 @@ type result struct {
 }
 
 func run(o *options) error {
-	if o.op != "put" && o.objects <= 0 {
+	if o.op != "put" && o.op != "part" && o.objects <= 0 {
 		return fmt.Errorf("%s needs -objects: how many there are", o.op)
 	}
 	s := newSigner(o.access, o.key, time.Now())
@@ -103,11 +104,17 @@ func run(o *options) error {
 		}
 	}
 	var body *body
-	if o.op == "put" {
+	if o.op == "put" || o.op == "part" {
 		body = newBody(o.size)
 		if o.contentMD5 {
 			sum := md5.Sum(body.data)
 			body.md5 = base64.StdEncoding.EncodeToString(sum[:])
+		}
+	}
+	if o.op == "part" {
+		var err error
+		if o.upload, err = o.beginUpload(first, s, body); err != nil {
+			return err
 		}
 	}
 	var (
@@ -139,7 +146,7 @@ func run(o *options) error {
 	}
 	slices.Sort(took)
 	done := int64(len(took))
-	if o.op == "versions" || o.op == "delete" {
+	if o.op == "list" || o.op == "versions" || o.op == "delete" {
 		done *= pageKeys
 	}
 	ops := float64(done) / time.Since(began).Seconds()
@@ -157,7 +164,7 @@ func run(o *options) error {
 	if len(after) > 1 && sum > 0 {
 		r.Busiest = float64(most) * float64(len(after)) / float64(sum)
 	}
-	if o.op == "put" || o.op == "get" {
+	if body != nil || o.op == "get" {
 		r.MiB = ops * float64(o.size) / (1 << 20)
 	}
 	return json.NewEncoder(os.Stdout).Encode(r)
@@ -174,6 +181,8 @@ func ms(sorted []time.Duration, percent int) string {
 func (o *options) client(n int, began time.Time, s *signer, b *body, keys *atomic.Int64) (took []time.Duration, err error) {
 	host := o.hosts[n%len(o.hosts)]
 	switch o.op {
+	case "list":
+		return o.list(host, s, began)
 	case "versions":
 		return o.versions(host, s, began)
 	case "delete":
@@ -199,6 +208,8 @@ func (o *options) client(n int, began time.Time, s *signer, b *body, keys *atomi
 				return took, nil
 			}
 			req = s.request("PUT", host, "/"+o.bucket+"/"+o.keyOf(number), b, o.fresh)
+		case "part":
+			req = o.upload.part(s, host, keys.Add(1))
 		case "get", "stat":
 			method := map[string]string{"get": "GET", "stat": "HEAD"}[o.op]
 			req = s.request(method, host, "/"+o.bucket+"/"+o.keyOf(1+(int64(n)*7919+i*31)%o.objects), nil, o.fresh)
@@ -209,7 +220,7 @@ func (o *options) client(n int, began time.Time, s *signer, b *body, keys *atomi
 			return took, err
 		}
 		if status != "200" {
-			return took, fmt.Errorf("%s: status %s", o.op, status)
+			return took, fmt.Errorf("%s: status %s: %s", o.op, status, c.first)
 		}
 		took = append(took, time.Since(at))
 	}
