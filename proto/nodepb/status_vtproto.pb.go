@@ -683,6 +683,13 @@ func (m *LookRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x92
 	}
+	if len(m.DictionaryId) > 0 {
+		i -= len(m.DictionaryId)
+		copy(dAtA[i:], m.DictionaryId)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.DictionaryId)))
+		i--
+		dAtA[i] = 0x1a
+	}
 	if m.AcceptsGzip {
 		i--
 		if m.AcceptsGzip {
@@ -734,6 +741,13 @@ func (m *LookAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0xd
 		i--
 		dAtA[i] = 0x92
+	}
+	if len(m.Delta) > 0 {
+		i -= len(m.Delta)
+		copy(dAtA[i:], m.Delta)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Delta)))
+		i--
+		dAtA[i] = 0x1a
 	}
 	if m.Gzip {
 		i--
@@ -982,6 +996,10 @@ func (m *LookRequest) SizeVT() (n int) {
 	if m.AcceptsGzip {
 		n += 2
 	}
+	l = len(m.DictionaryId)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	l = len(m.Audit)
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
@@ -1005,6 +1023,10 @@ func (m *LookAnswer) SizeVT() (n int) {
 	}
 	if m.Gzip {
 		n += 2
+	}
+	l = len(m.Delta)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	l = len(m.Audit)
 	if l > 0 {
@@ -2342,6 +2364,40 @@ func (m *LookRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.AcceptsGzip = bool(v != 0)
+		case 3:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field DictionaryId", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.DictionaryId = append(m.DictionaryId[:0], dAtA[iNdEx:postIndex]...)
+			if m.DictionaryId == nil {
+				m.DictionaryId = []byte{}
+			}
+			iNdEx = postIndex
 		case 210:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Audit", wireType)
@@ -2500,6 +2556,40 @@ func (m *LookAnswer) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Gzip = bool(v != 0)
+		case 3:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Delta", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Delta = append(m.Delta[:0], dAtA[iNdEx:postIndex]...)
+			if m.Delta == nil {
+				m.Delta = []byte{}
+			}
+			iNdEx = postIndex
 		case 210:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Audit", wireType)

@@ -133,21 +133,24 @@ func (n *node) lookAt(ctx context.Context, id cluster.NodeID, ask *nodepb.LookRe
 	if err != nil {
 		return nil, err
 	}
-	answer, err := nodepb.NewStatusClient(conn).Look(ctx, &nodepb.LookRequest{Audit: ask.Audit, TrafficSeconds: ask.TrafficSeconds, AcceptsGzip: true})
+	request := &nodepb.LookRequest{Audit: ask.Audit, TrafficSeconds: ask.TrafficSeconds, AcceptsGzip: true}
+	decode := n.reports.Ask(id, request)
+	answer, err := nodepb.NewStatusClient(conn).Look(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	l, err := overview.DecodeReport(answer.Json, answer.Gzip)
+	l, err := decode(answer)
 	return l, errs.Wrap(errs.Corrupt, "status", string(id), err)
 }
 
 // lookServer reports the state of this node to other nodes.
 type lookServer struct {
 	nodepb.UnimplementedStatusServer
-	c *Core
+	c       *Core
+	reports *overview.ReportDeltas
 }
 
-func (s lookServer) Look(_ context.Context, ask *nodepb.LookRequest) (*nodepb.LookAnswer, error) {
+func (s lookServer) Look(ctx context.Context, ask *nodepb.LookRequest) (*nodepb.LookAnswer, error) {
 	if len(ask.Audit) > 0 && s.c.made.Load() {
 		b, err := s.c.searchHere(ask.Audit)
 		return &nodepb.LookAnswer{Audit: b}, err
@@ -157,6 +160,10 @@ func (s lookServer) Look(_ context.Context, ask *nodepb.LookRequest) (*nodepb.Lo
 		l.Traffic = s.c.trafficHere(time.Duration(ask.TrafficSeconds) * time.Second)
 	} else {
 		l = s.c.lookHere()
+	}
+	if len(ask.DictionaryId) > 0 && ask.TrafficSeconds == 0 {
+		peer, _ := rpc.PeerOf(ctx)
+		return s.reports.Answer(peer.Node, ask, l)
 	}
 	b, err := l.Encode(ask.AcceptsGzip)
 	return &nodepb.LookAnswer{Json: b, Gzip: ask.AcceptsGzip}, err

@@ -32,6 +32,7 @@ import (
 	"cairn/s3api/policy"
 	"cairn/server/events/target/catalog"
 	"cairn/server/keys/escrow"
+	"cairn/server/monitoring/overview"
 	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/storage/pinrpc"
@@ -66,6 +67,8 @@ type node struct {
 	sealed   []byte                       // the sealed CA, if this start creates the store
 
 	operatorKeys []seal.Key // the configured seal keys; only in plaintext
+
+	reports overview.ReportDeltas
 
 	sim    *netsim.Sim // nil unless configured
 	dial   Dial
@@ -639,7 +642,7 @@ func (n *node) serve() {
 	n.server.HandleLanes(n.drives.Lanes())
 	pinrpc.Register(n.server, c.Pins)
 	controller.Register(n.server, c.Controller)
-	nodepb.RegisterStatusServer(n.server, lookServer{c: c})
+	nodepb.RegisterStatusServer(n.server, lookServer{c: c, reports: &n.reports})
 	var identity func() *pki.Identity
 	if !c.cfg.ClusterPlaintext {
 		identity = n.identity.Load
