@@ -221,6 +221,7 @@ type Core struct {
 	replicated     atomic.Pointer[[]status.Replication] // as last read; read-only
 	importing      atomic.Pointer[status.Import]        // as last read; read-only
 	figures        overview.Figures
+	loads          overview.LoadCache
 	proofs         overview.ZoneRuleTracker
 	readiness      atomic.Pointer[readiness]
 	reloadedRoot   atomic.Pointer[config.Credentials]

@@ -67,7 +67,9 @@ func (c *Core) statusWithEvidence(ctx context.Context) (status.Status, overview.
 	})
 	addUnfinishedWork(&evidence, t, old, looks)
 	if !slices.ContainsFunc(s.Nodes, func(n status.Node) bool { return n.Silent }) { // otherwise, nothing is promised anyway
-		within(func(ctx context.Context) { evidence.AddLoad(t, c.Controller.Load(ctx, t)) })
+		within(func(ctx context.Context) {
+			evidence.AddLoad(t, c.loads.Get(t, s.Drives, func() placement.Load { return c.Controller.Load(ctx, t) }))
+		})
 	}
 	s.Plans = overview.Plans(t)
 	overview.AddReencoding(t, evidence.Unrewritten, looks, &s)

@@ -27,10 +27,12 @@ import (
 // Limits for an operation through HTTP and an entire store, with three drives that each have a voter. When this was
 // written, the operations took 371, 105 and 76 allocations.
 const (
-	putAllocsMax  = 450 // memory allocations of a PUT of 4 KiB
-	getAllocsMax  = 125 // of a GET
-	headAllocsMax = 90
-	bodyBytesMax  = 4 << 20 // allocated for a body of 16 MiB, in or out: buffers are reused
+	putAllocsMax      = 450 // memory allocations of a PUT of 4 KiB
+	getAllocsMax      = 125 // of a GET
+	headAllocsMax     = 90
+	largePutAllocsMax = 1200 // of 16 MiB
+	largeGetAllocsMax = 700
+	bodyBytesMax      = 4 << 20 // allocated for a body of 16 MiB, in or out: buffers are reused
 )
 
 // plainClient sends the same signed request repeatedly, and allocates nothing itself.
@@ -134,6 +136,10 @@ func TestAllocations(t *testing.T) {
 		if size > 1<<20 {
 			if putBytes > bodyBytesMax || getBytes > bodyBytesMax {
 				t.Errorf("a body of %d bytes costs %.0f bytes of memory to take and %.0f to give, at most %d each", size, putBytes, getBytes, bodyBytesMax)
+			}
+			if putAllocs > largePutAllocsMax || getAllocs > largeGetAllocsMax {
+				t.Errorf("a large PUT and GET take %.0f and %.0f allocations, want at most %d and %d",
+					putAllocs, getAllocs, largePutAllocsMax, largeGetAllocsMax)
 			}
 			continue
 		}

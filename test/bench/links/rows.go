@@ -59,9 +59,9 @@ func putMany(ctx context.Context, s *store, prefix string, count int, body []byt
 }
 
 func idleTraffic(_ context.Context, s *store) (string, error) {
-	const sample, month = 30 * time.Second, 30 * 24 * time.Hour
+	const sample, month = time.Minute, 30 * 24 * time.Hour
 	s.setLinks(0, 2*time.Millisecond)
-	time.Sleep(10 * time.Second)
+	time.Sleep(90 * time.Second) // until the placement groups from before the other nodes joined are gone
 	before := s.network.Bytes()
 	time.Sleep(sample)
 	return fmt.Sprintf("%.1f GB a month", float64(s.network.Bytes()-before)*float64(month/sample)/1e9), nil

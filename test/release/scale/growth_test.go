@@ -27,6 +27,7 @@ var (
 	stepFlag    = flag.Int("grow-step", 1_000_000, "objects between two rows of TestGrowth")
 	sizeFlag    = flag.Int("size", 600, "bytes of an object in TestGrowth")
 	orderFlag   = flag.String("order", "streams", "keys of TestGrowth: streams (each client counts up under its own prefix) or random")
+	cacheFlag   = flag.Int64("cache-bytes", 0, "size of the cache in TestGrowth; 0 is automatic")
 	drivesFlag  = flag.Int("drives", 6, "drives of TestGrowth: 6 in three zones, or 1, which shows the cost of one node of a cluster")
 	clientsFlag = flag.Int("clients", 64, "concurrent clients of TestGrowth")
 )
@@ -83,6 +84,7 @@ type growth struct {
 
 func newGrowth(t *testing.T) *growth {
 	g := &growth{t: t, cfg: config.Default(), bucket: harness.Bucket{Name: "growth"}}
+	g.cfg.CacheBytes = config.Size(*cacheFlag)
 	if g.cfg.DataDir, g.cfg.Reserve = *dirFlag, 1; *dirFlag == "" {
 		g.cfg.DataDir = t.TempDir()
 	}
