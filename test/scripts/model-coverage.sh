@@ -52,6 +52,7 @@ reaches 'a part counts toward a quota' s3api/objects/quota.go 'if g.part != 0 {'
 
 reaches 'a shard is sent again' $c/resend.go ') resend('
 reaches 'an upload restores its quorum' $c/uploadrepair.go ') restoreQuorum('
+reaches 'a chunk is synced at its end' $c/sync.go ') syncShards('
 reaches 'a read is hedged' $c/hedge.go ') spend('
 reaches 'a read decodes' $c/gather.go ') decode('
 reaches 'a read finds too few shards' $c/gather.go ') failed('

@@ -84,4 +84,7 @@ without 'S14 the scrub finds the rows of hidden versions' test/model TestRestore
   '{kindVersion, kindPart, kindHidden}' '{kindVersion, kindPart}'
 without 'S14 the end of a history frees its chunks' test/model TestRestoresGiveTheStateOfTheirTimes cluster/rangestate/history.go \
   'm.free(op.Bucket, at.Key, row)' 'error(nil)'
+
+without 'S15 a response waits for the last sync' test/model TestSavedHistoriesPass storage/chunkio/sync.go \
+  'durable := p.syncShards(ctx, &now)' 'durable := now.unsynced'
 exit $status

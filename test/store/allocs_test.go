@@ -31,7 +31,7 @@ const (
 	getAllocsMax      = 125 // of a GET
 	headAllocsMax     = 90
 	largePutAllocsMax = 1200 // of 16 MiB
-	largeGetAllocsMax = 700
+	largeGetAllocsMax = 400
 	bodyBytesMax      = 4 << 20 // allocated for a body of 16 MiB, in or out: buffers are reused
 )
 
