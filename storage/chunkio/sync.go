@@ -32,18 +32,29 @@ func (w *writer) mayDeferSyncs(c *chunk) bool {
 	return c.layout.Scheme.M == 0 || !needsEveryShardAfterLoss(w.plane.view().topology, c.group, c.try, k)
 }
 
-// needsEveryShardAfterLoss reports whether the loss of one drive, node or zone can leave exactly k of the shards. With
-// fewer, the write would fail even if they had been synced.
+// needsEveryShardAfterLoss reports whether the loss of one drive, disk, node, machine or zone can leave exactly k of the
+// shards. With fewer, the write would fail even if they had been synced.
 func needsEveryShardAfterLoss(t *cluster.Topology, g *group, shards shardSet, k int) bool {
-	zones, nodes := map[cluster.Zone]int{}, map[cluster.NodeID]int{}
+	spare, layout := shards.count()-k, &t.Protection.Layout
 	for i := range shards.indexes() {
-		d := t.Drives[g.drives[i].id]
-		zones[d.Zone]++
-		nodes[d.Node]++
-	}
-	spare := shards.count() - k
-	for i := range shards.indexes() {
-		if d := t.Drives[g.drives[i].id]; zones[d.Zone] == spare || nodes[d.Node] == spare {
+		var disk, node, machine, zone shardSet // the shards that fail together with this one
+		a := t.Drives[g.drives[i].id]
+		for j := range shards.indexes() {
+			b := t.Drives[g.drives[j].id]
+			if layout.Disk(a.ID) == layout.Disk(b.ID) {
+				disk.add(j)
+			}
+			if a.Node == b.Node {
+				node.add(j)
+			}
+			if layout.Host(a.Node) == layout.Host(b.Node) {
+				machine.add(j)
+			}
+			if a.Zone == b.Zone {
+				zone.add(j)
+			}
+		}
+		if slices.Contains([]int{disk.count(), node.count(), machine.count(), zone.count()}, spare) {
 			return true
 		}
 	}

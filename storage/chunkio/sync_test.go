@@ -3,15 +3,19 @@ package chunkio
 import (
 	"bytes"
 	"io"
+	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	"cairn/storage"
 	disk "cairn/storage/drive"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/memfs"
@@ -118,4 +122,69 @@ func TestGroupsWithoutASpareShardSyncEachStripe(t *testing.T) {
 		})
 		testkit.Must(t, err)
 	})
+}
+
+func TestSharedMachinesAndDisksLeaveNoSpareShard(t *testing.T) {
+	g, top := &group{}, &cluster.Topology{Drives: map[storage.DriveID]cluster.Drive{}}
+	for i := range byte(6) {
+		d := cluster.Drive{ID: storage.DriveID{i + 1}, Node: cluster.NodeID(rune('a' + i))}
+		top.Drives[d.ID], g.drives = d, append(g.drives, &drive{id: d.ID})
+	}
+	for shared, layout := range map[string]cluster.Layout{
+		"nothing":   {},
+		"a machine": {Hosts: map[cluster.NodeID]cluster.NodeID{"b": "a"}},
+		"a disk":    {Disks: map[storage.DriveID]storage.DriveID{{2}: {1}}},
+	} {
+		top.Protection.Layout = layout
+		if got, want := needsEveryShardAfterLoss(top, g, 0b111111, 4), shared != "nothing"; got != want {
+			t.Errorf("4+2 with two shards that share %s needs every shard after a loss: %v, want %v", shared, got, want)
+		}
+	}
+}
+
+// Behind a write cache, writes return immediately, and a sync takes the time for all of them.
+func TestSlowDriveBehindAWriteCacheSyncsInTime(t *testing.T) {
+	tier.CI(t)
+	bubble.Test(t, func(t *testing.T) {
+		c, fs := newCluster(t, []int{6}, standard, withClock), memfs.New()
+		var synced, written atomic.Int64
+		c.withDrives(writeCache{fs, &written}, "/d")
+		fs.SetHook(func(op memfs.Op, path string) error {
+			if op == memfs.OpSync && strings.HasPrefix(path, "/d/0/extents") {
+				time.Sleep(time.Duration(written.Load()-synced.Swap(written.Load())) * time.Second / (10 << 20))
+			}
+			return nil
+		})
+		data := mebibytes(12)
+		c.mustWrite(data) // the drive was fast until now
+		time.Sleep(time.Minute)
+		if refs := c.mustWrite(data); len(refs) != 1 || refs[0].Missing != 0 {
+			t.Errorf("the write has the chunks %v, want one with all shards", refs)
+		}
+	})
+}
+
+// writeCache counts the bytes that are written to the first drive.
+type writeCache struct {
+	vfsx.FS
+	written *atomic.Int64
+}
+
+type cachedWrites struct {
+	vfsx.File
+	written *atomic.Int64
+}
+
+func (fs writeCache) CreateFile(name string) (vfsx.File, error) {
+	f, err := fs.FS.CreateFile(name)
+	if err == nil && strings.HasPrefix(name, "/d/0/") {
+		f = cachedWrites{f, fs.written}
+	}
+	return f, err
+}
+
+func (f cachedWrites) WriteV(off int64, bufs [][]byte) (int64, error) {
+	n, err := f.File.WriteV(off, bufs)
+	f.written.Add(n)
+	return n, err
 }

@@ -15,6 +15,10 @@ const (
 	unsyncedBytesMax  = 32 << 20
 	unsyncedShardsMax = 4096
 	unsyncedTimeMax   = time.Second
+
+	// syncTimeTarget is how long a sync should take at most: half of what a write waits for a late drive. Hard disks get
+	// twice as much of both. Behind a write cache, a sync takes the time for all bytes since the last one.
+	syncTimeTarget = 100 * time.Millisecond
 )
 
 // unsynced contains the shards that were written to the open extent since its last sync. They are not in the index, and
@@ -25,6 +29,7 @@ type unsynced struct {
 	sums     []byte    // the memory of the shards' checksums
 	from, to int64     // offsets of the first batch and of the end of the last shard; 0 without shards
 	since    time.Time // when the first batch was written
+	bytesMax int64     // what the drive has shown that it can sync within syncTimeTarget
 }
 
 type unsyncedShard struct {
@@ -49,12 +54,12 @@ func (u *unsynced) add(shards []*request, start, end int64) {
 
 func (u *unsynced) reset() {
 	clear(u.ids)
-	*u = unsynced{shards: u.shards[:0], ids: u.ids, sums: u.sums[:0]}
+	*u = unsynced{shards: u.shards[:0], ids: u.ids, sums: u.sums[:0], bytesMax: u.bytesMax}
 }
 
 // overLimit reports whether the shards must be synced now.
 func (u *unsynced) overLimit() bool {
-	return len(u.shards) > 0 && (u.to-u.from >= unsyncedBytesMax || len(u.shards) >= unsyncedShardsMax || time.Since(u.since) >= unsyncedTimeMax)
+	return len(u.shards) > 0 && (u.to-u.from >= u.bytesMax || len(u.shards) >= unsyncedShardsMax || time.Since(u.since) >= unsyncedTimeMax)
 }
 
 // syncDeferred syncs and indexes the shards of earlier batches, if there are any. An error has failed the drive.
@@ -74,7 +79,15 @@ func (w *writer) syncAndIndex(shardsEnd, end int64) error {
 		w.d.Fail(err) // even for lack of space: it is unknown which data a failed sync has lost
 		return w.d.Failed()
 	}
-	w.d.counters.syncNanos.Add(int64(time.Since(began)))
+	took, target := time.Since(began), syncTimeTarget
+	if w.d.cfg.Rotating {
+		target *= 2
+	}
+	// The time includes a fixed part, so a quick sync of a few bytes must not lower the limit.
+	if fits := (end - w.cur.size.Load()) * int64(target) / int64(max(took, 1)); took > target || fits > w.unsynced.bytesMax {
+		w.unsynced.bytesMax = min(fits, unsyncedBytesMax)
+	}
+	w.d.counters.syncNanos.Add(int64(took))
 	w.d.counters.batches.Add(1)
 	if err := w.checkAfterSync(); err != nil {
 		return err

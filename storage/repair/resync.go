@@ -85,7 +85,8 @@ type Resync struct {
 		// useless pass while the topology does not contain the change yet.
 		passed map[storage.PGID]passed
 		// written contains the groups that wait for their second pass, with the epoch of the first one.
-		written map[storage.PGID]storage.Epoch
+		written    map[storage.PGID]storage.Epoch
+		unverified map[slotKey]bool // dirty slots that may have shards without a read-back
 	}
 }
 
@@ -155,7 +156,7 @@ func NewResync(cfg ResyncConfig) *Resync {
 		bad: newStuck[chunkKey](cfg.StuckMax, time.Second, time.Second),
 	}
 	r.mu.runs, r.mu.warner, r.mu.passed = make([]*resyncRun, cfg.Groups), warner{log: cfg.Logger}, map[storage.PGID]passed{}
-	r.mu.written = map[storage.PGID]storage.Epoch{}
+	r.mu.written, r.mu.unverified = map[storage.PGID]storage.Epoch{}, map[slotKey]bool{}
 	return r
 }
 
@@ -333,6 +334,7 @@ func (r *Resync) count(t *cluster.Topology) {
 	r.mu.status.DirtySlots, r.mu.status.WaitSlots = dirty, wait
 	maps.DeleteFunc(r.mu.passed, func(id storage.PGID, _ passed) bool { _, ok := t.PGs[id]; return !ok })
 	maps.DeleteFunc(r.mu.written, func(id storage.PGID, epoch storage.Epoch) bool { return t.PGs[id].Epoch != epoch })
+	maps.DeleteFunc(r.mu.unverified, func(k slotKey, _ bool) bool { pg, ok := t.PGs[k.pg]; return !ok || pg.DirtySince[k.index] == 0 })
 	if !r.busyLocked() {
 		r.mu.status.PG, r.mu.status.Cursor = 0, storage.ChunkID{}
 	}
@@ -380,7 +382,7 @@ func (r *Resync) pickLocked(t *cluster.Topology) *resyncRun {
 		}
 	}
 	if best = cmp.Or(best, second); best != nil {
-		best.rebuilt = rebuiltOnHardDisks(t, &best.pg, best.slots)
+		r.planPassesLocked(t, best)
 	}
 	return best
 }
@@ -460,13 +462,10 @@ func (r *Resync) end(ctx context.Context, run *resyncRun) error {
 	if run.left > 0 {
 		return errs.Newf(errs.KindOf(run.lastErr), "resync", "", "%d chunks are left over, the last because: %v", run.left, run.lastErr)
 	}
-	if run.onlyWrites() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.mu.written[run.pg.ID] = run.pg.Epoch
-		return nil
-	}
 	for _, i := range run.slots {
+		if run.onlyWrites() && slices.Contains(run.rebuilt, i) {
+			continue
+		}
 		err := r.cfg.Slots.ClearDirty(ctx, run.pg.ID, i, run.pg.Epoch)
 		if errs.Is(err, errs.Conflict) {
 			r.pass(run) // the group has changed: its next pass uses the new table once this node has it
@@ -479,6 +478,12 @@ func (r *Resync) end(ctx context.Context, run *resyncRun) error {
 		r.mu.Lock()
 		r.mu.status.SlotsFilled++
 		r.mu.Unlock()
+	}
+	if run.onlyWrites() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.mu.written[run.pg.ID] = run.pg.Epoch
+		return nil
 	}
 	r.pass(run)
 	r.off.clear(keyOf(&run.pg))

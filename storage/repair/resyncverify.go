@@ -12,8 +12,9 @@ import (
 
 // A hard disk that reads back each run moves every byte twice and seeks in between, while the data still lacks its
 // redundancy. So a group with a slot that is rebuilt on a hard disk gets two passes. The first one only writes. The
-// second one reads all shards of that slot from the medium, rebuilds the bad ones with a read-back, and clears the
-// slots. Which slots need it follows from the topology alone, so neither a restart nor another node can skip it.
+// second one reads all shards of that slot, rebuilds the bad ones with a read-back, and clears the
+// slots. Which slots need it follows from the topology, so that a restart does not skip it. A worker also remembers
+// them, in case the topology changes in between.
 
 // rebuiltOnHardDisks returns those of the dirty slots that get all their shards anew, and are on hard disks. That
 // excludes moves, outages, and groups in which so many slots are in doubt that they must have most of their shards.
@@ -25,12 +26,28 @@ func rebuiltOnHardDisks(t *cluster.Topology, pg *cluster.PG, dirty []int) []int 
 	return slices.DeleteFunc(slots, func(i int) bool { return !t.Drives[pg.Drives[i]].Label.Rotating() })
 }
 
+// planPassesLocked determines the slots of a new pass that need two.
+func (r *Resync) planPassesLocked(t *cluster.Topology, run *resyncRun) {
+	id := run.pg.ID
+	for _, i := range rebuiltOnHardDisks(t, &run.pg, run.slots) {
+		r.mu.unverified[slotKey{id, i}] = true
+	}
+	run.rebuilt = slices.DeleteFunc(slices.Clone(run.slots), func(i int) bool { return !r.mu.unverified[slotKey{id, i}] })
+}
+
+type slotKey struct {
+	pg    storage.PGID
+	index int
+}
+
 // onlyWrites reports whether this is the first of two passes.
 func (run *resyncRun) onlyWrites() bool { return len(run.rebuilt) > 0 && !run.verifying }
 
 // verifiesLater reports whether a second pass will read the shards of all these slots.
 func (run *resyncRun) verifiesLater(slots []int) bool {
-	return run.onlyWrites() && !slices.ContainsFunc(slots, func(i int) bool { return !slices.Contains(run.rebuilt, i) })
+	return run.onlyWrites() && !slices.ContainsFunc(slots, func(i int) bool {
+		return !slices.Contains(run.rebuilt, i) || !run.pg.Previous[i].IsZero()
+	})
 }
 
 // unverifiedShards are the shards of a page that one drive has yet to read, in the order of their locations.

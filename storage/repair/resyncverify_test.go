@@ -44,7 +44,7 @@ func (s shallowProbes) ReadAt(ctx context.Context, id storage.ShardID, off int, 
 }
 
 func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
-	for _, variant := range []string{"rebuild", "restart", "move"} {
+	for _, variant := range []string{"rebuild", "restart", "new label", "move"} {
 		w := fillWorld()
 		w.Drive(1).Reset()
 		w.Update(func(top *cluster.Topology) {
@@ -61,11 +61,22 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 		plane := &badWrites{world: w, t: t}
 		cfg := ResyncConfig{Slots: w, Plane: plane, Refers: w, PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
 		cfg.Stores = func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id], w.Drives[id]} }
-		for r := NewResync(cfg); variant == "restart" && plane.unverified.Load() < 60 && w.dirty() > 0; {
+		r := NewResync(cfg)
+		for plane.unverified.Load() < 60 && w.dirty() > 0 {
 			_, _, err := r.Step(t.Context())
 			testkit.Must(t, err)
 		}
-		settle(t, NewResync(cfg))
+		switch variant {
+		case "restart":
+			r = NewResync(cfg)
+		case "new label":
+			w.Update(func(top *cluster.Topology) {
+				d := top.Drives[w.Drive(1).ID]
+				d.Label = ""
+				top.Drives[d.ID] = d
+			})
+		}
+		settle(t, r)
 		w.wantWhole(t)
 		if n := plane.unverified.Load(); w.dirty() != 0 || (n == 0) != (variant == "move") {
 			t.Errorf("%s: %d slots are dirty and %d chunks had no read-back, want none dirty, and read-backs only in a move", variant, w.dirty(), n)

@@ -3,11 +3,16 @@ package shardrpc
 import (
 	"context"
 
+	"golang.org/x/sync/errgroup"
+
 	"cairn/cluster/rpc"
 	"cairn/proto/nodepb"
 	"cairn/storage"
 	"cairn/storage/errs"
 )
+
+// syncProbesMax is the number of shards that SyncChunk looks for at a time on a node of an earlier release.
+const syncProbesMax = 32
 
 // SyncChunk implements storage.ChunkSyncer. It does not wait for the limits of reads or appends, because each write has
 // at most one call for a drive.
@@ -24,11 +29,14 @@ func (s *store) SyncChunk(ctx context.Context, last storage.ShardID) error {
 	}
 	// A node before 0.6.0 syncs every append. But the error does not prove that such a node took the shards, so look for
 	// them: in every release, reads find only durable shards.
-	for id := last; ; id.Stripe-- {
-		if err := s.ReadAt(ctx, id, 0, nil); err != nil || id.Stripe == 0 {
-			return err
-		}
+	probes, ctx := errgroup.WithContext(ctx)
+	probes.SetLimit(syncProbesMax)
+	for stripe := range int(last.Stripe) + 1 {
+		id := last
+		id.Stripe = uint16(stripe)
+		probes.Go(func() error { return s.ReadAt(ctx, id, 0, nil) })
 	}
+	return probes.Wait()
 }
 
 // SyncChunk calls storage.ChunkSyncer for another node.

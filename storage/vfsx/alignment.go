@@ -1,6 +1,6 @@
 package vfsx
 
-import "unsafe"
+import "reflect"
 
 const (
 	directAlign = 4096 // alignment of offsets, lengths and memory for direct writes, sufficient for every disk in use
@@ -12,5 +12,5 @@ const (
 // AlignmentGap returns how far after off a buffer must lie in a file, so that its pages in memory coincide with the
 // blocks of the file. The result is less than 4096.
 func AlignmentGap(off int64, b []byte) int64 {
-	return (int64(uintptr(unsafe.Pointer(unsafe.SliceData(b)))) - off) & (directAlign - 1)
+	return (int64(reflect.ValueOf(b).Pointer()) - off) & (directAlign - 1)
 }

@@ -2,12 +2,10 @@
 
 package vfsx
 
-import "syscall"
+import "golang.org/x/sys/unix"
 
-// blockingSyscall makes an ordinary system call.
-//
-//go:uintptrescapes
-func blockingSyscall(trap, a1, a2, a3, a4, a5 uintptr) (uintptr, syscall.Errno) {
-	r, _, errno := syscall.Syscall6(trap, a1, a2, a3, a4, a5, 0)
-	return r, errno
+func blockingFdatasync(fd int) error { return unix.Fdatasync(fd) }
+
+func blockingPwritev(fd int, bufs [][]byte, off int64) (int, error) {
+	return unix.Pwritev(fd, bufs, off)
 }

@@ -4,7 +4,7 @@ package vfsx
 
 import (
 	"syscall"
-	_ "unsafe" // for linkname
+	"unsafe"
 )
 
 // The runtime keeps both functions and their signatures for this use: see go.dev/issue/67401. If a Go version ends
@@ -22,9 +22,29 @@ func exitsyscall()
 //go:nosplit
 //go:norace
 //go:uintptrescapes
-func blockingSyscall(trap, a1, a2, a3, a4, a5 uintptr) (uintptr, syscall.Errno) {
+func blockingSyscall(trap, a1, a2, a3, a4 uintptr) (uintptr, syscall.Errno) {
 	entersyscallblock()
-	r, _, errno := syscall.RawSyscall6(trap, a1, a2, a3, a4, a5, 0)
+	r, _, errno := syscall.RawSyscall6(trap, a1, a2, a3, a4, 0, 0)
 	exitsyscall()
 	return r, errno
+}
+
+func blockingFdatasync(fd int) error {
+	if _, errno := blockingSyscall(syscall.SYS_FDATASYNC, uintptr(fd), 0, 0, 0); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// blockingPwritev needs at least one buffer, and none may be empty.
+func blockingPwritev(fd int, bufs [][]byte, off int64) (int, error) {
+	vector := make([]syscall.Iovec, len(bufs))
+	for i, b := range bufs {
+		vector[i] = syscall.Iovec{Base: &b[0], Len: uint64(len(b))}
+	}
+	n, errno := blockingSyscall(syscall.SYS_PWRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)), uintptr(off))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
 }

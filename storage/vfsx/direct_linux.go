@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -169,24 +168,20 @@ func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte) bool {
 		return false
 	}
 	defer f.direct.shared.put(p)
-	var vector []unix.Iovec
-	var bytes int64   // in vector
+	vector := make([][]byte, 0, 8)
 	copied := p.b[:0] // not in vector yet; it begins at a block
 	add := func(blocks []byte) {
 		if len(blocks) > 0 {
-			vector, bytes = append(vector, unix.Iovec{Base: &blocks[0]}), bytes+int64(len(blocks))
-			vector[len(vector)-1].SetLen(len(blocks))
+			vector = append(vector, blocks)
 		}
 	}
 	flush := func() bool {
 		if add(copied); len(vector) == 0 {
 			return true
 		}
-		// 64-bit kernels ignore the last argument.
-		n, errno := blockingSyscall(unix.SYS_PWRITEV, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)),
-			uintptr(off), uintptr(off>>32))
-		complete := errno == 0 && int64(n) == bytes
-		vector, off, bytes, copied = vector[:0], off+bytes, 0, p.b[:0]
+		n, err := blockingPwritev(fd, vector, off)
+		complete := err == nil && int64(n) == totalBytes(vector)
+		vector, off, copied = vector[:0], off+int64(n), p.b[:0]
 		return complete
 	}
 	for _, b := range bufs {
@@ -214,7 +209,7 @@ func (f *osFile) writeBlocks(fd int, off int64, bufs [][]byte) bool {
 func NewBuffer(n int) []byte {
 	b := make([]byte, n)
 	if n >= InPlaceMin {
-		at := uintptr(unsafe.Pointer(&b[0]))
+		at := reflect.ValueOf(&b[0]).Pointer()
 		from, to := at&^(directPiece-1), (at+uintptr(n)+directPiece-1)&^(directPiece-1)
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE) // this is only advice
 	}

@@ -153,12 +153,7 @@ func (f *osFile) SyncData() error {
 }
 
 func fdatasync(fd uintptr) error {
-	return retryInterrupted(func() error {
-		if _, errno := blockingSyscall(unix.SYS_FDATASYNC, fd, 0, 0, 0, 0); errno != 0 {
-			return errno
-		}
-		return nil
-	})
+	return retryInterrupted(func() error { return blockingFdatasync(int(fd)) })
 }
 
 // syncData is f.SyncData for a file that Pebble's file system has opened, such as the Raft log.

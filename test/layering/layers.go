@@ -203,7 +203,7 @@ func libraries() map[string][]string {
 		"testing":                            {},
 		"log":                                {"cluster/multiraft"}, // hashicorp/raft asks for one
 		"flag":                               {},
-		"unsafe":                             {},
+		"unsafe":                             {"storage/vfsx"}, // go:linkname needs it, in blocking_linux.go
 		"encoding/gob":                       {},
 		"github.com/stretchr/testify":        {},
 		"github.com/anishathalye/porcupine":  {},
