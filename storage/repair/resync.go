@@ -304,7 +304,7 @@ func (r *Resync) goOn(ctx context.Context, run *resyncRun, until time.Time) (don
 				return done, err
 			}
 		}
-		if err := run.verifyPage(ctx, until); err != nil || len(run.unverified) > 0 {
+		if err := r.verifyPage(ctx, run, until); err != nil || len(run.unverified) > 0 {
 			return done, err
 		}
 		n, err := r.doPage(ctx, run, until)

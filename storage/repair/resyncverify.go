@@ -83,7 +83,7 @@ func (run *resyncRun) listUnverified() {
 
 // verifyPage reads unverified shards until none is left or the time is over. It removes bad ones from the page, so that
 // they are rebuilt like missing ones.
-func (run *resyncRun) verifyPage(ctx context.Context, until time.Time) error {
+func (r *Resync) verifyPage(ctx context.Context, run *resyncRun, until time.Time) error {
 	for first := true; len(run.unverified) > 0 && (first || time.Now().Before(until)); first = false {
 		u, checked := &run.unverified[0], 0
 		if v, ok := u.src.store.(storage.RunVerifier); ok {
@@ -91,7 +91,12 @@ func (run *resyncRun) verifyPage(ctx context.Context, until time.Time) error {
 		}
 		if checked == 0 {
 			switch err := verifyShard(ctx, storage.Behind(u.src.store), u.shards[0]); {
-			case errs.Is(err, errs.Corrupt), errs.Is(err, errs.NotFound):
+			case errs.Is(err, errs.Corrupt):
+				id := u.shards[0].ID
+				r.warn(ctx, "rebuilt shard is corrupt, rebuilding it again", err)
+				r.cfg.Damage.RecordCorruption(u.src.drive, id.Chunk, int(id.Index))
+				run.unlist(u.src, id)
+			case errs.Is(err, errs.NotFound):
 				run.unlist(u.src, u.shards[0].ID)
 			case err != nil && !errs.Is(err, errs.Gone):
 				return err

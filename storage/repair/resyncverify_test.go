@@ -59,7 +59,7 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 			}
 		})
 		plane := &badWrites{world: w, t: t}
-		cfg := ResyncConfig{Slots: w, Plane: plane, Refers: w, PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
+		cfg := ResyncConfig{Slots: w, Plane: plane, Refers: w, Damage: w.known(nil), PageMax: 16, Groups: 2, StepTime: time.Nanosecond}
 		cfg.Stores = func(id storage.DriveID) storage.ShardStore { return shallowProbes{w.Drives[id], w.Drives[id]} }
 		r := NewResync(cfg)
 		for plane.unverified.Load() < 60 && w.dirty() > 0 {
@@ -78,6 +78,9 @@ func TestRebuiltHardDiskIsVerifiedAfterAllGroupsAreRedundant(t *testing.T) {
 		}
 		settle(t, r)
 		w.wantWhole(t)
+		if got := len(cfg.Damage.Summary().Rot[w.Drive(1).ID].Places); (got == 0) != (variant == "move") {
+			t.Errorf("%s: the drive has %d corrupt shards on record, want its bad writes", variant, got)
+		}
 		if n := plane.unverified.Load(); w.dirty() != 0 || (n == 0) != (variant == "move") {
 			t.Errorf("%s: %d slots are dirty and %d chunks had no read-back, want none dirty, and read-backs only in a move", variant, w.dirty(), n)
 		}
