@@ -13,6 +13,7 @@ const (
 	Format3 Format = 3
 	Format4 Format = 4
 	Format5 Format = 5
+	Format6 Format = 6
 
-	FormatNewest = Format5 // the newest format that this binary can read and write; it can also read all earlier ones
+	FormatNewest = Format6 // the newest format that this binary can read and write; it can also read all earlier ones
 )

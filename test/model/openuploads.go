@@ -10,6 +10,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"cairn/cluster"
 	"cairn/server/status"
 )
 
@@ -60,7 +61,7 @@ func (t trickle) Read(p []byte) (int, error) {
 // prepareLossOfNode is prepareOutage for a cluster that keeps serving without any one of its nodes.
 func (c *call) prepareLossOfNode() (bucket string, err error) {
 	s := c.site
-	if len(s.machines) < 3 || s.layout.witness || s.format < newestFormat || s.damage.dataLost || s.damage.reshaped {
+	if len(s.machines) < 3 || s.layout.witness || s.format < int(cluster.Format5) || s.damage.dataLost || s.damage.reshaped {
 		return "", errSkip
 	}
 	if _, bucket, err = c.prepareOutage(); err != nil {
