@@ -84,6 +84,10 @@ func AddCounters(sum, c *metapb.CounterRow) {
 	sum.HiddenBytes += c.GetHiddenBytes()
 	sum.Remote += c.GetRemote()
 	sum.RemoteBytes += c.GetRemoteBytes()
+	sum.MeasuredBytes += c.GetMeasuredBytes()
+	sum.ShardBytes += c.GetShardBytes()
+	sum.SmallBytes += c.GetSmallBytes()
+	sum.LargeBytes += c.GetLargeBytes()
 	var carry uint64
 	sum.EarlyLo, carry = bits.Add64(sum.EarlyLo, c.GetEarlyLo(), 0)
 	sum.EarlyHi, _ = bits.Add64(sum.EarlyHi, c.GetEarlyHi(), carry)

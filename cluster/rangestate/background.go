@@ -253,7 +253,15 @@ func (m *Machine) rewrite(op *metapb.RewriteDataOp, h *holder) error {
 			gone = append(gone, o)
 		}
 	}
-	h.data.Inline, h.data.Chunks, h.data.Seal = op.Data.Inline, op.Data.Chunks, op.Data.Seal
+	old := h.data.Chunks
+	replace := func() { h.data.Inline, h.data.Chunks, h.data.Seal = op.Data.Inline, op.Data.Chunks, op.Data.Seal }
+	if h.object == nil {
+		replace()
+	} else if err := m.changeFootprint(op.Bucket, h.object, replace); err != nil {
+		return err
+	} else if err := m.measureVersion(op.Bucket, op.Key, h.object); err != nil {
+		return err
+	}
 	h.data.Generation++
 	if op.Encryption != nil && h.object != nil {
 		if h.object.Attributes == nil {
@@ -283,6 +291,9 @@ func (m *Machine) rewrite(op *metapb.RewriteDataOp, h *holder) error {
 		}
 		if len(page.WriteId) > 0 {
 			pin = page.WriteId
+		}
+		if err := m.recountPart(op, old, page.MeasuredSeq); err != nil {
+			return err
 		}
 	}
 	if err := m.garbage(op.Bucket, op.Key, pin, gone, h.class); err != nil {

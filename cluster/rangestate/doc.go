@@ -208,6 +208,8 @@
 // command contains the length of a day. The charges of a deleted bucket are added to bucket 0, so
 // that none of its rows remain.
 //
+// From format 6 on, they also count the space that new and rewritten versions take (footprint.go).
+//
 // # Buckets
 //
 // The system group decides about buckets and counts its decisions as the bucket's generation. Any

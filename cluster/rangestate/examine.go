@@ -227,6 +227,7 @@ func (x *Examiner) count(it *Item) {
 		c := x.over(uint64(it.Bucket), className(it.Object.GetAttributes().GetStorageClass()))
 		c.Bytes -= int64(it.Object.Size)
 		countRemote(c, it.Object, -1)
+		countFootprint(c, it.Object, -1)
 		switch {
 		case it.Object.DeleteMarker:
 			c.Markers--

@@ -270,6 +270,8 @@ func (m *Machine) reclass(bucket uint64, row *metapb.ObjectRow, isCurrent bool, 
 	}
 	from.Bytes -= int64(row.Size)
 	to.Bytes += int64(row.Size)
+	countFootprint(from, row, -1)
+	countFootprint(to, row, 1)
 	if className(class) != className(row.GetAttributes().GetStorageClass()) {
 		m.early(from, row)
 		row.ClassSinceMs = m.since()

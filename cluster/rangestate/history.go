@@ -91,6 +91,7 @@ func historyOf(row *metapb.ObjectRow) *metapb.VersionHistory {
 func countHidden(c *metapb.CounterRow, row *metapb.ObjectRow, sign int64) {
 	c.Hidden += sign
 	c.HiddenBytes += sign * int64(row.Size)
+	countFootprint(c, row, sign)
 }
 
 // takeHidden deletes the row of a hidden version. The caller must show the version or release its data.

@@ -156,7 +156,9 @@ func (m *Machine) attachImportedData(b *metapb.BucketRow, key []byte, row, with 
 	countRemote(c, row, -1)
 	row.Origin.Remote, row.Origin.Proof = false, with.GetOrigin().GetProof()
 	row.WriteId, row.Data, row.Checksums = with.WriteId, cmp.Or(with.Data, &metapb.Data{}), with.Checksums
-	row.Data.Generation, row.Attributes.Encryption = 1, with.GetAttributes().GetEncryption()
+	row.Attributes.Encryption = with.GetAttributes().GetEncryption()
+	m.initData(row.Data)
+	countFootprint(c, row, 1)
 	return m.replicateChange(b, key, row, false)
 }
 

@@ -315,6 +315,9 @@ func (m *Machine) finishComplete(op *metapb.CompleteUploadOp, up *metapb.UploadR
 			page.Offset += p.Size
 		}
 	}
+	if err := m.measureCompleted(op.Bucket, op.Key, up.Seq, row.Seq); err != nil {
+		return err
+	}
 	m.key = appendSeqRow(m.key[:0], kindUpload, op.Bucket, op.Key, up.Seq)
 	if err := m.del(m.key); err != nil {
 		return err

@@ -254,6 +254,7 @@ func (m *Machine) remove(bucket uint64, key []byte, row *metapb.ObjectRow, isCur
 	}
 	c.Bytes -= int64(row.Size)
 	countRemote(c, row, -1)
+	countFootprint(c, row, -1)
 	m.early(c, row)
 	if err := m.releaseAlias(bucket, key, row); err != nil {
 		return err
@@ -340,8 +341,7 @@ func (m *Machine) prepare(b *metapb.BucketRow, bucket uint64, key []byte, h head
 	if err != nil {
 		return err
 	}
-	c.Objects++
-	c.Bytes += int64(row.Size)
+	countVersion(c, row, true, 1)
 	nameVersion(res, b, row)
 	return nil
 }
@@ -440,7 +440,7 @@ func (m *Machine) tryPut(cmd *metapb.RangeCommand, op *metapb.PutObjectOp, cur *
 	if row.Data == nil {
 		row.Data = &metapb.Data{}
 	}
-	row.Data.Generation = 1
+	m.initData(row.Data)
 	res = &metapb.RangeResult{}
 	if err := m.prepare(b, op.Bucket, op.Key, h, row, res); err != nil {
 		return nil, false, err

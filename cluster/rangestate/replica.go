@@ -45,7 +45,7 @@ func (m *Machine) putReplica(cmd *metapb.RangeCommand, op *metapb.PutReplicaOp) 
 			return m.encode(refuse(errs.InvalidRequest, sameWrite))
 		}
 		row.Data = cmp.Or(row.Data, &metapb.Data{})
-		row.Data.Generation = 1
+		m.initData(row.Data)
 	}
 	res, inserted, err := m.mergeReplica(op.Bucket, op.Key, row, op.Rights, notification.ObjectCreatedPut)
 	switch {
@@ -424,6 +424,7 @@ func (m *Machine) placeAmong(b *metapb.BucketRow, key []byte, row, cur, newest *
 
 // countVersion adds a version to the counters of its class, or subtracts it if sign is -1.
 func countVersion(c *metapb.CounterRow, row *metapb.ObjectRow, isCurrent bool, sign int64) {
+	countFootprint(c, row, sign)
 	switch c.Bytes += sign * int64(row.Size); {
 	case isCurrent:
 		c.Objects += sign

@@ -64,6 +64,8 @@ func (m *Data) CloneVT() *Data {
 	r.UploadSeq = m.UploadSeq
 	r.Parts = m.Parts
 	r.Seal = m.Seal.CloneVT()
+	r.Measured = m.Measured
+	r.PartsFootprint = m.PartsFootprint.CloneVT()
 	if rhs := m.Inline; rhs != nil {
 		tmpBytes := make([]byte, len(rhs))
 		copy(tmpBytes, rhs)
@@ -84,6 +86,25 @@ func (m *Data) CloneVT() *Data {
 }
 
 func (m *Data) CloneMessageVT() proto.Message {
+	return m.CloneVT()
+}
+
+func (m *Footprint) CloneVT() *Footprint {
+	if m == nil {
+		return (*Footprint)(nil)
+	}
+	r := new(Footprint)
+	r.ShardBytes = m.ShardBytes
+	r.SmallBytes = m.SmallBytes
+	r.LargeBytes = m.LargeBytes
+	if len(m.unknownFields) > 0 {
+		r.unknownFields = make([]byte, len(m.unknownFields))
+		copy(r.unknownFields, m.unknownFields)
+	}
+	return r
+}
+
+func (m *Footprint) CloneMessageVT() proto.Message {
 	return m.CloneVT()
 }
 
@@ -893,6 +914,7 @@ func (m *ManifestRow) CloneVT() *ManifestRow {
 	r := new(ManifestRow)
 	r.Format = m.Format
 	r.Offset = m.Offset
+	r.MeasuredSeq = m.MeasuredSeq
 	if rhs := m.Parts; rhs != nil {
 		tmpContainer := make([]*ManifestPart, len(rhs))
 		for k, v := range rhs {
@@ -1250,6 +1272,10 @@ func (m *CounterRow) CloneVT() *CounterRow {
 	r.RemoteBytes = m.RemoteBytes
 	r.Hidden = m.Hidden
 	r.HiddenBytes = m.HiddenBytes
+	r.MeasuredBytes = m.MeasuredBytes
+	r.ShardBytes = m.ShardBytes
+	r.SmallBytes = m.SmallBytes
+	r.LargeBytes = m.LargeBytes
 	r.EarlyHi = m.EarlyHi
 	r.EarlyLo = m.EarlyLo
 	r.RestoredBytes = m.RestoredBytes
@@ -6919,11 +6945,42 @@ func (this *Data) EqualVT(that *Data) bool {
 	if !this.Seal.EqualVT(that.Seal) {
 		return false
 	}
+	if this.Measured != that.Measured {
+		return false
+	}
+	if !this.PartsFootprint.EqualVT(that.PartsFootprint) {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
 func (this *Data) EqualMessageVT(thatMsg proto.Message) bool {
 	that, ok := thatMsg.(*Data)
+	if !ok {
+		return false
+	}
+	return this.EqualVT(that)
+}
+func (this *Footprint) EqualVT(that *Footprint) bool {
+	if this == that {
+		return true
+	} else if this == nil || that == nil {
+		return false
+	}
+	if this.ShardBytes != that.ShardBytes {
+		return false
+	}
+	if this.SmallBytes != that.SmallBytes {
+		return false
+	}
+	if this.LargeBytes != that.LargeBytes {
+		return false
+	}
+	return string(this.unknownFields) == string(that.unknownFields)
+}
+
+func (this *Footprint) EqualMessageVT(thatMsg proto.Message) bool {
+	that, ok := thatMsg.(*Footprint)
 	if !ok {
 		return false
 	}
@@ -8169,6 +8226,9 @@ func (this *ManifestRow) EqualVT(that *ManifestRow) bool {
 	if string(this.WriteId) != string(that.WriteId) {
 		return false
 	}
+	if this.MeasuredSeq != that.MeasuredSeq {
+		return false
+	}
 	return string(this.unknownFields) == string(that.unknownFields)
 }
 
@@ -8681,6 +8741,18 @@ func (this *CounterRow) EqualVT(that *CounterRow) bool {
 		return false
 	}
 	if this.HiddenBytes != that.HiddenBytes {
+		return false
+	}
+	if this.MeasuredBytes != that.MeasuredBytes {
+		return false
+	}
+	if this.ShardBytes != that.ShardBytes {
+		return false
+	}
+	if this.SmallBytes != that.SmallBytes {
+		return false
+	}
+	if this.LargeBytes != that.LargeBytes {
 		return false
 	}
 	return string(this.unknownFields) == string(that.unknownFields)
@@ -17868,6 +17940,26 @@ func (m *Data) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PartsFootprint != nil {
+		size, err := m.PartsFootprint.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x42
+	}
+	if m.Measured {
+		i--
+		if m.Measured {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.Seal != nil {
 		size, err := m.Seal.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -17909,6 +18001,54 @@ func (m *Data) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	}
 	if m.Generation != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Generation))
+		i--
+		dAtA[i] = 0x8
+	}
+	return len(dAtA) - i, nil
+}
+
+func (m *Footprint) MarshalVT() (dAtA []byte, err error) {
+	if m == nil {
+		return nil, nil
+	}
+	size := m.SizeVT()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBufferVT(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *Footprint) MarshalToVT(dAtA []byte) (int, error) {
+	size := m.SizeVT()
+	return m.MarshalToSizedBufferVT(dAtA[:size])
+}
+
+func (m *Footprint) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
+	if m == nil {
+		return 0, nil
+	}
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	if m.unknownFields != nil {
+		i -= len(m.unknownFields)
+		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.LargeBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LargeBytes))
+		i--
+		dAtA[i] = 0x18
+	}
+	if m.SmallBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SmallBytes))
+		i--
+		dAtA[i] = 0x10
+	}
+	if m.ShardBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ShardBytes))
 		i--
 		dAtA[i] = 0x8
 	}
@@ -20305,6 +20445,11 @@ func (m *ManifestRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.MeasuredSeq != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MeasuredSeq))
+		i--
+		dAtA[i] = 0x28
+	}
 	if len(m.WriteId) > 0 {
 		i -= len(m.WriteId)
 		copy(dAtA[i:], m.WriteId)
@@ -21270,6 +21415,32 @@ func (m *CounterRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.LargeBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LargeBytes))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x90
+	}
+	if m.SmallBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SmallBytes))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x88
+	}
+	if m.ShardBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ShardBytes))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0x80
+	}
+	if m.MeasuredBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.MeasuredBytes))
+		i--
+		dAtA[i] = 0x78
 	}
 	if m.HiddenBytes != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HiddenBytes))
@@ -36516,6 +36687,32 @@ func (m *Data) SizeVT() (n int) {
 		l = m.Seal.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Measured {
+		n += 2
+	}
+	if m.PartsFootprint != nil {
+		l = m.PartsFootprint.SizeVT()
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	n += len(m.unknownFields)
+	return n
+}
+
+func (m *Footprint) SizeVT() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	if m.ShardBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ShardBytes))
+	}
+	if m.SmallBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.SmallBytes))
+	}
+	if m.LargeBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.LargeBytes))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -37483,6 +37680,9 @@ func (m *ManifestRow) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.MeasuredSeq != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.MeasuredSeq))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -37907,6 +38107,18 @@ func (m *CounterRow) SizeVT() (n int) {
 	}
 	if m.HiddenBytes != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.HiddenBytes))
+	}
+	if m.MeasuredBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.MeasuredBytes))
+	}
+	if m.ShardBytes != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.ShardBytes))
+	}
+	if m.SmallBytes != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.SmallBytes))
+	}
+	if m.LargeBytes != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.LargeBytes))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -44689,6 +44901,170 @@ func (m *Data) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Measured", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Measured = bool(v != 0)
+		case 8:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PartsFootprint", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.PartsFootprint == nil {
+				m.PartsFootprint = &Footprint{}
+			}
+			if err := m.PartsFootprint.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.unknownFields = append(m.unknownFields, dAtA[iNdEx:iNdEx+skippy]...)
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
+func (m *Footprint) UnmarshalVT(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return protohelpers.ErrIntOverflow
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: Footprint: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: Footprint: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ShardBytes", wireType)
+			}
+			m.ShardBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ShardBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 2:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SmallBytes", wireType)
+			}
+			m.SmallBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SmallBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LargeBytes", wireType)
+			}
+			m.LargeBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LargeBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -50819,6 +51195,25 @@ func (m *ManifestRow) UnmarshalVT(dAtA []byte) error {
 				m.WriteId = []byte{}
 			}
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MeasuredSeq", wireType)
+			}
+			m.MeasuredSeq = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.MeasuredSeq |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -53569,6 +53964,82 @@ func (m *CounterRow) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.HiddenBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field MeasuredBytes", wireType)
+			}
+			m.MeasuredBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.MeasuredBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 16:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ShardBytes", wireType)
+			}
+			m.ShardBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ShardBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 17:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SmallBytes", wireType)
+			}
+			m.SmallBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.SmallBytes |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 18:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LargeBytes", wireType)
+			}
+			m.LargeBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LargeBytes |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
