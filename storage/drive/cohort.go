@@ -6,8 +6,8 @@ import (
 	"cairn/storage"
 )
 
-// cohort is a group of background appends to a hard disk that share one turn, and so one sync. With a turn for each
-// shard, a disk that clients use would be rebuilt at 5 MB/s.
+// cohort is a group of background appends that share one turn, and so one sync. With a turn for each shard, a hard disk
+// that clients use would be rebuilt at 5 MB/s, and on any drive, lifecycle rules would fall behind the uploads.
 type cohort struct {
 	ready chan struct{} // closed when its first member no longer waits for the turn
 	leave func()        // ends the turn; nil if the first member gave up. Valid when ready is closed.
@@ -17,7 +17,7 @@ type cohort struct {
 
 // enterAppend is enter for an append of this many bytes.
 func (s *share) enterAppend(ctx context.Context, d *Drive, bytes int) (leave func(), err error) {
-	if !d.cfg.Rotating || !d.HasClients() {
+	if !d.HasClients() {
 		return s.enter(ctx, d)
 	}
 	for {
