@@ -31,6 +31,7 @@ func (c *Core) troublesHere(keysMissing string) (all []status.Trouble) {
 	add("data-directory-full", "", c.dataDir.text())
 	add("crypto-fault", "", assemblyWarning(c.WideGCM.Fault()))
 	add("directory", "", c.directoryTrouble())
+	add("lifecycle-late", "", lifecycleTrouble(c.Lifecycle.Status().Rules))
 	add("archive-unreadable", "", retrievalTrouble(c.Retriever.Failure()))
 	if users := c.Identities.PartlyDisabled(); len(users) > 0 {
 		add("users-partly-disabled", "passwords", fmt.Sprintf("An earlier release has disabled only the keys of %s (%d in all). "+

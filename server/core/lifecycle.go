@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -250,6 +251,7 @@ func (c *Core) makeLifecycle(m ranges, pageRows int) (*lifecycle.Worker, worker.
 		Opened:  func(ctx context.Context, h *objects.Held) (rewrite.Plane, error) { return c.Objects.Opened(ctx, h) },
 		Confirm: c.Failover.Confirmer().Confirm, MayExpire: c.Failover.MayExpire,
 		RoundEvery: min(time.Minute, max(day/10, 100*time.Millisecond)), RulesMax: lifecycleRulesMax, PageRows: pageRows,
+		MoveBytes: int64(c.cfg.BufferBytes) / 16, // half of the buffers of background work, which repairs need too
 	}
 	if c.node != nil {
 		lc.MayRead = c.Controller.InSession
@@ -303,6 +305,29 @@ func (c *Core) lifecycleHere() status.Lifecycle {
 		})
 	}
 	return out
+}
+
+// lifecycleTrouble describes the rules that do not keep up, or returns "". It omits errors, which may name objects.
+func lifecycleTrouble(all []lifecycle.RuleStatus) string {
+	var due int64
+	var oldest time.Time
+	advice := "Objects become due faster than cairn moves them. If 'cairn lifecycle status' shows that their number keeps growing, " +
+		"upload them directly to the colder class, or add drives or nodes"
+	for _, r := range all {
+		if !r.Late {
+			continue
+		}
+		if due += r.Due; oldest.IsZero() || r.Oldest.Before(oldest) {
+			oldest = r.Oldest
+		}
+		if r.Waiting != "" {
+			advice = "'cairn lifecycle status' shows the rules, and why they wait"
+		}
+	}
+	if due == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Actions have been due since %s UTC (%d in all). %s", oldest.Format("2006-01-02 15:04"), due, advice)
 }
 
 // LifecycleStatus returns what the lifecycle workers of all nodes report, sorted by the nodes' names. For a node that

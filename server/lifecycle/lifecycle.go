@@ -35,6 +35,9 @@
 // before that leaves chunks without an owner, which scrub removes, and a crash after it leaves one
 // valid copy. If both classes have the same target, only the name changes.
 //
+// Moves run concurrently, limited by their bytes in flight (window.go). They are background work, so
+// drives serve clients first.
+//
 // INTELLIGENT_TIERING is a class whose rows name a tier. Moving between tiers is the same two-phase
 // move, and no other part of the store knows about tiers. The counters show which buckets have such
 // versions, so others cost nothing.
@@ -128,8 +131,8 @@ type Config struct {
 	// Resting reports whether a move to a class should wait for its drives, at most until midnight. nil: never.
 	Resting func(storage.StorageClass) bool
 
-	Parallel   int           // objects moved at the same time; default 2
-	QueueMax   int           // moves queued from one scan; default 256
+	MoveBytes  int64         // of the versions that are moved at the same time; default 6 MiB
+	QueueMax   int           // moves queued from one scan; default 1024
 	PageRows   int           // rows read in one step; default 5000
 	RoundEvery time.Duration // between rounds while there is work; default 1 min
 	RoundMax   time.Duration // between rounds that could do none of the due work; default 10 min
@@ -140,7 +143,7 @@ type Config struct {
 
 func (c *Config) setDefaults() {
 	c.Day = cmp.Or(c.Day, 24*time.Hour)
-	c.Parallel, c.QueueMax = cmp.Or(c.Parallel, 2), cmp.Or(c.QueueMax, 256)
+	c.MoveBytes, c.QueueMax = cmp.Or(c.MoveBytes, 6<<20), cmp.Or(c.QueueMax, 1024)
 	c.PageRows, c.RulesMax = cmp.Or(c.PageRows, 5000), cmp.Or(c.RulesMax, 10_000)
 	c.RoundEvery, c.RoundMax = cmp.Or(c.RoundEvery, time.Minute), cmp.Or(c.RoundMax, 10*time.Minute)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 5*time.Second), cmp.Or(c.BackoffMax, 10*time.Minute)
@@ -178,6 +181,7 @@ type Worker struct {
 	ends        []*scan // scans left in this round
 	moves       []*scan // scans that follow the round
 	queue       []*move
+	window      window
 	interrupted []*move // interrupted moves, whose parts are moved back after backAt
 	backAt      time.Time
 	round       round
@@ -214,19 +218,19 @@ type round struct {
 
 // scan is a scan of a bucket's rows in a range.
 type scan struct {
-	group  cluster.GroupID
-	bucket storage.BucketID
+	section
 	after  *rangestate.LifecyclePos // nil: the start
 	moving bool
 }
 
-func (s *scan) same(o *scan) bool { return s.group == o.group && s.bucket == o.bucket }
+func (s *scan) same(o *scan) bool { return s.section == o.section }
 
 // New returns a worker.
 func New(cfg Config) *Worker {
 	cfg.setDefaults()
 	w := &Worker{cfg: cfg, buckets: map[storage.BucketID]*bucket{}, blocked: map[storage.StorageClass]*block{}}
 	w.rewriter = rewrite.Rewriter{Plane: cfg.Plane, Propose: cfg.Meta.Rewrite, BirthMS: cfg.BirthMS, Topology: cfg.Topology}
+	w.window.bytesMax = cfg.MoveBytes
 	w.status.init(cfg.RulesMax)
 	return w
 }
@@ -237,8 +241,8 @@ func (w *Worker) Name() string { return "lifecycle" }
 // Left returns the number of actions that are known to be due and have not been done.
 func (w *Worker) Left() (int64, bool) { return w.status.left(), true }
 
-// Step scans some rows and carries out the due removals among them, or it moves a few versions (a part of each
-// multipart version). It returns the number of actions on versions and uploads.
+// Step scans some rows and carries out the due removals among them, or it moves versions for about a second (a part of
+// each multipart version). It returns the number of actions on versions and uploads.
 func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
 	err = w.plan(ctx)
 	w.status.planned(err)
@@ -269,7 +273,8 @@ func (w *Worker) Step(ctx context.Context) (done int64, more bool, err error) {
 func (w *Worker) plan(ctx context.Context) error {
 	led := w.cfg.Meta.Ranges()
 	slices.Sort(led)
-	if len(led) == 0 && len(w.led) == 0 || !w.cfg.Time().Known() {
+	w.keepRanges(led)
+	if len(led) == 0 || !w.cfg.Time().Known() {
 		return nil // there is no work here, and this node need not know the rules
 	}
 	config, err := w.cfg.Meta.Config(ctx) // read before the rules, so that the next call sees a change between the two
@@ -299,11 +304,8 @@ func (w *Worker) plan(ctx context.Context) error {
 			}
 		}
 		w.led = led
-		if w.retryAt.IsZero() && w.status.left() > 0 { // other nodes may now be responsible for some of it
-			w.retryAt = time.Now().Add(w.cfg.RoundEvery)
-		}
 	}
-	gone := func(s *scan) bool { return w.buckets[s.bucket] == nil || !slices.Contains(led, s.group) }
+	gone := func(s *scan) bool { return w.buckets[s.bucket] == nil }
 	w.ends, w.moves = slices.DeleteFunc(w.ends, gone), slices.DeleteFunc(w.moves, gone)
 	if w.due() {
 		w.mayWake = w.mayWake || w.cfg.Time().ReachedMS(w.nextMS)
@@ -314,6 +316,16 @@ func (w *Worker) plan(ctx context.Context) error {
 		w.retryAt = time.Now().Add(w.cfg.RoundMax)
 	}
 	return nil
+}
+
+// keepRanges leaves the work in all other ranges to their leaders. A multipart move that has begun continues, because
+// only this node would put its parts back.
+func (w *Worker) keepRanges(led []cluster.GroupID) {
+	w.status.leads(led)
+	lost := func(g cluster.GroupID) bool { return !slices.Contains(led, g) }
+	lostScan := func(s *scan) bool { return lost(s.group) }
+	w.led, w.ends, w.moves = slices.DeleteFunc(w.led, lost), slices.DeleteFunc(w.ends, lostScan), slices.DeleteFunc(w.moves, lostScan)
+	w.queue = slices.DeleteFunc(w.queue, func(m *move) bool { return lostScan(m.scan) && m.part == 0 && !m.back })
 }
 
 // due reports whether a full scan is due. It waits until the current one has ended.
@@ -364,7 +376,7 @@ func (w *Worker) read(ctx context.Context) error {
 	}
 	for id, b := range w.buckets {
 		if n := fresh[id]; n == nil || n.Generation != b.Generation {
-			w.status.forget(b.Name, n)
+			w.status.forget(b, n)
 		}
 	}
 	w.buckets, w.tieredOther = fresh, false
@@ -378,14 +390,17 @@ func (w *Worker) read(ctx context.Context) error {
 // scheduleScans adds scans, from the start, for every pair of bucket and range that which selects.
 func (w *Worker) scheduleScans(which func(*scan) bool, led []cluster.GroupID) {
 	fresh := false
-	for id, b := range w.buckets {
+	for id := range w.buckets {
 		for _, g := range led {
-			s := &scan{group: g, bucket: id}
-			if !which(s) || !w.mayHold(g, id) {
+			s := &scan{section: section{g, id}}
+			if !which(s) {
+				continue
+			}
+			if w.status.scanning(s.section); !w.mayHold(g, id) {
+				w.status.scanned(s.section) // a split may have taken the bucket away
 				continue
 			}
 			w.ends = append(slices.DeleteFunc(w.ends, s.same), s)
-			w.status.looking(b.Name)
 			fresh = true
 		}
 	}
@@ -439,8 +454,14 @@ func (w *Worker) finish() {
 		w.status.ended(&w.round)
 		w.again(&w.round)
 	}
-	if len(w.queue)+len(w.moves) == 0 && w.moving.active {
+	if len(w.queue)+len(w.moves) > 0 {
+		return
+	}
+	if w.moving.active {
 		w.again(&w.moving)
+	}
+	if w.retryAt.IsZero() && len(w.postponed) == 0 && w.status.left() > 0 { // deletes or a split have taken counted versions away
+		w.retryAt = time.Now().Add(w.cfg.RoundEvery)
 	}
 }
 
@@ -496,9 +517,8 @@ func (w *Worker) step(ctx context.Context, s *scan) (done int64, err error) {
 func (w *Worker) dropScan(s *scan) {
 	is := func(o *scan) bool { return o == s }
 	w.ends, w.moves = slices.DeleteFunc(w.ends, is), slices.DeleteFunc(w.moves, is)
-	b := w.buckets[s.bucket]
-	if !s.moving && b != nil && !slices.ContainsFunc(w.ends, func(o *scan) bool { return o.bucket == s.bucket }) {
-		w.status.looked(b.Name)
+	if !s.moving && !slices.ContainsFunc(w.ends, s.same) {
+		w.status.scanned(s.section)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"cairn/cluster/rangestate"
@@ -27,6 +26,7 @@ type move struct {
 	key        storage.Key
 	seq        storage.Seq
 	write      storage.WriteID
+	size       int64
 	noncurrent bool
 	newer      int // number of newer noncurrent versions when it was found: the range counts them again
 	action     rules.Action
@@ -66,88 +66,119 @@ const (
 	failed                 // see the error
 )
 
-// moveSome continues the first moves of the queue, Parallel of them at the same time.
+// result describes a step of a move that has ended.
+type result struct {
+	move    *move
+	outcome outcome
+	err     error
+	took    time.Duration
+}
+
+// stepTime is how long a step begins further moves.
+const stepTime = time.Second
+
+// moveSome continues the first moves of the queue, as many at a time as the window allows. None is in flight when it
+// returns.
 func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
-	type result struct {
-		outcome
-		err error
-	}
-	var batch []*move
 	held := w.cfg.MayExpire(ctx) // a move can lower the protection, or make an object an archive
-	for len(batch) < w.cfg.Parallel && len(w.queue) > 0 {
-		m := w.queue[0]
-		w.queue = w.queue[1:]
-		switch b := w.buckets[m.scan.bucket]; {
-		case m.back:
-			batch = append(batch, m)
-		case b == nil: // it no longer has rules
-			w.interrupt(m)
-		case m.noncurrent && m.action.What == rules.Transition && !w.isFinal():
-			w.status.waits(b, m.action, errNotFinal)
-			w.moving.failed = true
-		case held != nil && m.part == 0:
-			w.status.waits(b, m.action, held)
-			w.moving.failed = true
-		case w.isBlocked(m.action.Class):
-			w.status.waits(b, m.action, w.blocked[m.action.Class].why)
-			w.moving.failed = true
-		case w.awaitsWindow(m):
-			w.status.postponed(b, m.action)
-			if !slices.Contains(w.postponed, m.action.Class) {
-				w.postponed = append(w.postponed, m.action.Class)
+	began, results := time.Now(), make(chan *result, movesMax)
+	var unfinished []*move
+	for {
+		// Further moves wait for unfinished ones, so that only a few multipart versions have parts in two classes.
+		for len(w.queue) > 0 && w.window.fits(w.queue[0]) && len(unfinished) == 0 && time.Since(began) < stepTime && ctx.Err() == nil {
+			m := w.queue[0]
+			w.queue = w.queue[1:]
+			if b := w.admit(m, held); b != nil {
+				w.window.begin(m)
+				go func() {
+					start := time.Now()
+					o, err := w.move(ctx, b, m)
+					results <- &result{m, o, err, time.Since(start)}
+				}()
 			}
-		default:
-			batch = append(batch, m)
+		}
+		if w.window.moves == 0 {
+			w.queue = slices.Insert(w.queue, 0, unfinished...)
+			return done, ctx.Err()
+		}
+		r := <-results
+		w.window.end(r)
+		if r.outcome == partly || ctx.Err() != nil {
+			unfinished = append(unfinished, r.move)
+		}
+		if ctx.Err() == nil {
+			done += w.record(ctx, r)
 		}
 	}
-	results := make([]result, len(batch))
-	var wg sync.WaitGroup
-	for i, m := range batch {
-		b := w.buckets[m.scan.bucket]
-		if m.back {
-			b = m.bucket
+}
+
+// admit returns the bucket of a move that may continue now. Otherwise, it records why not, and returns nil. held is the
+// result of Config.MayExpire.
+func (w *Worker) admit(m *move, held error) *bucket {
+	b := w.buckets[m.scan.bucket]
+	var why error
+	switch {
+	case m.back:
+		return m.bucket
+	case b == nil: // it no longer has rules
+		w.interrupt(m)
+	case m.noncurrent && m.action.What == rules.Transition && !w.isFinal():
+		why = errNotFinal
+	case held != nil && m.part == 0:
+		why = held
+	case w.isBlocked(m.action.Class):
+		why = w.blocked[m.action.Class].why
+	case w.awaitsWindow(m):
+		w.status.postponed(m)
+		if !slices.Contains(w.postponed, m.action.Class) {
+			w.postponed = append(w.postponed, m.action.Class)
 		}
-		wg.Go(func() { results[i].outcome, results[i].err = w.move(ctx, b, m) })
+	default:
+		return b
 	}
-	wg.Wait()
-	if ctx.Err() != nil {
-		w.queue = append(batch, w.queue...)
-		return 0, ctx.Err()
+	if why != nil {
+		w.status.waits(m.scan, b, m.action, why)
+		w.moving.failed = true
 	}
-	for i, m := range batch {
-		if m.back {
-			w.wentBack(ctx, m, results[i].outcome, results[i].err)
-			continue
-		}
-		b := w.buckets[m.scan.bucket]
-		switch r := results[i]; r.outcome {
-		case moved:
-			done++
-			delete(w.blocked, m.action.Class)
-			w.status.settled(b, m.action)
-			w.status.did(b, m.action, m.bytes)
-		case partly:
-			delete(w.blocked, m.action.Class)
-			w.queue = append([]*move{m}, w.queue...)
-		case skipped:
-			w.status.settled(b, m.action)
-			w.moving.failed = true // checked again later
-			w.interrupt(m)
-		default:
-			w.failed(ctx, b, m, r.err)
-		}
+	return nil
+}
+
+// record handles a result, and returns the number of actions that it completes.
+func (w *Worker) record(ctx context.Context, r *result) (done int64) {
+	m := r.move
+	if m.back {
+		w.wentBack(ctx, m, r.outcome, r.err)
+		return 0
 	}
-	return done, nil
+	switch b := w.buckets[m.scan.bucket]; r.outcome {
+	case moved:
+		delete(w.blocked, m.action.Class)
+		w.status.settled(m)
+		w.status.did(b, m.action, m.bytes)
+		return 1
+	case partly:
+		delete(w.blocked, m.action.Class)
+	case skipped:
+		w.status.settled(m)
+		w.moving.failed = true // checked again later
+		w.interrupt(m)
+	default:
+		w.failed(ctx, b, m, r.err)
+	}
+	return 0
 }
 
 // failed records that a move failed. The move remains due.
 func (w *Worker) failed(ctx context.Context, b *bucket, m *move, err error) {
 	w.moving.failed = true
-	w.status.waits(b, m.action, err)
+	w.status.waits(m.scan, b, m.action, err)
 	worker.Fail(ctx, err)
 	w.cfg.Logger.Warn("failed to move object to another storage class, will retry", "bucket", b.Name, "key", string(m.key), "seq", m.seq, "class", m.action.Class, "err", err)
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.DriveFull, errs.DriveFailed, errs.Busy, errs.Timeout, errs.StaleEpoch:
+		if w.isBlocked(m.action.Class) {
+			return // moves that fail together lengthen the pause only once
+		}
 		x := w.blocked[m.action.Class]
 		if x == nil {
 			x = &block{}

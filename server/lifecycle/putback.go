@@ -39,8 +39,7 @@ func (w *Worker) resume() {
 func (w *Worker) wentBack(ctx context.Context, m *move, o outcome, err error) {
 	switch o {
 	case moved: // all parts have been moved back, or the version no longer exists
-	case partly:
-		w.queue = append([]*move{m}, w.queue...)
+	case partly: // it stays in the queue
 	default:
 		if err != nil {
 			worker.Fail(ctx, err)

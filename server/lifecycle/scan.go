@@ -197,6 +197,7 @@ func (p *page) moveLater(row *rangestate.LifecycleRow, a rules.Action) (more boo
 	}
 	m := &move{
 		scan: p.scan, bucket: p.bucket, key: p.key, seq: storage.Seq(row.Object.Seq), noncurrent: !row.Newest, newer: row.NewerNoncurrent, action: a,
+		size: int64(row.Object.Size),
 	}
 	copy(m.write[:], row.Object.WriteId)
 	p.moves = append(p.moves, m)
@@ -240,7 +241,7 @@ func (p *page) ready(ctx context.Context) []dueEnd {
 			continue
 		}
 		later = append(later, d)
-		p.w.status.waits(p.bucket, d.action, why)
+		p.w.status.waits(p.scan, p.bucket, d.action, why)
 		p.w.round.failed = true
 	}
 	p.due = append(now, later...)
@@ -290,7 +291,7 @@ func (p *page) note() {
 	default:
 		known := slices.ContainsFunc(p.w.moves, p.scan.same)
 		if !known {
-			p.w.moves = append(p.w.moves, &scan{group: p.scan.group, bucket: p.scan.bucket, after: p.first, moving: true})
+			p.w.moves = append(p.w.moves, &scan{section: p.scan.section, after: p.first, moving: true})
 		}
 	}
 }

@@ -2,10 +2,12 @@ package lifecycle
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"cairn/cluster"
 	"cairn/proto/metapb"
 	rules "cairn/s3api/lifecycle"
 )
@@ -38,6 +40,7 @@ type RuleStatus struct {
 	Due     int64     // actions that are known to be due and have not been done
 	Oldest  time.Time // when the first of them became due; zero if there is none
 	Waiting string    // why its transitions wait, for people
+	Late    bool      // it does not keep up: actions have waited for more than a day
 }
 
 // Lag returns how late the rule is.
@@ -50,133 +53,81 @@ func (r *RuleStatus) Lag(now time.Time) time.Duration {
 
 type ruleID struct{ bucket, rule string }
 
-// tally counts due actions.
-type tally struct {
-	n        int64
-	oldestMS int64
-}
-
-func (t *tally) add(dueMS int64) {
-	if t.n == 0 || dueMS < t.oldestMS {
-		t.oldestMS = dueMS
-	}
-	t.n++
-}
-
-// ruleState contains the numbers of a rule. Each scan of the bucket counts the due actions again. Until the scan has
-// ended, the previous count is kept as well.
-type ruleState struct {
-	done    int64
-	now     tally
-	before  tally
-	failing tally // from the page whose removals currently fail
-	waiting string
-}
-
-func (r *ruleState) due() (out tally) {
-	for _, t := range []tally{r.now, r.before, r.failing} {
-		if t.n > 0 && (out.n == 0 || t.oldestMS < out.oldestMS) {
-			out.oldestMS = t.oldestMS
-		}
-		out.n = max(out.n, t.n)
-	}
-	return out
-}
-
 // board is the status. It is safe for concurrent use.
 type board struct {
 	max int
 	mu  sync.Mutex
 	Status
-	rules  map[ruleID]*ruleState
-	unread bool // the rules could not be read the last time
+	done     map[ruleID]int64 // actions of each listed rule
+	led      []cluster.GroupID
+	backlogs map[section]map[ruleID]*backlog
+	unread   bool // the rules could not be read the last time
 }
 
-func (b *board) init(max int) { b.max, b.rules = max, map[ruleID]*ruleState{} }
+func (b *board) init(max int) {
+	b.max, b.done, b.backlogs = max, map[ruleID]int64{}, map[section]map[ruleID]*backlog{}
+}
 
 // Status returns the current status of the worker.
 func (w *Worker) Status() Status {
+	now := w.cfg.Time().Std()
 	b := &w.status
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.Status
-	s.Rules = nil
-	for id, r := range b.rules {
-		due := r.due()
-		row := RuleStatus{Bucket: id.bucket, Rule: id.rule, Done: r.done, Due: due.n, Waiting: r.waiting}
-		if due.n > 0 {
-			row.Oldest = time.UnixMilli(due.oldestMS).UTC()
+	if len(b.led) == 0 {
+		return s // this node does not read the rules, so those that it knows may be gone
+	}
+	rows := make(map[ruleID]RuleStatus, len(b.done))
+	for _, byRule := range b.backlogs {
+		for id, l := range byRule {
+			row, due := rows[id], l.due()
+			if due.n == 0 {
+				continue
+			}
+			if oldest := time.UnixMilli(due.oldestMS).UTC(); row.Due == 0 || oldest.Before(row.Oldest) {
+				row.Oldest = oldest
+			}
+			row.Due += due.n
+			row.Waiting = max(row.Waiting, l.waiting) // any of the reasons, but always the same
+			row.Late = row.Late || l.late(now, w.cfg.Day)
+			rows[id] = row
 		}
+	}
+	for id, done := range b.done {
+		row := rows[id]
+		row.Bucket, row.Rule, row.Done = id.bucket, id.rule, done
 		s.Rules = append(s.Rules, row)
 	}
 	slices.SortFunc(s.Rules, func(a, b RuleStatus) int { return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Rule, b.Rule)) })
 	return s
 }
 
-func (b *board) left() (n int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, r := range b.rules {
-		n += r.due().n
-	}
-	return n
-}
-
-// rule returns the state of a rule. If there are too many rules, the remaining ones share one state without a name.
-func (b *board) rule(bucket, rule string) *ruleState {
+// ruleLocked lists a rule and returns its ID. If there are too many rules, the remaining ones share an ID without a name.
+func (b *board) ruleLocked(bucket, rule string) ruleID {
 	id := ruleID{bucket, rule}
-	if b.rules[id] == nil && len(b.rules) >= b.max {
+	if _, listed := b.done[id]; !listed && len(b.done) >= b.max {
 		id = ruleID{}
 	}
-	if b.rules[id] == nil {
-		b.rules[id] = &ruleState{}
+	if _, listed := b.done[id]; !listed {
+		b.done[id] = 0
 	}
-	return b.rules[id]
+	return id
 }
 
-// ofBucket calls fn with every rule of a bucket.
-func (b *board) ofBucket(bucket string, fn func(ruleID, *ruleState)) {
-	for id, r := range b.rules {
-		if id.bucket == bucket || id.bucket == "" {
-			fn(id, r)
-		}
-	}
-}
-
-// looking is called before a scan of a bucket, and looked after it.
-func (b *board) looking(bucket string) {
+// forget discards the due actions of a bucket whose rules have changed, and also the completed ones of rules that no
+// longer exist. now is nil if none is left.
+func (b *board) forget(old, now *bucket) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.ofBucket(bucket, func(_ ruleID, r *ruleState) {
-		if r.now.n > 0 {
-			r.before, r.now = r.now, tally{}
-		}
-	})
+	maps.DeleteFunc(b.backlogs, func(s section, _ map[ruleID]*backlog) bool { return s.bucket == old.ID })
+	maps.DeleteFunc(b.done, func(id ruleID, _ int64) bool { return id.bucket == old.Name && !now.hasRule(id.rule) })
 }
 
-func (b *board) looked(bucket string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.ofBucket(bucket, func(_ ruleID, r *ruleState) {
-		r.before = tally{}
-		if r.now.n == 0 {
-			r.waiting = ""
-		}
-	})
-}
-
-// forget discards the due actions of rules that have changed, and also the completed ones of rules that no longer
-// exist.
-func (b *board) forget(bucket string, now *bucket) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.ofBucket(bucket, func(id ruleID, r *ruleState) {
-		*r = ruleState{done: r.done}
-		if id.bucket == "" || now != nil && now.Tiered && id.rule == rules.TieringRule || now != nil && slices.ContainsFunc(now.Rules.GetRules(), func(x *metapb.LifecycleRule) bool { return x.Id == id.rule }) {
-			return
-		}
-		delete(b.rules, id)
-	})
+// hasRule reports whether the bucket, which may be nil, has a rule with this ID.
+func (b *bucket) hasRule(id string) bool {
+	named := func(r *metapb.LifecycleRule) bool { return r.Id == id }
+	return b != nil && (b.Tiered && id == rules.TieringRule || slices.ContainsFunc(b.Rules.GetRules(), named))
 }
 
 // began and ended are called at the start and the end of a round.
@@ -228,7 +179,7 @@ func (b *board) troubleLocked(what string, err error) {
 func (b *board) did(bk *bucket, a rules.Action, bytes int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.rule(bk.Name, a.Rule).done++
+	b.done[b.ruleLocked(bk.Name, a.Rule)]++
 	switch a.What {
 	case rules.Expire:
 		b.Expired++
@@ -243,62 +194,4 @@ func (b *board) did(bk *bucket, a rules.Action, bytes int64) {
 		b.Retiered++
 		b.MovedBytes += bytes
 	}
-}
-
-// page counts the due actions on a page that remain after its removals were tried.
-func (b *board) page(p *page) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.ofBucket(p.bucket.Name, func(_ ruleID, r *ruleState) { r.failing = tally{} })
-	for _, d := range p.due {
-		if !d.done {
-			b.rule(p.bucket.Name, d.action.Rule).now.add(p.since(d.action))
-		}
-	}
-	for _, m := range p.moves {
-		b.rule(p.bucket.Name, m.action.Rule).now.add(p.since(m.action))
-	}
-}
-
-// failing counts the due actions on a page whose removals failed.
-func (b *board) failing(p *page, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.troubleLocked(p.bucket.Name, err)
-	b.ofBucket(p.bucket.Name, func(_ ruleID, r *ruleState) { r.failing = tally{} })
-	for _, d := range p.due {
-		if !d.done {
-			b.rule(p.bucket.Name, d.action.Rule).failing.add(p.since(d.action))
-		}
-	}
-}
-
-// since returns when an action became due, but no earlier than the current rules.
-func (p *page) since(a rules.Action) int64 { return max(a.DueMS, p.bucket.since) }
-
-// settled subtracts a move that has been done or is no longer due.
-func (b *board) settled(bk *bucket, a rules.Action) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	r := b.rule(bk.Name, a.Rule)
-	r.now.n = max(0, r.now.n-1)
-	r.before.n = max(0, r.before.n-1)
-	if r.now.n == 0 {
-		r.waiting = ""
-	}
-}
-
-// waits records why a rule's moves wait.
-func (b *board) waits(bk *bucket, a rules.Action, err error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.rule(bk.Name, a.Rule).waiting = err.Error()
-	b.troubleLocked(bk.Name, err)
-}
-
-// postponed is waits for resting drives, which are no trouble.
-func (b *board) postponed(bk *bucket, a rules.Action) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.rule(bk.Name, a.Rule).waiting = "the drives of the class rest until midnight UTC"
 }

@@ -6,7 +6,7 @@ import (
 	"cairn/server/status"
 )
 
-// ofColderClasses returns the conditions of the protection and the drives of colder storage classes.
+// ofColderClasses returns the conditions of colder storage classes: their protection, their drives, and moves to them.
 func ofColderClasses() []Row {
 	return []Row{{
 		Name: "class-weaker", Severity: status.Warning, After: 10 * time.Minute,
@@ -20,6 +20,12 @@ func ofColderClasses() []Row {
 		Title: "Archives do not fit on the cold drives",
 		Do:    "Archives use other drives if those can protect them. Add cold drives: 'cairn status' shows the cause",
 		find:  coldDrives,
+	}, {
+		Name: "lifecycle-late", Severity: status.Warning, After: 10 * time.Minute,
+		When:  "moves or removals of lifecycle rules have waited for more than a day, or two if the drives rest",
+		Title: "Lifecycle rules on node %s do not keep up",
+		Do:    "'cairn lifecycle status' shows why they wait. If nothing fails, upload directly to the colder class, or add drives or nodes",
+		find:  reported("lifecycle-late"),
 	}}
 }
 

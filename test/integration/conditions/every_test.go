@@ -46,6 +46,8 @@ func unadvised() map[string]string {
 		"replication-store":     "TestMirrorShowsItsPlanAndNeedsConsent in test/integration/failover follows its advice", "replication-moving": "TestInterruptedMoveEndsWithOrWithoutTheOperator in test/integration/failover follows its advice",
 		"class-weaker": "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit in test/integration/background follows its advice",
 		"cold-drives":  "TestArchivesStaySafeOnTooFewOrFullColdDrives in test/integration/background follows its advice",
+
+		"lifecycle-late": "it needs days: TestLateRuleIsReportedUntilItsCauseEnds in test/integration/background",
 	}
 }
 

@@ -1,0 +1,74 @@
+package lifecycle
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"cairn/proto/metapb"
+	"cairn/storage"
+	"cairn/storage/chunkio"
+	"cairn/storage/errs"
+)
+
+// slowPlane delays writes, and counts how many overlap.
+type slowPlane struct {
+	*world
+	delay        time.Duration
+	active, peak int // guarded by world.mu
+}
+
+func (p *slowPlane) Write(ctx context.Context, req chunkio.WriteRequest) ([]*metapb.ChunkRef, error) {
+	p.mu.Lock()
+	p.active++
+	p.peak = max(p.peak, p.active)
+	p.mu.Unlock()
+	time.Sleep(p.delay)
+	p.mu.Lock()
+	p.active--
+	p.mu.Unlock()
+	return p.world.Write(ctx, req)
+}
+
+// hundredMoves returns a worker with 100 due moves, which may have 1000 bytes in flight.
+func hundredMoves(size int, delay time.Duration) (*slowPlane, *Worker) {
+	p := &slowPlane{world: newWorld(), delay: delay}
+	for i := range 100 {
+		p.put(storage.Key(fmt.Sprint(i)), size)
+	}
+	p.rules(moving("r", "", 30))
+	time.Sleep(40 * aDay)
+	return p, p.worker(func(c *Config) { c.Plane, c.MoveBytes = p, 1000 })
+}
+
+func TestMovesAreLimitedByBytesInFlightAndBySlowDrives(t *testing.T) {
+	for _, c := range []struct {
+		size  int
+		delay time.Duration
+		want  int
+	}{{100, time.Millisecond, 10}, {1, time.Millisecond, movesMax}, {5000, time.Millisecond, 2}, {100, slowMove, 2}} {
+		inDay(t, func(t *testing.T) {
+			p, l := hundredMoves(c.size, c.delay)
+			if done := settle(t, l); done != 100 || p.peak != c.want {
+				t.Errorf("%d bytes in %v: got %d moves, %d at a time, want 100 and %d", c.size, c.delay, done, p.peak, c.want)
+			}
+		})
+	}
+}
+
+func TestMovesThatFailTogetherPauseTheirClassOnlyBriefly(t *testing.T) {
+	inDay(t, func(t *testing.T) {
+		p, l := hundredMoves(1, time.Millisecond)
+		outage := time.Now().Add(5 * time.Millisecond)
+		p.fail = func(call string) error {
+			if call == "write" && time.Now().Equal(outage) {
+				return errs.New(errs.Unavailable, "test", "", "a drive is down")
+			}
+			return nil
+		}
+		if before, after := settle(t, l), pass(t, l, 2*time.Minute); after == 0 || before+after != 100 {
+			t.Fatalf("got %d moves before the outage and %d after it, want the next round to complete all 100", before, after)
+		}
+	})
+}
