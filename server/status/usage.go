@@ -3,6 +3,7 @@ package status
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"cairn/storage/terminal"
@@ -18,7 +19,13 @@ type ClassUsage struct {
 	Bytes       int64  `json:"bytes"`    // of all versions, as users count them
 	Uploads     int64  `json:"uploads"`  // multipart uploads in progress
 	UploadBytes int64  `json:"upload_bytes"`
-	DriveBytes  int64  `json:"drive_bytes"` // of both and of history on drives, estimated from the current plan of the class
+	DriveBytes  int64  `json:"drive_bytes"` // of the shards of both and of history
+
+	// SavedBytes is how much more the same data would take in the present layout of STANDARD. It can be negative.
+	SavedBytes int64 `json:"saved_bytes"`
+	// EstimatedBytes is the size of the data whose part of DriveBytes and SavedBytes is estimated from the layout of the
+	// class: uploads in progress, and versions from before format 6.
+	EstimatedBytes int64 `json:"estimated_bytes"`
 
 	// Removed versions and delete markers that history keeps, in addition to those above.
 	HistoryVersions int64 `json:"history_versions,omitempty"`
@@ -64,16 +71,18 @@ func (c *ClassUsage) Add(o *ClassUsage) {
 	c.HistoryVersions += o.HistoryVersions
 	c.HistoryBytes += o.HistoryBytes
 	c.DriveBytes += o.DriveBytes
+	c.SavedBytes += o.SavedBytes
+	c.EstimatedBytes += o.EstimatedBytes
 	c.EarlyByteDays += o.EarlyByteDays
 	c.RestoredBytes += o.RestoredBytes
 }
 
 // usageFormat has columns of a fixed width, because lines are printed as they arrive.
-const usageFormat = "%-32s %-19s %11s %11s %11s %19s %11s %15s %11s\n"
+const usageFormat = "%-32s %-19s %11s %11s %11s %19s %11s %17s %15s %11s\n"
 
 // UsageHeader writes the head of the table.
 func UsageHeader(w io.Writer) {
-	terminal.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "~on drives", "early GiB-days", "restored")
+	terminal.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "on drives", "saved", "early GiB-days", "restored")
 }
 
 // Print writes a line for each class.
@@ -106,6 +115,35 @@ func (t *UsageTotal) Print(w io.Writer) {
 	}
 }
 
+// PrintEstimates explains the mark of estimated figures, if there are any.
+func (t *UsageTotal) PrintEstimates(w io.Writer) {
+	var bytes int64
+	for _, c := range t.Classes {
+		bytes += c.EstimatedBytes
+	}
+	if bytes > 0 {
+		terminal.Fprintf(w, "~ includes an estimate, without compression, for %s of incomplete uploads or data of earlier releases\n",
+			Bytes(bytes))
+	}
+}
+
+// mark returns the prefix of figures that include an estimate.
+func (c *ClassUsage) mark() string {
+	if c.EstimatedBytes > 0 {
+		return "~"
+	}
+	return ""
+}
+
+// saved returns the savings against STANDARD. It omits those that round to 0%, which padding alone can cause.
+func (c *ClassUsage) saved() string {
+	percent := math.Round(100 * float64(c.SavedBytes) / float64(max(1, c.DriveBytes+c.SavedBytes)))
+	if percent == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%s%s (%.0f%%)", c.mark(), Bytes(c.SavedBytes), percent)
+}
+
 func printClasses(w io.Writer, name string, classes []ClassUsage) {
 	if len(classes) == 0 {
 		terminal.Fprintf(w, "%-32s (nothing)\n", name)
@@ -118,11 +156,11 @@ func printClasses(w io.Writer, name string, classes []ClassUsage) {
 		if c.Uploads != 0 || c.UploadBytes != 0 {
 			uploads = fmt.Sprintf("%d (%s)", c.Uploads, Bytes(c.UploadBytes))
 		}
-		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, Bytes(c.Bytes), uploads, Bytes(c.DriveBytes),
-			gbDays(c.EarlyByteDays), Bytes(int64(c.RestoredBytes)))
+		line := fmt.Sprintf(usageFormat, name, c.Class, fmt.Sprint(c.Objects), versions, Bytes(c.Bytes), uploads, c.mark()+Bytes(c.DriveBytes),
+			c.saved(), gbDays(c.EarlyByteDays), Bytes(int64(c.RestoredBytes)))
 		terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		if c.HistoryVersions != 0 {
-			line = fmt.Sprintf(usageFormat, "", "  + history", "", fmt.Sprint(c.HistoryVersions), Bytes(c.HistoryBytes), "", "", "", "")
+			line = fmt.Sprintf(usageFormat, "", "  + history", "", fmt.Sprint(c.HistoryVersions), Bytes(c.HistoryBytes), "", "", "", "", "")
 			terminal.Fprintln(w, strings.TrimRight(line, " \n"))
 		}
 		name = ""

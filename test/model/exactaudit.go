@@ -104,5 +104,5 @@ func (x *exactClient) compareUsage() error {
 	if maps.DeleteFunc(want, zero); !maps.Equal(got, want) {
 		return fmt.Errorf("the usage of %s is %v, want %v", x.name, got, want)
 	}
-	return nil
+	return x.compareSpace(usage.Bucket.Classes)
 }

@@ -23,7 +23,10 @@ type usageCmd struct {
 func (usageCmd) Help() string {
 	return `Connects to the server's admin address with the root credentials. Any node reports for the whole store. Buckets are sorted by creation time.
 
-This is fast even for large stores, because cairn keeps counters. Bytes on drives are estimated from the storage classes; the last line shows the measured value. Early GiB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
+This is fast even for large stores, because cairn keeps counters. Bytes on drives include parity and compression.
+Saved bytes compare them with STANDARD. A ~ marks figures that include an estimate.
+
+Early GiB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
 
 With --month, --by, --account or --csv, the command prints the report of a month instead, by default of the current one.`
 }
@@ -62,6 +65,7 @@ func (u *usageCmd) Run(ctx context.Context, d Deps) error {
 	if u.Bucket == "" {
 		total.Print(d.Stdout)
 	}
+	total.PrintEstimates(d.Stdout)
 	return nil
 }
 

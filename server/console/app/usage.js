@@ -3,7 +3,7 @@
 import { h, fill, icon } from './dom.js';
 import { lines, query, s3, s3xml, stream } from './api.js';
 import { all, text } from './xml.js';
-import { ask, button, card, oops, say, shown } from './ui.js';
+import { ask, button, card, oops, say, shown, table as plainTable } from './ui.js';
 import { ago, bytes, count, incomplete, percent, plural } from './format.js';
 import { link } from './route.js';
 import { bucketTotals, emptyBucket, emptyPermission } from './empty.js';
@@ -20,14 +20,37 @@ const table = (label, first, rows) => h('table', { class: 'list usage', aria: { 
 const row = (name, size, whole, files, previous) => h('tr', null, h('th', { scope: 'row' }, name, share(size, whole)), h('td', { class: 'num' }, bytes(size), h('small', { class: 'quiet wide-only' }, ' ' + percent(whole ? size / whole : 0))),
   h('td', { class: 'num wide-only' }, files), h('td', { class: 'num wide-only' }, previous));
 
+// byClass shows the space of each storage class. all may have several entries for a class.
+function byClass(all) {
+  const sums = new Map();
+  for (const c of all) {
+    const sum = sums.get(c.class) || { size: 0, drives: 0, saved: 0, estimated: 0 };
+    sum.size += c.bytes + c.upload_bytes + (c.history_bytes || 0);
+    sum.drives += c.drive_bytes;
+    sum.saved += c.saved_bytes;
+    sum.estimated += c.estimated_bytes;
+    if (sum.size > 0) sums.set(c.class, sum);
+  }
+  const estimated = all.reduce((n, c) => n + c.estimated_bytes, 0);
+  const rows = [...sums].sort((a, b) => b[1].size - a[1].size).map(([name, s]) => {
+    const [mark, part] = [s.estimated > 0 ? '~' : '', s.saved / (s.drives + s.saved || 1)];
+    const saved = Math.abs(part) >= 0.005 ? `${mark}${bytes(s.saved)} (${percent(part)})` : '–';
+    return [h('strong', null, name), bytes(s.size), mark + bytes(s.drives), saved];
+  });
+  return rows.length > 0 && card('By storage class', plainTable('Storage usage by class', ['Class', 'Size', 'On drives', 'Saved'], rows),
+    h('p', { class: 'help' }, 'The space on drives includes parity and compression. Savings compare it with STANDARD.',
+      estimated > 0 && ` Figures with ~ include an estimate for ${bytes(estimated)} of incomplete uploads or data of earlier releases.`));
+}
+
 // storeUsage lists the buckets with their sizes. These come from counters, so no objects are listed.
 async function storeUsage() {
-  const found = [];
+  const [found, classes] = [[], []];
   const take = (line) => {
     if (!line.bucket || line.bucket.deleted) return;
     const sum = { name: line.bucket.bucket, objects: 0, versions: 0, bytes: 0, uploads: 0, uploadBytes: 0, history: 0 };
     for (const c of line.bucket.classes) { sum.objects += c.objects; sum.versions += c.versions; sum.bytes += c.bytes + c.upload_bytes + (c.history_bytes || 0); sum.history += c.history_bytes || 0; sum.uploads += c.uploads; sum.uploadBytes += c.upload_bytes; }
     found.push(sum);
+    classes.push(...line.bucket.classes);
   };
   try {
     await lines('GET', 'usage', take);
@@ -39,6 +62,7 @@ async function storeUsage() {
   found.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1));
   const whole = found.reduce((n, b) => n + b.bytes, 0);
   return h('div', { class: 'page' }, h('div', { class: 'head' }, h('div', null, h('h1', null, 'Storage usage'), h('p', { class: 'quiet' }, `${plural(found.length, 'bucket')} · ${bytes(whole)}, including previous versions, history and incomplete uploads`))),
+    byClass(classes),
     found.length > 0 && table('Storage usage by bucket', 'Bucket', found.slice(0, 1000).map((b) => row([h('a', { class: 'with-icon', href: link('usage', b.name) }, icon('bucket'), shown(b.name)),
       b.history > 0 && h('small', { class: 'remark' }, `including ${bytes(b.history)} in history`),
       b.uploads > 0 && h('small', { class: 'remark' }, `including ${incomplete(b.uploads, b.uploadBytes)}`)], b.bytes, whole, b.bytes === null ? '–' : count(b.objects), b.bytes === null ? '–' : count(b.versions)))));

@@ -179,16 +179,25 @@ func (u *usageScan) emit(b *status.BucketUsage, sums map[storage.StorageClass]*m
 	return u.fn(b)
 }
 
-// classUsage converts counters to the usage of a class. It estimates the bytes on drives as for large data.
+// classUsage converts counters to the usage of a class. It treats data without a counted footprint as large and
+// uncompressed.
 func (rep *Reporter) classUsage(class storage.StorageClass, row *metapb.CounterRow, drives func(storage.StorageClass, uint64) int64) status.ClassUsage {
-	const sample = 1 << 30
-	factor := float64(drives(class, sample)) / sample
-	return status.ClassUsage{
+	const small, large = 1 << 10, 1 << 30 // sizes of objects that are copied and coded
+	planned := func(class storage.StorageClass, size uint64, bytes int64) int64 {
+		return int64(float64(drives(class, size)) / float64(size) * float64(bytes))
+	}
+	estimated := max(0, row.Bytes+row.UploadBytes+row.HiddenBytes-row.RemoteBytes-row.MeasuredBytes)
+	u := status.ClassUsage{
 		Class: string(class), Objects: row.Objects, Versions: row.Versions, Markers: row.Markers, Bytes: row.Bytes, Uploads: row.Uploads,
-		UploadBytes: row.UploadBytes, DriveBytes: int64(factor * float64(row.Bytes+row.UploadBytes+row.HiddenBytes)),
+		UploadBytes: row.UploadBytes, DriveBytes: row.ShardBytes + planned(class, large, estimated), EstimatedBytes: estimated,
 		HistoryVersions: row.Hidden, HistoryBytes: row.HiddenBytes,
 		EarlyByteDays: rep.byteDays(row), RestoredBytes: row.RestoredBytes,
 	}
+	if class != storage.Standard {
+		standard := planned(storage.Standard, small, row.SmallBytes) + planned(storage.Standard, large, row.LargeBytes+estimated)
+		u.SavedBytes = standard - u.DriveBytes
+	}
+	return u
 }
 
 func byClass(a, b status.ClassUsage) int {

@@ -23,7 +23,7 @@ func newUsageDescs(d func(name, help string, labels ...string) *prometheus.Desc)
 		uploads:     d("class_uploads", "Multipart uploads in progress to the storage class.", "class"),
 		uploadBytes: d("class_upload_bytes", "Bytes of their parts.", "class"),
 		history:     d("class_history_bytes", "Bytes of removed versions that history keeps in the storage class.", "class"),
-		drives:      d("class_drive_bytes", "What versions, uploads and history take on drives, estimated from the class's plan.", "class"),
+		drives:      d("class_drive_bytes", "What versions, uploads and history take on drives; estimated for uploads and old data.", "class"),
 		early:       d("class_early_byte_days_total", "Bytes that left the class before its minimum of days was over, times the remaining days, in total for the whole store.", "class"),
 		restored:    d("class_restored_bytes_total", "Bytes of archived versions whose restore was begun, in total for the whole store.", "class"),
 		retrieved:   d("retrieved_bytes_total", "Bytes read by this node since its start of versions in classes where S3 charges for reading.", "class"),

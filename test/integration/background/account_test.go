@@ -126,7 +126,8 @@ func TestInventoryAndUsageAgree(t *testing.T) {
 					s.Errorf("%s: counted %+v, listed %+v", class, c, w)
 				}
 			}
-			if c := counted["STANDARD"]; c.Uploads != 1 || c.UploadBytes != 5<<20+1000 || c.DriveBytes != 2*(c.Bytes+c.UploadBytes) {
+			if c := counted["STANDARD"]; c.Uploads != 1 || c.UploadBytes != 5<<20+1000 || c.EstimatedBytes != c.UploadBytes ||
+				c.DriveBytes != 2*c.UploadBytes { // the objects are in their rows
 				s.Errorf("%+v", c)
 			}
 		}
