@@ -99,6 +99,13 @@ groups:
         annotations:
           summary: "Archives do not fit on the cold drives"
           action: "Archives use other drives if those can protect them. Add cold drives: 'cairn status' shows the cause"
+      - alert: CairnLifecycleLate
+        expr: max by (job, subject) (cairn_condition{condition="lifecycle-late"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Lifecycle rules on node {{ $labels.subject }} do not keep up"
+          action: "'cairn lifecycle status' shows why they wait. If nothing fails, upload directly to the colder class, or add drives or nodes"
       - alert: CairnCheckLate
         expr: max by (job, subject) (cairn_condition{condition="check-late"}) > 0
         for: 1h

@@ -42,6 +42,7 @@ func TestFound(t *testing.T) {
 		Failover:    &status.Homes{Held: []string{"deletes"}, Closed: "this store was restored", Homes: []status.Home{{Bucket: "b", Moving: true}}, Mirror: &status.Mirror{Site: "east", Error: "unreachable"}},
 		SetAside:    []status.SetAside{{Path: "/1/old", Reason: "outdated"}},
 		Import:      &status.Import{Error: "unreachable", Failed: 1},
+		Troubles:    []status.Trouble{{Name: "lifecycle-late", Node: "x", Text: "why"}},
 		Keys:        &status.Keys{Risks: []status.KeyRisk{{ID: "seal-key", Failure: "your seal key", Loses: "all", Do: "export"}}},
 	}
 	for _, name := range []string{"keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key", "bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "users-partly-disabled", "directory", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied"} {
