@@ -82,7 +82,8 @@ const usageFormat = "%-32s %-19s %11s %11s %11s %19s %11s %17s %15s %11s\n"
 
 // UsageHeader writes the head of the table.
 func UsageHeader(w io.Writer) {
-	terminal.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "on drives", "saved", "early GiB-days", "restored")
+	terminal.Fprintf(w, usageFormat, "BUCKET", "CLASS", "objects", "versions", "bytes", "uploads", "on drives", "saved",
+		"early GiB-days", "restored")
 }
 
 // Print writes a line for each class.

@@ -26,7 +26,8 @@ func (usageCmd) Help() string {
 This is fast even for large stores, because cairn keeps counters. Bytes on drives include parity and compression.
 Saved bytes compare them with STANDARD. A ~ marks figures that include an estimate.
 
-Early GiB-days count data that was deleted, overwritten or moved before its minimum storage duration. Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
+Early GiB-days count data that was deleted, overwritten or moved before its minimum storage duration.
+Restored bytes were retrieved from archive classes. Both are counted from the creation of the bucket.
 
 With --month, --by, --account or --csv, the command prints the report of a month instead, by default of the current one.`
 }
