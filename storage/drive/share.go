@@ -13,6 +13,7 @@ import (
 const (
 	clientsStay = 5 * time.Second        // after a call by a client, the drive counts as used by clients for this long
 	restMax     = 100 * time.Millisecond // maximum pause after a background call, during which only clients use the drive
+	restMin     = 2 * time.Millisecond   // shorter pauses are added up, because a timer takes many times as long as a read from an SSD
 )
 
 // share divides the time of the drive between clients and background work. While clients use the drive, background work
@@ -20,7 +21,7 @@ const (
 // and a client waits for at most one background call. Without clients, background work is not limited.
 type share struct {
 	turn chan struct{} // full while a background call is in progress and clients use the drive
-	rest time.Time     // earliest start of the next background call; guarded by turn
+	rest time.Time     // end of the pause that background work owes; guarded by turn
 
 	mu    sync.Mutex
 	seen  int64     // number of client calls at the last check
@@ -52,14 +53,15 @@ func (s *share) enter(ctx context.Context, d *Drive) (leave func(), err error) {
 	case <-d.failed:
 		return nil, d.Failed()
 	}
-	if left := time.Until(s.rest); left > 0 && d.HasClients() && !retry.Sleep(ctx, left) {
+	if left := time.Until(s.rest); left >= restMin && d.HasClients() && !retry.Sleep(ctx, left) {
 		<-s.turn
 		return nil, d.ctxError(ctx)
 	}
 	began := time.Now()
+	owed := max(0, s.rest.Sub(began))
 	return func() {
 		now := time.Now()
-		s.rest = now.Add(min(now.Sub(began), restMax))
+		s.rest = now.Add(min(owed+now.Sub(began), restMax))
 		<-s.turn
 	}, nil
 }

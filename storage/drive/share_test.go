@@ -22,7 +22,7 @@ func TestShare(t *testing.T) {
 		d := told(t, small(fs))
 		id := shardID(1, 1, 0)
 		testkit.Must(t, put(d, id, 5000))
-		defer fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 10 * time.Millisecond})()
+		undo := fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: 10 * time.Millisecond})
 		var did atomic.Int64
 		work := func(span time.Duration) int64 {
 			ctx, cancel := context.WithTimeout(t.Context(), span)
@@ -60,6 +60,11 @@ func TestShare(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		if n := work(time.Second); n < 45 || n > 60 {
 			t.Errorf("%d calls of 10 ms in a second beside clients", n)
+		}
+		undo()
+		defer fs.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "extents", Delay: restMin / 4})()
+		if n := work(100 * restMin); n < 180 || n > 220 {
+			t.Errorf("got %d calls whose pauses are added up, want about 200 in the time of 400", n)
 		}
 		close(stop)
 		synctest.Wait()
