@@ -35,7 +35,8 @@ function byClass(all) {
   const rows = [...sums].sort((a, b) => b[1].size - a[1].size).map(([name, s]) => {
     const [mark, part] = [s.estimated > 0 ? '~' : '', s.saved / (s.drives + s.saved || 1)];
     const saved = Math.abs(part) >= 0.005 ? `${mark}${bytes(s.saved)} (${percent(part)})` : '–';
-    return [h('strong', { style: { 'white-space': 'nowrap' } }, name), bytes(s.size), mark + bytes(s.drives), saved];
+    const cells = [h('strong', null, name), bytes(s.size), mark + bytes(s.drives), saved];
+    return cells.map((c) => h('span', { style: { 'white-space': 'nowrap' } }, c));
   });
   return rows.length > 0 && card('By storage class', plainTable('Storage usage by class', ['Class', 'Size', 'On drives', 'Saved'], rows),
     h('p', { class: 'help' }, 'The space on drives includes parity and compression. Savings compare it with STANDARD.',
