@@ -11,6 +11,7 @@ package target
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -58,18 +59,22 @@ type Target interface {
 	// acknowledged, which means that it has stored them as permanently as it stores anything. If these are not all
 	// messages, the error is the reason for the next one. It is a *Rejected if the destination will never accept that
 	// message, an *AmbiguousError if the response leaves that open, and a *Later if the destination names the time for the
-	// next attempt.
+	// next attempt. Only the audit trail, which has no dead letters, gives up a message because of the kind of its error.
 	//
 	// Send returns soon after ctx ends. It uses no memory that grows while the destination is unavailable. After a
 	// rejection that is not permanent, it does not keep the connection, because a new one may lead to a server that can
 	// now accept messages.
 	Send(ctx context.Context, batch []Message) (acked int, err error)
 	// Check reports whether the target would accept messages now: the destination is reachable, accepts the credentials,
-	// and has the queue, topic or table. It delivers nothing. The error contains instructions.
+	// and has the queue, topic or table. It delivers nothing. The error contains instructions. It wraps ErrCheckDenied if
+	// the check lacks a permission that Send does not need.
 	Check(ctx context.Context) error
 	// Close closes all connections. It waits only for calls in progress.
 	Close() error
 }
+
+// ErrCheckDenied reports that Check has reached the destination, but may not examine it.
+var ErrCheckDenied = errors.New("the check is not permitted")
 
 // SlowTarget is an optional interface of a Target whose destination may take long to respond. A caller that gives up
 // sooner would send the messages again, and they would arrive twice.

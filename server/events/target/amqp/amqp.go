@@ -184,14 +184,24 @@ func (b *broker) Check(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { l.raw.Close() })()
 	if b.config.Exchange == "" {
 		if _, err := l.channel.QueueDeclarePassive(b.config.RoutingKey, true, false, false, false, nil); err != nil {
-			return fmt.Errorf("amqp: queue %q on %s: %w; declare the queue or give another routing key", b.config.RoutingKey, b.config.Address, err)
+			return fmt.Errorf("amqp: queue %q on %s: %w; declare the queue or give another routing key",
+				b.config.RoutingKey, b.config.Address, checkDenied(err))
 		}
 		return nil
 	}
 	if err := l.channel.ExchangeDeclarePassive(b.config.Exchange, amqp091.ExchangeTopic, true, false, false, false, nil); err != nil {
-		return fmt.Errorf("amqp: exchange %q on %s: %w; declare the exchange or give another one", b.config.Exchange, b.config.Address, err)
+		return fmt.Errorf("amqp: exchange %q on %s: %w; declare the exchange or give another one",
+			b.config.Exchange, b.config.Address, checkDenied(err))
 	}
 	return nil
+}
+
+// checkDenied marks the error of a passive declaration if a permission is missing.
+func checkDenied(err error) error {
+	if e, ok := errors.AsType[*amqp091.Error](err); ok && e.Code == amqp091.AccessRefused {
+		return fmt.Errorf("%w: %w", target.ErrCheckDenied, err)
+	}
+	return err
 }
 
 func (b *broker) Close() error {

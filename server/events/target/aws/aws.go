@@ -60,7 +60,7 @@ const (
 	defaultTimeout = 10 * time.Second
 	answerMax      = 1 << 20   // bytes of a response that are read
 	smallMax       = 256 << 10 // bytes that each of these services accepts, unless a queue has a lower limit
-	connectionsMax = 16
+	connectionsMax = target.ConcurrencyMax
 	idMax          = 128 // bytes of IDs for FIFO queues and topics
 )
 
@@ -191,6 +191,14 @@ func (r *remote) Send(ctx context.Context, batch []target.Message) (acked int, e
 	return acked, nil
 }
 
+// RequestSize implements target.RequestTarget.
+func (r *remote) RequestSize() int {
+	if r.config.Service == SQS {
+		return batchMax
+	}
+	return 1
+}
+
 // final reports whether an error code always refers to the message itself.
 func final(code string) bool {
 	switch code {
@@ -256,6 +264,9 @@ func (r *remote) Check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.config.Timeout)
 	defer cancel()
 	if err := r.service.check(ctx); err != nil {
+		if code := codeOf(err); r.config.Service != Lambda && (strings.HasPrefix(code, "AccessDenied") || code == "AuthorizationError") {
+			return fmt.Errorf("%w: %w", target.ErrCheckDenied, r.fault(err))
+		}
 		return fmt.Errorf("%w; check the endpoint, region and credentials, and that it exists and cairn is allowed to use it", r.fault(err))
 	}
 	return nil

@@ -134,6 +134,9 @@ func (c Catalog) check(t *metapb.SysTarget, secrets map[string]string) (*Adapter
 	if err != nil || k.Adapter == nil {
 		return nil, err
 	}
+	if _, err := target.ParseConcurrency(v.given[target.ConcurrencySetting]); err != nil {
+		return nil, err
+	}
 	a := k.Adapter(v)
 	if v.err != nil {
 		return nil, v.err

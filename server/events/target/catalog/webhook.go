@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"strconv"
+
 	"cairn/server/events/target"
 	"cairn/server/events/target/webhook"
 )
@@ -31,6 +33,18 @@ func Timeout(help string) Setting {
 	return Setting{Name: "timeout", Help: help, Default: "10s"}
 }
 
+// ConcurrentRequests returns the setting concurrency of a target.RequestTarget.
+func ConcurrentRequests() Setting {
+	const help = "maximum number of concurrent requests from a node; cairn uses fewer if responses become slower"
+	return Setting{Name: target.ConcurrencySetting, Help: help, Default: strconv.Itoa(target.DefaultConcurrency)}
+}
+
+// ConcurrentBatches returns the setting concurrency of other targets.
+func ConcurrentBatches() Setting {
+	const help = "maximum number of concurrent batches from a node (default: one for each metadata range, up to 8)"
+	return Setting{Name: target.ConcurrencySetting, Help: help}
+}
+
 // Certificates returns the TLS settings for kinds in which a URL selects TLS.
 func Certificates() []Setting {
 	return []Setting{
@@ -54,6 +68,7 @@ func webhookSettings() []Setting {
 		Setting{Name: "secret", Help: "key that signs the requests; without it, they are not signed", Secret: true},
 		Setting{Name: "authorization", Help: "value of the Authorization header, such as Bearer TOKEN", Secret: true},
 		Setting{Name: "batch", Help: "maximum number of events in a request; with more than 1, the body is an array", Default: "1"},
+		ConcurrentRequests(),
 		Timeout("maximum time for a request, such as 10s"),
 	)
 }

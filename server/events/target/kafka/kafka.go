@@ -198,6 +198,7 @@ func Open(c Config) (target.Target, error) {
 		kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // as in Kafka's own clients
 		kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), // Azure Event Hubs rejects Snappy, the library's default
 		kgo.ProducerBatchMaxBytes(int32(c.MaxMessageBytes)),
 		kgo.BrokerMaxWriteBytes(max(100<<20, 2*int32(c.MaxMessageBytes))),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), // within a call; the sender has its own back-off between calls

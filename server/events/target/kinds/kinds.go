@@ -54,6 +54,7 @@ func mailSettings() []catalog.Setting {
 		{Name: "oauth-client-id", Help: "client ID of the application"},
 		{Name: "oauth-client-secret", Help: "client secret of the application", Secret: true},
 		{Name: "oauth-scope", Help: "scope of the tokens, such as https://outlook.office365.com/.default"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for each response, except the one to the text of an e-mail, such as 10s"),
 		{Name: "tls", Help: "true: use TLS from the start, as on port 465; false: use STARTTLS if the server offers it", Default: "false"},
 	}, catalog.Certificates())
@@ -78,6 +79,7 @@ func natsSettings() []catalog.Setting {
 		catalog.Setting{Name: "creds-file", Help: "file on every node with a JWT and an nkey, instead of user and password"},
 		catalog.Setting{Name: "nkey-seed", Help: "seed of an nkey, instead of user and password", Secret: true},
 		catalog.Setting{Name: "window", Help: "maximum number of unacknowledged messages", Default: "256"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for connecting and for each acknowledgement, such as 10s"),
 	)
 }
@@ -98,6 +100,7 @@ func kafkaSettings() []catalog.Setting {
 		catalog.Setting{Name: "password", Help: "password, with sasl", Secret: true},
 		catalog.Setting{Name: "max-message-bytes", Help: "maximum size of a message, as in the topic's max.message.bytes", Default: "1000012"},
 		catalog.Setting{Name: "window", Help: "maximum number of unacknowledged records", Default: "1000"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for a batch, such as 10s"),
 	)
 }
@@ -118,6 +121,7 @@ func redisSettings() []catalog.Setting {
 		catalog.Setting{Name: "user", Help: "ACL user (default: default)"},
 		catalog.Setting{Name: "password", Help: "password of the user", Secret: true},
 		catalog.Setting{Name: "window", Help: "maximum number of messages in a transaction", Default: "100"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for connecting and for each transaction, such as 10s"),
 	)
 }
@@ -137,6 +141,7 @@ func amqpSettings() []catalog.Setting {
 		catalog.Setting{Name: "password", Help: "password of the user", Secret: true},
 		catalog.Setting{Name: "exchange", Help: "exchange to publish to (default: the default exchange, which delivers to the queue named by the routing key)"},
 		catalog.Setting{Name: "routing-key", Help: "routing key of all messages"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for connecting and for each batch of messages, such as 10s"),
 	)
 }
@@ -155,6 +160,7 @@ func mqttSettings() []catalog.Setting {
 		catalog.Setting{Name: "user", Help: "user name, if the broker requires one"},
 		catalog.Setting{Name: "password", Help: "password of the user", Secret: true},
 		catalog.Setting{Name: "allow-no-subscribers", Help: "false: resend messages that the broker drops because they have no subscribers", Default: "true"},
+		catalog.ConcurrentRequests(),
 		catalog.Timeout("maximum time for connecting and for each message, such as 10s"),
 	)
 }
@@ -175,6 +181,7 @@ func postgresSettings() []catalog.Setting {
 		catalog.Setting{Name: "schema", Help: "schema of the table (default: from the user's search_path)"},
 		catalog.Setting{Name: "table", Help: "table to insert rows into", Required: true},
 		catalog.Setting{Name: "create-table", Help: "true: create the table if it does not exist", Default: "false"},
+		catalog.ConcurrentBatches(),
 		catalog.Timeout("maximum time for connecting and for each batch, such as 10s"),
 	)
 }
@@ -194,6 +201,7 @@ func awsSettings(resource string) []catalog.Setting {
 		catalog.Setting{Name: "access-key-id", Help: "access key with permission to send", Required: true},
 		catalog.Setting{Name: "secret-access-key", Help: "secret key of the access key", Secret: true, Required: true},
 		catalog.Setting{Name: "session-token", Help: "session token of temporary credentials", Secret: true},
+		catalog.ConcurrentRequests(),
 		catalog.Timeout("maximum time for a request, such as 10s"),
 	)
 }

@@ -126,6 +126,8 @@ func TestValidateRefuses(t *testing.T) {
 		"no secret":        {kind: "redis", secret: map[string]string{"user": "hush"}, want: "user is no secret"},
 		"unknown secret":   {kind: "redis", secret: map[string]string{"pasword": "hush"}, want: "(did you mean password?)"},
 		"number":           {kind: "redis", set: map[string]string{"db": "two"}, want: "give a whole number"},
+		"no concurrency":   {kind: "webhook", set: map[string]string{"concurrency": "0"}, want: "from 1 to 256"},
+		"high concurrency": {kind: "redis", set: map[string]string{"concurrency": "257"}, want: "from 1 to 256"},
 		"large number":     {kind: "redis", set: map[string]string{"db": "5000000000"}, want: "too large"},
 		"duration":         {kind: "redis", set: map[string]string{"timeout": "10"}, want: "with its unit"},
 		"no time":          {kind: "redis", set: map[string]string{"timeout": "0s"}, want: "above 0"},

@@ -4,8 +4,8 @@
 // how MQTT works, and the broker may store the message elsewhere. To let events wait for a
 // subscriber, set NeedSubscribers.
 //
-// Messages are sent one by one, each after the PUBACK of the previous one. Calls of Send share a
-// connection and take turns. The connection keeps no session: only the caller repeats messages that
+// A call of Send publishes each message after the PUBACK of the previous one. Concurrent calls share a
+// connection, which keeps no session: only the caller repeats messages that
 // were not acknowledged.
 package mqtt
 
@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -92,10 +93,6 @@ type broker struct {
 }
 
 func (b *broker) Send(ctx context.Context, batch []target.Message) (acked int, err error) {
-	if err := b.turn.Acquire(ctx); err != nil {
-		return 0, err
-	}
-	defer b.turn.Release()
 	for _, m := range batch {
 		if err := b.send(ctx, m); err != nil {
 			if errors.As(err, new(*target.Rejected)) || errors.As(err, new(*target.AmbiguousError)) {
@@ -108,29 +105,42 @@ func (b *broker) Send(ctx context.Context, batch []target.Message) (acked int, e
 	return acked, nil
 }
 
-func (b *broker) send(ctx context.Context, m target.Message) (err error) {
+// RequestSize implements target.RequestTarget.
+func (b *broker) RequestSize() int { return 1 }
+
+func (b *broker) send(ctx context.Context, m target.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, b.config.Timeout)
 	defer cancel()
-	if b.link != nil && b.link.lost() {
-		b.drop()
+	l, err := b.connect(ctx)
+	if err != nil {
+		return err
 	}
-	if b.link == nil {
-		if b.link, err = dial(ctx, b.config, b.tls); err != nil {
-			return err
-		}
-	}
-	answered, err := b.link.publish(ctx, b.config, m)
+	defer l.release()
+	answered, err := l.publish(ctx, b.config, m)
 	if !answered {
-		b.drop()
+		l.retire()
 	}
 	return err
 }
 
-func (b *broker) drop() {
-	if b.link != nil {
-		b.link.raw.Close()
-		b.link = nil
+// connect returns the shared connection, which the caller must release. It replaces one that has failed.
+func (b *broker) connect(ctx context.Context) (*link, error) {
+	if err := b.turn.Acquire(ctx); err != nil {
+		return nil, err
 	}
+	defer b.turn.Release()
+	if b.link != nil {
+		if b.link.users.Add(1); !b.link.retired.Load() && !b.link.lost() {
+			return b.link, nil
+		}
+		b.link.retire()
+		b.link.release()
+	}
+	var err error
+	if b.link, err = dial(ctx, b.config, b.tls); err == nil {
+		b.link.users.Add(1)
+	}
+	return b.link, err
 }
 
 // Check opens a new connection. It verifies that the broker is reachable, accepts the login and offers the required
@@ -167,6 +177,18 @@ type link struct {
 	client    *paho.Client
 	packetMax uint32          // bytes that the broker accepts; 0: it sets no limit
 	alive     context.Context // ends with the connection; its cause is the reason. The client does not wake all callers that wait for a response then
+
+	users   atomic.Int32
+	retired atomic.Bool
+}
+
+// retire makes the last user close the connection, so that one rejected message does not abort the others.
+func (l *link) retire() { l.retired.Store(true) }
+
+func (l *link) release() {
+	if l.users.Add(-1) == 0 && l.retired.Load() {
+		l.raw.Close()
+	}
 }
 
 // disconnected is the reason with which the broker ended a connection.

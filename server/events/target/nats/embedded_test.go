@@ -3,6 +3,7 @@
 package nats_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -19,6 +20,7 @@ import (
 	"cairn/server/events/target/nats"
 	"cairn/server/events/target/targettest"
 	"cairn/server/netutil/dialtls"
+	"cairn/test/testkit/tier"
 )
 
 const subject = "cairn.events"
@@ -88,6 +90,23 @@ func held(t *testing.T, s jetstream.Stream) []*jetstream.RawStreamMsg {
 
 func TestConformance(t *testing.T) {
 	targettest.Run(t, harness(20<<10)) // above the stream's limit
+}
+
+func TestUserWhoMayOnlyPublishIsDeniedOnlyTheCheck(t *testing.T) {
+	tier.CI(t)
+	srv := start(t, func(o *server.Options) {
+		rights := &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{subject}}}
+		o.Users = []*server.User{{Username: "admin", Password: "p"}, {Username: "publisher", Password: "p", Permissions: rights}}
+	})
+	stream(t, srv, nil, natsgo.UserInfo("admin", "p"))
+	servers := []string{srv.Addr().String()}
+	to := open(t, nats.Config{Servers: servers, Subject: subject, User: "publisher", Password: "p", Timeout: time.Second})
+	if n, err := to.Send(t.Context(), []target.Message{{ID: "1", Body: []byte("{}")}}); n != 1 {
+		t.Errorf("got %v, want the message accepted", err)
+	}
+	if err := to.Check(t.Context()); !errors.Is(err, target.ErrCheckDenied) {
+		t.Errorf("got %v, want ErrCheckDenied", err)
+	}
 }
 
 func TestRefusedByServer(t *testing.T) {

@@ -346,6 +346,8 @@ func (p *publisher) Check(ctx context.Context) error {
 	defer cancel()
 	name, err := js.StreamNameBySubject(limited, p.conf.Subject)
 	switch ended := context.Cause(ctx); {
+	case err != nil && errors.Is(c.nc.LastError(), natsgo.ErrPermissionViolation):
+		return fmt.Errorf("nats: %w: %w", target.ErrCheckDenied, c.nc.LastError())
 	case ended != nil:
 		return ended
 	case errors.Is(err, jetstream.ErrStreamNotFound):

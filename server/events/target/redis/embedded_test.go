@@ -146,7 +146,7 @@ func TestServerErrors(t *testing.T) {
 	for text, hint := range map[string]string{
 		"OOM command not allowed when used memory > 'maxmemory'.":  "maxmemory",
 		"READONLY You can't write against a read only replica.":    "primary",
-		"NOPERM this user has no permissions to run the 'xadd'":    "allow us",
+		"NOPERM this user has no permissions to run the 'xadd'":    "allow cairn",
 		"LOADING Redis is loading the dataset in memory":           "LOADING",
 		"ERR something else that nobody has ever heard of, really": "something else",
 	} {

@@ -275,7 +275,7 @@ func (a *appender) explain(address string, err error) error {
 		"WRONGTYPE": "the key is something else than a stream: remove it or name another: ",
 		"NOAUTH":    "give a password: ",
 		"WRONGPASS": "check user and password: ",
-		"NOPERM":    "allow us PING, TYPE, MULTI, EXEC and XADD on the key: ",
+		"NOPERM":    "allow cairn MULTI, EXEC and XADD on the key: ",
 		"READONLY":  "this is a replica: give the primary's address, or all of them: ",
 		"OOM":       "the server's memory is full: raise maxmemory or give the stream a length: ",
 		"MOVED":     "the key belongs to another node of a cluster: give that one's address: ",
@@ -293,11 +293,11 @@ func (a *appender) explain(address string, err error) error {
 func (a *appender) Check(ctx context.Context) error {
 	return a.do(ctx, func(c *conn) error {
 		if _, err := c.Do("PING"); err != nil {
-			return err
+			return checkDenied(err)
 		}
 		kind, err := redigo.String(c.Do("TYPE", a.conf.Stream))
 		if err != nil {
-			return err
+			return checkDenied(err)
 		}
 		if kind != "stream" && kind != "none" {
 			return fmt.Errorf("the key %q is a %s and no stream: remove it or name another", a.conf.Stream, kind)
@@ -308,6 +308,14 @@ func (a *appender) Check(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// checkDenied marks the error of a command that only Check needs, if a permission is missing.
+func checkDenied(err error) error {
+	if said, ok := errors.AsType[redigo.Error](err); ok && strings.HasPrefix(string(said), "NOPERM") {
+		return fmt.Errorf("%w: %w", target.ErrCheckDenied, err)
+	}
+	return err
 }
 
 func (a *appender) Close() error {

@@ -1,8 +1,7 @@
 // Package webhook delivers events with HTTP POST.
 //
-// A request contains one event, as its document, and the next request waits for the response. So
-// events arrive in order over one persistent connection. A receiver that prefers fewer requests
-// gets several events in one, as a JSON array of documents.
+// A request contains one event, as its document. Within a call of Send, the next request waits for the
+// response. A receiver that prefers fewer requests gets several events in one, as a JSON array of documents.
 //
 // With a secret, each request is signed, so that a receiver can verify its sender and time. The
 // signature is the HMAC-SHA256 of the timestamp as it is in its header, a period, and the body:
@@ -10,7 +9,7 @@
 //	X-Cairn-Timestamp: 1800000000
 //	X-Cairn-Signature: sha256=<hexadecimal>
 //
-// The status of the response decides. 2xx acknowledges the event. 413 and 422 mean that this
+// The status of the response decides. 2xx acknowledges a message. For the audit trail, 413 and 422 mean that this
 // message will never be accepted. A status about the receiver's state or cairn's access (401, 403,
 // 404, 429 and the like, 3xx, 5xx) makes the caller retry, after the time in Retry-After. Other
 // 4xx, such as 400, are used for both, and target.Deliver finds out. Redirects are not followed: a
@@ -118,8 +117,8 @@ func Open(c Config) (target.Target, error) {
 			TLSClientConfig:        tls,
 			TLSHandshakeTimeout:    c.Timeout,
 			ForceAttemptHTTP2:      true,
-			MaxIdleConns:           16,
-			MaxIdleConnsPerHost:    16,
+			MaxIdleConns:           target.ConcurrencyMax,
+			MaxIdleConnsPerHost:    target.ConcurrencyMax,
 			IdleConnTimeout:        90 * time.Second,
 			MaxResponseHeaderBytes: answerBytes,
 			DisableCompression:     true,
@@ -147,6 +146,9 @@ func (h *hook) Send(ctx context.Context, batch []target.Message) (int, error) {
 	}
 	return acked, nil
 }
+
+// RequestSize implements target.RequestTarget.
+func (h *hook) RequestSize() int { return h.conf.Batch }
 
 // ofMessage reports whether an error may refer to the message itself.
 func ofMessage(err error) bool {
