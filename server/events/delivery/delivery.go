@@ -65,9 +65,7 @@ func (c *Config) setDefaults() {
 
 // Limits for concurrent work.
 const (
-	sendsMax    = 24      // target queues that send to working targets
-	targetSends = 8       // of them to one target
-	probesMax   = 8       // target queues that retry failed targets
+	targetSends = 8       // ranges that send to a pipelining target at the same time
 	choresMax   = 4       // pages that are read for purposes other than sending
 	pageEvents  = 500     // sent together
 	pageBytes   = 1 << 20 // of their rows
@@ -83,7 +81,7 @@ const (
 	sendEvery    = 100 * time.Millisecond // minimum interval between incomplete pages
 	pokeLinger   = 10 * time.Millisecond  // one round of pokes serves all that arrive within this time
 	activeFor    = 5 * time.Second        // a range counts as active for this long after a change
-	slice        = time.Second            // after this time, a target queue lets other target queues send
+	slice        = time.Second            // that a page should take, so that other target queues get their turn
 	sendTimeout  = time.Minute            // for one call of a target, which has its own, shorter timeouts
 	catalogAge   = time.Second            // how long the targets that were last read are used
 	refreshEvery = 10 * time.Second       // of the targets, when idle
@@ -152,6 +150,16 @@ type TargetStatus struct {
 	LastError string    // of the latest failure; empty after a success
 	LastAt    time.Time // of that failure
 	Retry     time.Time // time of the next attempt, if the target currently fails
+
+	Oldest     *FailingEvent // nil: no queue begins with an event that has failed
+	Busy       bool          // it has accepted events within the last minute
+	DropReason string        // why events were last dropped, if that was within a day
+}
+
+// FailingEvent is a queued event whose last attempt has failed. It is read-only.
+type FailingEvent struct {
+	Bucket, Key, Error string
+	TimeMS             int64
 }
 
 // watch runs a loop for each range that is led here, and forwards pokes to the loops.

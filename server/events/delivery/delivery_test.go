@@ -120,6 +120,7 @@ func TestMessages(t *testing.T) {
 }
 
 func TestDownForAnHour(t *testing.T) {
+	tier.CI(t)
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10)
 		p := w.target(&metapb.SysTarget{Name: "a"})
@@ -171,7 +172,7 @@ func TestProbesAlone(t *testing.T) {
 			w.put(g, fmt.Sprint(g), "a")
 		}
 		w.worker(1)
-		time.Sleep(2 * sendTimeout)
+		time.Sleep(3 * sendTimeout) // until it counts as down
 		p.set(func(p *place) { p.most = p.busy })
 		time.Sleep(20 * sendTimeout)
 		if p.now().most > 1 {
@@ -228,8 +229,7 @@ func TestHalfAcks(t *testing.T) {
 	})
 }
 
-// TestUnrecorded: events are sent again if the response to their ack was lost and the ack had no effect, but not if it
-// had.
+// TestUnrecorded: a leader does not repeat events because their ack failed, or because the response to it was lost.
 func TestUnrecorded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
@@ -253,7 +253,7 @@ func TestUnrecorded(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.look(1, func(*outboxRows) { w.down[1] = false })
 		w.settle("a", time.Minute)
-		if n := w.check("a"); n != 1 {
+		if n := w.check("a"); n != 0 {
 			t.Errorf("%d repeats", n)
 		}
 	})
@@ -274,15 +274,17 @@ func TestRejected(t *testing.T) {
 		}
 		for i := range 1200 {
 			k := key(i)
-			if i%100 == 0 || i >= 1190 {
+			if i%100 == 0 || i >= 1150 && i < 1160 {
 				k = "bad" + k
 			}
 			w.put(1, k, "a")
 		}
 		worker := w.worker(1)
-		w.settle("a", 10*time.Second)
+		time.Sleep(10 * time.Second)
+		w.put(1, "last", "a")
+		w.settle("a", 2*deadAfter)
 		w.check("a")
-		if f := w.fates("a"); f["dead"] != 22 || f["delivered"] != 1178 {
+		if f := w.fates("a"); f["dead"] != 22 || f["delivered"] != 1179 {
 			t.Error(f)
 		}
 		w.look(1, func(r *outboxRows) {
@@ -292,7 +294,7 @@ func TestRejected(t *testing.T) {
 				}
 			}
 		})
-		if s := worker.Status(); s[0].Failed != 0 || s[0].Delivered != 1178 || s[0].LastError != "" {
+		if s := worker.Status(); s[0].Delivered != 1179 || s[0].LastError != "" {
 			t.Errorf("%+v: a target that refuses an event works", s[0])
 		}
 	})
@@ -1124,7 +1126,7 @@ func TestTimers(t *testing.T) {
 	})
 }
 
-// TestSparse: an event that follows many events for another target is found, and no ack covers more rows than allowed.
+// TestSparse: an event that follows many events for another target is found.
 func TestSparse(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)

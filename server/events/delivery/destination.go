@@ -2,15 +2,13 @@ package delivery
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
-	"cairn/storage/errs"
 	"cairn/storage/pulse"
 	"cairn/storage/retry"
 )
@@ -22,19 +20,18 @@ const (
 	laterMax   = 10 * time.Minute // the longest pause that a target can ask for
 	errorMax   = 1024             // bytes kept of an error
 	lossEvery  = time.Minute
-	lossesMax  = 1000 // targets for which the time of the last logged loss is remembered
+	lossShown  = 24 * time.Hour // how long the status reports a loss
+	lossesMax  = 1000           // targets for which the time of the last logged loss is remembered
 )
 
 // destinations contains the targets that target queues send to. It opens a target when that is first needed. It is safe
 // for concurrent use.
 type destinations struct {
-	meta   Meta
-	open   func(t *metapb.SysTarget) (target.Target, error)
-	log    *slog.Logger
-	sends  chan struct{} // has an element for each target queue that sends
-	probes chan struct{} // and for each target queue that retries
-	stale  chan struct{} // makes keep read the targets
-	turn   *target.Lock  // for reading the targets
+	meta  Meta
+	open  func(t *metapb.SysTarget) (target.Target, error)
+	log   *slog.Logger
+	stale chan struct{} // makes keep read the targets
+	turn  *target.Lock  // for reading the targets
 
 	mu      sync.Mutex
 	started uint64    // number of reads of the targets that have begun
@@ -46,16 +43,16 @@ type destinations struct {
 
 // destination is one target. Its fields are protected by destinations.mu.
 type destination struct {
-	cfg       *metapb.SysTarget // the current configuration; the value itself is never changed
-	gone      bool              // the target was removed or replaced
-	cur       *opened           // nil: not open
-	used      time.Time
-	slots     chan struct{} // has an element for each target queue that sends to it
-	changed   chan struct{} // closed when target queues that wait for failures to end should check again
-	failures  int           // in a row
-	retry     time.Time     // with failures: time of the next attempt
-	probing   bool          // a target queue is retrying the target
-	page      int           // events that are sent together; fewer than pageEvents if the target is slow
+	cfg  *metapb.SysTarget // the current configuration; the value itself is never changed
+	gone bool              // the target was removed or replaced
+	cur  *opened           // nil: not open
+	used time.Time
+	flow
+	queues    map[*targetQueue]*FailingEvent // those that send to it, each with its oldest event if that fails
+	line      []*targetQueue                 // those that wait for a free call, in order
+	buffered  int                            // bytes in their windows
+	warned    bool                           // the log says that the target fails
+	warnedAt  time.Time
 	delivered int64
 	failed    int64
 	lastErr   string
@@ -75,17 +72,15 @@ type opened struct {
 
 // loss is the number of events dropped for a target, but not logged yet.
 type loss struct {
+	at     time.Time // of the latest loss
 	logged time.Time
 	events uint64
 	why    string // the latest reason
 }
 
-// errGone reports that a destination is no longer valid: look up the target again.
-var errGone = errors.New("the target was changed")
-
 func newDestinations(meta Meta, open func(t *metapb.SysTarget) (target.Target, error), log *slog.Logger) *destinations {
 	return &destinations{
-		meta: meta, open: open, log: log, sends: make(chan struct{}, sendsMax), probes: make(chan struct{}, probesMax),
+		meta: meta, open: open, log: log,
 		stale: make(chan struct{}, 1), turn: target.NewLock(), byName: map[string]*destination{}, losses: map[string]*loss{},
 	}
 }
@@ -183,13 +178,14 @@ func (ds *destinations) take(all []*metapb.SysTarget) (over []*opened) {
 }
 
 func newDestination(t *metapb.SysTarget) *destination {
-	return &destination{cfg: t, slots: make(chan struct{}, targetSends), changed: make(chan struct{}), page: pageEvents}
+	return &destination{cfg: t, queues: map[*targetQueue]*FailingEvent{}}
 }
 
 // wake makes all target queues that wait for a change check again. The caller holds ds.mu.
 func (d *destination) wake() {
-	close(d.changed)
-	d.changed = make(chan struct{})
+	for l := range d.queues {
+		l.wake()
+	}
 }
 
 // retire marks the open target of d for closing, and returns it if it is unused. The caller holds ds.mu.
@@ -275,20 +271,47 @@ func (ds *destinations) status() []TargetStatus {
 	defer ds.mu.Unlock()
 	all := make([]TargetStatus, 0, len(ds.byName))
 	for name, d := range ds.byName {
-		s := TargetStatus{Name: name, Delivered: d.delivered, Failed: d.failed, LastError: d.lastErr, LastAt: d.lastAt}
+		s := TargetStatus{Name: name, Delivered: d.delivered, Failed: d.failed, Busy: time.Since(d.acceptedAt) < sendTimeout}
 		if d.failures > 0 {
-			s.Retry = d.retry
+			s.LastError, s.LastAt, s.Retry = d.lastErr, d.lastAt, d.retry
+		}
+		for _, e := range d.queues {
+			if e != nil && (s.Oldest == nil || e.TimeMS < s.Oldest.TimeMS) {
+				s.Oldest = e
+			}
+		}
+		if l := ds.losses[name]; l != nil {
+			s.DropReason = l.why
 		}
 		all = append(all, s)
+	}
+	for name, l := range ds.losses {
+		if ds.byName[name] == nil {
+			all = append(all, TargetStatus{Name: name, DropReason: l.why})
+		}
 	}
 	return all
 }
 
-// failing reports whether the last attempt to use a target failed.
+// failing reports whether the last few attempts to use a target failed.
 func (ds *destinations) failing(d *destination) bool {
 	ds.mu.Lock()
 	defer ds.mu.Unlock()
-	return d.failures > 0
+	return d.failures >= downAfter
+}
+
+// suspects reports whether an event fails although its target works.
+func (ds *destinations) suspects(d *destination, e *entry) bool {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return d.suspects(&e.history)
+}
+
+// outlasted reports whether an event has still failed long after its target's last success.
+func (ds *destinations) outlasted(d *destination, e *entry) bool {
+	ds.mu.Lock()
+	defer ds.mu.Unlock()
+	return d.acceptedAt.After(e.firstAt) && e.failedAt.Sub(d.acceptedAt) >= deadAfter
 }
 
 // lost counts events dropped for a target, and logs them once a minute.
@@ -310,13 +333,13 @@ func (ds *destinations) lost(name, why string, events uint64) {
 		ds.losses[name] = l
 	}
 	l.events += events
-	l.why = why
+	l.at, l.why = time.Now(), why
 	if time.Since(l.logged) >= lossEvery {
 		ds.tellLoss(name, l)
 	}
 }
 
-// tellLosses logs losses that have not been logged yet, and forgets targets without losses for a minute. With all, it
+// tellLosses logs losses that have not been logged yet, and forgets targets without losses for lossShown. With all, it
 // does so regardless of when a target was last logged.
 func (ds *destinations) tellLosses(all bool) {
 	ds.mu.Lock()
@@ -325,7 +348,7 @@ func (ds *destinations) tellLosses(all bool) {
 		if !all && time.Since(l.logged) < lossEvery {
 			continue
 		}
-		if l.events == 0 {
+		if time.Since(l.at) >= lossShown {
 			delete(ds.losses, name)
 		}
 		ds.tellLoss(name, l)
@@ -341,236 +364,63 @@ func (ds *destinations) tellLoss(name string, l *loss) {
 	l.logged, l.events = time.Now(), 0
 }
 
-// ---- permission to send ----
-
-// pass is permission to send to a target. It belongs to one target queue until leave is called.
-type pass struct {
-	ds    *destinations
-	d     *destination
-	o     *opened
-	probe bool // d was failing, and this pass retries it
-	slots []chan struct{}
-}
-
-// enter waits until a target queue is allowed to send to a target. If the target fails, it waits for its turn to retry
-// it. Then it waits for capacity. news ends the wait for a failing target: then both results are nil. Errors: ctx's,
-// errGone.
-func (ds *destinations) enter(ctx context.Context, d *destination, news <-chan struct{}) (*pass, error) {
-	for {
-		probe, wait, err := ds.gate(d)
-		switch {
-		case err != nil:
-			return nil, err
-		case wait != nil:
-			if again, err := wait(ctx, news); !again || err != nil {
-				return nil, err
-			}
-			continue
-		}
-		p := &pass{ds: ds, d: d, probe: probe}
-		if err := p.place(ctx); err != nil {
-			p.leave()
-			return nil, err
-		}
-		if ok, err := p.begin(); err != nil {
-			return nil, err
-		} else if ok {
-			return p, nil
-		}
-	}
-}
-
-// gate reports whether the caller may send to a target now. If not, it returns a function that waits until the caller
-// should check again. If probe is true, only this caller may send, to retry the target.
-func (ds *destinations) gate(d *destination) (probe bool, wait func(context.Context, <-chan struct{}) (bool, error), err error) {
+// acquire returns the open target, which the caller must release. If it cannot be opened now, acquire returns nil and
+// the time of the next attempt.
+func (ds *destinations) acquire(d *destination) (*opened, time.Time) {
 	ds.mu.Lock()
-	defer ds.mu.Unlock()
-	if d.gone {
-		return false, nil, errGone
-	}
-	if d.failures == 0 {
-		return false, nil, nil
-	}
-	left := time.Until(d.retry)
-	if left <= 0 && !d.probing {
-		d.probing = true
-		return true, nil, nil
-	}
-	changed, probing := d.changed, d.probing
-	return false, func(ctx context.Context, news <-chan struct{}) (bool, error) {
-		var due <-chan time.Time
-		if !probing {
-			timer := time.NewTimer(left)
-			defer timer.Stop()
-			due = timer.C
-		}
-		select {
-		case <-ctx.Done():
-			return false, ctx.Err()
-		case <-news:
-			return false, nil
-		case <-changed:
-		case <-due:
-		}
-		return true, nil
-	}, nil
-}
-
-// place waits for capacity to send or to retry.
-func (p *pass) place(ctx context.Context) error {
-	want := []chan struct{}{p.d.slots, p.ds.sends}
-	if p.probe {
-		want = []chan struct{}{p.ds.probes}
-	}
-	for _, c := range want {
-		select {
-		case c <- struct{}{}:
-			p.slots = append(p.slots, c)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// begin opens the target, if necessary, and registers its use. It returns ok=false if the target fails in the meantime.
-// p has then been released.
-func (p *pass) begin() (ok bool, err error) {
-	ds, d := p.ds, p.d
-	ds.mu.Lock()
-	if d.gone || d.failures > 0 && !p.probe {
-		gone := d.gone
-		ds.mu.Unlock()
-		p.leave()
-		if gone {
-			err = errGone
-		}
-		return false, err
+	if d.gone || d.cur == nil && time.Now().Before(d.retry) {
+		defer ds.mu.Unlock()
+		return nil, d.retry
 	}
 	if d.cur == nil {
 		d.cur = &opened{cfg: d.cfg}
 	}
-	p.o = d.cur
-	p.o.users++
+	o := d.cur
+	o.users++
 	ds.mu.Unlock()
-	p.o.once.Do(func() { p.o.to, p.o.err = ds.open(p.o.cfg) })
-	if p.o.err == nil {
-		return true, nil
+	o.once.Do(func() {
+		o.to, o.err = ds.open(o.cfg)
+		ds.mu.Lock()
+		defer ds.mu.Unlock()
+		if o.err == nil {
+			d.configure(o.to, concurrencyOf(o.cfg))
+			return
+		}
+		d.pause(time.Now(), 0)
+		ds.noteError(d, o.err)
+		ds.retire(d)
+	})
+	if o.err != nil {
+		ds.release(d, o)
+		return nil, time.Now().Add(backoffMin)
 	}
-	p.result(0, p.o.err)
-	ds.mu.Lock()
-	if d.cur == p.o {
-		ds.retire(d) // it is still in use here, so leave closes it
-	}
-	ds.mu.Unlock()
-	p.leave()
-	return false, nil
+	return o, time.Time{}
 }
 
-// leave releases the pass.
-func (p *pass) leave() {
-	ds, d := p.ds, p.d
+// release ends a use of an open target.
+func (ds *destinations) release(d *destination, o *opened) {
 	ds.mu.Lock()
-	if p.probe && d.probing {
-		d.probing = false // the target was not tried after all, so another target queue can
-		d.wake()
-	}
 	d.used = time.Now()
-	var over []*opened
-	if p.o != nil {
-		if p.o.users--; p.o.users == 0 && p.o.retired {
-			over = append(over, p.o)
-		}
-	}
+	o.users--
+	unused := o.users == 0 && o.retired
 	ds.mu.Unlock()
-	ds.close(over)
-	for _, c := range p.slots {
-		<-c
+	if unused {
+		ds.close([]*opened{o})
 	}
-	p.o, p.slots, p.probe = nil, nil, false
 }
 
-// result records the result of a call of the target: how many events it accepted, and the error for the next one.
-// Errors of other target queues that were admitted before the target failed do not count as further failures.
-func (p *pass) result(events int, err error) {
-	p.ds.mu.Lock()
-	defer p.ds.mu.Unlock()
-	d, probe := p.d, p.probe
-	d.delivered += int64(events)
-	if probe {
-		p.probe, d.probing = false, false
-	}
-	if err == nil {
-		if probe {
-			d.failures, d.lastErr = 0, ""
-			p.ds.log.Info("event target works again", "target", d.cfg.Name)
-			d.wake()
+// concurrencyOf returns a target's setting, or 0.
+func concurrencyOf(t *metapb.SysTarget) (n int) {
+	for _, kv := range t.Settings {
+		if kv.Name == target.ConcurrencySetting {
+			n, _ = target.ParseConcurrency(kv.Value) // a target with an invalid value does not open
 		}
-		return
 	}
-	d.failed++
-	d.lastErr, d.lastAt = cut(err), time.Now()
-	switch {
-	case d.failures == 0:
-		p.ds.log.Warn("event target failed", "target", d.cfg.Name, "err", d.lastErr)
-	case !probe:
-		return
-	case events > 0:
-		d.failures = 0
-	}
-	d.failures++
-	d.retry = time.Now().Add(max(backoff(d.failures), target.Wait(err, laterMax)))
-	d.wake()
-}
-
-// backoff returns the pause after that many consecutive failures.
-func backoff(failures int) time.Duration {
-	return backoffMin + rand.N(retry.Delay(2*backoffMin, backoffMax, failures)-backoffMin)
+	return n
 }
 
 // cut returns the part of an error's text that is kept.
 func cut(err error) string {
 	s := err.Error()
-	return s[:min(len(s), errorMax)]
-}
-
-// send sends messages. It returns how many were acknowledged, and the error that prevented more. late means that time
-// ran out, which is not a failure.
-func (p *pass) send(ctx context.Context, batch []target.Message) (acked int, late bool, err error) {
-	if p.o.to == nil {
-		return len(batch), false, nil
-	}
-	limit := target.SendTimeout(p.o.to, sendTimeout)
-	over := errs.Newf(errs.Timeout, "delivery", p.d.cfg.Name, "no response within %v", limit)
-	limited, cancel := context.WithTimeoutCause(ctx, limit, over)
-	defer cancel()
-	start := time.Now()
-	acked, err = target.Deliver(limited, p.o.to, batch)
-	acked = min(max(acked, 0), len(batch))
-	if acked < len(batch) && err == nil {
-		err = errs.New(errs.Other, "delivery", p.d.cfg.Name, "the target did not accept all events and gave no reason")
-	}
-	p.took(acked, time.Since(start))
-	return acked, acked > 0 && err != nil && ctx.Err() == nil && limited.Err() != nil, err
-}
-
-// took adapts the number of events that are sent together. It reduces the number for a slow target, so that
-// acknowledged events are recorded in time and other target queues get their turn, and raises it for a fast one.
-func (p *pass) took(events int, d time.Duration) {
-	p.ds.mu.Lock()
-	defer p.ds.mu.Unlock()
-	switch page := &p.d.page; {
-	case events == 0:
-	case d > slice:
-		*page = max(1, int(time.Duration(events)*slice/d))
-	case d < slice/4 && events == *page:
-		*page = min(2**page, pageEvents)
-	}
-}
-
-// page returns the number of events to send together.
-func (p *pass) page() int {
-	p.ds.mu.Lock()
-	defer p.ds.mu.Unlock()
-	return p.d.page
+	return strings.ToValidUTF8(s[:min(len(s), errorMax)], "?")
 }

@@ -7,7 +7,7 @@
 // and that was not recorded, because the response was lost or the range got another leader. Such a
 // repetition may come after later events. Its ID and its sequencer are always the same.
 //
-// An event is not delivered if its target permanently rejects it (it becomes a dead letter), if the
+// An event is not delivered if it keeps failing while others succeed (it becomes a dead letter), if the
 // target does not exist when its turn comes, or if it is dropped because the queue is too long or
 // too old, according to the target's settings. The range counts all of these, and dropped events
 // are logged.
@@ -17,9 +17,9 @@
 // Each range that is led here has one loop (outbox), which checks the progress of each target: ten
 // times a second while something happens, once a second otherwise, and immediately when it is
 // poked. For each target with queued events, it has a target queue. Only that target queue moves this target's
-// cursor in this range. A target queue reads a page of events after the cursor, sends them, and moves the
-// cursor through Raft past those that were acknowledged. Meanwhile, it prepares the next page, and
-// sends it once the cursor has moved.
+// cursor in this range. A target queue reads events into its window, sends those of different keys
+// concurrently, and moves the cursor through Raft up to the oldest one that is left. Only the cursor
+// is durable, so another leader repeats the events that have overtaken that one.
 //
 // An event after a pause is sent immediately. Then, incomplete pages are sent at most ten times a
 // second, because each costs a request and a command however many events it has. A cursor moves
@@ -28,11 +28,11 @@
 //
 // # Targets that fail
 //
-// After a failure, a target gets a pause: a random time between 100 ms and a limit that doubles
-// with every failure up to 60 s, or as long as the target asks for, up to 10 minutes. Then one target queue
-// of all ranges here tries it, and after the first success, all continue. Target queues that retry have
-// their own capacity, so that failed targets take none from others. Each target can use at most
-// targetSends of it at the same time.
+// An event that fails is retried alone, and holds back only its key. deadletter.go decides when it is
+// given up. If several events in a row fail at their first attempt, the target counts as down. It
+// then gets one call at a time from all ranges here, with pauses that grow to 2 s while some events
+// are untried, and to 60 s afterwards. A target can ask for up to 10 minutes. flow.go adapts the
+// number and the size of calls. Targets share no capacity, so that none can delay another.
 //
 // # Ranges that were split off
 //
@@ -59,8 +59,8 @@
 // DROP_OLDEST also drops events that are older than the target allows, but only while the target
 // fails, so that a store that was off for long tries first. HOLD_WRITES drops nothing for its age.
 //
-// Memory is limited by the number of concurrent senders (sendsMax and probesMax) times two pages of
-// pageEvents or pageBytes, and by choresMax.
+// The windows of a target share windowBytes, in addition to windowReserve events for each range and
+// the pages that are being read. Events after a full window wait, whatever their keys.
 //
 // # Other work on the outbox
 //

@@ -312,6 +312,7 @@ func (v view) Propose(ctx context.Context, g cluster.GroupID, cmd *metapb.RangeC
 		if err != nil {
 			return nil, err
 		}
+		return &metapb.RangeResult{Ok: true, More: r.targets[op.AckEvents.Target].Cursor < op.AckEvents.To}, nil
 	case *metapb.RangeCommand_HoldEvents:
 		r.targets[op.HoldEvents.Target].Held = op.HoldEvents.Held
 	case *metapb.RangeCommand_TrimEvents:
@@ -348,7 +349,9 @@ func (r *outboxRows) ack(op *metapb.AckEventsOp) error {
 			break
 		}
 		if looked++; looked > 5000 {
-			return errs.New(errs.InvalidArgument, "fake", "", "too many rows")
+			t.Cursor = it.Seq - 1
+			r.clean()
+			return nil
 		}
 		if !slices.Contains(targetsOf(it.Row), op.Target) {
 			continue

@@ -2,14 +2,12 @@ package delivery
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"cairn/cluster/rangestate"
 	"cairn/proto/metapb"
-	"cairn/server/events/target"
 	"cairn/storage/errs"
 	"cairn/storage/retry"
 	"cairn/storage/worker"
@@ -28,7 +26,9 @@ type targetQueue struct {
 	w        *Worker
 	name     string
 	ctx      context.Context
-	notified chan struct{} // has an element if tell was called after the last check
+	notified chan struct{} // has an element if notify was called after the last check
+	woken    chan struct{} // has an element if the target may allow a call now
+	results  chan *call
 	done     chan struct{} // closed when the target queue ends
 
 	mu     sync.Mutex
@@ -36,17 +36,26 @@ type targetQueue struct {
 	until  uint64                 // events with a higher sequence wait for those of other ranges
 
 	// The remaining fields are used only by run.
-	row     *metapb.EventTargetRow
-	ageAt   time.Time // no event is too old before this time
-	sentAt  time.Time // when the latest page was sent
-	trouble int       // consecutive failures of the range
+	row          *metapb.EventTargetRow
+	ageAt        time.Time    // no event is too old before this time
+	dest         *destination // nil: not known yet, or removed
+	window       window
+	counted      int       // bytes of window that dest.buffered includes
+	sending      int       // calls in progress
+	explore      bool      // see window.choose
+	unread       bool      // the outbox may have events after the window
+	readAt       time.Time // earliest time of the next read
+	ackAt        time.Time // earliest time of the next ack, while events are left
+	deadLoggedAt time.Time
+	trouble      int // consecutive failures of the range
 }
 
 // newTargetQueue returns a target queue that follows one that has ended, or nil.
 func newTargetQueue(o *outbox, name string, before *targetQueue) *targetQueue {
 	l := &targetQueue{o: o, w: o.w, name: name, ctx: o.ctx, notified: make(chan struct{}, 1), done: make(chan struct{})}
+	l.woken, l.results, l.window.newest = make(chan struct{}, 1), make(chan *call), map[objectName]*entry{}
 	if before != nil {
-		l.sentAt = before.sentAt
+		l.readAt = before.readAt
 	}
 	return l
 }
@@ -62,6 +71,13 @@ func (l *targetQueue) notify(row *metapb.EventTargetRow, until uint64) {
 	}
 }
 
+func (l *targetQueue) wake() {
+	select {
+	case l.woken <- struct{}{}:
+	default:
+	}
+}
+
 func (l *targetQueue) ended() bool {
 	select {
 	case <-l.done:
@@ -73,13 +89,13 @@ func (l *targetQueue) ended() bool {
 
 func (l *targetQueue) run() {
 	defer close(l.done)
+	defer func() {
+		l.attach(nil)
+		l.window = window{} // the outbox keeps a target queue that has ended
+	}()
 	l.take()
 	for l.row.Queued > 0 && l.ctx.Err() == nil {
 		err := l.step()
-		if err == nil {
-			l.trouble = 0
-			continue
-		}
 		if !l.recoverFromFailure(err) {
 			return
 		}
@@ -99,6 +115,7 @@ func (l *targetQueue) take() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.unread = true
 	if l.newest.Cursor >= l.row.GetCursor() {
 		l.row = l.newest
 	}
@@ -117,9 +134,6 @@ func (l *targetQueue) recoverFromFailure(err error) bool {
 	for err != nil {
 		if l.ctx.Err() != nil {
 			return false
-		}
-		if errors.Is(err, errGone) {
-			return true
 		}
 		l.trouble++
 		if l.trouble == troubleLog {
@@ -143,7 +157,8 @@ func (l *targetQueue) reread() error {
 	}
 	for _, t := range st.Targets {
 		if t.Name == l.name {
-			l.row = t.Row
+			l.row, l.unread = t.Row, true
+			l.window.advance(l.row.Cursor)
 			return nil
 		}
 	}
@@ -151,167 +166,158 @@ func (l *targetQueue) reread() error {
 	return nil
 }
 
-// step performs one action for the queued events and then ensures that row is up to date.
+// step begins the calls that are possible, and then accesses the range once, or waits.
 func (l *targetQueue) step() error {
 	d, err := l.w.dests.find(l.ctx, l.name)
 	if err != nil {
 		return err
 	}
-	if d == nil {
-		return l.giveUp()
-	}
-	if did, err := l.bound(d); did || err != nil {
-		return err
-	}
-	if l.limit() <= l.row.Cursor {
-		return l.await()
-	}
-	if !l.gather() {
-		return l.ctx.Err()
-	}
-	p, err := l.w.dests.enter(l.ctx, d, l.notified)
-	if err != nil {
-		return err
-	}
-	if p == nil {
-		l.take()
-		return nil
-	}
-	err = l.deliver(p)
-	p.leave()
-	if err != nil {
-		return err
-	}
-	return l.reread()
-}
-
-// gather waits for more events if there are fewer than a page, because each page costs a request to the target and a
-// command in the range. An event after a pause is sent immediately. gather returns false if the target queue must end.
-func (l *targetQueue) gather() bool {
-	rest := sendEvery - time.Since(l.sentAt)
-	if rest <= 0 || l.row.Queued >= pageEvents {
-		return true
-	}
-	return retry.Sleep(l.ctx, rest)
-}
-
-// await waits for the next message from the outbox.
-func (l *targetQueue) await() error {
-	select {
-	case <-l.ctx.Done():
-		return l.ctx.Err()
-	case <-l.notified:
-	}
-	l.take()
-	return nil
-}
-
-// ---- delivery ----
-
-// batch is a page of events, ready to be sent.
-type batch struct {
-	items    []rangestate.EventItem
-	messages []target.Message
-	next     uint64 // the cursor after this batch
-	more     bool   // there were more events after it when it was read
-}
-
-// fetch reads the page after a cursor. If the page is empty and its next is not the cursor, there are no events in
-// between.
-func (l *targetQueue) fetch(p *pass, after uint64) (*batch, error) {
-	page, err := l.w.page(l.ctx, l.o.g, &rangestate.EventQuery{After: after, Target: l.name, Limit: p.page(), LookMax: pageRows, BytesMax: pageBytes})
-	if err != nil {
-		return nil, err
-	}
-	if until := l.limit(); page.Next > until {
-		n := slices.IndexFunc(page.Items, func(it rangestate.EventItem) bool { return it.Seq > until })
-		if n >= 0 {
-			page.Items = page.Items[:n]
+	l.attach(d)
+	l.collectEnded()
+	l.window.advance(l.row.Cursor)
+	to, dead := l.window.progress(l.row.Cursor)
+	if to <= l.row.Cursor {
+		if d == nil {
+			return l.giveUp()
 		}
-		page.Next, page.More = max(until, after), false
-	}
-	b := &batch{items: page.Items, messages: make([]target.Message, len(page.Items)), next: page.Next, more: page.More}
-	for i, it := range page.Items {
-		b.messages[i] = Message(it, p.o.cfg)
-	}
-	return b, nil
-}
-
-// sent is the result of sending a batch.
-type sent struct {
-	to    uint64 // the new position of the cursor
-	dead  []*metapb.DeadEvent
-	whole bool // all events have been handled
-}
-
-// deliver sends pages until there are no more, the target fails, or other target queues should get their turn. A
-// failing target is not an error.
-func (l *targetQueue) deliver(p *pass) error {
-	until, cursor := time.Now().Add(slice), l.row.Cursor
-	b, err := l.fetch(p, cursor)
-	if err != nil {
-		return err
-	}
-	if b.next == cursor {
-		return errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
-	}
-	for b.next != cursor {
-		l.sentAt = time.Now()
-		out := l.send(p, b, cursor)
-		if out.to == cursor || l.ctx.Err() != nil {
-			return l.ctx.Err()
-		}
-		var ahead chan *batch
-		if out.whole && b.more && time.Now().Before(until) {
-			ahead = make(chan *batch, 1)
-			go func() {
-				next, err := l.fetch(p, out.to)
-				if err != nil {
-					next = nil // it is read again, and then the failure is reported
-				}
-				ahead <- next
-			}()
-		}
-		err := l.ack(&metapb.AckEventsOp{Target: l.name, From: cursor, To: out.to, Dead: out.dead})
-		b = nil
-		if ahead != nil {
-			b = <-ahead
-		}
-		if err != nil || b == nil {
+		if did, err := l.bound(d); did || err != nil {
 			return err
 		}
-		cursor = out.to
+	} else if d == nil || l.overfull(d) {
+		return l.record(to, dead)
+	}
+	next, wantsMore := l.dispatch()
+	space := l.publish()
+	if to > l.row.Cursor {
+		if len(dead) > 0 || len(l.window.entries) == 0 || !time.Now().Before(l.ackAt) {
+			return l.record(to, dead)
+		}
+		next = earliest(next, l.ackAt)
+	}
+	if wantsMore && l.unread && space > 0 && l.window.read < l.limit() {
+		if !time.Now().Before(l.readAt) {
+			return l.fetch(space)
+		}
+		next = earliest(next, l.readAt)
+	}
+	l.await(next)
+	return nil
+}
+
+// attach switches to another configuration of the target, or to none, once the calls in progress have ended. Earlier
+// failures say nothing about the new receiver.
+func (l *targetQueue) attach(d *destination) {
+	if d == l.dest {
+		return
+	}
+	l.yield()
+	for l.sending > 0 {
+		l.collect(<-l.results)
+	}
+	for _, e := range l.window.entries {
+		e.history = history{}
+	}
+	l.w.dests.mu.Lock()
+	defer l.w.dests.mu.Unlock()
+	if l.dest != nil {
+		delete(l.dest.queues, l)
+		l.dest.buffered -= l.counted
+	}
+	l.dest, l.counted = d, 0
+}
+
+// publish reports the size and the oldest event of the window to the destination, and returns how many events may be read.
+func (l *targetQueue) publish() (space int) {
+	var failing *FailingEvent
+	if all := l.window.entries; len(all) > 0 && all[0].attempts > 0 {
+		failing = &FailingEvent{Bucket: all[0].Row.BucketName, Key: string(all[0].Row.Key), Error: all[0].err, TimeMS: all[0].Row.TimeMs}
+	}
+	l.w.dests.mu.Lock()
+	defer l.w.dests.mu.Unlock()
+	l.dest.queues[l] = failing
+	l.dest.buffered += l.window.bytes - l.counted
+	l.counted = l.window.bytes
+	if l.dest.buffered < windowBytes {
+		return max(windowReserve, min(pageEvents, targetSends*pageEvents/len(l.dest.queues))) // all of them may read at once
+	}
+	return windowReserve - len(l.window.entries)
+}
+
+// await waits until something has changed, or until a time.
+func (l *targetQueue) await(until time.Time) {
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-l.ctx.Done():
+	case <-timer.C:
+	case <-l.woken:
+	case <-l.notified:
+		l.take()
+	case c := <-l.results:
+		l.collect(c)
+	}
+}
+
+// collectEnded applies the results of the calls that have ended, without waiting.
+func (l *targetQueue) collectEnded() {
+	for {
+		select {
+		case c := <-l.results:
+			l.collect(c)
+		default:
+			return
+		}
+	}
+}
+
+func (l *targetQueue) collect(c *call) {
+	l.sending--
+	l.window.finish(c)
+}
+
+// fetch adds up to limit events to the window. After the end of the outbox, it lets events gather, because each page
+// costs a request to the target and a command in the range.
+func (l *targetQueue) fetch(limit int) error {
+	l.yield()
+	q := &rangestate.EventQuery{After: l.window.read, Target: l.name, Limit: limit, LookMax: pageRows, BytesMax: pageBytes}
+	page, err := l.w.page(l.ctx, l.o.g, q)
+	if err != nil {
+		return err
+	}
+	if page.Next == l.row.Cursor {
+		return errs.Newf(errs.Conflict, "delivery", l.name, "no event follows the cursor, although some are pending")
+	}
+	until := l.limit()
+	for _, it := range page.Items {
+		if it.Seq <= until {
+			l.window.add(it)
+		}
+	}
+	l.window.read = max(l.window.read, min(page.Next, until))
+	l.window.complete = !page.More && page.Next <= until
+	if l.unread = page.More; !page.More {
+		l.readAt = time.Now().Add(sendEvery)
 	}
 	return nil
 }
 
-// send sends as much of a batch as the target accepts. Events that it permanently rejects become dead letters.
-func (l *targetQueue) send(p *pass, b *batch, cursor uint64) sent {
-	out := sent{to: cursor}
-	for done := 0; done < len(b.messages); {
-		acked, late, err := p.send(l.ctx, b.messages[done:])
-		done += acked
-		var refused *target.Rejected
-		rejected := errors.As(err, &refused) && done < len(b.messages)
-		switch {
-		case rejected:
-			out.dead = append(out.dead, &metapb.DeadEvent{Seq: b.items[done].Seq, Error: cut(err)})
-			done++
-			p.result(acked, nil)
-		case err == nil || late || done == len(b.messages):
-			p.result(acked, nil)
-		case l.ctx.Err() == nil:
-			p.result(acked, err)
-		}
-		if done > 0 {
-			out.to = b.items[done-1].Seq
-		}
-		if err != nil && !rejected {
-			return out
-		}
+// record moves the cursor past delivered events and dead letters. The range may stop earlier, and then the next step
+// continues.
+func (l *targetQueue) record(to uint64, dead []*metapb.DeadEvent) error {
+	l.yield()
+	began := time.Now()
+	op := &metapb.AckEventsOp{Target: l.name, From: l.row.Cursor, To: to, Dead: dead}
+	res, err := l.w.propose(l.ctx, l.o.g, &metapb.RangeCommand{Op: &metapb.RangeCommand_AckEvents{AckEvents: op}})
+	if err != nil {
+		return err
 	}
-	out.to, out.whole = b.next, true
-	return out
+	if len(dead) > 0 && !res.More && time.Since(l.deadLoggedAt) >= lossEvery {
+		l.deadLoggedAt = time.Now()
+		l.w.cfg.Logger.Warn("events became dead letters", "target", l.name, "err", dead[0].Error)
+	}
+	// No call begins during an ack, so slow commits must be rare.
+	l.trouble, l.ackAt = 0, time.Now().Add(min(max(sendEvery, 8*time.Since(began)), slice))
+	return l.reread()
 }
 
 // ack moves the cursor forward. Conflict: the cursor was at another position, or did not reach the new one.
@@ -342,13 +348,36 @@ func (l *targetQueue) giveUp() error {
 	return err
 }
 
+// overfull reports whether events must be dropped because of their number or size.
+func (l *targetQueue) overfull(d *destination) bool {
+	return d.cfg.WhenFull == metapb.WhenFull_DROP_OLDEST && l.w.roomFor(d.cfg).exceededBy(l.row)
+}
+
+// blocksFullQueue reports whether the oldest event must become a dead letter early. Events that have overtaken it
+// still count as queued, and a queue that rejects writes gets no further events that could show whose fault it is.
+func (l *targetQueue) blocksFullQueue(d *destination) bool {
+	all := l.window.entries
+	if len(all) == 0 || all[0].attempts == 0 || all[0].dead {
+		return false
+	}
+	if l.row.Held {
+		mostlyDelivered := l.window.complete && 2*uint64(len(all)) <= l.row.Queued
+		return mostlyDelivered && all[0].attempts > deadStrikes && l.w.dests.outlasted(d, all[0])
+	}
+	return l.overfull(d) && l.w.dests.suspects(d, all[0])
+}
+
 // bound drops events if too many are queued, or if they have been queued for too long.
 func (l *targetQueue) bound(d *destination) (did bool, err error) {
+	if l.blocksFullQueue(d) {
+		l.window.entries[0].dead = true
+		return true, nil
+	}
 	if d.cfg.WhenFull != metapb.WhenFull_DROP_OLDEST {
 		return false, nil
 	}
-	if most := l.w.roomFor(d.cfg); most.exceededBy(l.row) {
-		return true, l.dropOldest(most.low())
+	if l.overfull(d) {
+		return true, l.dropOldest(l.w.roomFor(d.cfg).low())
 	}
 	age := l.w.ageMax(d.cfg)
 	now := l.w.cfg.Time()
@@ -361,6 +390,12 @@ func (l *targetQueue) bound(d *destination) (did bool, err error) {
 // dropOldest drops events until the queue fits into left.
 func (l *targetQueue) dropOldest(left room) error {
 	for left.exceededBy(l.row) {
+		if to, dead := l.window.progress(l.row.Cursor); to > l.row.Cursor {
+			if err := l.record(to, dead); err != nil {
+				return err
+			}
+			continue
+		}
 		dropped, err := l.drop(dropEvents, func(items []rangestate.EventItem) (n int, _ bool) {
 			row := metapb.EventTargetRow{Queued: l.row.Queued, QueuedBytes: l.row.QueuedBytes}
 			for n < len(items) && left.exceededBy(&row) {
@@ -370,7 +405,7 @@ func (l *targetQueue) dropOldest(left room) error {
 			}
 			return n, false
 		})
-		l.w.dests.lost(l.name, "too many waited", dropped)
+		l.w.dests.lost(l.name, "the queue was full", dropped)
 		if err != nil {
 			return err
 		}
@@ -391,13 +426,14 @@ func (l *targetQueue) dropAged(age time.Duration) error {
 		}
 		return n, false
 	})
-	l.w.dests.lost(l.name, "they waited for too long", dropped)
+	l.w.dests.lost(l.name, "they had waited for too long", dropped)
 	return err
 }
 
 // drop reads up to most events after the cursor. It moves the cursor past those that choose selects, which are thereby
 // dropped, or were offered but not accepted. Then it reads row again.
 func (l *targetQueue) drop(most int, choose func([]rangestate.EventItem) (n int, offered bool)) (dropped uint64, err error) {
+	l.yield()
 	end, ok := l.w.chore(l.ctx)
 	if !ok {
 		return 0, l.ctx.Err()
@@ -409,6 +445,9 @@ func (l *targetQueue) drop(most int, choose func([]rangestate.EventItem) (n int,
 		return 0, err
 	}
 	n, offered := choose(page.Items)
+	if i := slices.IndexFunc(page.Items[:n], func(it rangestate.EventItem) bool { return l.window.settled(it.Seq) }); i >= 0 {
+		n, l.ageAt = i, time.Time{}
+	}
 	to := page.Next
 	switch {
 	case n == 0 && len(page.Items) > 0:
@@ -422,7 +461,7 @@ func (l *targetQueue) drop(most int, choose func([]rangestate.EventItem) (n int,
 	if err := l.ack(&metapb.AckEventsOp{Target: l.name, From: cursor, To: to, Dropped: !offered}); err != nil {
 		return 0, err
 	}
-	if !offered {
+	if l.trouble = 0; !offered {
 		dropped = uint64(n)
 	}
 	return dropped, l.reread()

@@ -41,12 +41,12 @@ type damaged struct {
 	c  *core.Core
 }
 
-// picky is an event target that permanently rejects some events, and accepts no others.
+// picky is an event target that accepts the events of only one key.
 type picky struct{}
 
 func (picky) Send(_ context.Context, batch []target.Message) (int, error) {
-	if strings.Contains(batch[0].Key, "refused") {
-		return 0, &target.Rejected{Err: errors.New("it is refused")}
+	if strings.Contains(batch[0].Key, "accepted") {
+		return 1, nil
 	}
 	return 0, errors.New("the target is away")
 }
@@ -163,6 +163,7 @@ func (d *damaged) events() {
 	rule := &metapb.NotificationRule{Id: "all", Kind: metapb.NotificationRule_KIND_QUEUE, Arn: "arn:aws:sqs:::in", Events: []string{"s3:ObjectCreated:*", "s3:ObjectRestore:*"}}
 	d.must(d.c.Objects.PutBucketNotification(ctx, harness.Account, "locked", &metapb.NotificationConfig{Rules: []*metapb.NotificationRule{rule}}))
 	d.put("locked", "refused", 100, &metapb.Attributes{})
+	d.put("locked", "accepted", 100, &metapb.Attributes{})
 	time.Sleep(time.Minute)
 	d.put("locked", "waits", 100, &metapb.Attributes{StorageClass: "GLACIER"})
 	_, err := d.c.Objects.RestoreObject(ctx, harness.Account, objects.VersionRef{Bucket: "locked", Key: "waits"}, objects.RestoreRequest{Days: 10, Tier: "Bulk"})

@@ -116,7 +116,7 @@ func configure(t *testing.T, c *core.Core) harness.Bucket {
 }
 
 // TestAnHourAway: writes go on as ever while the target does not answer for an hour, and then everything is delivered,
-// once and in order.
+// once and in order for each key.
 func TestAnHourAway(t *testing.T) {
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
@@ -152,10 +152,12 @@ func TestAnHourAway(t *testing.T) {
 		if len(got) != n {
 			t.Fatalf("%d of %d came", len(got), n)
 		}
-		for i, m := range got {
-			if m.Key != fmt.Sprintf("k%d", i%50) {
-				t.Fatalf("%d: %s", i, m.Key)
+		previous := map[string]time.Time{}
+		for _, m := range got {
+			if !m.Time.After(previous[m.Key]) {
+				t.Fatalf("the event of %s at %v follows the one at %v, want each once and in order", m.Key, m.Time, previous[m.Key])
 			}
+			previous[m.Key] = m.Time
 		}
 	})
 }

@@ -1,0 +1,101 @@
+package delivery
+
+import (
+	"time"
+
+	"cairn/storage/retry"
+)
+
+// The rule for dead letters.
+const (
+	deadAfter      = 30 * time.Second // that an event must fail while the target works
+	deadStrikes    = 4                // failures in that time
+	deadOvertaken  = 50               // failures that are needed instead if other events fail now and then, too
+	reorderedCalls = 8
+	strikePauseMin = 250 * time.Millisecond
+)
+
+// evidence distinguishes a failing event from a failing target. It ignores the kind of error, because receivers use the
+// same codes for both. Calls are identified by their numbers.
+type evidence struct {
+	accepted    uint64 // the latest call that succeeded
+	firstFailed uint64 // the latest call in which an event failed at its first attempt
+	recovered   uint64 // the latest call that had begun when an event succeeded after a failure
+	newFailures int    // events that have failed at their first attempt since the last success
+}
+
+// history describes the failures of an event.
+type history struct {
+	attempts    int
+	first, last uint64 // calls
+	firstAt     time.Time
+	failedAt    time.Time
+	overlapped  time.Duration // of the latest failed call that began beside others; 0: there was none
+	due         time.Time     // of the next attempt
+
+	strikes   int // failures as a suspect, since another event last recovered
+	struckAt  time.Time
+	overtaken int // failures that followed a success of another event
+	dead      bool
+}
+
+// down reports whether the target seems to accept nothing.
+func (e *evidence) down() bool { return e.newFailures >= downAfter }
+
+// suspects reports whether an event seems to cause its own failures: the target has accepted a later call, and no
+// retry has helped another event since.
+func (e *evidence) suspects(h *history) bool {
+	after := h.first
+	if e.firstFailed > e.accepted { // an outage may have begun, and concurrent calls arrive in any order
+		after += reorderedCalls
+	}
+	return h.first > e.recovered && !e.down() && e.accepted > after
+}
+
+func (f *flow) noteAccepted(c *call) {
+	f.accepted, f.newFailures = max(f.accepted, c.number), 0
+	if c.history.attempts > 0 {
+		f.recovered = f.started
+	}
+}
+
+// noteFailed adds a failure to the history of a call's event, and reports whether the event is a suspect. requested is
+// the pause that the target has asked for.
+func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (suspect bool) {
+	h := &c.history
+	overtaken := h.first != 0 && f.accepted > h.last && !f.down()
+	if overtaken {
+		h.overtaken++
+	}
+	if h.first == 0 {
+		h.firstAt = now
+	}
+	if h.first <= f.recovered { // earlier failures were the target's, so this one counts as the first
+		h.first, h.strikes = c.number, 0
+		if c.number > f.accepted || !f.stalled(c, now) { // otherwise, the success is the more recent news
+			f.newFailures, f.firstFailed = f.newFailures+1, max(f.firstFailed, c.number)
+		}
+	}
+	if !c.alone {
+		h.overlapped = max(now.Sub(c.began), 1)
+	}
+	h.attempts++
+	h.last, h.failedAt = c.number, now
+	pause := backoff(min(h.attempts, 4))
+	if suspect = h.first != c.number && f.suspects(h); suspect {
+		if h.strikes++; h.strikes == 1 {
+			h.struckAt = now
+		}
+		pause = retry.Delay(strikePauseMin, deadAfter, h.strikes)
+	}
+	h.due = now.Add(max(pause, requested))
+	h.dead = suspect && h.strikes >= deadStrikes && now.Sub(h.struckAt) >= deadAfter ||
+		overtaken && h.overtaken >= deadOvertaken && now.Sub(h.firstAt) >= deadAfter
+	return suspect
+}
+
+// inherited returns the history with which the next event of a dead letter's key begins. If each of them took
+// deadAfter, a key that changes often would hold back the cursor for ever.
+func (h *history) inherited() history {
+	return history{first: h.first, last: h.last, firstAt: h.firstAt, strikes: h.strikes, struckAt: h.struckAt, overtaken: h.overtaken}
+}

@@ -1,0 +1,185 @@
+package delivery
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"cairn/cluster/rangestate"
+	"cairn/proto/metapb"
+)
+
+// Limits of the events in memory.
+const (
+	windowBytes   = 16 << 20 // in the windows of one target
+	windowReserve = 16       // events that a range may read although other ranges have used up windowBytes
+	entryOverhead = 768      // bytes of an entry beyond its encoded row
+)
+
+type objectName struct{ bucket, key string }
+
+// entry is an event that was read and has not been delivered.
+type entry struct {
+	rangestate.EventItem
+	history
+	prev, next *entry // of the same key
+	sending    bool
+	err        string // of the latest attempt
+}
+
+func (e *entry) object() objectName { return objectName{e.Row.BucketName, string(e.Row.Key)} }
+
+// ready reports whether the order of its key allows an attempt.
+func (e *entry) ready() bool { return e.prev == nil && !e.sending && !e.dead }
+
+// window contains the undelivered events between a target's cursor and read. Delivered events take no memory, so any
+// number of them can overtake one that fails. A dead letter stays, and holds back its key, until the cursor has passed
+// it: before that, another leader could still deliver it.
+type window struct {
+	entries  []*entry // by sequence
+	newest   map[objectName]*entry
+	read     uint64 // sequence up to which the outbox was read
+	complete bool   // that was its end
+	bytes    int
+}
+
+func (w *window) add(it rangestate.EventItem) {
+	e := &entry{EventItem: it}
+	name := e.object()
+	if e.prev = w.newest[name]; e.prev != nil {
+		e.prev.next = e
+	}
+	w.newest[name] = e
+	w.entries = append(w.entries, e)
+	w.bytes += it.Row.SizeVT() + entryOverhead
+}
+
+func (w *window) index(seq uint64) (int, bool) {
+	return slices.BinarySearchFunc(w.entries, seq, func(e *entry, seq uint64) int { return cmp.Compare(e.Seq, seq) })
+}
+
+func (w *window) remove(e *entry) {
+	if e.prev != nil {
+		e.prev.next = e.next
+	}
+	switch {
+	case e.next != nil:
+		if e.next.prev = e.prev; e.dead {
+			e.next.history = e.inherited()
+		}
+	case e.prev != nil:
+		w.newest[e.object()] = e.prev
+	default:
+		delete(w.newest, e.object())
+	}
+	i, _ := w.index(e.Seq)
+	copy(w.entries[1:], w.entries[:i]) // it is usually near the front
+	w.entries[0] = nil
+	w.entries = w.entries[1:]
+	w.bytes -= e.Row.SizeVT() + entryOverhead
+}
+
+// advance forgets the events up to the cursor. One that is being sent holds back its key until the call ends.
+func (w *window) advance(cursor uint64) {
+	w.read = max(w.read, cursor)
+	for i := 0; i < len(w.entries) && w.entries[i].Seq <= cursor; {
+		if e := w.entries[i]; e.sending {
+			i++
+		} else {
+			w.remove(e)
+		}
+	}
+}
+
+// settled reports whether an event after the cursor was delivered or has become a dead letter.
+func (w *window) settled(seq uint64) bool {
+	i, found := w.index(seq)
+	return seq <= w.read && (!found || w.entries[i].dead)
+}
+
+// progress returns the sequence to which the cursor can move, and the dead letters on the way.
+func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
+	for _, e := range w.entries {
+		if e.Seq <= cursor {
+			continue
+		}
+		if !e.dead || len(dead) == pageEvents {
+			return e.Seq - 1, dead
+		}
+		dead = append(dead, &metapb.DeadEvent{Seq: e.Seq, Error: e.err})
+	}
+	return w.read, dead
+}
+
+// choose returns the event with which the next call begins, and the earliest time for it. It returns nil if no event is
+// ready.
+//
+// A target that seems down gets either the oldest event or, with explore, the newest of those with the fewest attempts.
+// The former keeps a rate limit from starving an event, and the latter finds the end of a run of bad ones.
+func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
+	if f.down() {
+		at = f.retry
+		for _, e := range w.entries {
+			if !e.ready() {
+				continue
+			}
+			if e.attempts == 0 {
+				at = f.exploreAt
+			}
+			if best == nil || explore && e.attempts <= best.attempts {
+				best = e
+			}
+		}
+		return best, latest(at, f.notBefore)
+	}
+	for _, e := range w.entries {
+		if !e.ready() {
+			continue
+		}
+		due := latest(e.due, now)
+		if e.attempts > 0 && !f.suspects(&e.history) {
+			due = latest(due, f.retry)
+		}
+		if best == nil || due.Before(at) || explore && due.Equal(at) && e.attempts < best.attempts {
+			best, at = e, due
+		}
+		if at.Equal(now) && (!explore || best.attempts == 0) {
+			break
+		}
+	}
+	return best, latest(at, f.notBefore)
+}
+
+// take marks up to limit events from first on as being sent, and returns them. An event with a history goes alone.
+func (w *window) take(first *entry, limit int) []*entry {
+	batch, size := []*entry{first}, first.Row.SizeVT()
+	first.sending = true
+	if first.first != 0 || limit == 1 {
+		return batch
+	}
+	taken := map[*entry]bool{first: true}
+	i, _ := w.index(first.Seq)
+	for _, e := range w.entries[i+1:] {
+		if e.sending || e.first != 0 || e.prev != nil && !taken[e.prev] {
+			continue
+		}
+		if size += e.Row.SizeVT(); size > pageBytes || len(batch) == limit {
+			break
+		}
+		e.sending, taken[e] = true, true
+		batch = append(batch, e)
+	}
+	return batch
+}
+
+// finish applies the result of a call.
+func (w *window) finish(c *call) {
+	for i, e := range c.entries {
+		e.sending = false
+		if i < c.acked {
+			w.remove(e)
+		} else if i == c.acked && c.blamed {
+			e.history, e.err = c.history, cut(c.err)
+		}
+	}
+}
