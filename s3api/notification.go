@@ -3,6 +3,7 @@ package s3api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,9 +17,8 @@ import (
 
 // Destinations gives PutBucketNotificationConfiguration access to the targets of events.
 type Destinations interface {
-	// Announce asks all targets whether they accept events (target.Target.Check). Only if all of them do, it sends each
-	// one the message body, which is S3's test event for a bucket, as event "TestEvent" without a key. targets contains 1
-	// to 100 different names.
+	// Announce sends each target the message body, which is S3's test event for a bucket, as event "TestEvent" without a
+	// key. If a target does not exist, it only checks the others. targets contains 1 to 100 different names.
 	//
 	// Announce takes at most 10 s, and targets that have not responded by then have failed. A *DestinationError names the
 	// targets that do not exist, that would not accept events, or that did not accept the message. Any other error is an
@@ -78,7 +78,7 @@ func putBucketNotification(q *request) (*response, error) {
 	err = q.h.backend.PutBucketNotification(q.r.Context(), q.acct, q.bucket, cfg)
 	var unknown *errs.Error
 	if errs.Is(err, errs.NotFound) && errors.As(err, &unknown) {
-		err = unreachable([]invalidDestination{{unknown.Detail, unknownDestination(unknown.Detail)}})
+		err = unreachable([]invalidDestination{{arn: unknown.Detail, unknown: true}})
 	}
 	if err != nil {
 		return nil, err
@@ -145,11 +145,7 @@ func (q *request) announce(cfg *metapb.NotificationConfig) error {
 		if i < 0 || slices.ContainsFunc(arns, func(d invalidDestination) bool { return d.arn == rule.Arn }) {
 			continue
 		}
-		why := "The destination does not answer, or refuses: run 'cairn events target test " + arn.Target() + "'"
-		if failed.Failed[i].Unknown {
-			why = unknownDestination(rule.Arn)
-		}
-		arns = append(arns, invalidDestination{rule.Arn, why})
+		arns = append(arns, invalidDestination{rule.Arn, failed.Failed[i].Unknown})
 	}
 	return unreachable(arns)
 }
@@ -179,18 +175,31 @@ func unknownDestination(arn string) string {
 	return "The " + what + " does not exist"
 }
 
-// invalidDestination is a destination to which events cannot be sent, with the reason for the client.
-type invalidDestination struct{ arn, why string }
+// invalidDestination is a destination to which events cannot be sent.
+type invalidDestination struct {
+	arn     string
+	unknown bool // its target does not exist
+}
 
 const unreachableMessage = "Unable to validate the following destination configurations"
 
 // unreachable returns S3's error for destinations to which events cannot be sent. S3 numbers them, and its "null" has
-// no meaning.
+// no meaning. Clients print only the message, so that explains the first destination, too.
 func unreachable(failed []invalidDestination) error {
 	e := s3err.New(s3err.InvalidArgument, unreachableMessage)
 	for i, f := range failed {
+		arn, _ := notification.ParseARN(f.arn)
+		why := "The destination does not answer, or refuses: run 'cairn events target test " + arn.Target() + "'"
+		advice := ". The target %s is unreachable or rejects the test: 'cairn events target test %[1]s' shows the error"
+		if f.unknown {
+			why, advice = unknownDestination(f.arn), ". The target %s does not exist: create it with 'cairn events target add %[1]s KIND'"
+		}
+		if i == 0 {
+			e.Message += fmt.Sprintf(advice, errs.Clip(arn.Target()))
+		}
 		n := strconv.Itoa(i + 1)
-		e.Fields = append(e.Fields, s3err.Field{Name: "ArgumentName" + n, Value: f.arn + ", null"}, s3err.Field{Name: "ArgumentValue" + n, Value: errs.Clip(f.why)})
+		e.Fields = append(e.Fields,
+			s3err.Field{Name: "ArgumentName" + n, Value: f.arn + ", null"}, s3err.Field{Name: "ArgumentValue" + n, Value: errs.Clip(why)})
 	}
 	return e
 }

@@ -213,8 +213,13 @@ func TestNotificationDestinations(t *testing.T) {
 	destinations.fail(fmt.Errorf("wrapped: %w", &DestinationError{[]FailedDestination{{Target: "mine", Reason: "dial tcp 10.0.0.7:4222: connection refused"}}}))
 	a = h.want(h.do("PUT", notificationTarget, doc), 400, "InvalidArgument")
 	for name, want := range map[string]string{
-		"Message": "Unable to validate the following destination configurations", "ArgumentName1": "arn:aws:sqs:us-east-1:1:mine, null", "ArgumentValue1": "The destination does not answer, or refuses: run &#39;cairn events target test mine&#39;",
-		"ArgumentName2": "arn:aws:lambda:::function:mine:$LATEST, null", "ArgumentValue2": "The destination does not answer, or refuses: run &#39;cairn events target test mine&#39;", "ArgumentName3": "absent",
+		"Message": "Unable to validate the following destination configurations. The target mine is unreachable or rejects the test: " +
+			"&#39;cairn events target test mine&#39; shows the error",
+		"ArgumentName1":  "arn:aws:sqs:us-east-1:1:mine, null",
+		"ArgumentValue1": "The destination does not answer, or refuses: run &#39;cairn events target test mine&#39;",
+		"ArgumentName2":  "arn:aws:lambda:::function:mine:$LATEST, null",
+		"ArgumentValue2": "The destination does not answer, or refuses: run &#39;cairn events target test mine&#39;",
+		"ArgumentName3":  "absent",
 	} {
 		if got := a.element(name); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
@@ -228,6 +233,9 @@ func TestNotificationDestinations(t *testing.T) {
 	}
 	destinations.fail(&DestinationError{[]FailedDestination{{Target: "mine", Reason: "there is none", Unknown: true}}})
 	a = h.want(h.do("PUT", notificationTarget, doc), 400, "InvalidArgument")
+	if got := a.element("Message"); !strings.Contains(got, "mine does not exist: create it with &#39;cairn events target add mine") {
+		t.Errorf("the message is %q, want the target, the reason and the command", got)
+	}
 	if got := a.element("ArgumentValue1") + ", " + a.element("ArgumentValue2"); got != "The destination queue does not exist, The destination Lambda function does not exist" {
 		t.Error(got)
 	}

@@ -444,8 +444,6 @@ func (q *request) describe(err error) *s3err.Error {
 		e.Message = "Requests specifying Server Side Encryption with Customer provided keys must provide the correct secret key."
 	case e.Code == s3err.NoSuchBucket && q.minioHint() != "":
 		e.Detail = q.minioHint()
-	case e.Message == unreachableMessage && q.h.cfg.MinIO != nil: // mc shows only the message
-		e.Message += ". To create or test the target, see 'cairn events target --help'"
 	case errs.Is(err, errs.IsDeleteMarker):
 		q.describeMarker(&e, err)
 	case e.Code == s3err.NoSuchKey && (q.op.name == "GetObject" || q.op.name == "HeadObject"):
