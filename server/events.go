@@ -19,7 +19,10 @@ func (s *Server) eventHandlers() []admin.Handler {
 			return s.core.Events.RemoveTarget(ctx, in.Name, in.Force)
 		}),
 		admin.TestEventTarget.Handle(s.core.Events.TestTarget),
-		admin.GetEventsStatus.Handle(admin.NoRequest(s.core.Events.Status)),
+		admin.GetEventsStatus.Handle(func(ctx context.Context, _ admin.None) (status.Events, error) {
+			st, err := s.core.Events.Status(ctx)
+			return s.nameFilter(ctx).Events(st), err
+		}),
 		admin.StreamEvents.Handle(func(ctx context.Context, q admin.StreamQuery, send func(*status.EventLine) error) error {
 			err := s.core.Events.Tail(ctx, events.TailQuery(q), send)
 			if cause := context.Cause(ctx); errs.Is(cause, errs.AccessDenied) { // the caller has lost the permission

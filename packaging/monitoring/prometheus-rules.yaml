@@ -244,6 +244,18 @@ groups:
         annotations:
           summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}"
           action: "'cairn events status' shows the reason"
+      - alert: CairnEventsDead
+        expr: max by (job, subject) (cairn_condition{condition="events-dead"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Target {{ $labels.subject }} has dead letters"
+          action: "'cairn events dead {{ $labels.subject }}' shows their errors. Repair the receiver, then run 'cairn events replay --dead {{ $labels.subject }}'"
+      - alert: CairnEventsDropped
+        expr: max by (job, subject) (cairn_condition{condition="events-dropped"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Events for {{ $labels.subject }} were dropped"
+          action: "'cairn events status' counts them for each bucket"
       - alert: CairnQuota
         expr: max by (job, subject) (cairn_condition{condition="quota"}) > 0
         labels: {severity: warning}

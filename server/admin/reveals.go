@@ -57,7 +57,7 @@ func disclosureOf(name string, query url.Values) (d Disclosure, known bool) {
 		d = Disclosure{Actions: []string{allKeys}, InHandler: ListActions()}
 	case "GET /v1/status", "cairn:GetAlarms":
 		d.InHandler = append(ListActions(), "iam:ListUsers")
-	case "cairn:Failover", "cairn:GetWorkers", "cairn:GetLifecycle", "cairn:Verify", "cairn:FindRecords":
+	case "cairn:Failover", "cairn:GetWorkers", "cairn:GetLifecycle", "cairn:Verify", "cairn:FindRecords", "GET /v1/events/status":
 		d.InHandler = ListActions()
 	case "cairn:GetReplication":
 		d = Disclosure{Actions: []string{"s3:GetReplicationConfiguration", "s3:ListAllMyBuckets"}, InHandler: ListActions(), Bucket: bucket}

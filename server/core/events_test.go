@@ -36,15 +36,18 @@ import (
 
 // inbox is a target in memory.
 type inbox struct {
-	mu     sync.Mutex
-	got    []target.Message
-	down   error
-	refuse string // reject events of this key
-	opened int
-	closed int
+	mu       sync.Mutex
+	got      []target.Message
+	down     error
+	refuse   string // reject events of this key
+	checkErr error
+	each     time.Duration // that a message takes
+	opened   int
+	closed   int
 }
 
 func (b *inbox) Send(_ context.Context, batch []target.Message) (int, error) {
+	time.Sleep(time.Duration(len(batch)) * b.each)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.down != nil {
@@ -52,7 +55,7 @@ func (b *inbox) Send(_ context.Context, batch []target.Message) (int, error) {
 	}
 	for i, m := range batch {
 		if m.Key != "" && m.Key == b.refuse {
-			return i, &target.Rejected{Err: errors.New("not this one")}
+			return i, errors.New("not this one")
 		}
 		b.got = append(b.got, m)
 	}
@@ -62,7 +65,7 @@ func (b *inbox) Send(_ context.Context, batch []target.Message) (int, error) {
 func (b *inbox) Check(context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.down
+	return errors.Join(b.down, b.checkErr)
 }
 
 func (b *inbox) Close() error { b.mu.Lock(); defer b.mu.Unlock(); b.closed++; return nil }
@@ -370,9 +373,13 @@ func TestDeadLetters(t *testing.T) {
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
 		s.bucket("one", "mine", false)
 		mine.set(nil, "bad")
-		s.put("one", "good")
 		s.put("one", "bad")
+		s.put("one", "good")
 		time.Sleep(5 * time.Second)
+		if l := s.load("mine"); l.Delay() != `The oldest event, for "one/bad", fails: not this one` {
+			t.Errorf("the status says %q, want the event and its error", l.Delay())
+		}
+		time.Sleep(time.Minute)
 		if l := s.load("mine"); l.Delivered != 1 || l.Dead != 1 || l.DeadKept != 1 {
 			t.Errorf("%+v", l)
 		}
@@ -381,8 +388,11 @@ func TestDeadLetters(t *testing.T) {
 		if len(letters) != 1 || letters[0].Target != "mine" || !strings.Contains(letters[0].Error, "not this one") || !strings.Contains(string(letters[0].Event), `"bad"`) {
 			t.Errorf("%+v", letters)
 		}
-		if p, err := s.Events.Replay(ctx, events.ReplayQuery{Target: "mine", Dead: true}, nil); err != nil || p.Sent != 0 || p.Refused != 1 {
+		if p, err := s.Events.Replay(ctx, events.ReplayQuery{Target: "mine", Dead: true}, nil); err == nil || p.Sent != 0 || p.Refused != 1 {
 			t.Errorf("refused again: %+v %v", p, err)
+		}
+		if p, err := s.Events.Replay(ctx, events.ReplayQuery{Target: "mine"}, nil); err != nil || p.Sent != 1 || p.Refused != 1 {
+			t.Errorf("got %+v and %v, want a replay that gets past the failing event", p, err)
 		}
 		mine.set(nil, "")
 		mine.take()
@@ -432,7 +442,7 @@ func TestRemoveTarget(t *testing.T) {
 		}
 		s.must(s.Events.RemoveTarget(ctx, "mine", true))
 		time.Sleep(2 * time.Minute)
-		if l := s.load("mine"); l.Queued != 0 || l.Dropped != 1 || l.Kind != "" {
+		if l := s.load("mine"); l.Queued != 0 || l.Dropped != 1 || l.Kind != "" || l.DropReason == "" {
 			t.Errorf("%+v", l)
 		}
 	})
@@ -485,6 +495,7 @@ func TestDeadLettersOfGone(t *testing.T) {
 		for range many {
 			s.put("one", "bad")
 		}
+		s.put("one", "good")
 		time.Sleep(time.Minute)
 		s.must(s.Objects.PutBucketNotification(ctx, s.acct, "one", nil))
 		err := s.Events.RemoveTarget(ctx, "mine", false)
@@ -515,6 +526,8 @@ func TestDeadLettersOfGone(t *testing.T) {
 		s.must(s.Events.AddTarget(ctx, webhook("mine"), nil, false))
 		s.bucket("two", "mine", false)
 		s.put("two", "bad")
+		time.Sleep(5 * time.Second) // until delivery uses the new target
+		s.put("two", "good")
 		time.Sleep(time.Minute)
 		if n := letters("mine"); n != 1 {
 			t.Errorf("%d dead letters", n)
@@ -526,7 +539,50 @@ func TestDeadLettersOfGone(t *testing.T) {
 	})
 }
 
-// TestAnnounce: nothing is sent unless all targets would accept it, and the error names every target that would not.
+func TestStatusSaysThatAReceiverIsSlow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := openEvents(t, memfs.New(), true)
+		defer func() { s.must(s.Close()) }()
+		s.inboxes["mine"].each = time.Second
+		s.must(s.Events.AddTarget(t.Context(), webhook("mine"), nil, false))
+		s.bucket("one", "mine", false)
+		for range 60 {
+			s.put("one", "k")
+			time.Sleep(500 * time.Millisecond)
+		}
+		if l := s.load("mine"); !strings.Contains(l.Delay(), "slower than the uploads") {
+			t.Errorf("got %+v, want a slow receiver", l)
+		}
+	})
+}
+
+func TestSetupNeedsOnlyThePermissionToSend(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := openEvents(t, memfs.New(), true)
+		defer func() { s.must(s.Close()) }()
+		mine := s.inboxes["mine"]
+		for _, c := range []struct {
+			row      *metapb.SysTarget
+			checkErr error
+			sent     int
+		}{
+			{&metapb.SysTarget{Kind: "sqs"}, errors.New("any error"), 1},
+			{&metapb.SysTarget{Kind: "nats", MinioFormat: true}, target.ErrCheckDenied, 0},
+			{&metapb.SysTarget{Kind: "lambda"}, nil, 0},
+		} {
+			c.row.Format, c.row.Name, mine.checkErr = 1, "mine", c.checkErr
+			op := &metapb.SysCommand_PutTarget{PutTarget: &metapb.PutTargetOp{Target: c.row, Replace: true}}
+			_, err := s.Meta.Sys(t.Context(), &metapb.SysCommand{Op: op})
+			s.must(err)
+			err = s.Events.Announce(t.Context(), "b", []string{"mine"}, []byte("{}"))
+			if got := mine.take(); err != nil || len(got) != c.sent {
+				t.Errorf("%s: got %v and %q, want success and %d test events", c.row.Kind, err, got, c.sent)
+			}
+		}
+	})
+}
+
+// TestAnnounce: nothing is sent unless all targets exist, and the error names every target that fails.
 func TestAnnounce(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := openEvents(t, memfs.New(), true)

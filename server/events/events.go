@@ -151,6 +151,11 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 	if secrets["url"] != "" && e.cfg.Meta.CommandVersion() < uint32(cluster.Format5) {
 		return errs.New(errs.NotImplemented, "events", t.Name, "a secret URL needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
+	hasConcurrency := slices.ContainsFunc(t.Settings, func(kv *metapb.KV) bool { return kv.Name == target.ConcurrencySetting })
+	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(cluster.FormatNewest) { // older nodes could not open the target
+		return errs.New(errs.NotImplemented, "events", t.Name,
+			"the setting concurrency needs the new data format: finish the upgrade with 'cairn cluster finalize'")
+	}
 	if len(secrets) > 0 {
 		key, err := e.cfg.Key(true)
 		if err != nil {
@@ -481,24 +486,25 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 			return errors.New("there is no target of that name")
 		}
 		rows[i] = all[at]
-		if opened[i], err = e.cfg.Open(rows[i]); err != nil || opened[i] == nil {
-			return err
-		}
-		return opened[i].Check(ctx)
+		opened[i], err = e.cfg.Open(rows[i])
+		return err
 	})
-	if !failed {
-		now := e.cfg.Now()
-		failed = each(func(i int) error {
-			if opened[i] == nil {
-				return nil // of kind log
+	mayWrite := !failed
+	failed = each(func(i int) error {
+		if opened[i] == nil {
+			return nil // of kind log, or it has failed above
+		}
+		// MinIO sends no test event for a new rule, and S3 none to a function, so their receivers do not expect one.
+		if !mayWrite || rows[i].Kind == "lambda" || rows[i].MinioFormat && bucket != "" {
+			return check(ctx, opened[i])
+		}
+		if rows[i].Kind == "mail" { // sending succeeds although the server rejects some of the recipients
+			if err := check(ctx, opened[i]); err != nil {
+				return err
 			}
-			if rows[i].MinioFormat && bucket != "" {
-				return nil // MinIO sends no test event for a new rule, so its receivers do not expect one
-			}
-			_, err := opened[i].Send(ctx, []target.Message{testMessage(rows[i], bucket, now, body)})
-			return err
-		})
-	}
+		}
+		return sendTest(ctx, opened[i], testMessage(rows[i], bucket, e.cfg.Now(), body))
+	})
 	if !failed {
 		return nil
 	}
@@ -509,6 +515,32 @@ func (e *Events) Announce(ctx context.Context, bucket string, names []string, bo
 		}
 	}
 	return out
+}
+
+// check calls to.Check, but does not require permissions that only the check needs.
+func check(ctx context.Context, to target.Target) error {
+	if err := to.Check(ctx); !errors.Is(err, target.ErrCheckDenied) {
+		return err
+	}
+	return nil
+}
+
+// sendTest sends a test event. Only a failure leads to a check, whose error has better instructions.
+func sendTest(ctx context.Context, to target.Target, m target.Message) error {
+	_, err := to.Send(ctx, []target.Message{m})
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, testTimeout/4)
+	defer cancel()
+	why := check(ctx, to)
+	switch {
+	case why == nil || ctx.Err() != nil:
+		return err
+	case strings.Contains(why.Error(), err.Error()):
+		return why
+	}
+	return fmt.Errorf("%w. A check reports: %w", err, why)
 }
 
 // Notify sends a target a message, as JSON, that is not the event of an object. It returns when the target has accepted

@@ -1,10 +1,10 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -64,7 +64,10 @@ func (e *Events) Replay(ctx context.Context, q ReplayQuery, progress func(status
 	defer open.Close()
 	r := newReplay(e, t, open, progress)
 	if q.Dead {
-		err = r.dead(ctx, m.query.Bucket)
+		r.deadLetters = true
+		if err = r.dead(ctx, m.query.Bucket); err == nil && r.p.Sent == 0 && r.failure != nil {
+			err = errs.Newf(errs.InvalidRequest, "replay", t.Name, "the target has accepted no dead letter, and all are kept: %v", r.failure)
+		}
 	} else {
 		if q.From == "" {
 			q.From = "begin"
@@ -84,6 +87,9 @@ type replay struct {
 	name     string // unique to this replay
 	progress func(status.ReplayProgress)
 	p        status.ReplayProgress
+
+	deadLetters bool
+	failure     error // the latest one of a dead letter that may be the target's own
 }
 
 func newReplay(e *Events, row *metapb.SysTarget, to target.Target, progress func(status.ReplayProgress)) *replay {
@@ -143,41 +149,64 @@ func (r *replay) tell(at Position, lost bool) {
 	}
 }
 
-// send sends messages in order until the target has accepted or permanently rejected each one, and returns the rejected
-// ones. It retries a failing target for half a minute.
-func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[int]string, err error) {
-	for at, tries := 0, 1; at < len(batch); tries++ {
-		acked, err := target.Deliver(ctx, r.to, batch[at:])
-		if acked = min(max(acked, 0), len(batch)-at); acked > 0 {
+// send sends messages in order, and returns the indexes of those that it has skipped. After a failure, it sends them
+// one by one, because any message of a request can be the cause.
+//
+// A dead letter that fails is skipped, since it stays stored. Another event is retried for half a minute, and then
+// skipped only if the target accepts a later one, or has rejected it permanently.
+func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[int]bool, err error) {
+	refused = map[int]bool{}
+	for at, size, tries := 0, len(batch), 0; at < len(batch); {
+		part := batch[at:min(at+size, len(batch))]
+		acked, err := r.to.Send(ctx, part)
+		if acked = min(max(acked, 0), len(part)); acked > 0 {
 			tries = 0
 		}
 		at += acked
 		r.p.Sent += int64(acked)
-		var no *target.Rejected
-		switch {
-		case err == nil && acked > 0:
+		if acked == len(part) {
 			continue
-		case errors.As(err, &no) && at < len(batch):
-			if refused == nil {
-				refused = map[int]string{}
-			}
-			refused[at] = no.Error()
-			at, tries = at+1, 0
-			r.p.Refused++
-			continue
-		case err == nil:
-			err = errors.New("it accepts nothing and gives no reason")
-		case at == len(batch):
-			return refused, nil
 		}
-		if tries >= replayTries {
-			return refused, errs.New(errs.InvalidRequest, "replay", r.row.Name, fmt.Sprintf("the target fails: %v; continue from the last position when it works again", err))
-		}
-		if !retry.Sleep(ctx, max(retry.Delay(replayPause, time.Minute, tries), target.Wait(err, replayLater))) {
+		if ctx.Err() != nil {
 			return refused, context.Cause(ctx)
 		}
+		size, tries, err = 1, tries+1, cmp.Or(err, errors.New("it accepts nothing and gives no reason"))
+		pause := target.Wait(err, replayLater)
+		switch {
+		case errors.As(err, new(*target.Rejected)):
+		case r.deadLetters && (len(part) == 1 && pause == 0 || tries >= replayTries):
+			r.failure = err
+		case tries < replayTries:
+			if !retry.Sleep(ctx, max(retry.Delay(replayPause, time.Minute, tries), pause)) {
+				return refused, context.Cause(ctx)
+			}
+			continue
+		case !r.failsAlone(ctx, batch[at:]):
+			const text = "the target fails: %v; continue from the last position when it works again"
+			return refused, errs.Newf(errs.InvalidRequest, "replay", r.row.Name, text, err)
+		}
+		refused[at] = true
+		at, tries = at+1, 0
+		r.p.Refused++
 	}
 	return refused, nil
+}
+
+// failsAlone reports whether the target accepts a message of another key, and still rejects the first one afterwards.
+// That other message will be sent twice.
+func (r *replay) failsAlone(ctx context.Context, batch []target.Message) bool {
+	tried := map[string]bool{}
+	for i, m := range batch {
+		name := m.Bucket + "/" + m.Key
+		if i > 0 && !tried[name] && len(tried) <= replayTries {
+			if n, _ := r.to.Send(ctx, batch[i:i+1]); n > 0 {
+				n, _ = r.to.Send(ctx, batch[:1])
+				return n == 0
+			}
+		}
+		tried[name] = true
+	}
+	return false
 }
 
 // dead sends the dead letters of all ranges again, and deletes those that the target accepts.
@@ -215,7 +244,7 @@ func (r *replay) deadSome(ctx context.Context, g cluster.GroupID, page []rangest
 	done := int(r.p.Sent + r.p.Refused - before) // even after an error: accepted events must not be sent again
 	op := &metapb.DropDeadEventsOp{Target: r.row.Name}
 	for i := range done {
-		if _, ok := refused[i]; !ok {
+		if !refused[i] {
 			op.Seqs = append(op.Seqs, seqs[i])
 		}
 	}

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -189,6 +190,7 @@ func (e *Events) Status(ctx context.Context) (status.Events, error) {
 		return out, err
 	}
 	out.Workers = e.cfg.Workers(ctx)
+	diagnose(out.Targets, out.Workers)
 	out.Sort()
 	return out, nil
 }
@@ -237,6 +239,10 @@ func (e *Events) WorkersHere() (out []status.EventWorker) {
 		if t.LastError != "" {
 			row.At, row.Retry = when(t.LastAt), when(t.Retry)
 		}
+		if f := t.Oldest; f != nil {
+			row.Oldest = &status.FailingEvent{Bucket: f.Bucket, Key: f.Key, Time: time.UnixMilli(f.TimeMS).UTC(), Error: f.Error}
+		}
+		row.Busy, row.DropReason = t.Busy, t.DropReason
 		out = append(out, row)
 	}
 	return out
@@ -253,8 +259,30 @@ func (e *Events) WaitingHere(ctx context.Context) []status.EventLoad {
 	for _, l := range s.loads {
 		out.Targets = append(out.Targets, *l)
 	}
+	diagnose(out.Targets, e.WorkersHere())
 	out.Sort()
 	return out.Targets
+}
+
+// lagShown is how long events must have waited for a working target before the status calls it slow.
+const lagShown = 10 * time.Second
+
+// diagnose adds to the targets what the nodes know about their delays and losses.
+func diagnose(loads []status.EventLoad, workers []status.EventWorker) {
+	for i := range loads {
+		l, busy, failing := &loads[i], false, false
+		for _, w := range workers {
+			if w.Target != l.Target {
+				continue
+			}
+			if w.Oldest != nil && l.Queued > 0 && (l.Oldest == nil || w.Oldest.Time.Before(l.Oldest.Time)) {
+				l.Oldest = w.Oldest
+			}
+			l.DropReason = cmp.Or(l.DropReason, w.DropReason)
+			busy, failing = busy || w.Busy, failing || w.Error != ""
+		}
+		l.Slow = busy && !failing && l.Oldest == nil && l.OldestSeconds >= lagShown.Seconds()
+	}
 }
 
 // Counts returns the totals for all events of the store since its creation: by target, and by bucket and target. It

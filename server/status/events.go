@@ -49,10 +49,33 @@ type EventLoad struct {
 	QueuedBytes   int64   `json:"queued_bytes"`
 	OldestSeconds float64 `json:"oldest_seconds"` // how long the oldest of them has been pending
 	Delivered     int64   `json:"delivered"`      // in total
-	Dead          int64   `json:"dead"`           // permanently rejected by the target, in total
+	Dead          int64   `json:"dead"`           // dead letters, in total
 	DeadKept      int64   `json:"dead_kept"`      // how many of those can be sent again
 	Dropped       int64   `json:"dropped"`        // dropped without a delivery, in total
 	Held          bool    `json:"held,omitempty"` // its queue is full in some range: writes that would add an event are rejected
+
+	Oldest     *FailingEvent `json:"oldest_failing,omitempty"` // the oldest pending event, if it has failed
+	Slow       bool          `json:"slow,omitempty"`           // events wait although none fails
+	DropReason string        `json:"drop_reason,omitempty"`    // why events were dropped within the last day
+}
+
+// FailingEvent is a pending event whose last attempt has failed.
+type FailingEvent struct {
+	Bucket string    `json:"bucket"`
+	Key    string    `json:"key,omitempty"`
+	Time   time.Time `json:"time"`
+	Error  string    `json:"error"`
+}
+
+// Delay returns why the events of a target wait, as a sentence, or "" if that is not known.
+func (l *EventLoad) Delay() string {
+	switch {
+	case l.Oldest != nil:
+		return fmt.Sprintf("The oldest event, for %q, fails: %s", l.Oldest.Bucket+"/"+l.Oldest.Key, l.Oldest.Error)
+	case l.Slow:
+		return "The receiver is slower than the uploads. Make it faster, or raise the target's setting concurrency"
+	}
+	return ""
 }
 
 // BucketLoad is EventLoad for the events of one bucket.
@@ -75,6 +98,10 @@ type EventWorker struct {
 	Error     string     `json:"error,omitempty"` // of the latest failure; empty after the next success
 	At        *time.Time `json:"at,omitempty"`    // of that failure
 	Retry     *time.Time `json:"retry,omitempty"` // time of the next attempt
+
+	Oldest     *FailingEvent `json:"oldest_failing,omitempty"`
+	Busy       bool          `json:"busy,omitempty"` // the target has accepted events within the last minute
+	DropReason string        `json:"drop_reason,omitempty"`
 }
 
 // EventLine is an entry of a stream: an event, a notice that events were lost, or only a position.
@@ -86,7 +113,7 @@ type EventLine struct {
 	Lost     bool            `json:"lost,omitempty"`     // events from about this point on are no longer kept; sent once
 }
 
-// DeadEvent is an event that its target has permanently rejected.
+// DeadEvent is an event that kept failing while its target accepted others.
 type DeadEvent struct {
 	Target string          `json:"target"`
 	At     time.Time       `json:"at"` // when it was rejected
@@ -132,6 +159,11 @@ func (e *Events) Print(w io.Writer, now time.Time) {
 		})
 	}
 	terminal.Fprintf(w, "\nstored for tail and replay: %s, %s\n", count(int(e.Kept), "event"), Bytes(e.Bytes))
+	for _, t := range e.Targets {
+		if why := t.Delay(); why != "" {
+			terminal.Fprintf(w, "  ! target %s: %s\n", t.Target, why)
+		}
+	}
 	for _, r := range e.Workers {
 		if r.Error == "" {
 			continue

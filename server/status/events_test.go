@@ -27,3 +27,16 @@ func TestListOfTargetsShowsNoTokenOfAURL(t *testing.T) {
 		}
 	}
 }
+
+func TestFailingEventIsNamedOnlyToThoseWhoMayList(t *testing.T) {
+	oldest := &FailingEvent{Bucket: "photos", Key: "private\x1b.jpg", Error: "cannot open private"}
+	e := Events{Targets: []EventLoad{{Target: "hooks", Oldest: oldest}}, Workers: []EventWorker{{Oldest: oldest, Error: oldest.Error}}}
+	for _, hidden := range []bool{true, false} {
+		var out strings.Builder
+		shown := NameFilter(func(string) bool { return hidden }).Events(e)
+		shown.Print(&out, oldest.Time)
+		if strings.Contains(out.String()+shown.Workers[0].Oldest.Key, "private") == hidden || strings.Contains(out.String(), "\x1b") {
+			t.Errorf("got %q, want the key escaped, and hidden: %v", out.String(), hidden)
+		}
+	}
+}

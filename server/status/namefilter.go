@@ -31,7 +31,8 @@ func (hides NameFilter) apply(bucket string, texts ...*string) {
 // applyToCondition filters the text of a condition or alarm, if its kind can quote an object or a user.
 func (hides NameFilter) applyToCondition(id string, text *string) {
 	switch name, _, _ := strings.Cut(id, ":"); name {
-	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore", "archive-unreadable":
+	case "replication-interrupted", "replication-lag", "replication-failed", "import-waiting", "bucket-restore", "archive-unreadable",
+		"events":
 		hides.apply("", text)
 	case "users-partly-disabled", "file-not-applied":
 		hides.apply(UserNames, text)
@@ -52,6 +53,7 @@ func (hides NameFilter) Status(s Status) Status {
 	s.Redundancy.Lost = edited(s.Redundancy.Lost, func(o *LostObject) { hides.apply(o.Bucket, &o.Key, &o.Why) })
 	s.Redundancy.Faults, s.Replication = hides.Problems(s.Redundancy.Faults), hides.Replication(s.Replication)
 	s.Encrypting = hides.Encrypting(s.Encrypting)
+	s.Events = hides.Events(Events{Targets: s.Events}).Targets
 	s.Troubles = edited(s.Troubles, func(t *Trouble) { hides.applyToCondition(t.Name, &t.Text) })
 	s.Conditions = edited(s.Conditions, func(c *Condition) {
 		before := c.Text
@@ -84,6 +86,23 @@ func (hides NameFilter) Replication(all []Replication) []Replication {
 		hides.apply(r.Bucket, &r.Error)
 		r.Failures = edited(r.Failures, func(f *ReplicationFailure) { hides.apply(r.Bucket, &f.Key, &f.Error) })
 	})
+}
+
+// Events filters the progress of events.
+func (hides NameFilter) Events(e Events) Events {
+	filtered := func(f *FailingEvent) *FailingEvent {
+		if f != nil {
+			f = new(*f)
+			hides.apply(f.Bucket, &f.Key, &f.Error)
+		}
+		return f
+	}
+	e.Targets = edited(e.Targets, func(l *EventLoad) { l.Oldest = filtered(l.Oldest) })
+	e.Workers = edited(e.Workers, func(w *EventWorker) {
+		w.Oldest = filtered(w.Oldest)
+		hides.apply("", &w.Error)
+	})
+	return e
 }
 
 // Alarms filters alarms.

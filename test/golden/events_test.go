@@ -84,8 +84,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	text, _ := io.ReadAll(req.Body) // an incomplete body is not JSON
 	event := req.Header.Get("X-Cairn-Event")
 	all, err := documents(string(text))
-	if err != nil || len(all) != 1 || req.URL.Path == "/rejects" && strings.HasPrefix(event, "Object") {
-		w.WriteHeader(http.StatusUnprocessableEntity) // cairn does not retry this status
+	if err != nil || len(all) != 1 || req.URL.Path == "/rejects" && strings.Contains(string(text), `"key":"c"`) {
+		w.WriteHeader(http.StatusUnprocessableEntity)
 		return
 	}
 	r.mu.Lock()

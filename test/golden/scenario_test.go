@@ -12,10 +12,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"cairn/cluster"
+	"cairn/server/status"
 	"cairn/test/testkit/ports"
+	"cairn/test/testkit/wait"
 )
 
 // scenario sends every route a request that succeeds, and those that fail in ways that clients can tell apart. The
@@ -134,7 +137,7 @@ func (o *observer) events(s *store) {
 		{do: "PUT /v1/events/targets (EventBridge)", body: hook("default", "$HOOKS/eventbridge", "")},
 		{do: "PUT /v1/events/targets (unreachable)", body: hook("rejects", "$CLOSED", "")},
 		{do: "POST /v1/events/targets/{rejects}/test (unreachable)"},
-		{do: "PUT /v1/events/targets (replace)", body: hook("rejects", "$HOOKS/rejects", `, "replace": true`)},
+		{do: "PUT /v1/events/targets (replace)", body: hook("rejects", "$HOOKS/rejects", `, "replace": true, "queue_max": 2`)},
 		{do: "PUT /v1/events/targets (unknown kind)", body: `{"name": "x", "kind": "nonsense"}`},
 		{do: "PUT /v1/events/targets (unknown field)", body: `{"nonsense": 1}`},
 		{do: "POST /v1/events/targets/{s3}/test"},
@@ -149,6 +152,16 @@ func (o *observer) events(s *store) {
 		queue("rejects", "c")+"<EventBridgeConfiguration/></NotificationConfiguration>")
 	for _, key := range []string{"a", "b", "c"} {
 		s.put(rootKeys(), "/photos/"+key, "content")
+	}
+	// The event of c becomes a dead letter without delay when another one has overtaken it, and the queue is full.
+	for delivered := range 2 {
+		wait.Until(o.t, patience, "the target gets an event", func() bool {
+			var st status.Events
+			_ = json.Unmarshal([]byte(s.sendAdmin(rootKeys(), "GET /v1/events/status", "").text), &st) // an error has no workers
+			return slices.ContainsFunc(st.Targets, func(l status.EventLoad) bool { return l.Dead > 0 }) ||
+				slices.ContainsFunc(st.Workers, func(w status.EventWorker) bool { return w.Oldest != nil && w.Delivered == int64(delivered) })
+		})
+		s.put(rootKeys(), "/photos/c-accepted", "content")
 	}
 	o.run(s, []step{
 		{do: "GET /v1/events/targets"},

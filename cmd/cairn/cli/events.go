@@ -18,7 +18,7 @@ type eventsCmd struct {
 	Target eventTargetCmd `cmd:"" help:"Manage event targets."`
 	Tail   eventTailCmd   `cmd:"" effect:"reads" help:"Print a bucket's events as they occur."`
 	Replay eventReplayCmd `cmd:"" effect:"changes" help:"Send stored events or dead letters to a target again."`
-	Dead   eventDeadCmd   `cmd:"" effect:"reads" help:"List events that a target permanently rejected."`
+	Dead   eventDeadCmd   `cmd:"" effect:"reads" help:"List events that a target kept rejecting."`
 	Status eventStatusCmd `cmd:"" effect:"reads" help:"Show queued and delivered events, and delivery errors."`
 }
 

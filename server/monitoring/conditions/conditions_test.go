@@ -48,7 +48,9 @@ func TestFound(t *testing.T) {
 	for _, name := range []string{"keys-missing", "archive-unreadable", "quota", "quota-unknown", "history-shortened", "history-key", "bucket-restore", "key-service", "data-directory-full", "credentials", "settings", "audit", "users-partly-disabled", "directory", "crypto-fault", "old-key-shares", "node-cloned", "node-excluded", "link-failing", "file-not-applied"} {
 		ill.Troubles = append(ill.Troubles, status.Trouble{Name: name, Node: "x", Text: "why"})
 	}
-	all := Of(View{Status: &ill, Events: &status.Events{Targets: []status.EventLoad{{Target: "t", Kind: "webhook", OldestSeconds: 301}, {Target: "gone", OldestSeconds: 900}}}, Now: now})
+	all := Of(View{Status: &ill, Now: now, Events: &status.Events{Targets: []status.EventLoad{
+		{Target: "t", Kind: "webhook", OldestSeconds: 301, DeadKept: 1, DropReason: "the queue was full"}, {Target: "gone", OldestSeconds: 900},
+	}}})
 	there := map[string]bool{}
 	for i := range all {
 		c := &all[i]

@@ -362,9 +362,15 @@ func events(v *View) (all []found) {
 		if v.Events != nil && t.Kind == "" || !t.Held && t.OldestSeconds < backlogLong.Seconds() {
 			continue
 		}
-		f := found{subject: t.Target}
+		f := found{subject: t.Target, text: t.Delay()}
+		if t.Oldest != nil {
+			f.text += ". 'cairn events status' shows the queue"
+		}
+		if t.Slow {
+			f.title = "Events for %s are delivered late"
+		}
 		i := slices.IndexFunc(workers, func(w status.EventWorker) bool { return w.Target == t.Target && w.Error != "" })
-		if i >= 0 {
+		if i >= 0 && f.text == "" {
 			f.text = workers[i].Error
 		}
 		if t.Held {
@@ -375,6 +381,32 @@ func events(v *View) (all []found) {
 			f.severity, f.text = status.Critical, "The queue of the target is full, and writes that would add an event fail. "+why
 		}
 		all = append(all, f)
+	}
+	return all
+}
+
+func (v *View) eventLoads() []status.EventLoad {
+	if v.Events != nil {
+		return v.Events.Targets
+	}
+	return v.Status.Events
+}
+
+func deadLetters(v *View) (all []found) {
+	for _, t := range v.eventLoads() {
+		if t.DeadKept > 0 {
+			all = append(all, found{subject: t.Target})
+		}
+	}
+	return all
+}
+
+func droppedEvents(v *View) (all []found) {
+	for _, t := range v.eventLoads() {
+		if t.DropReason != "" {
+			text := fmt.Sprintf("They were dropped because %s. 'cairn events status' counts them for each bucket", t.DropReason)
+			all = append(all, found{subject: t.Target, text: text})
+		}
 	}
 	return all
 }

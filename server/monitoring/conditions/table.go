@@ -251,6 +251,18 @@ func ofNodes() []Row {
 		Do:    "'cairn events status' shows the reason",
 		Rules: []Rule{{Alert: "CairnEventsWait", Expr: `max by (job, target) (cairn_events_oldest_seconds) > 300`, For: "5m", Summary: "Events for {{ $labels.target }} have been waiting for {{ $value | humanizeDuration }}", Action: "'cairn events status' shows the reason"}},
 		find:  events,
+	}, {
+		Name: "events-dead", Severity: status.Warning,
+		When:  "events kept failing while their target accepted others, and are stored as dead letters",
+		Title: "Target %s has dead letters",
+		Do:    "'cairn events dead %s' shows their errors. Repair the receiver, then run 'cairn events replay --dead %s'",
+		find:  deadLetters,
+	}, {
+		Name: "events-dropped", Severity: status.Warning,
+		When:  "events were dropped within the last day, because their queue was full or too old, or their target was removed",
+		Title: "Events for %s were dropped",
+		Do:    "'cairn events status' counts them for each bucket",
+		find:  droppedEvents,
 	}}
 }
 

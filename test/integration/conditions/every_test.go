@@ -25,6 +25,8 @@ import (
 func unadvised() map[string]string {
 	return map[string]string{
 		"class-short":           "it needs a store of an earlier release: TestOneCommandProtectsStoresOfFormat3 follows its advice",
+		"events-dead":           "checkDeadLetters in test/model follows its advice",
+		"events-dropped":        "it ends without a command: TestDropIsReportedForADay in server/events/delivery",
 		"old-key-shares":        "it ends with the condition drive-failing: TestOldSharesAreReportedWhileADriveIsDown",
 		"drive-rolled-back":     "it ends without a command: TestRolledBackDriveCatchesUp",
 		"metadata-set-aside":    "TestRolledBackNodeCatchesUp follows its advice",
@@ -90,6 +92,7 @@ func untold() map[string]string {
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'", "was used by node %q before": "the command is that of the state 'token expired'", "the join token is not known here": "the command is that of the state 'token expired'",
 		"write into it what 'cairn cluster token'":  "the command is that of the state 'node without a token'",
 		"has rejected changes of users":             upgrade,
+		"concurrency needs the new data format":     upgrade,
 		"a secret URL needs the new data format":    upgrade,
 		"Too few drives have the label":             "it needs a store of an earlier release with media, and the command is that of TestFullSSDsStopOnlyTheirOwnClass",
 		". To start now, run 'cairn protect auto'":  "it needs a full store of an earlier release: TestUpgradeProtectsColderClassesWhereTheyFit",
