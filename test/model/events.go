@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,6 +16,8 @@ import (
 
 	"cairn/proto/metapb"
 	"cairn/server/events/target"
+	"cairn/server/status"
+	"cairn/storage/retry"
 )
 
 // recordedTarget is the event target whose events are checked. No operation removes it or replays its events.
@@ -32,9 +35,11 @@ type objectEvent struct {
 
 // eventSink is an event target that records what it accepts. It is safe for concurrent use.
 type eventSink struct {
-	mu     sync.Mutex
-	sends  int
-	events []objectEvent
+	mu       sync.Mutex
+	sends    int
+	events   []objectEvent
+	attempts map[string]int // by event
+	rejects  string         // if set, the events of this key always fail, and no others
 }
 
 func (s *site) openEventTarget(t *metapb.SysTarget) (target.Target, error) {
@@ -44,12 +49,42 @@ func (s *site) openEventTarget(t *metapb.SysTarget) (target.Target, error) {
 	return &eventSink{}, nil
 }
 
-// Send fails in the middle of every fourth batch, unless that tests a new rule.
-func (k *eventSink) Send(_ context.Context, batch []target.Message) (accepted int, err error) {
+// RequestSize makes cairn send concurrently.
+func (*eventSink) RequestSize() int { return 4 }
+
+// acceptable returns how many messages succeed. Every fourth batch fails in the middle, and the events of some keys
+// fail twice. Tests of new rules never fail. The caller holds k.mu.
+func (k *eventSink) acceptable(batch []target.Message) int {
+	if k.sends++; k.sends%4 == 0 && batch[0].Key != "" && k.rejects == "" {
+		return len(batch) / 2
+	}
+	if k.attempts == nil {
+		k.attempts = map[string]int{}
+	}
+	for i, m := range batch {
+		k.attempts[m.ID]++
+		if m.Key != "" && (m.Key == k.rejects || k.rejects == "" && len(m.Key)%3 == 0 && k.attempts[m.ID] <= 2) {
+			return i
+		}
+	}
+	return len(batch)
+}
+
+func (k *eventSink) reject(key string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.sends++; k.sends%4 == 0 && batch[0].Key != "" {
-		batch, err = batch[:len(batch)/2], errors.New("the target is busy")
+	k.rejects = key
+}
+
+// Send takes up to a quarter of a second, so that concurrent calls overtake each other.
+func (k *eventSink) Send(ctx context.Context, batch []target.Message) (accepted int, err error) {
+	if m := batch[0]; m.Key != "" && !retry.Sleep(ctx, time.Duration(crc32.ChecksumIEEE([]byte(m.ID))%250)*time.Millisecond) {
+		return 0, ctx.Err()
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if n := k.acceptable(batch); n < len(batch) {
+		batch, err = batch[:n], errors.New("the receiver has failed")
 	}
 	for _, m := range batch {
 		var body struct {
@@ -145,6 +180,44 @@ func (s *site) checkEvents() {
 			s.require(WrongEvent, func() error { return sub.compare(s.sink.received(bucket), w.ref) })
 		}
 	}
+}
+
+// checkDeadLetters lets the receiver reject one key. Other keys must arrive, and its event must become a dead letter
+// that raises an alarm and can be replayed.
+func (s *site) checkDeadLetters() {
+	const bad, good = "rejected" + probeSuffix, "accepted" + probeSuffix
+	if len(s.subscriptions) == 0 {
+		return
+	}
+	bucket := sortedKeys(s.subscriptions)[0]
+	upload := func(key string) error {
+		_, err := s.send(request{method: http.MethodPut, bucket: bucket, key: key})
+		return err
+	}
+	arrived := func(key string) error {
+		if !slices.ContainsFunc(s.sink.received(bucket), func(e objectEvent) bool { return e.key == key }) {
+			return fmt.Errorf("the event of %s has not arrived", key)
+		}
+		return nil
+	}
+	s.sink.reject(bad)
+	rules, _ := s.send(request{method: http.MethodGet, bucket: bucket, query: query("notification", "")})
+	if !bytes.Contains(rules.body, []byte(recordedTarget)) || upload(bad) != nil { // checkWrites judges rejected writes
+		return
+	}
+	s.require(WrongEvent, func() error {
+		var all status.Alarms
+		err := errors.Join(upload(good), arrived(good), s.runJSON(&all, "alarms list"))
+		if err == nil && !slices.ContainsFunc(all.Alarms, func(a status.Alarm) bool { return a.ID == "events-dead:"+recordedTarget }) {
+			return errors.New("no alarm reports the dead letter")
+		}
+		return err
+	})
+	s.sink.reject("")
+	s.require(WrongEvent, func() error {
+		_, err := s.run("events replay", "--dead", recordedTarget)
+		return errors.Join(err, arrived(bad))
+	})
 }
 
 func (sub *subscription) compare(got []objectEvent, r *reference) error {

@@ -37,6 +37,7 @@ func (w *world) requireProgress() {
 	}
 	for _, s := range w.stores() {
 		s.checkWrites()
+		s.checkDeadLetters()
 	}
 }
 
