@@ -29,7 +29,7 @@ func clientPages() map[string]clientPage {
 		"audit":         {before: "aws s3 mb s3://logs; cairn audit on --file"},
 		"configuration": {},
 		"encryption":    {},
-		"events":        {before: "cairn events target add hooks log"},
+		"events":        {before: "cairn events target add demo log"},
 		"install":       {before: `sudo() { "$@"; }; unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY`},
 		"keys":          {fills: []string{"KEY", "$KEY", "aws kms create-key --description photos", "KEY=$(aws kms create-key --description photos | jq -r .KeyMetadata.KeyId)"}},
 		"logins":        {before: `sed -n '/^{"Version"/,/^}]}/p' "$PAGE" | sed "s/123456789012/$ACCOUNT/" > staff.json`},
