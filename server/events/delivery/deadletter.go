@@ -21,7 +21,7 @@ type evidence struct {
 	accepted    uint64 // the latest call that succeeded
 	firstFailed uint64 // the latest call in which an event failed at its first attempt
 	recovered   uint64 // the latest call that had begun when an event succeeded after a failure
-	newFailures int    // events that have failed at their first attempt since the last success
+	newFailures int    // events that have begun to fail since the last success
 }
 
 // history describes the failures of an event.
@@ -45,11 +45,11 @@ func (e *evidence) down() bool { return e.newFailures >= downAfter }
 // suspects reports whether an event seems to cause its own failures: the target has accepted a later call, and no
 // retry has helped another event since.
 func (e *evidence) suspects(h *history) bool {
-	after := h.first
+	after := max(h.first, e.recovered)
 	if e.firstFailed > e.accepted { // an outage may have begun, and concurrent calls arrive in any order
 		after += reorderedCalls
 	}
-	return h.first > e.recovered && !e.down() && e.accepted > after
+	return h.first != 0 && !e.down() && e.accepted > after
 }
 
 func (f *flow) noteAccepted(c *call) {
@@ -68,13 +68,13 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 		h.overtaken++
 	}
 	if h.first == 0 {
-		h.firstAt = now
-	}
-	if h.first <= f.recovered { // earlier failures were the target's, so this one counts as the first
-		h.first, h.strikes = c.number, 0
+		h.first, h.firstAt = c.number, now
 		if c.number > f.accepted || !f.stalled(c, now) { // otherwise, the success is the more recent news
 			f.newFailures, f.firstFailed = f.newFailures+1, max(f.firstFailed, c.number)
 		}
+	} else if f.recovered >= h.last { // its earlier failures may have been the target's, so this one is news
+		h.strikes = 0
+		f.newFailures++
 	}
 	if !c.alone {
 		h.overlapped = max(now.Sub(c.began), 1)
