@@ -12,11 +12,22 @@ import (
 	"cairn/storage/aside"
 )
 
+// offlineAttemptsMax limits the rounds, of about a second each, in which VerifyOffline tries to open enough drives.
+const offlineAttemptsMax = 5
+
 // VerifyOffline opens a stopped store without network access and background workers, verifies it and closes it. It
 // changes nothing except what the start of the metadata plane changes. If there is no store, it does not create one. It
 // rejects the node of a cluster.
 func VerifyOffline(ctx context.Context, cfg config.Config, progress func(status.Progress)) (report status.Report, err error) {
-	c, err := core.Open(ctx, cfg, core.Env{MustExist: true, Tune: func(t *core.Tuning) { t.Workers = false }})
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	attempts := 0
+	giveUp := func(string) { // unlike a server, a command must not wait for drives forever
+		if attempts++; attempts == offlineAttemptsMax {
+			cancel()
+		}
+	}
+	c, err := core.Open(ctx, cfg, core.Env{MustExist: true, Waiting: giveUp, Tune: func(t *core.Tuning) { t.Workers = false }})
 	if err != nil {
 		return report, err
 	}

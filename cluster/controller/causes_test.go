@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -30,8 +31,10 @@ var outages = []outage{
 	{cause: "no descriptors or memory", fault: memfs.Fault{Ops: memfs.OpCreate | memfs.OpOpen, Err: syscall.EMFILE}, err: syscall.EMFILE},
 	{cause: "no answer", fault: memfs.Fault{Ops: memfs.OpCreate, Err: syscall.ETIMEDOUT},
 		err: errs.New(errs.Timeout, "test", "", "it did not answer")},
-	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpMutate, Err: syscall.EROFS}, err: syscall.EROFS},
-	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpCreate, Err: fs.ErrPermission}, err: fs.ErrPermission},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Err: syscall.EROFS}, err: syscall.EROFS},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpLock, Path: "drive.lock", Err: fs.ErrPermission}, err: fs.ErrPermission},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpLock, Path: "raftlog", Err: fs.ErrPermission}, err: fs.ErrPermission},
+	{cause: "read-only", fault: memfs.Fault{Ops: memfs.OpCreate | memfs.OpLock, Err: fs.ErrPermission}, err: fs.ErrPermission},
 	{cause: "corrupt metadata or index", err: errs.New(errs.Corrupt, "test", "", "a block of the index is damaged")},
 	{cause: "refused by the store", err: errs.New(errs.Conflict, "test", "", "another drive is recorded there")},
 	{cause: "I/O error", fault: memfs.Fault{Ops: memfs.OpSync, Err: syscall.EIO}, err: syscall.EIO},
@@ -51,12 +54,18 @@ func TestDrivesReturnWhenTheCauseEnds(t *testing.T) {
 	for _, o := range outages {
 		t.Run(fmt.Sprintf("%s: %v", o.cause, o.err), func(t *testing.T) {
 			t.Parallel()
-			o.run(t)
+			o.run(t, false)
 		})
+		if o.fault.Err != nil {
+			t.Run(fmt.Sprintf("%s at a start: %v", o.cause, o.err), func(t *testing.T) {
+				t.Parallel()
+				o.run(t, true)
+			})
+		}
 	}
 }
 
-func (o outage) run(t *testing.T) {
+func (o outage) run(t *testing.T, atStart bool) {
 	err := o.err
 	if !refused(err) { // that is an answer of the system group, not of the drive
 		err = errs.Wrap(errs.DriveFailed, "drive", "/d", err)
@@ -70,12 +79,19 @@ func (o outage) run(t *testing.T) {
 		t.Fatal(err)
 	}
 	open := n.ctl.Store(before.ID).(*drive.Drive) // after the fault, the controller may already have closed it
+	if atStart {
+		n.stop()
+	}
 	end := func() {}
 	if o.fault.Err != nil {
-		o.fault.Path = n.path(2) + "/"
+		o.fault.Path = n.path(2) + "/" + o.fault.Path
 		end = n.fs.Inject(o.fault)
 	}
-	n.ctl.failSlot(n.ctl.slots[1], open, err)
+	if atStart {
+		n.mustStart()
+	} else {
+		n.ctl.failSlot(n.ctl.slots[1], open, err)
+	}
 	if o.fault.Err != nil {
 		n.eventually("out of use", func() string {
 			if d := n.drive(2); d.State != cluster.DriveDown {
@@ -130,6 +146,32 @@ func TestReopenBackoffGrows(t *testing.T) {
 		}
 		if r.reset(); r.waiting() {
 			t.Error("another disk has to wait")
+		}
+	})
+}
+
+func TestStartServesWithoutADriveThatOpensSlowly(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newNode(t, 1, 1, 1)
+		n.cfg.Tick = time.Second
+		n.mustStart().stop()
+		n.fs.Inject(memfs.Fault{Ops: memfs.OpLock, Path: n.path(2) + "/drive.lock", Times: 1, Delay: 30 * time.Second})
+		if n.mustStart(); len(n.ctl.Drives()) != 2 {
+			t.Errorf("the store serves with %d drives, want it not to wait for the third", len(n.ctl.Drives()))
+		}
+		time.Sleep(20 * time.Second)
+		n.eventually("in use again", n.settled)
+	})
+}
+
+func TestWaitingStartNamesTheCause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newNode(t, 1)
+		n.mustStart().stop()
+		n.fs.Inject(memfs.Fault{Ops: memfs.OpWrite, Path: n.path(1) + "/", Err: syscall.ENOSPC})
+		n.patience = time.Second
+		if text := errText(n.start()); !strings.Contains(text, "no space left") || strings.Contains(text, "Bring back") {
+			t.Errorf("the start says %q, want the lack of space, and no advice to bring the drive back", text)
 		}
 	})
 }

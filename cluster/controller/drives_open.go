@@ -33,8 +33,8 @@ func (ld *localDrives) fence(fsys vfsx.FS, dir string, id storage.DriveID) (vfsx
 	return f.Wrap(fsys), nil
 }
 
-// openFound opens the formatted drives, side by side. One that fails to open is
-// left to its loop, if the metadata plane can do without.
+// openFound opens the formatted drives, side by side. One that fails to open is left to its loop, as if it had failed in
+// use (failureCauses). Only another process on a drive ends the start of an existing store.
 func (ld *localDrives) openFound(state *StartupState) error {
 	if err := checkNoAbandonedRestore(&ld.cfg, state); err != nil {
 		return err
@@ -56,6 +56,8 @@ func (ld *localDrives) openFound(state *StartupState) error {
 	ld.mu.Unlock()
 	var wg sync.WaitGroup
 	failed := make([]error, len(ld.slots))
+	var openings openings
+	dispensable := func() bool { return openings.lastLags(ld.cfg.HangAfter) && ld.enoughAreOpen(state.registry) }
 	for i, s := range ld.slots {
 		f := state.Slots[i]
 		if !ld.mayOpen(s) {
@@ -73,8 +75,10 @@ func (ld *localDrives) openFound(state *StartupState) error {
 		if f.State != drive.Formatted {
 			continue
 		}
+		openings.add(1)
 		wg.Go(func() {
-			if err := ld.openSlot(s, f.Identity); errors.Is(err, errGivenUp) {
+			defer openings.add(-1)
+			if err := ld.openSlotUnless(s, f.Identity, dispensable); errors.Is(err, errGivenUp) {
 				state.Slots[i].givenUp = true
 				ld.setProblem(s, nil, "%v", err)
 			} else if failed[i] = err; err != nil {
@@ -86,13 +90,45 @@ func (ld *localDrives) openFound(state *StartupState) error {
 	wg.Wait()
 	for i, s := range ld.slots {
 		if err := failed[i]; err != nil {
-			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || errs.Is(err, errs.AccessDenied) || state.intent != nil {
+			if errs.Is(err, errs.Busy) && !vfsx.IsShortage(err) || state.intent != nil {
 				return err // another store's, or no store yet
 			}
 			ld.logOnce("slot "+s.name, slog.LevelError, s.problem)
 		}
 	}
 	return nil
+}
+
+// openings counts the drives that a start is opening.
+type openings struct {
+	mu      sync.Mutex
+	running int
+	changed time.Time
+}
+
+func (o *openings) add(n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.running, o.changed = o.running+n, time.Now()
+}
+
+// lastLags reports whether a single drive has been left for some time. The start does not know the layout of the data
+// yet, so it cannot tell whether reads would work without several.
+func (o *openings) lastLags(by time.Duration) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.running == 1 && time.Since(o.changed) >= by
+}
+
+// enoughAreOpen reports whether the metadata can serve from the open drives. A single voter is not enough, because the
+// other drive may be newer (see mayLackNewerDrive).
+func (ld *localDrives) enoughAreOpen(reg *registry) bool {
+	open := map[string]bool{}
+	for id := range *ld.stores.Load() {
+		open[id.String()] = ld.cfg.Groups.Rejected(id) == nil
+	}
+	needsMore := func(g groupRecord) bool { return len(g.Voters) == 1 || g.lacksMajority(open) }
+	return reg != nil && len(open) > 0 && (ld.cfg.Cluster != nil || !slices.ContainsFunc(reg.Groups, needsMore))
 }
 
 // mayOpen reports whether the drive in a slot is to be opened now: it is not open, nor being opened, and did not fail
@@ -119,6 +155,7 @@ func (ld *localDrives) checkOpenQuorum(state *StartupState) {
 		case s.drv == nil && state.Slots[i].givenUp:
 			state.Slots[i].HoldReason = errGivenUp.Error()
 		case s.drv == nil:
+			state.Slots[i].problem = s.problem
 		case ld.cfg.Groups.Rejected(s.id) != nil:
 			state.Slots[i].HoldReason = "holds an old image, which lacks changes that another drive has seen"
 		default:
@@ -259,6 +296,11 @@ func checkSameDrive(fsys vfsx.FS, path string, found drive.Identity) error {
 // openSlot is openBlocking, but does not wait for a drive that hangs: it returns Timeout, and the slot's loop opens the
 // drive when it responds. It waits for a drive that is recovering from a crash, but not longer than StartTimeout.
 func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
+	return ld.openSlotUnless(s, ident, func() bool { return false })
+}
+
+// openSlotUnless is openSlot, but also stops waiting for a drive that has become dispensable.
+func (ld *localDrives) openSlotUnless(s *slot, ident drive.Identity, dispensable func() bool) error {
 	if ld.opened.Load() && ld.suspension.holdsForRecovery() && !slices.Contains(ld.suspension.checked, ident.DriveID) {
 		return errs.New(errs.Unavailable, "open", s.Path, "this node waits for a second recovery. If this drive has the metadata of the first one, delete "+againName+" to keep its writes. Restart the node to use the drive")
 	}
@@ -279,7 +321,7 @@ func (ld *localDrives) openSlot(s *slot, ident drive.Identity) error {
 		}
 		why := "the drive does not respond"
 		if ld.responds(s) {
-			if time.Since(began) < ld.cfg.StartTimeout {
+			if time.Since(began) < ld.cfg.StartTimeout && !dispensable() {
 				continue
 			}
 			why = "it still does not respond, or is being checked after a crash"

@@ -217,8 +217,11 @@ func isPermission(err error) bool {
 func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(dir, lockName))
 	if err != nil {
-		if isLockHeld(err) {
+		if vfsx.IsLockHeld(err) {
 			return nil, errs.Newf(errs.Busy, "start", dir, "%s uses it: stop that one first, or choose another directory", lockOwner(fsys, dir))
+		}
+		if errors.Is(err, syscall.EROFS) {
+			return nil, &errs.Error{Kind: errs.AccessDenied, Op: "start", Subject: dir, Detail: "its file system is read-only", Err: err}
 		}
 		if isPermission(err) {
 			return nil, errs.Newf(errs.AccessDenied, "start", dir, "no permission to write in it: check owner and mode, and the user that cairn runs as (%v)", err)
@@ -231,20 +234,6 @@ func lockDir(fsys vfsx.FS, dir string) (io.Closer, error) {
 		f.Close()
 	}
 	return lock, nil
-}
-
-// isLockHeld reports whether a lock failed because it is already held. Record locks return EAGAIN or EACCES without a
-// path, but a file that cannot be created returns an error with a path.
-func isLockHeld(err error) bool {
-	var errno syscall.Errno
-	if errors.Is(err, syscall.EAGAIN) {
-		return true
-	}
-	var pe *fs.PathError
-	if errors.As(err, &pe) {
-		return false
-	}
-	return errors.As(err, &errno) && errno == syscall.EACCES || strings.Contains(err.Error(), "lock held by current process")
 }
 
 func lockOwner(fsys vfsx.FS, dir string) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,6 +40,8 @@ type SlotState struct {
 
 	name string // as recorded, see Config.slotName
 	why  string // Unmounted
+
+	problem string // why the drive did not open, with advice; known once that was tried
 }
 
 // StartupState is the state that a start finds before it writes anything.
@@ -224,6 +227,11 @@ func (s *StartupState) determineKind(cfg *Config) {
 		if len(stores) == 0 && s.node == nil {
 			s.Waits = fmt.Sprintf("store %s waits for its drives: %s. Mount them, or correct their paths in the configuration. To create another store, choose another data directory",
 				s.StoreID, strings.Join(s.registry.driveDirs(cfg), ", "))
+			for _, f := range s.Slots {
+				if f.Err != nil {
+					s.Waits += fmt.Sprintf(". Drive %s cannot be read: %v", f.Path, f.Err)
+				}
+			}
 		}
 	case len(stores) == 0 && s.damaged != nil && s.node == nil:
 		s.Kind = ExistingStore
@@ -481,14 +489,34 @@ func (s *StartupState) checkQuorum(cfg *Config, here map[string]bool) {
 				s.Waits = fmt.Sprintf("the store waits for a drive: one of the two copies of the metadata (group %d) is missing, and the other one may lack the latest changes. Bring back %s. If it is permanently lost, 'cairn recover' shows how to continue without it",
 					g.ID, missing[0])
 			}
+			if text := s.openProblems(g, here); text != "" {
+				s.Waits = "the store waits for drives that are present, but do not work" + text +
+					". If a drive is permanently broken, 'cairn recover' shows how to continue without it"
+				return
+			}
 			for _, f := range s.Slots {
-				if why := cmp.Or(f.HoldReason, errText(f.Err)); why != "" {
+				if why := cmp.Or(f.HoldReason, errText(f.Err), f.problem); why != "" {
 					s.Waits += fmt.Sprintf(". Drive %s: %s", f.Path, why)
 				}
 			}
 			return // the other groups say the same
 		}
 	}
+}
+
+// openProblems returns a sentence for each drive that did not open, or "" if the group lacks a majority even with them.
+func (s *StartupState) openProblems(g groupRecord, open map[string]bool) (text string) {
+	present := maps.Clone(open)
+	for _, f := range s.Slots {
+		if f.problem != "" && f.Err == nil && f.State == drive.Formatted && f.HoldReason == "" {
+			present[f.Identity.DriveID.String()] = true
+			text += fmt.Sprintf(". Drive %s %s", f.Path, f.problem)
+		}
+	}
+	if g.lacksMajority(present) {
+		return ""
+	}
+	return text
 }
 
 // registryIsOutdated reports whether all configured drives are here, and drives.json is older than one of them. Its

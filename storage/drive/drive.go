@@ -193,6 +193,8 @@ func (d *Drive) open() (err error) {
 	}
 	if d.unlock, err = d.fs.Lock(d.fs.PathJoin(d.dir, lockName)); vfsx.IsShortage(err) {
 		return d.short("drive.open", err)
+	} else if err != nil && !vfsx.IsLockHeld(err) {
+		return failed("drive.open", d.dir, err)
 	} else if err != nil {
 		return &errs.Error{Kind: errs.Busy, Op: "drive.open", Subject: d.dir, Detail: "the drive is in use by another process", Err: err}
 	}

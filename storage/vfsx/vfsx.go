@@ -18,6 +18,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -102,4 +103,18 @@ func SyncDir(fs vfs.FS, dir string) error {
 	}
 	err = d.Sync()
 	return errors.Join(err, d.Close())
+}
+
+// IsLockHeld reports whether a lock failed because it is already held. Record locks return EAGAIN or EACCES without a
+// path, but a file that cannot be created returns an error with a path.
+func IsLockHeld(err error) bool {
+	var errno syscall.Errno
+	if errors.Is(err, syscall.EAGAIN) {
+		return true
+	}
+	var pe *os.PathError
+	if errors.As(err, &pe) {
+		return false
+	}
+	return errors.As(err, &errno) && errno == syscall.EACCES || strings.Contains(err.Error(), "lock held by current process")
 }

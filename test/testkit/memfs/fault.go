@@ -25,6 +25,7 @@ const (
 	OpMkdir
 	OpList
 	OpStat // by path or of an open file (Stat by path, StatID, ID)
+	OpLock // only for faults that name it: neither OpAny nor the hook includes it
 
 	OpAny = OpStat<<1 - 1
 	// OpMutate contains all operations that can change the state after a crash.
@@ -88,7 +89,7 @@ func (f *faults) check(op Op, name string) error {
 	f.mu.RLock()
 	hook, list := f.hook, f.list
 	f.mu.RUnlock()
-	if hook != nil {
+	if hook != nil && op != OpLock {
 		if err := hook(op, name); err != nil {
 			return err
 		}

@@ -555,6 +555,9 @@ func (m *Mem) MkdirAll(name string, _ os.FileMode) error {
 
 // Lock implements vfs.FS.
 func (m *Mem) Lock(name string) (io.Closer, error) {
+	if err := m.check(OpLock, name); err != nil {
+		return nil, pathError("lock", name, err)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	key := path.Clean("/" + name)
