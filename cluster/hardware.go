@@ -47,6 +47,9 @@ func (d Disks) Unseen() bool {
 	})
 }
 
+// ContainerPrefix begins a Hardware.Boot that identifies only a container, which hides the kernel of its host.
+const ContainerPrefix = "container:"
+
 // Hardware is what a drive depends on, as its node has last seen it. Empty fields are unknown. The facts about the node
 // are repeated for each drive, because a single-node store records no node.
 type Hardware struct {
@@ -65,6 +68,7 @@ type Domains struct {
 	drives   map[storage.DriveID]Drive
 	nodes    map[NodeID]Hardware
 	machines map[NodeID]string
+	hidden   map[string]bool // machines with a node whose container hides the kernel
 }
 
 // NewDomains returns the failure domains of a store with these drives.
@@ -94,6 +98,12 @@ func NewDomains(drives []Drive) Domains {
 			dom.machines[NodeID(node)] = name
 		}
 	}
+	dom.hidden = map[string]bool{}
+	for node, h := range dom.nodes {
+		if strings.HasPrefix(h.Boot, ContainerPrefix) {
+			dom.hidden[dom.Machine(node)] = true
+		}
+	}
 	return dom
 }
 
@@ -116,18 +126,21 @@ func (dom Domains) DataDirDisks(node NodeID) []string {
 }
 
 // Qualify returns names for some disks of a node that are unique in the store. Each kernel names its own disks, even if
-// it is one of several on a machine.
+// it is one of several on a machine. A hidden kernel may be any of them, so equal names on its machine are one disk.
 func (dom Domains) Qualify(node NodeID, disks Disks) []string {
-	names := disks.Names()
+	names, kernel := disks.Names(), dom.nodes[node].Boot
+	if dom.hidden[dom.Machine(node)] {
+		kernel = ""
+	}
 	for i, name := range names {
 		if dom.Simulated || !strings.HasPrefix(name, ServerPrefix) {
-			names[i] = name + " of " + dom.Machine(node) + " " + dom.nodes[node].Boot
+			names[i] = name + " of " + dom.Machine(node) + " " + kernel
 		}
 	}
 	return names
 }
 
-// Sharing returns a sentence about the nodes or zones that share a machine, or "" if none do.
+// Sharing returns a sentence about the nodes or zones that share a machine or may do so, or "" if none do.
 func (dom Domains) Sharing() string {
 	machines, zones := map[string]bool{}, map[Zone]bool{}
 	for _, d := range dom.drives {
@@ -135,9 +148,18 @@ func (dom Domains) Sharing() string {
 			machines[dom.Machine(d.Node)], zones[d.Zone] = true, true
 		}
 	}
+	var unknown []string
+	for _, node := range slices.Sorted(maps.Keys(dom.nodes)) {
+		if h := dom.nodes[node]; h.Machine == "" && strings.HasPrefix(h.Boot, ContainerPrefix) {
+			unknown = append(unknown, string(node))
+		}
+	}
 	switch nodes := len(dom.nodes); {
 	case dom.Simulated, nodes > 1 && len(machines) == 1:
 		return "All nodes share one machine, and fail with it."
+	case nodes > 1 && len(unknown) > 0:
+		return fmt.Sprintf("Containers hide the machines of some nodes (%s), which may fail together. Name the host of each node with --machine.",
+			strings.Join(unknown, ", "))
 	case len(machines) < nodes:
 		return fmt.Sprintf("The %d nodes share %d machines.", nodes, len(machines))
 	case nodes == 1 && len(zones) > 1:

@@ -22,6 +22,11 @@ func TestDomainsJoinWhatFailsTogether(t *testing.T) {
 		"named apart":      {nodes: [3]Hardware{{Machine: "m", Boot: "1", Disks: "sda"}, {Machine: "n", Boot: "1", Disks: "sda"}}},
 		"virtual machines": {[3]Hardware{{Machine: "m", Boot: "1", Disks: "sdb"}, {Machine: "m", Boot: "2", Disks: "sdb"}}, true, false, "The 3 nodes share 2 machines."},
 		"simulation":       {[3]Hardware{{Boot: "1", Disks: "sda"}, {Boot: "1", Disks: "sda"}}, false, false, "All nodes share one machine, and fail with it."},
+
+		"LXC": {nodes: [3]Hardware{{Boot: "container:1"}, {Boot: "container:2"}},
+			sharing: "Containers hide the machines of some nodes (a, b), which may fail together. Name the host of each node with --machine."},
+		"LXC and its host": {[3]Hardware{{Machine: "m", Boot: "container:1", Disks: "sda"}, {Machine: "m", Boot: "2", Disks: "sda"}},
+			true, true, "The 3 nodes share 2 machines."},
 	} {
 		var drives []Drive
 		for i, node := range []NodeID{"a", "b", "c"} {

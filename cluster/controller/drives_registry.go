@@ -28,7 +28,7 @@ func (ld *localDrives) recordLocally(s *slot, ident drive.Identity) {
 		r = &reg.Drives[len(reg.Drives)-1]
 	}
 	r.Starts, r.Path = max(r.Starts, ident.Starts), s.name
-	r.Mount, r.MountedAt, r.Apart = stands.Mount, stands.MountedAt, stands.Apart
+	r.Mount, r.MountedAt, r.MountRoot, r.Apart = stands.Mount, stands.MountedAt, stands.MountRoot, stands.Apart
 	ld.reg.Drives = reg.Drives
 	making := ld.bootstrapping
 	ld.mu.Unlock()
@@ -68,6 +68,7 @@ func (ld *localDrives) updateRegistry() {
 	for i := range recs {
 		if r := old.find(recs[i].ID); r != nil {
 			recs[i].Starts, recs[i].Mount, recs[i].MountedAt, recs[i].Apart = r.Starts, r.Mount, r.MountedAt, r.Apart
+			recs[i].MountRoot = r.MountRoot
 		}
 	}
 	taken := map[string]bool{}

@@ -45,8 +45,9 @@ type driveRecord struct {
 	// MountedAt is the directory at which the file system of the drive's directory was mounted. It is "/" if no disk needs
 	// to be mounted for it, and empty if it is not known.
 	MountedAt string `json:"mounted_at,omitempty"`
-	Apart     bool   `json:"apart,omitempty"`   // it was on another file system than the data directory
-	Retired   bool   `json:"retired,omitempty"` // it was removed on request
+	MountRoot string `json:"mount_root,omitempty"` // vfsx.Mount.Root; 0.5.0 drops it
+	Apart     bool   `json:"apart,omitempty"`      // it was on another file system than the data directory
+	Retired   bool   `json:"retired,omitempty"`    // it was removed on request
 	// Unrecorded is true if the drive was opened but the system group may not know it. Only its start counter is used.
 	Unrecorded bool `json:"unrecorded,omitempty"`
 }

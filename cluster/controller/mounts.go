@@ -15,34 +15,6 @@ import (
 // drives.json records where the file system of each drive was mounted, and an empty directory is treated as an emptied
 // drive only while that file system is still mounted there.
 
-// isMount reports whether dir is on another device than its parent.
-func isMount(fsys vfsx.FS, dir string) bool {
-	d, err := fsys.StatID(dir)
-	if err != nil {
-		return false
-	}
-	p, err := fsys.StatID(filepath.Dir(dir))
-	return err == nil && d.Dev != p.Dev
-}
-
-// mountOf returns the directory at which dir's file system is mounted, which is dir or one above it. It returns "" if
-// this cannot be determined.
-func mountOf(fsys vfsx.FS, dir string) string {
-	id, err := fsys.StatID(dir)
-	for err == nil {
-		up := filepath.Dir(dir)
-		if up == dir {
-			return dir
-		}
-		var above vfsx.FileID
-		if above, err = fsys.StatID(up); err == nil && above.Dev != id.Dev {
-			return dir
-		}
-		dir = up
-	}
-	return ""
-}
-
 // fstab lists the file systems to mount on this machine.
 const fstab = "/etc/fstab"
 
@@ -63,8 +35,8 @@ func unmountedByFstab(fsys vfsx.FS, dir string) string {
 		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") {
 			continue
 		}
-		at := strings.ReplaceAll(fields[1], `\040`, " ")
-		if at != "/" && strings.HasPrefix(at, "/") && (at == dir || isBelow(dir, at)) && !isMount(fsys, at) {
+		at := filepath.Clean(vfsx.UnescapeMount(fields[1]))
+		if at != "/" && strings.HasPrefix(at, "/") && (at == dir || isBelow(dir, at)) && !vfsx.IsMountPoint(fsys, at) {
 			return fmt.Sprintf("nothing is mounted at %s, though %s names it", at, fstab)
 		}
 	}
@@ -73,17 +45,20 @@ func unmountedByFstab(fsys vfsx.FS, dir string) string {
 
 // isOnOtherDevice reports whether dir is on another device than the data directory.
 func isOnOtherDevice(cfg *Config, dir string) bool {
-	d, err := cfg.FS.StatID(dir)
-	if err != nil {
-		return false
-	}
-	data, err := cfg.FS.StatID(cfg.DataDir)
-	return err == nil && d.Dev != data.Dev
+	own, data := vfsx.MountOf(cfg.FS, dir).Device, vfsx.MountOf(cfg.FS, cfg.DataDir).Device
+	return own != "" && data != "" && own != data
+}
+
+// isBareMountPoint reports whether a container was given the directory on which its host should have mounted a disk. The
+// root of the bind mount then has that directory in front of the recorded root.
+func isBareMountPoint(root, recorded string) bool {
+	return recorded != "" && len(root) > len(recorded) && strings.HasSuffix(root, strings.TrimSuffix(recorded, "/"))
 }
 
 // recordMount records the file system of a drive's directory.
 func (r *driveRecord) recordMount(cfg *Config, dir string) {
-	r.Mount, r.MountedAt, r.Apart = isMount(cfg.FS, dir), mountOf(cfg.FS, dir), isOnOtherDevice(cfg, dir)
+	m := vfsx.MountOf(cfg.FS, dir)
+	r.Mount, r.MountedAt, r.MountRoot, r.Apart = vfsx.IsMountPoint(cfg.FS, dir), m.Point, m.Root, isOnOtherDevice(cfg, dir)
 }
 
 // unmounted returns the reason why the empty directory of a drive may be the result of a disk that is not mounted, or
@@ -96,10 +71,12 @@ func (r *driveRecord) unmounted(cfg *Config, dir string) (why string, known bool
 	switch {
 	case at == "":
 		return "it is not known whether a disk should be mounted there", false
-	case at != "/" && !isMount(cfg.FS, at):
+	case at != "/" && !vfsx.IsMountPoint(cfg.FS, at):
 		return "nothing is mounted at " + at, true
 	case r.Apart && !isOnOtherDevice(cfg, dir): // in a container, the directory itself may always be a mount point
 		return "it is on the disk of the data directory, and the drive was not", true
+	case at != "/" && isBareMountPoint(vfsx.MountOf(cfg.FS, at).Root, r.MountRoot):
+		return "a directory of another file system has taken the place of its disk", true
 	}
 	return "", false
 }

@@ -2,7 +2,6 @@ package controller
 
 import (
 	"hash/fnv"
-	"io"
 	"sync"
 	"time"
 
@@ -25,13 +24,9 @@ func (t *mountTable) checksum(fsys vfsx.FS, maxAge time.Duration) uint64 {
 		return t.sum
 	}
 	t.readAt, t.sum = time.Now(), 0
-	f, err := fsys.Open("/proc/self/mountinfo")
-	if err != nil {
-		return 0
-	}
-	defer f.Close()
-	hash := fnv.New64a()
-	if _, err := io.Copy(hash, f); err == nil {
+	if mounts := vfsx.ReadMounts(fsys); mounts != "" {
+		hash := fnv.New64a()
+		hash.Write([]byte(mounts))
 		t.sum = hash.Sum64()
 	}
 	return t.sum

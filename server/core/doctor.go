@@ -14,6 +14,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/vfsx"
 )
 
 // driveNotWorking replaces the reason why a drive has failed, which may quote metadata: see status.Diagnosis.
@@ -60,17 +61,18 @@ func (c *Core) diagnoseLocally(ctx context.Context, t doctor.Task) (status.NodeD
 }
 
 func (c *Core) describeMachine() status.NodeDiagnosis {
-	mounts, root := doctor.ReadMounts(c.env.FS), os.DirFS("/")
+	mounts, root := vfsx.ReadMounts(c.env.FS), os.DirFS("/")
 	n := status.NodeDiagnosis{
 		Version: c.env.Version, System: doctor.System(c.env.FS), Machine: doctor.Machine(c.env.FS), CPUs: runtime.GOMAXPROCS(0), Clock: c.Groups.ClockTrouble(),
 		MemoryBytes: usableMemory(&c.cfg, root), BufferBytes: int64(c.cfg.BufferBytes) + cacheBytes(&c.cfg, root),
-		FileLimit: c.env.FileLimit, FilesWanted: c.env.FilesWanted, Settings: doctor.Settings(&c.cfg), DataDir: mounts.Of(c.cfg.DataDir),
+		FileLimit: c.env.FileLimit, FilesWanted: c.env.FilesWanted, Settings: doctor.Settings(&c.cfg),
+		DataDir: doctor.DescribeMount(mounts, c.cfg.DataDir),
 	}
 	for _, d := range c.Controller.DriveStatus() {
 		if d.Retired {
 			continue
 		}
-		row := status.DriveDiagnosis{Mount: mounts.Of(d.Path), Label: string(d.Drive.Label)}
+		row := status.DriveDiagnosis{Mount: doctor.DescribeMount(mounts, d.Path), Label: string(d.Drive.Label)}
 		if !d.Open {
 			row.Error = driveNotWorking
 		}

@@ -98,8 +98,9 @@ type Drive struct {
 	dir      string
 	log      *slog.Logger
 	identity Identity
-	proofAt  string      // path of drive.json
-	proof    vfsx.FileID // file ID of drive.json when the drive was opened
+	proofAt  string                      // path of drive.json
+	proof    atomic.Pointer[vfsx.FileID] // of drive.json; see checkPresence
+	lockID   vfsx.FileID
 	unlock   io.Closer
 
 	skippedData atomic.Bool // see SkippedData
@@ -198,8 +199,7 @@ func (d *Drive) open() (err error) {
 	} else if err != nil {
 		return &errs.Error{Kind: errs.Busy, Op: "drive.open", Subject: d.dir, Detail: "the drive is in use by another process", Err: err}
 	}
-	d.proofAt = d.fs.PathJoin(d.dir, identityName)
-	if d.proof, err = d.fs.StatID(d.proofAt); err != nil {
+	if err := d.recordPresence(); err != nil {
 		return failed("drive.open", d.dir, err)
 	}
 	d.cfg.Btrfs = d.cfg.Btrfs || onBtrfs(d.fs, d.proofAt)
@@ -304,16 +304,9 @@ func (d *Drive) Check() error {
 	if err := d.Failed(); err != nil {
 		return err
 	}
-	var id vfsx.FileID
-	err := d.outlast(func() (err error) {
-		id, err = d.byPath.StatID(d.proofAt)
-		return err
-	})
-	if err == nil && id.Same(d.proof) {
-		return nil
-	}
+	err := d.outlast(d.checkPresence)
 	if err == nil {
-		err = errors.New("was replaced by another file")
+		return nil
 	}
 	d.Fail(&errs.Error{Kind: errs.DriveFailed, Op: "drive.check", Subject: d.dir, Detail: "the drive is gone from its directory", Err: err})
 	return d.Failed()

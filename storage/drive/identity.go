@@ -162,7 +162,7 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 }
 
 // WriteIdentity durably replaces drive.json. Do not call it while the drive is open: if the identity file of a Drive is
-// replaced, the Drive concludes that it was removed.
+// changed, the Drive concludes that it was removed.
 func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
 	const op = "drive.identity"
 	b, err := json.MarshalIndent(id.toJSON(), "", "  ")

@@ -57,12 +57,14 @@ func createPrivate(fs FS, name string) (File, error) {
 
 // MakeDir durably creates a directory and its missing parents. It also syncs the names of existing parents, because the
 // process that created them may have been killed before it synced them. It ignores parents that this user may not read,
-// because this user did not create them.
+// because this user did not create them. It stops at the mount point, above which directories may have no fsync.
 func MakeDir(fs FS, dir string) error {
 	if err := fs.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for p := dir; p != fs.PathDir(p); p = fs.PathDir(p) {
+	mounts := ReadMounts(fs)
+	point := mounts.Find(dir).Point
+	for p := dir; p != fs.PathDir(p) && mounts.Find(fs.PathDir(p)).Point == point; p = fs.PathDir(p) {
 		if err := SyncDir(fs, fs.PathDir(p)); err != nil && !errors.Is(err, os.ErrPermission) {
 			return err
 		}

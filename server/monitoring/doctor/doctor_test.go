@@ -10,16 +10,18 @@ import (
 
 	"cairn/server/config"
 	"cairn/server/status"
+	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 )
 
 func TestMountsYieldTheInnermostAndNoPasswords(t *testing.T) {
-	const mounts Mounts = `1 0 8:1 / / rw,relatime - ext4 /dev/sda1 rw
+	const mounts vfsx.Mounts = `1 0 8:1 / / rw,relatime - ext4 /dev/sda1 rw
 2 1 8:2 / /none/my\040disk rw shared:1 - xfs /dev/sdb rw
 3 2 0:9 / /none/my\040disk rw,noatime - cifs //nas/x rw,soft,password=secret
 broken`
 	for dir, want := range map[string]string{"/none/my disk/a": "cifs[noatime soft]", "/none/my disk2": "ext4[relatime]"} {
-		if m := mounts.Of(dir); fmt.Sprint(m.Type, m.Options) != want {
+		if m := DescribeMount(mounts, dir); fmt.Sprint(m.Type, m.Options) != want {
 			t.Errorf("%+v, want %s", m, want)
 		}
 	}
@@ -131,8 +133,22 @@ func TestNoMessageNameOrSettingReachesABundle(t *testing.T) {
 }
 
 func TestOverlayIsTracedToItsUpperDirectory(t *testing.T) {
-	const mounts Mounts = `1 0 0:45 / /none rw - overlay overlay rw,lowerdir=/l,upperdir=/my\040disk/u,workdir=/w`
-	if got := upperDir(mounts.find("/none/cairn")); got != "/my disk/u" {
+	const mounts vfsx.Mounts = `1 0 0:45 / /none rw - overlay overlay rw,lowerdir=/l,upperdir=/my\040disk/u,workdir=/w`
+	if got := upperDir(mounts.Find("/none/cairn")); got != "/my disk/u" {
 		t.Errorf("got %q, want the upper directory", got)
+	}
+}
+
+func TestSubstitutedBootIDIdentifiesOnlyAContainer(t *testing.T) {
+	const bootID = "/proc/sys/kernel/random/boot_id"
+	for point, want := range map[string]string{"/proc/sys": "1", bootID: "container:1"} {
+		m := memfs.New()
+		for name, text := range map[string]string{bootID: "1\n", "/proc/self/mountinfo": "1 0 0:5 / " + point + " ro - any none rw"} {
+			testkit.Must(t, m.MkdirAll(m.PathDir(name), 0o755))
+			testkit.Must(t, vfsx.ReplaceFile(m, name, []byte(text)))
+		}
+		if got := Machine(m); got != want {
+			t.Errorf("with a mount at %s, the machine is %q, want %q", point, got, want)
+		}
 	}
 }

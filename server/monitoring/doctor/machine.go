@@ -23,8 +23,14 @@ func System(fs vfsx.FS) string {
 }
 
 // Machine identifies the running kernel on Linux. Its containers have the same ID, and the same numbers for devices.
+// LXC mounts a random ID over the kernel's, which then identifies only the container.
 func Machine(fs vfsx.FS) string {
-	return strings.TrimSpace(readText(fs, "/proc/sys/kernel/random/boot_id"))
+	const bootID = "/proc/sys/kernel/random/boot_id"
+	id := strings.TrimSpace(readText(fs, bootID))
+	if id != "" && vfsx.IsMountPoint(fs, bootID) {
+		return cluster.ContainerPrefix + id
+	}
+	return id
 }
 
 func readText(fs vfsx.FS, name string) string {
@@ -37,15 +43,9 @@ func readText(fs vfsx.FS, name string) string {
 	return string(text)
 }
 
-// Mounts is a table in the format of Linux's mountinfo.
-type Mounts string
-
-// ReadMounts returns the mounts of this process, or none on other systems than Linux.
-func ReadMounts(fs vfsx.FS) Mounts { return Mounts(readText(fs, "/proc/self/mountinfo")) }
-
-// Of returns the file system that contains dir.
-func (m Mounts) Of(dir string) status.Mount {
-	found := m.find(dir)
+// DescribeMount returns the file system that contains dir.
+func DescribeMount(m vfsx.Mounts, dir string) status.Mount {
+	found := m.Find(dir)
 	if found.Type == "" {
 		return status.Mount{Path: dir}
 	}
@@ -61,51 +61,24 @@ func DisksOf(fs vfsx.FS, dir string) cluster.Disks {
 	if err != nil {
 		return ""
 	}
-	mounts := ReadMounts(fs)
-	mount := mounts.find(dir)
+	mounts := vfsx.ReadMounts(fs)
+	mount := mounts.Find(dir)
 	if upper := upperDir(mount); upper != "" {
 		if below, err := fs.StatID(upper); err == nil { // a container cannot see it
-			id, mount = below, mounts.find(upper)
+			id, mount = below, mounts.Find(upper)
 		}
 	}
 	return (&smart.Reader{Sys: os.DirFS("/sys")}).DisksOf(id.Dev, mount)
 }
 
 // upperDir returns the directory in which an overlay keeps what is written to it, or "" for other mounts.
-func upperDir(m smart.Mount) string {
+func upperDir(m vfsx.Mount) string {
 	for _, option := range m.Options {
 		if dir, ok := strings.CutPrefix(option, "upperdir="); ok && m.Type == "overlay" && filepath.IsAbs(dir) {
-			return unescapeMount(dir)
+			return vfsx.UnescapeMount(dir)
 		}
 	}
 	return ""
-}
-
-func unescapeMount(path string) string {
-	return strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace(path)
-}
-
-func (m Mounts) find(dir string) (found smart.Mount) {
-	if absolute, err := filepath.Abs(dir); err == nil {
-		dir = absolute
-	}
-	if resolved, err := filepath.EvalSymlinks(dir); err == nil {
-		dir = resolved
-	}
-	longest := 0
-	for line := range strings.Lines(string(m)) {
-		before, after, _ := strings.Cut(line, " - ")
-		mount, system := strings.Fields(before), strings.Fields(after)
-		if len(mount) < 6 || len(system) < 2 {
-			continue
-		}
-		at := strings.TrimSuffix(unescapeMount(mount[4]), "/") + "/"
-		if len(at) < longest || !strings.HasPrefix(dir+"/", at) { // a later mount hides an earlier one at the same place
-			continue
-		}
-		longest, found = len(at), smart.Mount{Type: system[0], Device: mount[2], Source: system[1], Options: strings.Split(mount[5]+","+system[len(system)-1], ",")}
-	}
-	return found
 }
 
 // Settings returns the flags that are numbers or switches. Any text may be a secret, so it only shows which are set.

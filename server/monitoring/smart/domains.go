@@ -7,24 +7,17 @@ import (
 	"strings"
 
 	"cairn/cluster"
+	"cairn/storage/vfsx"
 )
 
-// Mount is a line of Linux's mountinfo. It is empty on other systems.
-type Mount struct {
-	Type    string
-	Device  string // major:minor. Unlike st_dev, it is the same for all subvolumes of a Btrfs file system
-	Source  string
-	Options []string
-}
-
 // DisksOf returns the disks below a directory with a device number (st_dev) on a mount. It reads only sysfs.
-func (r *Reader) DisksOf(dev uint64, m Mount) cluster.Disks {
+func (r *Reader) DisksOf(dev uint64, m vfsx.Mount) cluster.Disks {
 	switch m.Type {
 	case "zfs":
 		pool, _, _ := strings.Cut(m.Source, "/")
 		return cluster.DisksOf("zfs:" + pool)
 	case "nfs", "nfs4", "cifs", "smb3":
-		return cluster.DisksOf(cluster.ServerPrefix + m.server())
+		return cluster.DisksOf(cluster.ServerPrefix + serverOf(m))
 	}
 	names := r.underlyingDisks(deviceDir(dev), 0)
 	if len(names) == 0 {
@@ -46,8 +39,8 @@ func (r *Reader) DisksOf(dev uint64, m Mount) cluster.Disks {
 	return cluster.DisksOf(names...)
 }
 
-// server returns the address of a file server, so that its different names do not matter, or else its name.
-func (m Mount) server() string {
+// serverOf returns the address of a file server, so that its different names do not matter, or else its name.
+func serverOf(m vfsx.Mount) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(m.Source, "//"), "/")
 	address := field(strings.Join(m.Options, "\n"), "addr=")
 	return cmp.Or(address, strings.TrimSuffix(name, ":"))

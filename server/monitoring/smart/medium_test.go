@@ -6,6 +6,7 @@ import (
 
 	"cairn/cluster"
 	"cairn/server/monitoring/smart"
+	"cairn/storage/vfsx"
 )
 
 func TestMediumIsDetected(t *testing.T) {
@@ -48,20 +49,21 @@ func TestDirectoriesAreTracedToTheirDisks(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		dev   uint64
-		mount smart.Mount
+		mount vfsx.Mount
 		want  cluster.Disks
 	}{
-		"a partition":                  {8<<8 | 1, smart.Mount{Type: "ext4", Source: "/dev/root"}, "sda"},
-		"a logical volume":             {253 << 8, smart.Mount{}, "nvme0n1+sda"},
-		"a partition of an array":      {259<<8 | 5, smart.Mount{}, "sda"},
-		"a subvolume on two devices":   {47, smart.Mount{Type: "btrfs", Source: "/dev/sda1"}, "sda+virtual:loop0"},
-		"a subvolume on a volume":      {47, smart.Mount{Type: "btrfs", Source: "/dev/mapper/vg-data"}, "nvme0n1+sda"},
-		"a subvolume without sysfs":    {47, smart.Mount{Type: "btrfs", Source: "/dev/sdz", Device: "0:31"}, "btrfs:0:31"},
-		"a dataset":                    {47, smart.Mount{Type: "zfs", Source: "tank/cairn/one"}, "zfs:tank"},
-		"an export":                    {47, smart.Mount{Type: "nfs4", Source: "nas:/one", Options: []string{"clientaddr=192.0.2.9", "addr=192.0.2.1"}}, "server:192.0.2.1"},
-		"an export without an address": {47, smart.Mount{Type: "nfs", Source: "nas:/one"}, "server:nas"},
-		"a share":                      {47, smart.Mount{Type: "cifs", Source: "//nas/one"}, "server:nas"},
-		"another system":               {47, smart.Mount{}, "dev/block/0:47"},
+		"a partition":                {8<<8 | 1, vfsx.Mount{Type: "ext4", Source: "/dev/root"}, "sda"},
+		"a logical volume":           {253 << 8, vfsx.Mount{}, "nvme0n1+sda"},
+		"a partition of an array":    {259<<8 | 5, vfsx.Mount{}, "sda"},
+		"a subvolume on two devices": {47, vfsx.Mount{Type: "btrfs", Source: "/dev/sda1"}, "sda+virtual:loop0"},
+		"a subvolume on a volume":    {47, vfsx.Mount{Type: "btrfs", Source: "/dev/mapper/vg-data"}, "nvme0n1+sda"},
+		"a subvolume without sysfs":  {47, vfsx.Mount{Type: "btrfs", Source: "/dev/sdz", Device: "0:31"}, "btrfs:0:31"},
+		"a dataset":                  {47, vfsx.Mount{Type: "zfs", Source: "tank/cairn/one"}, "zfs:tank"},
+		"an export": {47, vfsx.Mount{Type: "nfs4", Source: "nas:/one",
+			Options: []string{"clientaddr=192.0.2.9", "addr=192.0.2.1"}}, "server:192.0.2.1"},
+		"an export without an address": {47, vfsx.Mount{Type: "nfs", Source: "nas:/one"}, "server:nas"},
+		"a share":                      {47, vfsx.Mount{Type: "cifs", Source: "//nas/one"}, "server:nas"},
+		"another system":               {47, vfsx.Mount{}, "dev/block/0:47"},
 	} {
 		if got := (&smart.Reader{Sys: files}).DisksOf(c.dev, c.mount); got != c.want {
 			t.Errorf("%s is on %q, want %q", name, got, c.want)

@@ -1,0 +1,26 @@
+package drive
+
+import (
+	"testing"
+
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+)
+
+func TestNewInodeFailsOnlyADriveThatWasReplaced(t *testing.T) {
+	for _, change := range []string{"renumbered", "copied", "another start"} {
+		m := newMem(t)
+		d := told(t, small(m))
+		identity := d.Identity()
+		switch change {
+		case "copied":
+			testkit.Must(t, vfsx.ReplaceFile(m, testDir+"/"+lockName, nil))
+		case "another start":
+			identity.Starts++
+		}
+		testkit.Must(t, WriteIdentity(m, testDir, identity))
+		if err, works := put(d, shardID(1, 1, 0), 100), change == "renumbered"; (err == nil) != works {
+			t.Errorf("%s: an append returns %v, want it to succeed: %v", change, err, works)
+		}
+	}
+}
