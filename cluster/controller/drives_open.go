@@ -189,6 +189,12 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err != nil {
 		return errs.Wrap(errs.DriveFailed, "open", s.Path, err)
 	}
+	ld.mu.Lock()
+	full := vfsx.IsNoSpace(s.fail)
+	ld.mu.Unlock()
+	if full { // even the lock may need space
+		_ = drive.FreeBallast(fsys, s.Path) // the next steps report the state of the disk
+	}
 	lock, err := lockDir(fsys, s.Path)
 	if err != nil {
 		return err
@@ -211,11 +217,11 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 		return err
 	}
 	ld.detectMedium(s)
-	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Logger: ld.log}
+	cfg := drive.Config{FS: fsys, Dir: s.Path, Rotating: s.Label.Rotating(), Full: full, Logger: ld.log}
 	if ld.cfg.Drive != nil {
 		ld.cfg.Drive(&cfg)
 	}
-	if err := ld.probeAfterFailure(fsys, s, cfg.ReserveBytes); err != nil {
+	if err := ld.probeAfterFailure(fsys, s, &cfg); err != nil {
 		return err
 	}
 	if err := ld.enterEra(fsys, s, &ident); err != nil {
@@ -358,9 +364,9 @@ func (ld *localDrives) responds(s *slot) bool {
 }
 
 // probeAfterFailure checks, before the drive of a slot is opened again after a failure, whether it can be written and
-// read. A drive that failed for want of space needs an eighth of its reserve: with less, its metadata would take
-// nothing.
-func (ld *localDrives) probeAfterFailure(fsys vfsx.FS, s *slot, reserve int64) error {
+// read. A drive that failed for want of space needs a quarter of its ballast, or without one an eighth of its reserve.
+// With less, its metadata would fail again.
+func (ld *localDrives) probeAfterFailure(fsys vfsx.FS, s *slot, cfg *drive.Config) error {
 	ld.mu.Lock()
 	err := s.fail
 	ld.mu.Unlock()
@@ -368,9 +374,9 @@ func (ld *localDrives) probeAfterFailure(fsys vfsx.FS, s *slot, reserve int64) e
 		return nil
 	}
 	if !vfsx.IsNoSpace(err) {
-		reserve = 0
+		return drive.Try(fsys, s.Path, 0)
 	}
-	return drive.Try(fsys, s.Path, reserve/8)
+	return drive.Try(fsys, s.Path, cmp.Or(cfg.BallastBytes/4, cfg.ReserveBytes/8))
 }
 
 // startCommand is what records a drive's start.

@@ -67,6 +67,7 @@ func (w *slotWatcher) checkSlot(ctx context.Context, s *slot) {
 			return
 		}
 		w.drives.rest.manageRest(s, d)
+		d.KeepBallast()
 		w.updateUsage(s, d)
 		return
 	}
@@ -353,7 +354,11 @@ func (w *slotWatcher) failOpen(s *slot, what string, err error) {
 		return
 	}
 	s.backoff.recordFailure(err, false, w.cfg.Tick)
-	w.drives.setProblem(s, nil, "%s", problemText(&w.cfg, s.Path, what, err))
+	var failure error
+	if vfsx.IsNoSpace(err) {
+		failure = err // the next attempt frees the ballast
+	}
+	w.drives.setProblem(s, failure, "%s", problemText(&w.cfg, s.Path, what, err))
 }
 
 // updateUsage reads the usage of the drive in a slot. It must be called in the slot's loop, because it accesses the

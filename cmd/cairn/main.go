@@ -20,6 +20,7 @@ import (
 	"cairn/server/events/target/kinds"
 	"cairn/server/recovery/backup"
 	"cairn/server/status"
+	"cairn/storage/drive"
 )
 
 func main() {
@@ -60,7 +61,9 @@ func exitStatus(code int, env func(string) (string, bool)) int {
 }
 
 func serve(ctx context.Context, cfg config.Config, logger *slog.Logger) error {
-	s, err := server.New(cfg, server.Env{Logger: logger, Version: fullVersion(), Kinds: kinds.All(), SaveAddresses: true})
+	s, err := server.New(cfg, server.Env{
+		Logger: logger, Version: fullVersion(), Kinds: kinds.All(), SaveAddresses: true, BallastBytesMax: drive.BallastBytesMax,
+	})
 	if err != nil {
 		return err
 	}

@@ -106,6 +106,8 @@ type Env struct {
 	Disks func(ctx context.Context, dev uint64) []status.Disk
 	// DisksOf returns the disks below a drive or the data directory; nil: doctor.DisksOf.
 	DisksOf func(dir string) cluster.Disks
+	// BallastBytesMax limits the ballast of each drive, which is otherwise half of its reserve; 0: drives keep none.
+	BallastBytesMax int64
 	// Tune may change the settings of the parts: tests need small extents and short intervals.
 	Tune func(*Tuning)
 	// MustExist makes Open reject, before it writes anything, a start that would create a store or a drive, and the start
@@ -434,6 +436,7 @@ func (c *Core) openDrives(tune *Tuning) func(*drive.Config) {
 	return func(d *drive.Config) {
 		d.Cache, d.Logger, d.Now = c.cache, c.env.Logger, c.env.Now
 		d.ReserveBytes, d.ExtentFilesMax = c.reserve(d.Dir), c.env.DriveFiles
+		d.BallastBytes = min(d.ReserveBytes/2, c.env.BallastBytesMax)
 		c.hideNames(d)
 		if tune.Drive != nil {
 			tune.Drive(d)

@@ -18,7 +18,9 @@ func PutAside(fs vfsx.FS, dir string, now time.Time) (string, error) {
 		return "", errs.Wrap(errs.DriveFailed, "drive.aside", dir, err)
 	}
 	// Drives that were replaced earlier stay. Other entries move, because they need the keys of this drive.
-	names = slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" || aside.ReasonOf(name) == aside.Replaced })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return name == "lost+found" || name == ballastName || aside.ReasonOf(name) == aside.Replaced
+	})
 	entry := aside.Name(aside.Replaced, now)
 	// drive.json moves first: without it, the directory is no longer a drive.
 	moved, err := aside.Move(fs, dir, entry, append([]string{identityName}, names...)...)

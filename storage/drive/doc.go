@@ -9,6 +9,7 @@
 //	index/               a Pebble without a WAL with the location of each shard in the extents
 //	index.rebuild        if it exists, the index is corrupt and is rebuilt at the next Open
 //	holes                the holes that were punched last, which recovery completes (holelog.go)
+//	ballast              a part of the reserve, which is deleted when the file system is full (ballast.go)
 //	probe                written again and again to measure the speed of the drive (Probe)
 //	raftlog/, state/     of the metadata plane; not touched here
 //

@@ -38,6 +38,9 @@ type Config struct {
 
 	OnWake func(storage.WakeCause) // called when a rest ends, before the disk has spun up; must not block
 
+	BallastBytes int64 // the part of the reserve that is kept as a file, at most half of it; 0: none
+	Full         bool  // the drive has just failed for lack of space, so Open must not take any for the ballast
+
 	ReserveBytes     int64         // the drive rejects appends of clients when less space is free: see writer.room; 0: no reserve
 	ExtentBytes      int64         // size at which an extent is sealed (1 GiB); at least one batch below 4 GiB
 	ExtentFilesMax   int           // maximum number of open extent files (1024); an extent that is read or written in large pieces counts as two. Files in use count, but are not closed
@@ -114,6 +117,7 @@ type Drive struct {
 	sizes   sizes
 	probes  prober
 	rest    restGate
+	ballast ballast
 
 	requests sync.Pool // *request; one pool per drive, because requests contain channels
 	scratch  sync.Pool // *scratch
@@ -169,6 +173,7 @@ func Open(cfg Config) (*Drive, error) {
 	if cfg.Rotating {
 		d.fs = vfsx.Observe(cfg.FS, &d.rest)
 	}
+	d.ballast.d = d
 	d.gate = syncx.NewGate()
 	d.share.turn = make(chan struct{}, 1)
 	d.sizes.known = make(chan struct{})
@@ -203,6 +208,7 @@ func (d *Drive) open() (err error) {
 		return failed("drive.open", d.dir, err)
 	}
 	d.cfg.Btrfs = d.cfg.Btrfs || onBtrfs(d.fs, d.proofAt)
+	d.ballast.open()
 	d.patience.Store(time.Now().Add(d.cfg.CloseWait).UnixNano())
 	// If Pebble cannot continue, it blocks its caller forever. So call it in another goroutine.
 	opened := make(chan error, 1)
@@ -374,6 +380,7 @@ const noSpaceEvery = time.Minute
 // indexError handles background errors of the index. Pebble calls it while holding its lock.
 func (d *Drive) indexError(err error) {
 	if vfsx.IsNoSpace(err) { // Pebble repeats the flush ten times per second until there is space
+		d.ballast.noteError(err)
 		if now := time.Now().UnixNano(); now-d.noSpaceAt.Load() > int64(noSpaceEvery) {
 			d.noSpaceAt.Store(now)
 			d.log.Warn("no space left for the drive index", "err", err.Error()) // the error value itself would print a stack trace

@@ -93,7 +93,7 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 		case identityName:
 			id, err := ReadIdentity(fs, dir)
 			return Formatted, id, err
-		case "lost+found", identityName + ".tmp", probeName:
+		case "lost+found", identityName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
 		case extentsName, indexName:
 			inside, err := fs.List(fs.PathJoin(dir, name))
 			if vfsx.IsShortage(err) {

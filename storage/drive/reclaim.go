@@ -25,7 +25,7 @@ const (
 
 // space returns the free bytes of the drive, including its reserve.
 func (k *keeper) space() (free int64, scarce bool, err error) {
-	usage, err := k.d.fs.GetDiskUsage(k.d.dir)
+	usage, err := k.d.ballast.adjust(k.d.fs.GetDiskUsage(k.d.dir))
 	free = int64(usage.AvailBytes)
 	return free, k.d.isScarce(usage), err
 }

@@ -200,7 +200,7 @@ func (d *Drive) DiskUsage() (vfs.DiskUsage, error) {
 	if last := d.rest.usage.Load(); last != nil && d.Resting() && !d.isScarce(*last) {
 		return *last, nil
 	}
-	u, err := d.cfg.FS.GetDiskUsage(d.dir)
+	u, err := d.ballast.adjust(d.cfg.FS.GetDiskUsage(d.dir))
 	if err == nil && d.cfg.Rotating {
 		d.rest.usage.Store(new(u))
 	}

@@ -35,6 +35,6 @@ func (k *keeper) awaitsSpace(e *extentState, free int64) bool {
 	if k.kept(e) == 0 || e.missing.Load() || e.damaged.Load() || k.unreturned.at(free) <= above/unreturnedParts {
 		return false
 	}
-	usage, err := k.d.fs.GetDiskUsage(k.d.dir)
+	usage, err := k.d.ballast.adjust(k.d.fs.GetDiskUsage(k.d.dir))
 	return err == nil && !k.d.counters.full.Load() && above > 2*placement.Space{Total: int64(usage.TotalBytes)}.Spare()
 }

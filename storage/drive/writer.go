@@ -314,7 +314,7 @@ func (w *writer) ask(id *storage.ShardID) (verdict, error) {
 }
 
 func (w *writer) roomFor(r *request) error {
-	if w.room(int64(r.bytes()), r.background) {
+	if n := int64(r.bytes()); w.room(n, r.background) && w.d.ballast.admits(n) {
 		return nil
 	}
 	return errs.New(errs.DriveFull, "drive.append", w.d.dir, "free space is below the reserve")
@@ -336,7 +336,7 @@ func (w *writer) room(n int64, background bool) bool {
 		return true
 	}
 	if now := time.Now(); w.spaceLeft < n || now.Sub(w.spaceAt) > spaceCheckEvery {
-		usage, err := w.d.fs.GetDiskUsage(w.d.dir)
+		usage, err := w.d.ballast.adjust(w.d.fs.GetDiskUsage(w.d.dir))
 		if err != nil {
 			w.d.log.Warn("failed to query free space", "err", err)
 			return true // the write itself will detect a lack of space
@@ -590,7 +590,7 @@ func (w *writer) sealCurrent() {
 // refuse answers a batch that could not be written for lack of space, file descriptors or memory. If there is no space,
 // it writes the requests that free space once more, to a new extent and without the appends.
 func (w *writer) refuse(err error) {
-	again := vfsx.IsNoSpace(err) && len(w.shards) > 0
+	again := vfsx.IsNoSpace(err) && (len(w.shards) > 0 || w.d.ballast.held.Load())
 	err = w.refusal(err)
 	w.answerAll(w.shards, err)
 	w.shards = w.shards[:0]
@@ -611,6 +611,7 @@ func (w *writer) refuse(err error) {
 
 // refusal cleans up after a failed write and returns the error for the callers: DriveFull or Busy.
 func (w *writer) refusal(err error) error {
+	w.d.ballast.noteError(err)
 	if w.cur != nil {
 		w.cutTail()
 	}

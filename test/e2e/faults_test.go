@@ -400,14 +400,14 @@ func TestSlowGet(t *testing.T) {
 	p.wantClean()
 }
 
-// used is the space that the files below dir take on the disk; holes take none.
+// used is the space that the files below dir take on the disk; holes take none, and the ballast counts as free.
 func used(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return nil // removed meanwhile
 		}
-		if info, err := d.Info(); err == nil && d.Type().IsRegular() {
+		if info, err := d.Info(); err == nil && d.Type().IsRegular() && d.Name() != "ballast" {
 			n += info.Sys().(*syscall.Stat_t).Blocks * 512
 		}
 		return nil

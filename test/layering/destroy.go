@@ -42,6 +42,7 @@ func destroyers() map[string]proof {
 		"storage/drive.begin":                {"an extent that could not be begun", scratch, ""},
 		"storage/drive.AcceptSkippedData":    {"the mark of skipped data", "the system group has recorded that the drive must be compared", "test/integration/background TestShardsThatARecoverySkipsAreRebuiltWithoutACheck"},
 		"storage/drive.unknown":              {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
+		"storage/drive.removeBallastFile":    {"the ballast, which has no contents", scratch, ""},
 		"storage/drive.Try":                  {"the file by which a drive is tried", scratch, ""},
 		"storage/drive.open":                 {"the file of the speed probe", scratch, ""},
 		"storage/drive.Measure":              {"the file of the speed probe", scratch, ""},

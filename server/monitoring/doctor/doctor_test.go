@@ -152,3 +152,12 @@ func TestSubstitutedBootIDIdentifiesOnlyAContainer(t *testing.T) {
 		}
 	}
 }
+
+func TestPoolsGetTheAdviceToUseTheirDisks(t *testing.T) {
+	for kind, pool := range map[string]bool{"fuse.mergerfs": true, "fuse.shfs": true, "fuse.sshfs": false} {
+		var f findings
+		if f.checkMount("a", status.Mount{Type: kind}); len(f) != 1 || strings.Contains(f[0].Text, "Use its disks") != pool {
+			t.Errorf("%s: got %v, want one finding, which advises using the disks: %v", kind, f, pool)
+		}
+	}
+}

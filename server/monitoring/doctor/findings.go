@@ -114,7 +114,15 @@ func (f *findings) checkMounts(n *status.NodeDiagnosis) {
 
 func (f *findings) checkMount(node string, m status.Mount) {
 	subject := node + ":" + m.Path
-	switch kind, _, _ := strings.Cut(m.Type, "."); kind {
+	kind, program, _ := strings.Cut(m.Type, ".")
+	if slices.Contains([]string{"mergerfs", "shfs", "mhddfs", "unionfs", "unionfs-fuse"}, program) { // shfs is Unraid's
+		kind = "pool"
+	}
+	switch kind {
+	case "pool":
+		f.add(status.Warning, "file-system", subject,
+			"The pool (%s) hides its disks and their free space, and may move files that are in use. Use its disks directly, one for each drive.",
+			program)
 	case "":
 		f.add(status.Notice, "file-system", subject, "The system does not report its mounts. Check the mount options yourself.")
 	case "tmpfs", "ramfs":

@@ -18,7 +18,7 @@ func (m *Mem) CrashClone(seed uint64) *Mem {
 	c := cloner{
 		rng:   rand.New(rand.NewPCG(seed, 0x6361_6972_6e)),
 		nodes: map[*node]*node{},
-		to:    &Mem{locked: map[string]bool{}, capacity: m.capacity, lastInode: m.lastInode},
+		to:    &Mem{locked: map[string]bool{}, capacity: m.capacity, quota: m.quota, lastInode: m.lastInode},
 	}
 	c.percent = 25 * c.rng.IntN(5)
 	c.to.root = c.clone(m.root)
@@ -135,7 +135,7 @@ func (c *cloner) page(n *node, i int) *page {
 func (m *Mem) KillClone() *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	k := killer{nodes: map[*node]*node{}, to: &Mem{locked: map[string]bool{}, capacity: m.capacity, lastInode: m.lastInode}}
+	k := killer{nodes: map[*node]*node{}, to: &Mem{locked: map[string]bool{}, capacity: m.capacity, quota: m.quota, lastInode: m.lastInode}}
 	k.to.root = k.clone(m.root)
 	return k.to
 }

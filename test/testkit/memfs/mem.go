@@ -46,6 +46,7 @@ type Mem struct {
 	locked    map[string]bool
 	pins      []*node // directories that stay accessible independently of their path, see Pin
 	capacity  int64   // maximum number of bytes in pages, < 0: unlimited
+	quota     int64   // like capacity, but GetDiskUsage does not show it; 0: none
 	used      int64   // bytes of pages in files that have a name or are open
 
 	faults faults
@@ -104,6 +105,13 @@ func (m *Mem) SetCapacity(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.capacity = n
+}
+
+// SetQuota is like SetCapacity, but the error is EDQUOT, and GetDiskUsage does not show the limit. 0 removes it.
+func (m *Mem) SetQuota(n int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.quota = n
 }
 
 // Used returns the number of used bytes on the disk, in whole pages.
@@ -831,9 +839,12 @@ func (m *Mem) pageLocked(n *node, i int) (*page, error) {
 	}
 	switch p := n.pages[i]; {
 	case p == nil:
-		if m.capacity >= 0 && m.used+PageBytes > m.capacity {
+		if overQuota := m.quota > 0 && m.used+PageBytes > m.quota; overQuota || m.capacity >= 0 && m.used+PageBytes > m.capacity {
 			// The data before this page was written. Do not extend the file with a hole.
 			n.pages = n.pages[:min(len(n.pages), int((n.size+PageBytes-1)/PageBytes))]
+			if overQuota {
+				return nil, syscall.EDQUOT
+			}
 			return nil, syscall.ENOSPC
 		}
 		m.takeLocked(n, PageBytes)

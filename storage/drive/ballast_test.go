@@ -1,0 +1,85 @@
+package drive
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/storage/errs"
+	"cairn/storage/vfsx"
+	"cairn/test/testkit"
+	"cairn/test/testkit/bubble"
+	"cairn/test/testkit/memfs"
+)
+
+func withBallast(fs vfsx.FS) Config {
+	cfg := small(fs)
+	cfg.ReserveBytes, cfg.BallastBytes, cfg.ExtentBytes, cfg.FlushBytes = 1<<20, 512<<10, 64<<20, 64<<20
+	return cfg
+}
+
+func keepBallastFor(d *Drive, seconds int) {
+	for range seconds {
+		d.KeepBallast()
+		time.Sleep(time.Second)
+	}
+}
+
+func TestDriveAtAHiddenLimitOpensReadsAndRemoves(t *testing.T) {
+	const limit, shardBytes = 2 << 20, 20_000
+	for name, setLimit := range map[string]func(*testing.T, *memfs.Mem){
+		"quota": func(_ *testing.T, m *memfs.Mem) { m.SetQuota(limit) },
+		"pool": func(t *testing.T, m *memfs.Mem) {
+			testkit.Must(t, m.MkdirAll("/proc/self", 0o755))
+			testkit.Must(t, vfsx.ReplaceFile(m, "/proc/self/mountinfo", []byte("1 0 0:50 / / rw - fuse.mergerfs a:b rw")))
+			m.SetQuota(2 * limit)
+			m.SetHook(func(op memfs.Op, _ string) error {
+				if op == memfs.OpCreate && m.Used() > limit {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				m := newMem(t)
+				setLimit(t, m)
+				d, stored := told(t, withBallast(m)), uint64(0)
+				for put(d, shardID(1, stored, 0), shardBytes) == nil {
+					stored++
+				}
+				for range 2 {
+					wantKind(t, put(d, shardID(2, 0, 0), 100), errs.DriveFull)
+					keepBallastFor(d, 60)
+					if free, reserve, _ := d.Space(); free >= reserve || m.Used() > limit-400<<10 {
+						t.Fatalf("%d bytes are used, and %d count as free: want a full drive without its ballast", m.Used(), free)
+					}
+					testkit.Must(t, d.Close())
+					d = told(t, withBallast(m))
+				}
+				for i := range stored {
+					holds(t, d, shardID(1, i, 0), shardBytes)
+					testkit.Must(t, remove(d, shardID(1, i, 0)))
+				}
+				keepBallastFor(d, 15)
+				testkit.Must(t, put(d, shardID(2, 0, 0), shardBytes))
+			})
+		})
+	}
+}
+
+func TestBallastIsPartOfTheReserveAndYieldsToOtherPrograms(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMem(t)
+		d := told(t, withBallast(m))
+		size := d.cfg.BallastBytes
+		for _, step := range []struct{ left, free, ballast int64 }{{size, 2 * size, size}, {0, size, 0}, {4 * size, 4 * size, size}} {
+			m.SetCapacity(m.Used() + step.left)
+			keepBallastFor(d, 1)
+			if free, ballast := d.Stats().FreeBytes, m.UsedBelow(testDir+"/"+ballastName); free != step.free || ballast != step.ballast {
+				t.Errorf("%d bytes count as free with a ballast of %d, want %+v", free, ballast, step)
+			}
+		}
+	})
+}
