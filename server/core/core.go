@@ -570,7 +570,9 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 	known := c.Repair.Damage
 	plane, complete := known.ObserveRebuilds(c.Chunks), c.Checker.CompleteRows()
 	c.Repair = RepairWorkers{
-		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld), Interrupted: c.makeInterrupted(m),
+		Damage: known, Census: c.Repair.Census, Reencoder: c.makeLift(m, complete), Relink: c.makeRelink(tune.RelinkHeld),
+		Interrupted: c.makeInterrupted(m, complete),
+
 		Rows:   repair.NewRows(repair.RowsConfig{Meta: m, Plane: plane, Topology: c.Controller.Topology, Logger: log, ResyncLead: 2 * time.Minute}),
 		Resync: repair.NewResync(repair.ResyncConfig{Slots: &degradedOnly{Controller: c.Controller}, Stores: stores, Local: c.Controller.Local, Plane: plane, Refers: m, Damage: known, Logger: log, Now: rangeTime, PageMax: tune.PageRows}),
 		Scrub:  c.makeScrub(m, complete, rangeTime, tune),
@@ -578,6 +580,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 			Table: c.Controller.Table, Topology: c.Controller.Topology, Stores: stores, Local: c.Controller.Local, Refers: m, Complete: complete, Logger: log, Scarce: c.scarce, Rest: c.Controller, PageMax: tune.PageRows,
 		}),
 	}
+	c.Checker.RemoveOrphan = c.Repair.Interrupted.RemoveOrphan
 	c.Repair.Healer = repair.NewHealer(repair.HealerConfig{Plane: plane, Damage: known, Logger: log, Wake: func() {
 		if h := c.Runner.Handle(c.Repair.Healer.Name()); h != nil {
 			h.Wake()

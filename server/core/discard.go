@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"cairn/cluster/metaclient"
+	"cairn/proto/metapb"
+	"cairn/storage"
 	"cairn/storage/repair"
 )
 
@@ -36,9 +38,13 @@ const (
 	interruptedRate = 50 // chunks that are checked per second after a crash; each costs a seek
 )
 
-func (c *Core) makeInterrupted(m ranges) *repair.Interrupted {
+func (c *Core) makeInterrupted(m ranges, complete repair.Complete) *repair.Interrupted {
 	return repair.NewInterrupted(repair.InterruptedConfig{
-		Table: c.Controller.Table, Stores: c.store, Refers: m,
+		Table: c.Controller.Table, Stores: c.store, Refers: m, Plane: c.Chunks, Complete: complete, Logger: c.env.Logger,
+		Tick: func(ctx context.Context, o storage.Owner) error {
+			_, err := c.Meta.Do(ctx, o.Bucket, o.Key, &metapb.RangeCommand{Op: &metapb.RangeCommand_Tick{Tick: &metapb.TickOp{}}})
+			return err
+		},
 		Staged: c.Chunks.StagedChunks, NowMS: c.Meta.NowMS, Resting: c.groupRests,
 		File: progressFile{c.env.FS, filepath.Join(c.cfg.DataDir, openWritesName), repair.InterruptedFileBytesMax},
 		Discarding: func() bool {

@@ -156,7 +156,7 @@ func (s *Status) printDetails(w io.Writer) {
 		terminal.Fprintf(w, "  garbage: %s have to be reclaimed\n", garbage)
 	}
 	if r.InterruptedBytes > 0 {
-		terminal.Fprintf(w, "  interrupted: at least %s of unfinished writes, to be reclaimed by the scrub\n", Bytes(r.InterruptedBytes))
+		terminal.Fprintf(w, "  interrupted: at least %s of unfinished writes, to be reclaimed after a day\n", Bytes(r.InterruptedBytes))
 	}
 	if r.LeftoverBytes > 0 {
 		terminal.Fprintf(w, "  moved: %s of old copies on the previous drives, to be reclaimed\n", Bytes(r.LeftoverBytes))

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ type crashingNode struct {
 	file       []byte
 	saves      int
 	discarding bool
+	incomplete error // rows are missing
 }
 
 func newCrashingNode() *crashingNode {
@@ -37,7 +39,9 @@ func (n *crashingNode) Save(b []byte) error {
 func (n *crashingNode) start(t *testing.T) *Interrupted {
 	n.open = map[storage.ChunkID]storage.PGID{}
 	w := NewInterrupted(InterruptedConfig{
-		Stores: n.Store, Refers: n, File: n,
+		Stores: n.Store, Refers: n, File: n, Plane: n, Logger: slog.New(slog.DiscardHandler),
+		Complete:   func(context.Context) error { return n.incomplete },
+		Tick:       func(context.Context, storage.Owner) error { n.timeMS = time.Now().UnixMilli(); return nil },
 		Table:      func(context.Context) (*cluster.Topology, error) { return n.Topology(), nil },
 		Staged:     func() (map[storage.ChunkID]storage.PGID, int64) { return maps.Clone(n.open), 0 },
 		Discarding: func() bool { return n.discarding },
@@ -55,9 +59,10 @@ func (n *crashingNode) begin(key storage.Key) *object {
 	return o
 }
 
-func TestInterruptedWritesAreShownAndLeftToTheScrub(t *testing.T) {
+func TestInterruptedWritesAreShownAndKeptWhileRowsAreMissing(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newCrashingNode()
+		n.incomplete = errors.New("rows are missing")
 		w := n.start(t)
 		expect := func(when string, shown int64, stored int) {
 			t.Helper()
@@ -111,4 +116,24 @@ func TestStartSearchesOnlyIfTheStopHasLeftChunks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestInterruptedWritesAreRemovedAfterADayWithoutOtherWrites(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newCrashingNode()
+		n.start(t)
+		n.begin("interrupted")
+		late := n.begin("late")
+		w := n.start(t)
+		time.Sleep(storage.OrphanAge)
+		if settle(t, w); len(n.Drive(1).Shards()) != 2 {
+			t.Fatal("a chunk is gone, want both to stay for a day")
+		}
+		n.rows["late"] = late
+		time.Sleep(time.Second)
+		if settle(t, w); len(n.Drive(1).Shards()) != 1 || w.Bytes()[n.pg] != 0 {
+			t.Errorf("%d chunks are stored and %v bytes shown, want only the committed chunk", len(n.Drive(1).Shards()), w.Bytes())
+		}
+		n.wantWhole(t)
+	})
 }

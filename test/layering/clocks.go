@@ -194,6 +194,7 @@ func clockDecisions() map[string]string {
 		"storage/repair.skipNew":               "the next pass reads what this one leaves out",
 		"storage/repair.Verified":              early,
 		"storage/repair.check":                 "the chunk's range is asked, and judges by its own time",
+		"storage/repair.isOld":                 "the chunk's range is asked, and judges by its own time",
 		"storage/repair.fill":                  "a shard that comes later is found by Sweep",
 		"storage/repair.lacking":               early,
 		"storage/repair.missing":               early,

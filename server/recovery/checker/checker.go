@@ -55,6 +55,7 @@ type Checker struct {
 	IsEmpty      func(context.Context, *cluster.PG) bool
 	Status       func(context.Context) status.Status
 	NodeReports  func(context.Context, *cluster.Topology) map[cluster.NodeID]*overview.NodeReport
+	RemoveOrphan func(context.Context, storage.PGID, storage.ChunkID) (bool, error)
 	VerifyImport func(context.Context, *status.Report)
 }
 
@@ -113,7 +114,7 @@ func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status
 			}
 			return err
 		}
-		cfg.Replace = meta.replaceReplica
+		cfg.Replace, cfg.RemoveOrphan = meta.replaceReplica, c.RemoveOrphan
 	}
 	began := c.Now()
 	report, err := verify.Run(ctx, cfg)

@@ -312,6 +312,12 @@ func (r *run) unreferenced(ctx context.Context, c *chunk) error {
 	age := max(r.timeMS, r.cfg.Now().UnixMilli()) - c.id.BirthMS()
 	whole := c.whole()
 	lost := whole && r.lacksRows(c)
+	if r.cfg.RemoveOrphan != nil && !lost && age > storage.OrphanAge.Milliseconds() {
+		if removed, _ := r.cfg.RemoveOrphan(ctx, c.frames[0].id.PG, c.id); removed { // otherwise, the chunk is reported
+			r.count(func(k *counts) { k.freed += int64(len(c.frames)) })
+			return nil
+		}
+	}
 	if age < r.cfg.Grace.Milliseconds() && !lost {
 		r.count(func(k *counts) {
 			if k.young += int64(len(c.frames)); whole {
@@ -378,7 +384,9 @@ func (r *run) reportOrphan(ctx context.Context, c *chunk, age int64, whole bool)
 		what = "all of its data is there: the write was interrupted at its very end, or the row of an object was lost"
 	}
 	for d, n := range perDrive {
-		p := r.about(KindUnreferenced, owner.Bucket, owner.Key, "", "%d shards of chunk %v in placement group %d, born %d s ago, are named by no row; %s. Scrub removes orphans that are older than a day when it comes by",
+		p := r.about(KindUnreferenced, owner.Bucket, owner.Key, "",
+			"%d shards of chunk %v in placement group %d, born %d s ago, are named by no row; %s. "+
+				"The scrub or 'cairn verify --repair' removes them unless rows are missing",
 			n, c.id, c.frames[0].id.PG, age/1000, what)
 		r.problem(r.on(p, r.cfg.Drives[d].ID))
 	}

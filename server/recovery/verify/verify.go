@@ -162,6 +162,8 @@ type Config struct {
 	InHistory func(context.Context, storage.Owner) bool
 	// Mend repairs a shard of a chunk, in all its stripes, and reads it back. nil: nothing is changed.
 	Mend func(ctx context.Context, owner storage.Owner, ref *metapb.ChunkRef, index int) error
+	// RemoveOrphan removes a chunk if it can prove that it is an orphan. It must be nil without Mend.
+	RemoveOrphan func(context.Context, storage.PGID, storage.ChunkID) (removed bool, err error)
 	// Lead makes a replica the leader of its group, which changes no data. It may be nil without Mend.
 	Lead func(context.Context, Replica) error
 	// Replace replaces a replica with a new one that gets its data from the others. It is required with Mend.
@@ -290,7 +292,7 @@ type counts struct {
 	chunks, shards, examined, logical, hidden                int64
 	keptYoung                                                int64 // of young: scrub keeps them after a recovery or restore
 	awaiting, young, leftover, changed, outgrown             int64
-	moved, kept, unknown, wholeYoung                         int64
+	moved, kept, unknown, wholeYoung, freed                  int64
 	repairs, garbage, replicas, groups                       int64
 }
 
@@ -430,7 +432,9 @@ func (r *run) finish() {
 		n    int64
 		what string
 	}{
-		{c.young - c.keptYoung, "shards belong to writes that no row names: in progress, or recently interrupted; scrub removes orphans that are older than a day"},
+		{c.young - c.keptYoung, "shards belong to writes that no row names: in progress, or recently interrupted; " +
+			"after a day, cairn or 'cairn verify --repair' removes them"},
+		{c.freed, "shards of interrupted writes were removed"},
 		{c.keptYoung, "shards belong to writes that no row names: in progress, interrupted, or lost in a recovery or restore; they stay until 'cairn salvage release'"},
 		{c.wholeYoung, "chunks of these hold all of their data: their writes are in progress or were interrupted at their very end. A lost row leaves the same, and then counters of its bucket are wrong"},
 		{c.unknown, "shards belong to ranges or rows that could not be read, and were not checked"},

@@ -491,6 +491,20 @@ func TestOrphans(t *testing.T) {
 	})
 }
 
+func TestVerifyWithRepairRemovesOnlyOldOrphans(t *testing.T) {
+	tier.Integration(t)
+	inBubble(t, false, func(s *store) {
+		s.fill()
+		s.orphan("young", storage.OrphanAge-time.Hour)
+		before := s.shards()
+		s.orphan("old", storage.OrphanAge+time.Minute)
+		if report, err := s.Checker.Verify(s.Context(), true, nil); err != nil || s.shards() != before {
+			s.Errorf("%d shards are left, want %d: %v, %v", s.shards(), before, report.Notes, err)
+		}
+		s.wantAll()
+	})
+}
+
 // TestRepairRows checks that the worker rebuilds a shard that missed its write, and that the row then says so.
 func TestRepairRows(t *testing.T) {
 	inBubble(t, false, func(s *store) {
