@@ -46,7 +46,7 @@ func (s *Server) maintenanceCheck() func(context.Context) bool {
 			return false
 		}
 		defer busy.Store(false)
-		if !retry.Sleep(ctx, maintenancePause) {
+		if !retry.Sleep(ctx, maintenancePause) || !s.core.Controller.WakeAllDrives(ctx) { // a disk may have died in its rest
 			return false
 		}
 		st := s.core.Status(ctx)

@@ -326,7 +326,10 @@ func (ld *localDrives) openSlotUnless(s *slot, ident drive.Identity, dispensable
 		case <-time.After(ld.cfg.HangAfter / 2):
 		}
 		why := "the drive does not respond"
-		if ld.responds(s) {
+		ld.mu.Lock()
+		spinsUp := s.Label.Rotating() && time.Since(began) < storage.WakeTimeout // caches may have answered all reads so far
+		ld.mu.Unlock()
+		if spinsUp || ld.responds(s) {
 			if time.Since(began) < ld.cfg.StartTimeout && !dispensable() {
 				continue
 			}

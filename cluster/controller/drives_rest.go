@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"cairn/cluster/plan"
 	"cairn/storage"
 	"cairn/storage/drive"
+	"cairn/storage/errs"
 	"cairn/storage/placement"
 	"cairn/storage/retry"
 )
@@ -219,6 +221,58 @@ func (rm *restManager) WakeDrives(ctx context.Context, cause storage.WakeCause) 
 	}
 	for _, d := range resting {
 		_ = d.Wake(ctx, cause)
+	}
+}
+
+// WakeAllDrives wakes the resting drives of all nodes together, and reports whether all of them have woken.
+func (rm *restManager) WakeAllDrives(ctx context.Context) bool {
+	var wakes sync.WaitGroup
+	var failed atomic.Bool
+	for id := range rm.view.Topology().Drives {
+		if rm.Resting(id) {
+			wakes.Go(func() {
+				if w, ok := rm.drives.anyStore(id).(storage.Waker); !ok || w.Wake(ctx, storage.WakeOperator) != nil {
+					failed.Store(true)
+				}
+			})
+		}
+	}
+	wakes.Wait()
+	return !failed.Load()
+}
+
+// awaitSpinUp gives the hard disks of this node the time to spin up together, before a start judges them. It does not
+// wait long for the last of several, which may hang.
+func (rm *restManager) awaitSpinUp(ctx context.Context) {
+	reg, _ := readRegistry(rm.cfg.FS, rm.cfg.DataDir) // the start reports errors later
+	if reg == nil {
+		return
+	}
+	disks := slices.DeleteFunc(reg.Drives, func(r driveRecord) bool { return !r.isUsed() || !r.Label.Rotating() })
+	ctx, cancel := context.WithTimeout(ctx, storage.WakeTimeout)
+	defer cancel()
+	awake := make(chan struct{}, len(disks))
+	for _, r := range disks {
+		go func() {
+			for {
+				_, _, err := drive.Inspect(rm.cfg.FS, rm.cfg.slotPath(r.Path))
+				if !hasKind(err, errs.Timeout) || !retry.Sleep(ctx, rm.cfg.Tick) {
+					awake <- struct{}{}
+					return
+				}
+			}
+		}()
+	}
+	for i := range disks {
+		var lags <-chan time.Time
+		if i > 0 && i == len(disks)-1 {
+			lags = time.After(rm.cfg.HangAfter)
+		}
+		select {
+		case <-awake:
+		case <-lags:
+		case <-ctx.Done():
+		}
 	}
 }
 

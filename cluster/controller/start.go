@@ -36,6 +36,7 @@ func (c *Controller) start(ctx context.Context) error {
 	if err := c.localDrives.checkLabelsAtStart(); err != nil {
 		return err
 	}
+	c.restManager.awaitSpinUp(ctx)
 	if c.cfg.Cluster != nil {
 		return c.startNode(ctx)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"cairn/server/config"
+	"cairn/storage"
 	"cairn/storage/terminal"
 )
 
@@ -103,7 +104,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 		}
 		logger.Info("starting", "data", cfg.DataDir, "drives", len(drives), "root keys", source)
 	}
-	return serve(ctx, d, cfg, logger, stopGrace)
+	return serve(ctx, d, cfg, logger, stopGrace+storage.WakeTimeout) // resting drives wake for their last writes
 }
 
 // serve runs the server and, once ctx ended, waits no longer than the configured bound and the grace.

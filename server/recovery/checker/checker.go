@@ -80,7 +80,7 @@ type KeyFiles interface {
 // Verify runs the checker over the whole store, see package verify. Its findings are remembered until they are
 // repaired. With repairs, missing and corrupt shards are rebuilt immediately; without it, nothing else is changed.
 func (c *Checker) Verify(ctx context.Context, repairs bool, progress func(status.Progress)) (status.Report, error) {
-	c.Controller.WakeDrives(ctx, storage.WakeOperator)
+	c.Controller.WakeAllDrives(ctx) // the verification reports those that fail
 	ctx = chunkio.Background(ctx)
 	meta := c.newVerifier(repairs)
 	cfg := verify.Config{

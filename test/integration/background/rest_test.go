@@ -235,6 +235,16 @@ func TestSpinUpOnOtherNodesFailsNoRequest(t *testing.T) {
 		s.awaitRewrite()
 		s.wantRequestsToWaitOneSpinUp(storage.Glacier)
 		s.awaitStatus("resting 3 drives")
+		s.fromStandby("waking all drives", 31*time.Second, func() {
+			if !s.Controller.WakeAllDrives(t.Context()) {
+				t.Error("a wake has failed, want all to succeed")
+			}
+		})
+		s.awaitStandby()
+		s.motors[string(c.Nodes[2].Name)].SetSpinUp(storage.WakeTimeout + time.Second)
+		if s.Controller.WakeAllDrives(t.Context()) {
+			t.Error("all drives count as awake, want the one of another node to fail")
+		}
 	})
 }
 
@@ -417,6 +427,28 @@ func TestSpinUpDelaysStopAndStart(t *testing.T) {
 		s.fromStandby("the start", time.Minute, s.start)
 		s.wantAll()
 	})
+}
+
+func TestStartWaitsForDisksThatSpinUpSlowly(t *testing.T) {
+	for name, ops := range map[string]memfs.Op{"after a reboot": memfs.OpAny, "with a warm cache": memfs.OpMutate} {
+		t.Run(name, func(t *testing.T) {
+			onSleepyStore(t, archiveLetters, 3*restDay, 0, func(s *sleepyStore) {
+				s.close()
+				awake := time.Now().Add(35 * time.Second)
+				s.fs.SetHook(func(op memfs.Op, path string) error {
+					for dir := range s.motors {
+						if op&ops != 0 && strings.HasPrefix(path, dir) {
+							time.Sleep(time.Until(awake))
+						}
+					}
+					return nil
+				})
+				if s.start(); len(s.Controller.Drives()) != len(archiveLetters) {
+					s.Errorf("the store serves with %d drives, want all", len(s.Controller.Drives()))
+				}
+			})
+		})
+	}
 }
 
 func TestRestBeginsWithAFlushOfTheIndex(t *testing.T) {
