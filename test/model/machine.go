@@ -48,8 +48,11 @@ type machine struct {
 	clock     bubble.Clock
 	bootstrap string   // the setting with which it joins its cluster, until it has done so
 	process   *process // nil: the machine is off
-	lost      bool     // permanently
-	leaving   bool
+
+	ballastBytes int64 // of each drive; 0 until a step needs one, because it takes memory
+
+	lost    bool // permanently
+	leaving bool
 }
 
 // process is one run of the server.
@@ -294,7 +297,7 @@ func (m *machine) environment(p *process) core.Env {
 	return core.Env{
 		FS: p.mounts, Now: m.clock.Now, Kinds: kinds.All(), Version: "model", Logger: w.logger.With("machine", m.host),
 		Listen: listenToNodes, ListenClients: listen, Dial: m.site.watchedDial(p.host.Dial), DialSite: m.site.watchedDial(w.dialSites(p.host)), Tune: m.tune,
-		DisksOf: func(dir string) cluster.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) },
+		DisksOf: func(dir string) cluster.Disks { return w.hardware.diskOf(p.mounts.at(dir).device) }, BallastBytesMax: m.ballastBytes,
 	}
 }
 
