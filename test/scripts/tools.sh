@@ -5,6 +5,7 @@
 #   test/scripts/tools.sh compiler   what the race detector needs
 #   test/scripts/tools.sh clients    what the end-to-end tests need
 #   test/scripts/tools.sh brokers    what the tests with real brokers need
+#   test/scripts/tools.sh filesystems   what the tests on real file systems need
 #   test/scripts/tools.sh install    what the tests of the packages need, beside Docker
 #   test/scripts/tools.sh            all
 set -euo pipefail
@@ -61,6 +62,10 @@ works() { # TOOL
   certbot) certbot --version ;;
   pebble) pebble -h && pebble-challtestsrv -h ;;
   fuse3) fusermount3 --version ;;
+  e2fsprogs) /sbin/mkfs.ext4 -V ;;
+  xfsprogs) /sbin/mkfs.xfs -V ;;
+  btrfs-progs) btrfs --version ;;
+  mergerfs) command -v mergerfs ;;
   htpasswd) htpasswd -nbB user password ;;
   sftp) ssh -V && command -v sftp ;;
   haproxy) any -v -- haproxy /usr/sbin/haproxy ;;
@@ -126,10 +131,12 @@ case ${1:-all} in
 compiler) tools=(gcc) ;;
 clients) tools=(git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium promtool slapd sftp htpasswd fuse3 certbot pebble) ;;
 brokers) tools=(rabbitmq-server postgresql redis-server mosquitto exim4) ;;
+filesystems) tools=(e2fsprogs xfsprogs btrfs-progs mergerfs) ;;
 install) tools=(git mmdebstrap rpm promtool) ;;
-all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba 389-ds-base) ;;
+all) tools=(gcc git curl rclone s3cmd restic aws aws1 aws2 boto3 nginx caddy haproxy chromium rabbitmq-server postgresql redis-server mosquitto exim4 mmdebstrap rpm promtool slapd sftp htpasswd fuse3 certbot pebble samba 389-ds-base
+  e2fsprogs xfsprogs btrfs-progs mergerfs) ;;
 *)
-  echo "usage: test/scripts/tools.sh [compiler|clients|brokers|install]" >&2
+  echo "usage: test/scripts/tools.sh [compiler|clients|brokers|filesystems|install]" >&2
   exit 2
   ;;
 esac
