@@ -2,8 +2,10 @@ package vfsx
 
 import (
 	"errors"
+	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -19,6 +21,13 @@ type osFS struct {
 
 // Unwrap returns the wrapped file system (vfs.FS).
 func (o osFS) Unwrap() vfs.FS { return o.FS }
+
+// Lock first touches the file, to wait for a disk that hangs. Pebble would wait while it holds a mutex that all locks of
+// the process need. Opening the file instead would release a lock that this process has on it.
+func (o osFS) Lock(name string) (io.Closer, error) {
+	_ = os.Chtimes(name, time.Time{}, time.Now()) // the file may be missing, and Lock reports other errors
+	return o.FS.Lock(name)
+}
 
 func (o osFS) CreateFile(name string) (File, error) {
 	return o.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)

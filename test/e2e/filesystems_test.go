@@ -85,7 +85,7 @@ func TestFileSystemsThatAreFullStillStartReadAndDelete(t *testing.T) {
 	})
 }
 
-func TestFileSystemsThatAreReadOnlyOrUnmountedCostOnlyTheirDrive(t *testing.T) {
+func TestFileSystemsThatAreUnmountedReadOnlyOrFrozenCostOnlyTheirDrive(t *testing.T) {
 	tier.Release(t)
 	onEachFileSystem(t, func(t *testing.T, d *disk) {
 		flags := []string{"--reserve", "32MiB", "--drive", "path=" + d.path}
@@ -114,6 +114,15 @@ func TestFileSystemsThatAreReadOnlyOrUnmountedCostOnlyTheirDrive(t *testing.T) {
 		p.start()
 		serves("read-only at a start")
 		testkit.Must(t, syscall.Mount("", d.path, "", syscall.MS_REMOUNT|syscall.MS_BIND, ""))
+		if !strings.Contains(t.Name(), "mergerfs") { // FUSE cannot be frozen
+			func() {
+				p.kill()
+				command(t, os.Environ(), "/", "fsfreeze", "--freeze", d.fs)
+				defer command(t, os.Environ(), "/", "fsfreeze", "--unfreeze", d.fs)
+				p.start()
+				serves("hanging at a start")
+			}()
+		}
 		p.waitWhole(2 * time.Minute)
 		p.wantClean()
 	})
