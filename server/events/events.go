@@ -152,7 +152,7 @@ func (e *Events) AddTarget(ctx context.Context, t *metapb.SysTarget, secrets map
 		return errs.New(errs.NotImplemented, "events", t.Name, "a secret URL needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
 	hasConcurrency := slices.ContainsFunc(t.Settings, func(kv *metapb.KV) bool { return kv.Name == target.ConcurrencySetting })
-	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(cluster.FormatNewest) { // older nodes could not open the target
+	if hasConcurrency && e.cfg.Meta.CommandVersion() < uint32(cluster.Format6) { // older nodes could not open the target
 		return errs.New(errs.NotImplemented, "events", t.Name,
 			"the setting concurrency needs the new data format: finish the upgrade with 'cairn cluster finalize'")
 	}
