@@ -83,9 +83,9 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 	held := w.cfg.MayExpire(ctx) // a move can lower the protection, or make an object an archive
 	began, results := time.Now(), make(chan *result, movesMax)
 	var unfinished []*move
+	ending, working := false, map[storage.StorageClass]bool{}
 	for {
-		// Further moves wait for unfinished ones, so that only a few multipart versions have parts in two classes.
-		for len(w.queue) > 0 && w.window.fits(w.queue[0]) && len(unfinished) == 0 && time.Since(began) < stepTime && ctx.Err() == nil {
+		for len(w.queue) > 0 && w.window.fits(w.queue[0]) && !ending && time.Since(began) < stepTime && ctx.Err() == nil {
 			m := w.queue[0]
 			w.queue = w.queue[1:]
 			if b := w.admit(m, held); b != nil {
@@ -98,11 +98,20 @@ func (w *Worker) moveSome(ctx context.Context) (done int64, err error) {
 			}
 		}
 		if w.window.moves == 0 {
+			for class := range working { // in whatever order its moves have ended
+				delete(w.blocked, class)
+			}
 			w.queue = slices.Insert(w.queue, 0, unfinished...)
 			return done, ctx.Err()
 		}
 		r := <-results
 		w.window.end(r)
+		// Further moves wait for unfinished ones, so that only a few multipart versions have parts in two classes. After a
+		// failure, they wait until those in flight have shown whether the class works.
+		ending = ending || r.outcome == partly || r.outcome == failed
+		if !r.move.back && (r.outcome == moved || r.outcome == partly) {
+			working[r.move.action.Class] = true
+		}
 		if r.outcome == partly || ctx.Err() != nil {
 			unfinished = append(unfinished, r.move)
 		}
@@ -152,12 +161,10 @@ func (w *Worker) record(ctx context.Context, r *result) (done int64) {
 	}
 	switch b := w.buckets[m.scan.bucket]; r.outcome {
 	case moved:
-		delete(w.blocked, m.action.Class)
 		w.status.settled(m)
 		w.status.did(b, m.action, m.bytes)
 		return 1
-	case partly:
-		delete(w.blocked, m.action.Class)
+	case partly: // it stays in the queue
 	case skipped:
 		w.status.settled(m)
 		w.moving.failed = true // checked again later

@@ -3,6 +3,8 @@ package lifecycle
 import (
 	"context"
 	"fmt"
+	"io"
+	"slices"
 	"testing"
 	"time"
 
@@ -71,4 +73,45 @@ func TestMovesThatFailTogetherPauseTheirClassOnlyBriefly(t *testing.T) {
 			t.Fatalf("got %d moves before the outage and %d after it, want the next round to complete all 100", before, after)
 		}
 	})
+}
+
+func TestAWholeWindowOfFailuresCountsAsOne(t *testing.T) {
+	inDay(t, func(t *testing.T) {
+		_, l := hundredMoves(1, time.Millisecond)
+		l.window.extra = movesMax - movesMin
+		l.rewriter.Propose = func(context.Context, *metapb.RewriteDataOp) error { return errs.New(errs.Unavailable, "test", "", "") }
+		settle(t, l)
+		if b := l.blocked[storage.StandardIA]; b == nil || b.inRow != 1 {
+			t.Fatalf("got %+v, want the shortest pause", b)
+		}
+	})
+}
+
+// unreadablePlane fails to read some keys, after a delay.
+type unreadablePlane struct {
+	*slowPlane
+	keys  []storage.Key
+	after time.Duration
+}
+
+func (p unreadablePlane) Read(ctx context.Context, dst io.Writer, o storage.Owner, refs []*metapb.ChunkRef, off, n int64) error {
+	if !slices.Contains(p.keys, o.Key) {
+		return p.slowPlane.Read(ctx, dst, o, refs, off, n)
+	}
+	time.Sleep(p.after)
+	return errs.New(errs.Unavailable, "test", "", "its drives are down")
+}
+
+func TestOneUnreadableVersionDoesNotHoldUpItsClass(t *testing.T) {
+	for _, after := range []time.Duration{150 * time.Millisecond, 5 * time.Second} {
+		t.Run(after.String(), func(t *testing.T) {
+			inDay(t, func(t *testing.T) {
+				p, l := hundredMoves(500, 100*time.Millisecond)
+				l.rewriter.Plane = unreadablePlane{p, []storage.Key{"0"}, after}
+				if done := settle(t, l); done != 99 {
+					t.Errorf("got %d moves in the round, want all 99 readable versions", done)
+				}
+			})
+		})
+	}
 }
