@@ -140,7 +140,9 @@ func (b *board) page(p *page) {
 	}
 	for _, d := range p.due {
 		if !d.done {
-			b.backlogLocked(s, p.bucket, d.action.Rule).now.add(p.since(d.action))
+			l := b.backlogLocked(s, p.bucket, d.action.Rule)
+			l.now.add(p.since(d.action))
+			l.waiting = cmp.Or(d.why, l.waiting)
 		}
 	}
 	for _, m := range p.moves {
@@ -158,7 +160,9 @@ func (b *board) failing(p *page, err error) {
 	}
 	for _, d := range p.due {
 		if !d.done {
-			b.backlogLocked(p.scan.section, p.bucket, d.action.Rule).failing.add(p.since(d.action))
+			l := b.backlogLocked(p.scan.section, p.bucket, d.action.Rule)
+			l.failing.add(p.since(d.action))
+			l.waiting = err.Error()
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -80,6 +81,28 @@ func TestRuleIsLateOnlyAfterADayOfPossibleWork(t *testing.T) {
 			after(2*time.Hour, true)
 			w.fail = nil
 			after(time.Hour, false)
+		})
+	}
+}
+
+func TestRemovalsThatAreRejectedOrFailSayWhyTheyWait(t *testing.T) {
+	for _, why := range []string{"imported", "no quorum"} {
+		inDay(t, func(t *testing.T) {
+			w := newWorld()
+			w.put("a", 1).Owner = why
+			w.rules(expiring("r", "", 30))
+			w.fail = func(call string) error {
+				if call == "expire" && why == "no quorum" {
+					return errs.New(errs.Unavailable, "test", "", why)
+				}
+				return nil
+			}
+			time.Sleep(40 * aDay)
+			l := w.worker(nil)
+			_, _, err := l.Step(t.Context())
+			if r := l.Status().Rules; len(r) != 1 || !strings.Contains(r[0].Waiting, why) {
+				t.Errorf("got %+v and error %v, want the reason %q", r, err, why)
+			}
 		})
 	}
 }

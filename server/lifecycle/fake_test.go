@@ -223,6 +223,8 @@ func (w *world) Expire(_ context.Context, _ cluster.GroupID, op *metapb.ExpireOp
 		switch {
 		case i < 0:
 			out = append(out, &metapb.RangeResult{Kind: uint32(errs.Conflict)})
+		case w.rows[i].object.GetOwner() == "imported":
+			out = append(out, &metapb.RangeResult{Kind: uint32(errs.Conflict), Detail: "the bucket is imported"})
 		case w.rows[i].object.GetOwner() == "locked":
 			out = append(out, &metapb.RangeResult{Kind: uint32(errs.ObjectLocked)})
 		default:

@@ -40,6 +40,7 @@ type dueEnd struct {
 	entry  *metapb.ExpireEntry
 	action rules.Action
 	done   bool
+	why    string // the range has rejected it
 }
 
 // whatOf returns the name of an action in commands.
@@ -273,6 +274,7 @@ func (p *page) end(ctx context.Context) (done int64, err error) {
 			case kind == errs.ObjectLocked:
 				batch[i].done = true // it is no longer due: a lock takes precedence
 			default:
+				batch[i].why = r.Detail
 				p.w.round.failed = true
 			}
 		}
