@@ -104,6 +104,7 @@ type Drive struct {
 	proofAt  string                      // path of drive.json
 	proof    atomic.Pointer[vfsx.FileID] // of drive.json; see checkPresence
 	lockID   vfsx.FileID
+	moved    atomic.Bool // drive.json has got a new number
 	unlock   io.Closer
 
 	skippedData atomic.Bool // see SkippedData

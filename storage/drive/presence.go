@@ -1,25 +1,35 @@
 package drive
 
-import "errors"
+import (
+	"cmp"
+	"errors"
+)
+
+var errReplaced = errors.New("was replaced by another file")
 
 // checkPresence returns an error unless the path of the drive leads to the files that it has opened.
 //
 // Pools on FUSE renumber a file that the kernel has forgotten, or that has moved to another disk. So drive.json may get
 // a new number if its contents stay. A copy of the whole drive has those too, but would miss all further writes. The
 // lock file tells them apart: it is open, so it keeps its number.
+// A program that moves file after file may reach the lock later, so every further check includes it.
 func (d *Drive) checkPresence() error {
 	id, err := d.byPath.StatID(d.proofAt)
-	if err != nil || id.Same(*d.proof.Load()) {
-		return err
-	}
-	identity, err := ReadIdentity(d.byPath, d.dir)
 	if err != nil {
 		return err
 	}
-	if lock, err := d.byPath.StatID(d.fs.PathJoin(d.dir, lockName)); err != nil || !lock.Same(d.lockID) || identity != d.identity {
-		return errors.New("was replaced by another file")
+	if !id.Same(*d.proof.Load()) {
+		if identity, err := ReadIdentity(d.byPath, d.dir); err != nil || identity != d.identity {
+			return cmp.Or(err, errReplaced)
+		}
+		d.moved.Store(true)
+		d.proof.Store(new(id))
 	}
-	d.proof.Store(new(id))
+	if d.moved.Load() {
+		if lock, err := d.byPath.StatID(d.fs.PathJoin(d.dir, lockName)); err != nil || !lock.Same(d.lockID) {
+			return cmp.Or(err, errReplaced)
+		}
+	}
 	return nil
 }
 

@@ -24,3 +24,15 @@ func TestNewInodeFailsOnlyADriveThatWasReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestDriveThatIsMovedFileByFileAcknowledgesNoMoreWrites(t *testing.T) {
+	m := newMem(t)
+	d := told(t, small(m))
+	testkit.Must(t, WriteIdentity(m, testDir, d.Identity()))
+	testkit.Must(t, put(d, shardID(1, 1, 0), 100))
+	testkit.Must(t, vfsx.ReplaceFile(m, testDir+"/"+lockName, nil))
+	testkit.Must(t, vfsx.ReplaceFile(m, d.extentPath(1), nil))
+	if put(d, shardID(1, 2, 0), 100) == nil {
+		t.Error("an append to a deleted extent was acknowledged, want the drive to fail")
+	}
+}
