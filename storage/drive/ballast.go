@@ -40,7 +40,7 @@ type ballast struct {
 	full     atomic.Bool // a write has found no space since then
 	untested int64       // bytes appended since the last test of a pool; only the writer uses it
 
-	busy     atomic.Bool // a goroutine of KeepBallast runs, and owns the following fields
+	busy     atomic.Bool // KeepBallast or admitsCopy runs, and owns the test file and the following fields
 	failures int
 	retryAt  time.Time
 	liveThen int64 // live bytes of the drive at the last failure
@@ -114,6 +114,19 @@ func (b *ballast) admits(n int64) bool {
 		b.noteError(b.test(ballastPoolName, 0))
 	}
 	return !b.full.Load()
+}
+
+// admitsCopy reports whether a compaction may copy n bytes. The free space of a full drive is only a guess (adjust), and
+// a snapshot may retain the originals of earlier copies. So it tests whether as much again would be left.
+func (b *ballast) admitsCopy(n int64) bool {
+	if n == 0 || !b.full.Load() {
+		return true
+	}
+	if b.busy.Swap(true) {
+		return false
+	}
+	defer b.busy.Store(false)
+	return errors.Join(b.allocate(ballastTestName, 2*n, true), removeBallastFile(b.d.fs, b.d.dir, ballastTestName)) == nil
 }
 
 // KeepBallast frees the ballast before other programs fill the file system, and restores it when there is space again.

@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -82,4 +83,50 @@ func TestBallastIsPartOfTheReserveAndYieldsToOtherPrograms(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCompactionAtAHiddenLimitLeavesSpaceToOpen(t *testing.T) {
+	const limit = 2 << 20
+	for _, system := range []string{"plain", "snapshot", "no holes"} {
+		t.Run(system, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				m := newMem(t)
+				m.SetQuota(limit)
+				cfg := withBallast(m)
+				cfg.ReserveBytes, cfg.Btrfs = 64<<20, true
+				d, stored := told(t, cfg), uint64(0)
+				for put(d, shardID(1, stored, 0), 20_000) == nil {
+					stored++
+				}
+				var mu sync.Mutex
+				var last, retained int64
+				m.SetHook(func(op memfs.Op, _ string) error {
+					mu.Lock()
+					defer mu.Unlock()
+					if system == "snapshot" {
+						used := m.UsedBelow(testDir + "/" + extentsName)
+						retained, last = retained+max(0, last-used), used
+						m.SetQuota(limit - retained)
+					} else if system == "no holes" && op == memfs.OpPunch {
+						return vfsx.ErrUnsupported
+					}
+					return nil
+				})
+				for i := uint64(0); i < stored; i += 3 {
+					testkit.Must(t, remove(d, shardID(1, i, 0)))
+				}
+				time.Sleep(3 * time.Minute)
+				if system == "plain" && d.extents.get(1) != nil {
+					t.Error("the extent remains, want a compaction while its space returns")
+				}
+				m.SetHook(nil)
+				mu.Lock()
+				defer mu.Unlock()
+				m.SetQuota(0) // so that Close cannot wait for space
+				if free := limit - retained - m.UsedBelow(testDir+"/"+extentsName); free < cfg.BallastBytes/4 {
+					t.Errorf("the extents leave %d bytes, want a quarter of the ballast", free)
+				}
+			})
+		})
+	}
 }

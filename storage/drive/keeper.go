@@ -467,6 +467,10 @@ func (k *keeper) compact() error {
 			k.set(&k.due.again, spaceRetry)
 			continue
 		}
+		if !e.missing.Load() && !k.d.ballast.admitsCopy(min(budget, k.kept(e))) {
+			k.set(&k.due.again, retryAfter)
+			break
+		}
 		k.unreturned.beginCopy(free)
 		moved += e.live.Load()
 		if done, err := k.empty(e, budget); err != nil {
