@@ -46,10 +46,11 @@ func (s *Server) maintenanceCheck() func(context.Context) bool {
 			return false
 		}
 		defer busy.Store(false)
-		if !retry.Sleep(ctx, maintenancePause) || !s.core.Controller.WakeAllDrives(ctx) { // a disk may have died in its rest
-			return false
+		mayStop := func() bool {
+			st := s.core.Status(ctx)
+			return slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == st.Node && n.MayStop })
 		}
-		st := s.core.Status(ctx)
-		return slices.ContainsFunc(st.Nodes, func(n status.Node) bool { return n.Name == st.Node && n.MayStop })
+		// A disk may have died in its rest. Only a positive answer depends on that, so others wake no disk.
+		return retry.Sleep(ctx, maintenancePause) && mayStop() && s.core.Controller.WakeAllDrives(ctx) && mayStop()
 	}
 }
