@@ -20,6 +20,7 @@ const (
 	exploreMin    = 25 * time.Millisecond   // between calls to a target that is down, while some events are untried
 	timeoutMemory = 10 * time.Minute
 	exploreMax    = 2 * time.Second
+	exploreFor    = 5 * time.Second // after a success, failures in a row are more likely bad events than an outage
 )
 
 // flow decides when a target gets a call, and how many events the call has. All ranges that are led here share it.
@@ -138,7 +139,9 @@ func (f *flow) pause(now time.Time, requested time.Duration) {
 	f.notBefore = latest(f.notBefore, now.Add(requested))
 	f.retry = latest(f.notBefore, now.Add(backoff(f.failures)))
 	f.exploreAt = now.Add(retry.Delay(exploreMin, exploreMax, max(1, f.failures-downAfter)))
-	if f.down() {
+	if now.Sub(f.acceptedAt) < exploreFor {
+		f.exploreAt = now.Add(exploreMin)
+	} else if f.down() {
 		f.limit = 1
 	}
 }
