@@ -3,6 +3,7 @@ package delivery
 import (
 	"time"
 
+	"cairn/server/events/target"
 	"cairn/storage/retry"
 )
 
@@ -15,7 +16,7 @@ const (
 	strikePauseMin = 250 * time.Millisecond
 )
 
-// evidence distinguishes a failing event from a failing target. It ignores the kind of error, because receivers use the
+// evidence distinguishes a failing event from a failing target. It ignores the kind of response, because receivers use the
 // same codes for both. Calls are identified by their numbers.
 type evidence struct {
 	accepted    uint64 // the latest call that succeeded
@@ -62,13 +63,13 @@ func (f *flow) noteAccepted(c *call) {
 // noteFailed adds a failure to the history of a call's event, and reports whether the event is a suspect. requested is
 // the pause that the target has asked for.
 func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (suspect bool) {
-	h := &c.history
-	overtaken := h.first != 0 && f.accepted > h.last && !f.down()
+	h, unreachable := &c.history, target.Unreachable(c.err)
+	overtaken := h.first != 0 && f.accepted > h.last && !f.down() && !unreachable
 	if overtaken {
 		h.overtaken++
 	}
-	if h.first == 0 {
-		h.first, h.firstAt = c.number, now
+	if h.first == 0 || unreachable { // only a later success can make it a suspect
+		h.first, h.firstAt, h.strikes = c.number, now, 0
 		if c.number > f.accepted || !f.stalled(c, now) { // otherwise, the success is the more recent news
 			f.newFailures, f.firstFailed = f.newFailures+1, max(f.firstFailed, c.number)
 		}

@@ -315,6 +315,9 @@ func (l *targetQueue) record(to uint64, dead []*metapb.DeadEvent) error {
 		l.deadLoggedAt = time.Now()
 		l.w.cfg.Logger.Warn("events became dead letters", "target", l.name, "err", dead[0].Error)
 	}
+	if kept := uint64(l.row.Dead) + uint64(len(dead)); kept > rangestate.DeadMax && !res.More {
+		l.w.dests.lost(l.name, "there were too many dead letters", kept-rangestate.DeadMax)
+	}
 	// No call begins during an ack, so slow commits must be rare.
 	l.trouble, l.ackAt = 0, time.Now().Add(min(max(sendEvery, 8*time.Since(began)), slice))
 	return l.reread()

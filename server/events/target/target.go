@@ -12,6 +12,7 @@ package target
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 )
 
@@ -75,6 +76,12 @@ type Target interface {
 
 // ErrCheckDenied reports that Check has reached the destination, but may not examine it.
 var ErrCheckDenied = errors.New("the check is not permitted")
+
+// Unreachable reports whether err is a failure to connect, which no message can have caused.
+func Unreachable(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "dial"
+}
 
 // SlowTarget is an optional interface of a Target whose destination may take long to respond. A caller that gives up
 // sooner would send the messages again, and they would arrive twice.

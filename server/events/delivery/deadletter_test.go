@@ -1,0 +1,55 @@
+package delivery
+
+import (
+	"io"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"cairn/cluster/rangestate"
+	"cairn/test/testkit/bubble"
+)
+
+func TestReceiverThatStopsDuringASlowRequestCausesNoDeadLetter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		stop := time.Now().Add(3 * time.Second)
+		h := newHook(t, func(key string) error {
+			switch stopped := time.Since(stop); {
+			case stopped < 0 && key == "large0":
+				time.Sleep(-stopped)
+				return io.EOF
+			case stopped >= 0 && stopped < 5*time.Minute:
+				return &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+			}
+			return nil
+		})
+		for range 5 {
+			h.upload(1, "large", 1)
+		}
+		h.upload(1, "small", 5)
+		h.start()
+		h.wantSettled(10, 0, 7*time.Minute)
+	})
+}
+
+func TestDeadLetterThatDisplacesAnotherIsReportedAsALoss(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			h := newHook(t, rejectBad)
+			h.upload(1, "bad", 1)
+			h.upload(1, "good", 20)
+			h.look(1, func(r *outboxRows) {
+				if r.targets["a"].Dead = rangestate.DeadMax - 1; full {
+					r.targets["a"].Dead++
+				}
+			})
+			worker := h.start()
+			h.wantSettled(20, 1, 3*time.Minute)
+			time.Sleep(time.Second)
+			if why := worker.Status()[0].DropReason; (why != "") != full {
+				t.Errorf("the reason for drops is %q, want one: %v", why, full)
+			}
+		})
+	}
+}
