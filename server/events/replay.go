@@ -153,7 +153,7 @@ func (r *replay) tell(at Position, lost bool) {
 // one by one, because any message of a request can be the cause.
 //
 // A dead letter that fails is skipped, since it stays stored. Another event is retried for half a minute, and then
-// skipped only if the target accepts a later one, or has rejected it permanently.
+// skipped only if the target accepts a later one, or has rejected it permanently. Nothing is skipped for an unreachable target.
 func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[int]bool, err error) {
 	refused = map[int]bool{}
 	for at, size, tries := 0, len(batch), 0; at < len(batch); {
@@ -174,7 +174,7 @@ func (r *replay) send(ctx context.Context, batch []target.Message) (refused map[
 		pause := target.Wait(err, replayLater)
 		switch {
 		case errors.As(err, new(*target.Rejected)):
-		case r.deadLetters && (len(part) == 1 && pause == 0 || tries >= replayTries):
+		case r.deadLetters && !target.Unreachable(err) && (len(part) == 1 && pause == 0 || tries >= replayTries):
 			r.failure = err
 		case tries < replayTries:
 			if !retry.Sleep(ctx, max(retry.Delay(replayPause, time.Minute, tries), pause)) {
