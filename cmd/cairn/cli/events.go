@@ -149,7 +149,7 @@ type eventReplayCmd struct {
 	Target string     `arg:"" name:"target" help:"The name of the target."`
 	From   string     `name:"from" placeholder:"TIME|POSITION" help:"Where to start: a position, a time ('2027-01-02 15:04', '2h ago') or begin, the oldest stored event (default)."`
 	Bucket string     `name:"bucket" placeholder:"BUCKET" help:"Only events of this bucket."`
-	Dead   bool       `name:"dead" help:"Send the events that the target permanently rejected, instead of the stored ones. Events that it now accepts are removed from the dead letters."`
+	Dead   bool       `name:"dead" help:"Send the dead letters instead, and remove those that the target accepts."`
 
 	messageFlag `embed:""`
 }

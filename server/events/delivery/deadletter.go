@@ -32,6 +32,7 @@ type history struct {
 	firstAt     time.Time
 	failedAt    time.Time
 	overlapped  time.Duration // of the latest failed call that began beside others; 0: there was none
+	hung        bool          // its latest call stalled before it failed
 	due         time.Time     // of the next attempt
 
 	strikes   int // failures as a suspect, since another event last recovered
@@ -81,6 +82,7 @@ func (f *flow) noteFailed(c *call, now time.Time, requested time.Duration) (susp
 		h.overlapped = max(now.Sub(c.began), 1)
 	}
 	h.attempts++
+	h.hung = f.stalled(c, now)
 	h.last, h.failedAt = c.number, now
 	pause := backoff(min(h.attempts, 4))
 	if suspect = h.first != c.number && f.suspects(h); suspect {

@@ -91,6 +91,18 @@ func (f *flow) free(now time.Time) int {
 	return min(free, f.callsMax-len(f.calls))
 }
 
+// mayRetryHung reports whether an event for which the receiver has hung may be sent again now. Such retries get a quarter
+// of the calls, because they would otherwise occupy all of them.
+func (f *flow) mayRetryHung() bool {
+	retries := 0
+	for _, c := range f.calls {
+		if c.history.hung {
+			retries++
+		}
+	}
+	return retries < max(1, f.callsMax/4)
+}
+
 func (f *flow) stalled(c *call, now time.Time) bool {
 	return now.Sub(c.began) >= max(stallFloor, 3*f.baseline)
 }

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -114,11 +115,14 @@ func (w *window) progress(cursor uint64) (to uint64, dead []*metapb.DeadEvent) {
 // choose returns the event with which the next call begins, and the earliest time for it. It returns nil if no event is
 // ready.
 //
-// A target that seems down gets either the oldest event or, with explore, the newest of those with the fewest attempts.
-// The former keeps a rate limit from starving an event, and the latter finds the end of a run of bad ones.
+// A target that seems down gets either the oldest event or, with explore, one of those with the fewest attempts: the
+// newest of all if it is among them, or else a random one. The oldest keeps a rate limit from starving an event, and the
+// others find good events after or between runs of bad ones.
 func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at time.Time) {
 	if f.down() {
 		at = f.retry
+		var newest *entry
+		candidates := 0
 		for _, e := range w.entries {
 			if !e.ready() {
 				continue
@@ -126,14 +130,22 @@ func (w *window) choose(f *flow, now time.Time, explore bool) (best *entry, at t
 			if e.attempts == 0 {
 				at = f.exploreAt
 			}
-			if best == nil || explore && e.attempts <= best.attempts {
-				best = e
+			if newest = e; best == nil || explore && e.attempts < best.attempts {
+				best, candidates = e, 1
+			} else if explore && e.attempts == best.attempts {
+				if candidates++; rand.N(candidates) == 0 {
+					best = e
+				}
 			}
+		}
+		if explore && best != nil && newest.attempts == best.attempts {
+			best = newest
 		}
 		return best, latest(at, f.notBefore)
 	}
+	retryHung := f.mayRetryHung()
 	for _, e := range w.entries {
-		if !e.ready() {
+		if !e.ready() || e.hung && !retryHung {
 			continue
 		}
 		due := latest(e.due, now)
