@@ -16,7 +16,7 @@ func expectedRejections() map[string]string {
 	const gone, unusableKey = " NoSuchKey NoSuchVersion", " KMS.DisabledException KMS.KMSInvalidStateException KMS.NotFoundException"
 	return map[string]string{
 		"put-long": "",
-		"put": "", "put-large": "", "put-locked": "", "post-form": "", "delete": "", "begin-upload": "", "delete-batch": "", "read": "", "list": "",
+		"put":      "", "put-large": "", "put-locked": "", "post-form": "", "delete": "", "begin-upload": "", "delete-batch": "", "read": "", "list": "",
 		"exact-requests": "", "exact-rules": "", "exact-audit": "",
 		"put-conditional": "PreconditionFailed ConditionalRequestConflict NoSuchKey",
 		"copy":            "InvalidObjectState" + gone + unusableKey,
