@@ -6,15 +6,17 @@ import (
 	"strings"
 )
 
-// compactScript removes comments and spaces that browsers do not need. The line numbers of errors stay the same.
+// compactScript removes comments, spaces and semicolons that browsers do not need. The line numbers of errors stay the same.
 //
-// It keeps the rest of a line after a double quote, a slash or a nested template. No literal may span lines.
+// It keeps the rest of a line after a double quote, a slash or a nested template. No literal or head of a loop may
+// span lines, and no body may be an empty statement.
 func compactScript(text []byte) []byte {
 	out := make([]byte, 0, len(text))
 	for line := range bytes.Lines(text) {
 		out = append(appendCompactLine(out, bytes.TrimSpace(line)), '\n')
 	}
-	return out
+	// A word or a closing brace cannot continue the previous statement, so the line break ends it.
+	return regexp.MustCompile(`;(\n+[a-zA-Z}])`).ReplaceAll(out, []byte("$1"))
 }
 
 func appendCompactLine(out, line []byte) []byte {

@@ -16,6 +16,7 @@ func TestCompactScriptKeepsLiteralsAndLines(t *testing.T) {
 		`if (a > b) { x = a + +b + 'c; }'; }`:         `if(a>b){x=a+ +b+'c; }'}`,
 		`x = /a, '\//.test(y)`:                        `x=/a, '\//.test(y)`,
 		`x = "a, b"`:                                  `x="a, b"`,
+		"a = b;\nc();\n[d] = e;\n(f)();":              "a=b\nc();\n[d]=e;\n(f)();",
 		`x = a - -b`:                                  `x=a - -b`,
 	} {
 		if got := string(compactScript([]byte(script))); got != want+"\n" {

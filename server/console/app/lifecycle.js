@@ -2,7 +2,7 @@
 
 import { h, fill } from './dom.js';
 import { lines, query } from './api.js';
-import { all, one, parse, pretty, put, text } from './xml.js';
+import { all, one, parse, pretty, put } from './xml.js';
 import { ask, badge, button, card, dialog, empty, field, oops, say, shown, tick } from './ui.js';
 import { bytes, count, plural, when } from './format.js';
 import { changeForm, setting } from './changes.js';
