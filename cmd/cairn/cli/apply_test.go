@@ -56,11 +56,17 @@ func TestApplyManualRunsAsWritten(t *testing.T) {
 	testkit.Must(t, err)
 	t.Chdir(t.TempDir())
 	serveUntilLogged(t, "msg=serving", "server")
+	var printed string // by the latest block of commands
 	for _, block := range regexp.MustCompile("(?s)```(\\w*)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		if block[1] == "yaml" {
+		switch block[1] {
+		case "yaml":
 			testkit.Must(t, os.WriteFile("store.yaml", []byte(block[2]), 0o600))
 			continue
+		case "text":
+			wantExcerpt(t, block[2], printed)
+			continue
 		}
+		printed = ""
 		for line := range strings.Lines(block[2]) {
 			line, comment, _ := strings.Cut(line, "#")
 			line, output, redirected := strings.Cut(line, ">")
@@ -73,11 +79,11 @@ func TestApplyManualRunsAsWritten(t *testing.T) {
 				serveUntilLogged(t, "file applied", args[1:]...)
 				wantExit(t, cli.ExitOK, "apply", "store.yaml", "--plan")
 			case strings.Contains(comment, "exit code 3"):
-				wantExit(t, cli.ExitProblems, args[1:]...)
+				printed += wantExit(t, cli.ExitProblems, args[1:]...)
 			case redirected:
 				testkit.Must(t, os.WriteFile(strings.TrimSpace(output), []byte(wantExit(t, cli.ExitOK, args[1:]...)), 0o600))
 			default:
-				wantExit(t, cli.ExitOK, args[1:]...)
+				printed += wantExit(t, cli.ExitOK, args[1:]...)
 			}
 		}
 	}

@@ -45,3 +45,28 @@ func TestLayoutsOfTheReadmeMatchThePlan(t *testing.T) {
 		}
 	}
 }
+
+func TestPlansOfTheConceptsShowTheirRealOutput(t *testing.T) {
+	page, err := os.ReadFile(testkit.RepoPath("docs", "concepts.md"))
+	testkit.Must(t, err)
+	examples := regexp.MustCompile("```sh\n([^`]*)```\\s*```text\n([^`]*)```").FindAllStringSubmatch(string(page), -1)
+	if len(examples) == 0 {
+		t.Fatal("want docs/concepts.md to show commands with their output")
+	}
+	for _, example := range examples {
+		var printed string
+		for line := range strings.Lines(example[1]) {
+			printed += wantExit(t, cli.ExitOK, strings.Fields(line)[1:]...)
+		}
+		wantExcerpt(t, example[2], printed)
+	}
+}
+
+// wantExcerpt compares the output that the manual shows with what was printed. A line "..." stands for any lines.
+func wantExcerpt(t *testing.T, shown, printed string) {
+	t.Helper()
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(shown), regexp.QuoteMeta("...\n"), `(?:.*\n)*`)
+	if !regexp.MustCompile("^" + pattern + "$").MatchString(printed) {
+		t.Errorf("want the output that the manual shows:\n%s\ngot:\n%s", shown, printed)
+	}
+}
