@@ -4,6 +4,7 @@ package scale
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"flag"
@@ -54,6 +55,9 @@ func TestGrowth(t *testing.T) {
 	for began := time.Now(); end == ""; {
 		puts := g.put(min(*stepFlag, *growFlag-g.n))
 		fmt.Printf("| %d | %s | %s | %s | %.1f KB | %d MiB |\n", g.n, puts, g.get(), g.list(), float64(diskBytes(g.cfg.DataDir))/float64(g.n)/1000, resident(t)>>20)
+		if got, bound := resident(t), memoryBound(*cacheFlag, *drivesFlag); got > bound {
+			t.Errorf("the process has %d MiB with %d objects, want at most %d MiB", got>>20, g.n, bound>>20)
+		}
 		switch {
 		case g.n >= *growFlag:
 			end = "all objects were written"
@@ -72,6 +76,12 @@ func TestGrowth(t *testing.T) {
 		t.Fatal(err)
 	}
 	fmt.Printf("ended because %s; start and first read with %d objects: %.2f s\n", end, g.n, time.Since(began).Seconds())
+}
+
+// memoryBound returns the bytes that docs/limits.md allows a node without large transfers. A cache of 0 is automatic.
+func memoryBound(cache int64, drives int) int64 {
+	const cacheAutoMax, perDrive, rest = 1 << 30, 28 << 20, 200 << 20
+	return 2*(cmp.Or(cache, cacheAutoMax)+int64(drives)*perDrive) + rest
 }
 
 // growth is a store that grows. Keys and bodies are functions of an object's number.
