@@ -71,7 +71,7 @@ func (c *cloner) dir(n, o *node) {
 }
 
 func (c *cloner) file(n, o *node) {
-	o.dirty = map[int]struct{}{}
+	o.dirty, o.broken = map[int]struct{}{}, maps.Clone(n.broken)
 	o.size = n.syncedSize
 	if grown := n.size - n.syncedSize; grown > 0 && c.percent > 0 {
 		switch {
@@ -163,6 +163,7 @@ func (k *killer) clone(n *node) *node {
 		return o
 	}
 	o.pages, o.synced, o.dirty = slices.Clone(n.pages), slices.Clone(n.synced), maps.Clone(n.dirty)
+	o.broken = maps.Clone(n.broken)
 	for i, p := range o.pages {
 		if p != nil && (i >= len(o.synced) || o.synced[i] != p) {
 			c := *p // copied, because m may still write to it

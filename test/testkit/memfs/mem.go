@@ -72,7 +72,8 @@ type node struct {
 	size, syncedSize int64
 	allocated        int64 // bytes of pages
 	pages, synced    []*page
-	dirty            map[int]struct{} // pages to sync
+	dirty            map[int]struct{}   // pages to sync
+	broken           map[int64]struct{} // pages that cannot be read
 
 	// For directories.
 	children       map[string]*node
@@ -151,14 +152,19 @@ func (m *Mem) RemoveTree(name string) error {
 // XorByte changes the byte at off in a file with mask, both on the disk and in its cache, to simulate bit rot. It
 // returns an error if the byte does not exist.
 func (m *Mem) XorByte(name string, off int64, mask byte) error {
+	return m.rot(name, off, func(p *page) { p[off%PageBytes] ^= mask })
+}
+
+// rot changes the page at off without a write.
+func (m *Mem) rot(name string, off int64, change func(*page)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n, err := m.lookupLocked("xor", name)
+	n, err := m.lookupLocked("rot", name)
 	if err != nil {
 		return err
 	}
 	if n.isDir || off < 0 || off >= n.size {
-		return pathError("xor", name, syscall.EINVAL)
+		return pathError("rot", name, syscall.EINVAL)
 	}
 	i := int(off / PageBytes)
 	was := n.pages[i]
@@ -168,7 +174,7 @@ func (m *Mem) XorByte(name string, off int64, mask byte) error {
 	} else {
 		m.takeLocked(n, PageBytes)
 	}
-	p[off%PageBytes] ^= mask
+	change(p)
 	n.pages[i] = p
 	if i < len(n.synced) && n.synced[i] == was {
 		n.synced[i] = p
@@ -727,6 +733,9 @@ func (f *memFile) Read(p []byte) (int, error) {
 	if err := f.checkLocked("read", false); err != nil {
 		return 0, err
 	}
+	if f.n.isBroken(f.pos, len(p)) {
+		return 0, pathError("read", f.name, syscall.EIO)
+	}
 	n := f.n.readAt(p, f.pos)
 	f.pos += int64(n)
 	if n == 0 && len(p) > 0 {
@@ -743,6 +752,9 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	defer f.m.mu.RUnlock()
 	if err := f.checkLocked("read", false); err != nil {
 		return 0, err
+	}
+	if f.n.isBroken(off, len(p)) {
+		return 0, pathError("read", f.name, syscall.EIO)
 	}
 	n := f.n.readAt(p, off)
 	if n < len(p) {
@@ -826,6 +838,9 @@ func (m *Mem) writeLocked(n *node, off int64, p []byte) (int, error) {
 			return done, err
 		}
 		copy(pg[in:], p[done:done+c])
+		if c == PageBytes {
+			delete(n.broken, at/PageBytes)
+		}
 		done += c
 		n.size = max(n.size, at+int64(c))
 	}
@@ -878,8 +893,11 @@ func (f *memFile) PunchHole(off, length int64) error {
 		case n.pages[i] == nil:
 		case c == PageBytes:
 			n.pages[i] = nil
+			delete(n.broken, int64(i))
 			n.dirty[i] = struct{}{}
 			f.m.takeLocked(n, -PageBytes)
+		case n.isBroken(at-c, 1):
+			return pathError("punch hole", f.name, syscall.EIO) // the rest of the page would have to be read
 		default:
 			pg, err := f.m.pageLocked(n, i)
 			if err != nil {
