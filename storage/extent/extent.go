@@ -6,8 +6,8 @@
 //
 // All numbers are little endian. An extent is a file header followed by frames.
 //
-// The file header takes the first 4096 bytes. There are two copies, at 0 and at 2048, so that one
-// corrupt sector does not destroy the extent:
+// The file header takes the first 4096 bytes. There are two copies, at 0 and at 2048. If both are
+// lost, as with a sector of 4 KiB, FindSalt derives what a scan needs from the frames:
 //
 //	 0  8  magic "\x89cairnX\n"
 //	 8  4  version (1)
@@ -275,9 +275,11 @@ func headerSum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:16], castagnoli), castagnoli, b[20:])
 }
 
+const offsetFactor = 0x9e3779b97f4a7c15
+
 // place returns a hash of a frame's location (the finalizer of splitmix64).
 func place(salt uint64, off int64) uint32 {
-	z := salt + uint64(off)*0x9e3779b97f4a7c15
+	z := salt + uint64(off)*offsetFactor
 	z = (z ^ z>>30) * 0xbf58476d1ce4e5b9
 	z = (z ^ z>>27) * 0x94d049bb133111eb
 	return uint32((z ^ z>>31) >> 32)

@@ -91,7 +91,7 @@ func (s *Scanner) parse(off int64) (h Header, raw []byte, err error) {
 	}
 	h, err = ParseHeader(w, s.salt, off)
 	if errors.Is(err, ErrShort) {
-		if w, err = s.window(off, HeaderBytesMax); err != nil {
+		if w, err = s.window(off, headerBytes(w)); err != nil {
 			return h, nil, err
 		}
 		h, err = ParseHeader(w, s.salt, off)
@@ -106,6 +106,14 @@ func (s *Scanner) parse(off int64) (h Header, raw []byte, err error) {
 		return h, nil, err
 	}
 	return h, w[:h.Bytes], nil
+}
+
+// headerBytes returns the length that the header at the start of w claims, within the possible ones.
+func headerBytes(w []byte) int {
+	if len(w) < commonBytes {
+		return commonBytes
+	}
+	return int(min(max(binary.LittleEndian.Uint32(w[8:]), commonBytes), HeaderBytesMax))
 }
 
 // damage finds the start of the next valid frame, or the end if there is none.
