@@ -584,7 +584,7 @@ func (c *crasher) scan(d *Drive, live int) {
 	bad, err := d.Bad()
 	testkit.Must(c.t, err)
 	for _, b := range bad {
-		if !b.Tail && c.rebuilt == 0 {
+		if b.State != Torn && c.rebuilt == 0 {
 			c.fatalf("damage where nothing was damaged: %+v", b)
 		}
 	}

@@ -7,7 +7,7 @@
 //	drive.lock           held by the process that uses the drive
 //	extents/%08x.extent  shards, tombstones and epochs; the format is package extent's
 //	index/               a Pebble without a WAL with the location of each shard in the extents
-//	index.rebuild        if it exists, the index is corrupt and is rebuilt at the next Open
+//	index.rebuild        written when the index is found corrupt or unreadable; the next Open then rebuilds it
 //	holes                the holes that were punched last, which recovery completes (holelog.go)
 //	ballast              a part of the reserve, which is deleted when the file system is full (ballast.go)
 //	probe                written again and again to measure the speed of the drive (Probe)
@@ -23,8 +23,8 @@
 //	'e' pg(4)                          -> epoch (8)
 //	'x' extent(4)                      -> flags (1: sealed), salt (8), size (8), live bytes (8), live frames (8), bytes of other frames (8), when the last of them was written (8)
 //	'q' number(8)                      -> extent (4), offset (4), length (4), since unix ms (8): a dead frame that still lies in its extent
-//	'b' extent(4) offset(4)            -> length (8), tail (1), reason (text): a range skipped in recovery
-//	'k'                                -> nothing: the store has not yet learned that recovery has skipped durable data
+//	'b' extent(4) offset(4)            -> length (8), BadState (1), reason (text): a range skipped in recovery
+//	'k'                                -> nothing; written up to 0.5.0 beside 'b', and now ignored
 //
 // # Writing
 //
@@ -50,10 +50,14 @@
 // Open syncs the data after the sizes in the rows, because a killed process may have left it only
 // in the page cache, and reads it from the medium. A frame is known to be synced if a later frame
 // says so. Such a frame is accepted by its header. The others, from the last batch, are accepted if
-// their payload is intact. Everything that is not a valid frame is skipped, remembered and reported
-// by Bad. All extents are then sealed, and the next write begins a new one: nothing is ever written
-// after bytes from a crash. Of two frames of one shard, the later one counts. A chunk with a
-// tombstone has none.
+// their payload is intact. All extents are then sealed, and the next write begins a new one: nothing
+// is ever written after bytes from a crash. Of two frames of one shard, the later one counts. A
+// chunk with a tombstone has none.
+//
+// Everything that is unreadable or not a valid frame is skipped and recorded as a BadRange. Unless
+// it is the torn end of a write, the store is told, and the keeper reads it again: after each
+// start, for each scan, before a compaction, and at growing intervals while it is unreadable
+// (skipped.go). A file with such an unreadable range is never deleted.
 //
 // # Removing
 //

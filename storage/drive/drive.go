@@ -263,7 +263,7 @@ func (d *Drive) tryOpenStore() error {
 	return d.recover()
 }
 
-// isIndexCorrupt reports whether an error of the index means that its contents are corrupt.
+// isIndexCorrupt reports whether an error of the index means that its contents are corrupt or unreadable (see indexReader).
 func isIndexCorrupt(err error) bool {
 	return err != nil && (pebble.IsCorruptionError(err) || errors.Is(err, errRow))
 }
@@ -409,7 +409,8 @@ func (d *Drive) indexCorrupt(err error) {
 			d.log.Error("failed to mark the index for rebuilding", "err", err)
 		}
 		d.Fail(&errs.Error{Kind: errs.DriveFailed, Op: "drive.index", Subject: d.dir,
-			Detail: "the index is rotten; it is rebuilt from the extents when the drive is opened again", Err: err})
+			Detail: "the index is rotten; it is rebuilt from the extents when the drive is opened again",
+			Err:    errs.Wrap(errs.Corrupt, "", "", err)})
 	}()
 }
 

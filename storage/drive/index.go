@@ -21,7 +21,6 @@ const (
 	rowExtent    = 'x'
 	rowClear     = 'q'
 	rowBad       = 'b'
-	rowSkipped   = 'k'
 
 	rowVersion = 1
 
@@ -195,11 +194,7 @@ func parseExtentRow(v []byte) (x extentRow, err error) {
 
 func badRow(r BadRange) []byte {
 	b := binary.LittleEndian.AppendUint64([]byte{rowVersion}, uint64(r.Bytes))
-	tail := byte(0)
-	if r.Tail {
-		tail = 1
-	}
-	return append(append(b, tail), r.Reason...)
+	return append(append(b, byte(r.State)), r.Reason[:min(len(r.Reason), reasonBytesMax)]...)
 }
 
 func parseBad(k, v []byte) (r BadRange, err error) {
@@ -210,7 +205,7 @@ func parseBad(k, v []byte) (r BadRange, err error) {
 		Extent: binary.BigEndian.Uint32(k[1:]),
 		Off:    int64(binary.BigEndian.Uint32(k[5:])),
 		Bytes:  int64(binary.LittleEndian.Uint64(v[1:])),
-		Tail:   v[9] == 1,
+		State:  BadState(v[9]),
 		Reason: string(v[10:]),
 	}, nil
 }

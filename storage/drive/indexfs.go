@@ -86,8 +86,7 @@ func (f *indexFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.O
 func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err error) {
 	began := time.Now()
 	err = vfsx.Outlast(f.FS, f.d.log, func() bool { return time.Since(began) > readPatience }, func() error {
-		file, err = f.FS.Open(name, opts...)
-		return err
+		return readTwice(func() error { file, err = f.FS.Open(name, opts...); return err })
 	})
 	if failure := f.d.Failed(); failure != nil {
 		if err == nil {
@@ -96,7 +95,53 @@ func (f *indexFS) Open(name string, opts ...vfs.OpenOption) (file vfs.File, err 
 		time.Sleep(pauseAfterError) // Pebble also repeats its table statistics
 		return nil, failure
 	}
-	return file, err
+	if err != nil {
+		return nil, err
+	}
+	return indexReader{file, strings.HasSuffix(name, ".sst")}, nil
+}
+
+// Stat may read the beginning of an encrypted file.
+func (f *indexFS) Stat(name string) (info vfs.FileInfo, err error) {
+	err = readTwice(func() error { info, err = f.FS.Stat(name); return err })
+	return info, err
+}
+
+// readTwice runs read again if it meets an unreadable block. A second failure is corruption, like a wrong checksum. A
+// drive that has failed altogether still keeps its index, because it cannot delete it or mark it for a rebuild.
+func readTwice(read func() error) error {
+	err := read()
+	if vfsx.IsUnreadable(err) {
+		if err = read(); vfsx.IsUnreadable(err) {
+			return asCorruption(err)
+		}
+	}
+	return err
+}
+
+func asCorruption(err error) error { return fmt.Errorf("%w: %w", pebble.ErrCorruption, err) }
+
+// indexReader is a file of the index that is open for reading.
+type indexReader struct {
+	vfs.File
+	isTable bool
+}
+
+func (r indexReader) Read(p []byte) (n int, err error) {
+	err = readTwice(func() error {
+		m, err := r.File.Read(p[n:])
+		n += m
+		return err
+	})
+	return n, err
+}
+
+func (r indexReader) ReadAt(p []byte, off int64) (n int, err error) {
+	err = readTwice(func() error { n, err = r.File.ReadAt(p, off); return err })
+	if r.isTable && n < len(p) && errors.Is(err, io.EOF) { // as in an encrypted file whose first sector is zeroed
+		err = asCorruption(err)
+	}
+	return n, err
 }
 
 // ReuseForWrite makes two separate changes, because only the second one may be repeated.

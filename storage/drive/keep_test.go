@@ -292,7 +292,7 @@ func TestLostExtent(t *testing.T) {
 	d = told(t, cfg)
 	bad, err := d.Bad()
 	testkit.Must(t, err)
-	if len(bad) != 1 || bad[0].Extent != 2 || bad[0].Tail {
+	if len(bad) != 1 || bad[0].Extent != 2 || bad[0].State == Torn {
 		t.Fatal(bad)
 	}
 	lost := 0

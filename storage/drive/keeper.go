@@ -29,9 +29,9 @@ const (
 	shortageRetry = 10 * time.Second // for an extent that could not be opened for lack of file descriptors
 )
 
-// keeper is the goroutine that does the background work of a drive: it flushes the index, clears removed data, drops
-// old tombstones and compacts extents. It sleeps while there is nothing to do. It punches holes itself; all its other
-// writes go through the writer.
+// keeper is the goroutine that does the background work of a drive: it flushes the index, reads skipped ranges again,
+// clears removed data, drops old tombstones and compacts extents. It sleeps while there is nothing to do. It punches
+// holes itself; all its other writes go through the writer.
 type keeper struct {
 	d      *Drive
 	ctx    context.Context
@@ -42,11 +42,12 @@ type keeper struct {
 
 	unflushed atomic.Int64
 	cleared   bool // all dead frames were cleared in this round of compaction
+	rereads   int  // rounds in which a skipped range was still unreadable
 	punches   bool // the file system is known to support holes
 	due       struct {
 		sync.Mutex
-		flush, clean, old, again, count time.Time // when work is due; zero: no work
-		compact                         bool
+		flush, clean, old, again, count, reread time.Time // when work is due; zero: no work
+		compact                                 bool
 	}
 	counting   counting
 	unreturned unreturned
@@ -143,6 +144,7 @@ func (k *keeper) work() (next time.Time) {
 		return time.Time{} // the next wake pokes the keeper
 	}
 	k.step("flushing the index", k.take(&k.due.flush), k.flush, &k.due.flush)
+	k.step("reading skipped ranges again", k.take(&k.due.reread), k.rereadAll, &k.due.reread)
 	k.step("clearing removed data", k.take(&k.due.clean), k.clean, &k.due.clean)
 	k.step("dropping old tombstones", k.take(&k.due.old), k.dropOld, &k.due.old)
 	k.step("counting what placement groups take", k.take(&k.due.count), k.count, &k.due.count)
@@ -158,7 +160,7 @@ func (k *keeper) work() (next time.Time) {
 	if k.due.compact {
 		return time.Now()
 	}
-	for _, at := range []time.Time{k.due.flush, k.due.clean, k.due.old, k.due.again, k.due.count} {
+	for _, at := range []time.Time{k.due.flush, k.due.clean, k.due.old, k.due.again, k.due.count, k.due.reread} {
 		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
 		}
@@ -330,9 +332,30 @@ func clearFrames(f vfsx.File, rows []clearRow) (punched bool, err error) {
 		for i++; i < len(rows) && int64(rows[i].off) <= end; i++ {
 			end = max(end, int64(rows[i].off)+int64(rows[i].bytes))
 		}
-		punched, err = clearRange(f, off, end-off)
+		if punched, err = clearRange(f, off, end-off); vfsx.IsLoss(err) {
+			punched, err = clearReadable(f, off, end)
+		}
 	}
 	return punched, err
+}
+
+// clearReadable is clearRange without the unreadable sectors at the ends of the range. A file system must read a sector
+// to clear a part of it.
+func clearReadable(f vfsx.File, off, end int64) (punched bool, err error) {
+	unreadable := func(at int64) bool {
+		_, err := f.ReadAt(make([]byte, 1), at)
+		return vfsx.IsUnreadable(err)
+	}
+	if unreadable(off) {
+		off = roundUp(off, sectorBytes)
+	}
+	if unreadable(end - 1) {
+		end -= end % sectorBytes
+	}
+	if off >= end {
+		return false, nil
+	}
+	return clearRange(f, off, end-off)
 }
 
 // clearRange overwrites n bytes at off so that they contain no frame. They read as zeros, whether it can punch a hole
@@ -542,13 +565,13 @@ func (k *keeper) empty(e *extentState, budget int64) (bool, error) {
 	if err := k.seal(e); err != nil {
 		return false, err
 	}
-	skipped, err := k.d.Bad()
+	unread, err := k.reread(e.number)
 	if err != nil {
-		return false, err
+		k.skip(e, err)
+		return false, nil
 	}
-	skipped = slices.DeleteFunc(skipped, func(b BadRange) bool { return b.Extent != e.number || b.Tail })
-	if (e.liveFrames.Load()+e.others.Load() > 0 || len(skipped) > 0) && !e.missing.Load() {
-		if e.movedTo, err = k.moveFrames(e, budget, skipped); e.movedTo > 0 {
+	if e.liveFrames.Load()+e.others.Load() > 0 && !e.missing.Load() {
+		if e.movedTo, err = k.moveFrames(e, budget); e.movedTo > 0 {
 			return false, nil
 		} else if err != nil {
 			if errs.Is(err, errs.NotImplemented) {
@@ -568,9 +591,9 @@ func (k *keeper) empty(e *extentState, budget int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if live != 0 || frames != 0 {
+	if live != 0 || frames != 0 || unread {
 		e.stuckAt = live
-		k.d.log.Warn("cannot compact extent, its live frames are unreadable", "extent", e.number, "bytes", live)
+		k.d.log.Warn("cannot compact extent, some of its frames are unreadable", "extent", e.number, "bytes", live)
 		return false, nil
 	}
 	return true, nil
@@ -612,30 +635,34 @@ func (k *keeper) unlink(es []*extentState) error {
 	return k.forgetExtents(es)
 }
 
-// forgetExtents deletes the rows of extents whose files no longer exist.
+// forgetExtents deletes the rows of extents whose files no longer exist, except the ranges that are Unreported.
 func (k *keeper) forgetExtents(es []*extentState) error {
-	b := k.d.index.db.NewBatch()
-	defer b.Close()
-	for _, e := range es {
-		if err := b.Delete(numberKey(rowExtent, e.number), nil); err != nil {
-			return err
+	return k.job(func() error {
+		for _, e := range es {
+			bad, err := k.d.badRangesOf(e.number)
+			if err == nil {
+				err = k.d.replaceBad(slices.DeleteFunc(bad, func(b BadRange) bool { return b.State == Unreported }))
+			}
+			if err == nil {
+				err = k.d.index.db.Delete(numberKey(rowExtent, e.number), pebble.NoSync)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err := b.DeleteRange(numberKey(rowBad, e.number), badKey(place{e.number, 1<<32 - 1}), nil); err != nil {
-			return err
-		}
-	}
-	return b.Commit(pebble.NoSync)
+		return nil
+	})
 }
 
 // moveFrames appends the live frames of e, and its tombstones and epochs that are still needed, to the open extent. It
 // returns the offset at which to continue if the budget is spent, and otherwise 0.
-func (k *keeper) moveFrames(e *extentState, budget int64, skipped []BadRange) (next int64, err error) {
+func (k *keeper) moveFrames(e *extentState, budget int64) (next int64, err error) {
 	a, err := k.d.extents.acquire(e.number)
 	if err != nil || a == nil {
 		return 0, err
 	}
 	defer k.d.extents.release(a)
-	m := mover{k: k, e: e, file: a.file, skipped: skipped}
+	m := mover{k: k, e: e, file: a.file}
 	next = max(fileHeaderBytes, e.movedTo)
 	s := extent.NewScanner(a.file, e.salt, next, e.size.Load())
 	var gaps []dead
@@ -650,8 +677,6 @@ func (k *keeper) moveFrames(e *extentState, budget int64, skipped []BadRange) (n
 		}
 		if err == nil && fr.Damage == nil {
 			err = m.frame(&fr)
-		} else if err == nil && unread(&fr) && m.wasSkipped(&fr) {
-			err = fr.Damage // no row protects the shards in it, and the error may pass
 		}
 		if fr.Off > next && inParts {
 			gaps = append(gaps, m.gapEdges(next, fr.Off)...)
@@ -676,8 +701,6 @@ type mover struct {
 	bytes  []int
 	total  int
 	copied int64 // bytes since the beginning
-
-	skipped []BadRange // in e by recoveries, without torn writes
 }
 
 func (m *mover) frame(fr *extent.Frame) error {
@@ -692,10 +715,7 @@ func (m *mover) frame(fr *extent.Frame) error {
 		if err != nil {
 			return d.readFailed("drive.compact", err)
 		}
-		if !ok {
-			return m.checkDead(fr)
-		}
-		if now != at {
+		if !ok || now != at {
 			return nil
 		}
 		payload, err := m.payload(fr)
@@ -726,22 +746,6 @@ func (m *mover) frame(fr *extent.Frame) error {
 	r := d.newRequest(kindEpochs)
 	r.epochs, r.keep = es, true
 	return m.send(r, 0)
-}
-
-// wasSkipped reports whether a recovery has skipped any part of fr.
-func (m *mover) wasSkipped(fr *extent.Frame) bool {
-	return slices.ContainsFunc(m.skipped, func(b BadRange) bool { return b.Off < fr.Off+fr.Bytes && fr.Off < b.Off+b.Bytes })
-}
-
-// checkDead fails if the index lacks a shard only because a recovery could not read it. It may be the last copy.
-func (m *mover) checkDead(fr *extent.Frame) error {
-	if !m.wasSkipped(fr) {
-		return nil
-	}
-	if err := m.k.d.notFound("drive.compact", &fr.Header.Shard.ID); !errs.Is(err, errs.Gone) {
-		return err
-	}
-	return nil
 }
 
 // clearAll clears the dead frames, once per round of compaction. After that, the release frames in sealed extents are

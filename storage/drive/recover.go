@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,17 +16,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 )
-
-// BadRange is a range of an extent that recovery skipped because it contains neither a valid frame nor zeros.
-type BadRange struct {
-	Extent uint32
-	Off    int64
-	Bytes  int64
-	// Tail means that nothing in the range was known to be synced. Then the range is most likely the remainder of a batch
-	// that was interrupted by a crash and never acknowledged. Otherwise, durable data is damaged.
-	Tail   bool
-	Reason string
-}
 
 // openIndex opens the index. If the index is unreadable or belongs to another drive, openIndex replaces it with an
 // empty one.
@@ -51,7 +41,7 @@ func (d *Drive) openIndex() error {
 			if ours, err = d.index.ours(d.identity.DriveID); ours && err == nil {
 				break
 			}
-			err = errors.Join(err, errors.New("the index is of another drive"), d.index.db.Close())
+			err = errors.Join(cmp.Or(err, errors.New("the index is of another drive")), d.index.db.Close())
 			d.index = nil
 		}
 		if isSystemError(err) {
@@ -78,7 +68,7 @@ func (d *Drive) openIndex() error {
 // isSystemError reports whether an error comes from the operating system, so that a new index would not fix it.
 func isSystemError(err error) bool {
 	var no syscall.Errno
-	return errors.As(err, &no) && no != syscall.ENOENT
+	return errors.As(err, &no) && no != syscall.ENOENT && !isIndexCorrupt(err)
 }
 
 // recover reads the rows of the index and the frames in the extents that the index does not contain.
@@ -87,7 +77,7 @@ func isSystemError(err error) bool {
 // Everything in the index must survive a power failure, because a retried request is acknowledged based on it. So
 // recover syncs the data before it adds it to the index.
 func (d *Drive) recover() error {
-	if err := errors.Join(d.loadRows(), d.loadSkippedData()); err != nil {
+	if err := d.loadRows(); err != nil {
 		return err
 	}
 	if err := vfsx.SyncDir(d.fs, d.fs.PathJoin(d.dir, extentsName)); err != nil {
@@ -110,6 +100,9 @@ func (d *Drive) recover() error {
 		if err := rc.extent(number); err != nil {
 			return fmt.Errorf("extent %s: %w", extent.Name(number), err)
 		}
+	}
+	if err := d.loadBad(numbers); err != nil {
+		return err
 	}
 	if d.writer.recent.floor, err = d.index.youngest(); err != nil {
 		return err
@@ -213,8 +206,12 @@ func (rc *recovery) extent(number uint32) error {
 		return err
 	}
 	d.keeper.set(&d.keeper.due.flush, 0) // otherwise, every crash would add to the next recovery
-	if err := rc.replay(e, f, fi.Size()); err != nil {
+	r := replay{recovery: rc, e: e, f: f, size: fi.Size(), durable: e.size.Load()}
+	if err := r.run(); err != nil {
 		return err
+	}
+	if r.keepTo > e.size.Load() {
+		e.size.Store(r.size) // the range omits zeros at the end of its last frame
 	}
 	e.sealed.Store(true)
 	d.measureHoles(e)
@@ -262,27 +259,43 @@ const forgetAlign = 64 << 10
 // unknown reads the header of a file that is not in the index. It returns nil without an error if the file contains
 // nothing to recover.
 func (rc *recovery) unknown(number uint32, f vfsx.File, size int64) (*extentState, error) {
-	b := make([]byte, min(size, fileHeaderBytes))
-	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	h, err := extent.ParseFileHeader(b)
+	salt, derived, err := rc.d.saltOf(number, f, size)
+	skipped := BadRange{Extent: number, Bytes: size}
 	switch {
-	case err == nil && h.Drive != rc.d.identity.DriveID:
-		err = errs.Newf(errs.Foreign, "", "", "it is of drive %s", h.Drive.Short())
-	case err == nil && h.Number != number:
-		err = errs.Newf(errs.Foreign, "", "", "it is extent %d under another name", h.Number)
 	case err == nil:
-		return rc.d.extents.add(number, extentRow{salt: h.Salt, size: fileHeaderBytes}, nil), nil
-	}
-	if errors.Is(err, extent.ErrVersion) {
-		return nil, err // this version cannot interpret the file
-	}
-	if size <= fileHeaderBytes && errors.Is(err, extent.ErrDamaged) {
+		e := rc.d.extents.add(number, extentRow{salt: salt, size: fileHeaderBytes}, nil)
+		e.damaged.Store(derived)
+		return e, rc.d.replaceBad([]BadRange{skipped}) // of an earlier start
+	case errs.Is(err, errs.Foreign):
+		skipped.State = Reported
+	case !errors.Is(err, extent.ErrDamaged) && !vfsx.IsLoss(err):
+		return nil, err // this version cannot interpret the file, or the error does not concern its bytes
+	case size <= fileHeaderBytes:
 		// A crash interrupted its creation: no frame is written before the header is durable.
 		return nil, rc.d.fs.Remove(rc.d.extentPath(number))
 	}
-	return nil, rc.bad(BadRange{Extent: number, Bytes: size, Reason: err.Error()})
+	skipped.Reason = err.Error()
+	if earlier, err := rc.d.badRangesOf(number); len(earlier) > 0 || err != nil {
+		return nil, err
+	}
+	return nil, rc.bad(skipped)
+}
+
+// saltOf returns the salt of a file that is not in the index. derived means that the file has lost its header. Errors:
+// Foreign, and those of extent.ReadFileHeader and extent.FindSalt.
+func (d *Drive) saltOf(number uint32, f vfsx.File, size int64) (salt uint64, derived bool, err error) {
+	h, err := extent.ReadFileHeader(f, size)
+	switch {
+	case errors.Is(err, extent.ErrDamaged) && size > fileHeaderBytes:
+		d.log.Warn("extent header damaged, deriving it from the frames", "extent", number, "err", err)
+		salt, err = extent.FindSalt(f, size)
+		return salt, true, err
+	case err == nil && h.Drive != d.identity.DriveID:
+		err = errs.Newf(errs.Foreign, "", "", "it is of drive %s", h.Drive.Short())
+	case err == nil && h.Number != number:
+		err = errs.Newf(errs.Foreign, "", "", "it is extent %d under another name", h.Number)
+	}
+	return h.Salt, false, err
 }
 
 // pendingFrame is a frame that is not yet known to be synced.
@@ -291,110 +304,127 @@ type pendingFrame struct {
 	header extent.Header
 }
 
-// replay adds the frames after the size of e to the index.
-func (rc *recovery) replay(e *extentState, f vfsx.File, fileSize int64) error {
-	s := extent.NewScanner(f, e.salt, e.size.Load(), fileSize)
-	var pending []pendingFrame // frames of one batch
-	var damage []BadRange
-	durable := e.size.Load()
+// replay is the recovery of the frames after the size of an extent.
+type replay struct {
+	*recovery
+	e       *extentState
+	f       vfsx.File
+	size    int64          // of the file
+	durable int64          // everything before this offset is known to be synced
+	keepTo  int64          // end of the last recorded range that is not torn
+	pending []pendingFrame // frames of one batch
+	torn    []BadRange     // not recorded yet, because a later frame may show that they were synced
+}
+
+// run adds the frames to the index.
+func (r *replay) run() error {
+	s := extent.NewScanner(r.f, r.e.salt, r.durable, r.size)
+	skippedBefore := r.skipped
 	for {
 		fr, err := s.Next()
-		if errors.Is(err, io.EOF) {
-			break
+		switch {
+		case errors.Is(err, io.EOF):
+			if err := r.enterPending(true); err != nil {
+				return err
+			}
+			if r.skipped == skippedBefore && len(r.torn) == 0 { // the scanner has found only zeros after the last frame
+				freePrefill(r.f, r.e.size.Load(), r.size)
+			}
+			return r.recordTorn(r.size)
+		case err != nil:
+		case fr.Damage != nil:
+			err = r.skip(fr.Off, fr.Bytes, fr.Damage)
+		default:
+			if fr.Header.Durable > r.durable {
+				r.durable = fr.Header.Durable
+				err = r.enterPending(false)
+			}
+			fr.Header.Sums = slices.Clone(fr.Header.Sums)
+			r.pending = append(r.pending, pendingFrame{fr.Off, fr.Header})
 		}
 		if err != nil {
 			return err
 		}
-		if fr.Damage != nil {
-			if err := rc.skip(&damage, BadRange{e.number, fr.Off, fr.Bytes, !unread(&fr), fr.Damage.Error()}); err != nil {
-				return err
-			}
-			continue
-		}
-		if fr.Header.Durable > durable {
-			durable = fr.Header.Durable
-			if err := rc.enterPending(e, f, pending, false, &damage); err != nil {
-				return err
-			}
-			pending = pending[:0]
-		}
-		h := fr.Header
-		h.Sums = slices.Clone(h.Sums)
-		pending = append(pending, pendingFrame{fr.Off, h})
 	}
-	if err := rc.enterPending(e, f, pending, true, &damage); err != nil {
-		return err
+}
+
+// skip leaves out a range. Only bytes that were read can show a torn write.
+func (r *replay) skip(off, bytes int64, damage error) error {
+	b := BadRange{Extent: r.e.number, Off: off, Bytes: bytes, Reason: damage.Error()}
+	if isUnread(damage) || off < r.durable {
+		return r.record(b)
 	}
-	if len(damage) == 0 { // the scanner has found only zeros after the last frame
-		freePrefill(f, e.size.Load(), fileSize)
-	}
-	for _, b := range damage {
-		// Only bytes that were read can show a torn write. The others stay in the extent, for scans and compactions.
-		recorded := !b.Tail
-		if b.Tail = b.Tail && b.Off >= durable; !b.Tail && b.Off+b.Bytes > e.size.Load() {
-			e.size.Store(fileSize) // the range omits zeros at the end of its last frame
-		}
-		if !b.Tail {
-			if err := rc.d.noteSkippedData(); err != nil {
-				return err
-			}
-		}
-		if recorded {
-			continue
-		}
-		if err := rc.bad(b); err != nil {
-			return err
-		}
-	}
+	r.torn = append(r.torn, b)
 	return nil
 }
 
-// unread reports whether a scanner has skipped a range because of a read error, so that it may contain intact frames.
-func unread(fr *extent.Frame) bool {
-	return fr.Damage != nil && !errors.Is(fr.Damage, extent.ErrDamaged)
-}
-
-// skip adds b to damage. Unless b may be a torn write, skip records it now: if this recovery is interrupted, the next
-// one can begin after b.
-func (rc *recovery) skip(damage *[]BadRange, b BadRange) error {
-	if *damage = append(*damage, b); b.Tail {
-		return nil
+// record records a range. Unless it is torn, it stays in the extent, for later attempts, scans and compactions.
+func (r *replay) record(b BadRange) error {
+	if b.State != Torn {
+		r.keepTo = max(r.keepTo, b.Off+b.Bytes)
 	}
-	return errors.Join(rc.d.noteSkippedData(), rc.bad(b))
+	return r.bad(b)
 }
 
-// enterPending adds frames to the index. If verify is true, it adds only frames with an intact payload.
-func (rc *recovery) enterPending(e *extentState, f vfsx.File, frames []pendingFrame, verify bool, damage *[]BadRange) error {
-	for i := range frames {
-		p := &frames[i]
+// recordTorn records the ranges of torn that begin before an offset. So if this recovery is interrupted, the next one
+// can begin there.
+func (r *replay) recordTorn(before int64) (err error) {
+	r.torn = slices.DeleteFunc(r.torn, func(b BadRange) bool {
+		if b.Off >= r.durable {
+			b.State = Torn
+		}
+		if b.Off < before {
+			err = errors.Join(err, r.record(b))
+		}
+		return b.Off < before
+	})
+	return err
+}
+
+// enterPending adds the pending frames to the index. If verify is true, it adds only those with an intact payload.
+func (r *replay) enterPending(verify bool) error {
+	for i := range r.pending {
+		p := &r.pending[i]
 		var payload []byte
 		if verify || p.header.Type != extent.Shard {
-			payload = make([]byte, p.header.PayloadLen)
-			_, err := f.ReadAt(payload, p.off+int64(p.header.Bytes))
-			if err := unlessLost(err); err != nil {
-				return err
-			}
-			if err == nil && p.header.Known && extent.Verify(p.header.Sums, 0, payload) >= 0 {
-				err = errors.New("the payload does not match its checksums")
-			}
-			if err != nil {
-				if err := rc.skip(damage, BadRange{e.number, p.off, p.header.FrameBytes(), !vfsx.IsLoss(err), err.Error()}); err != nil {
+			var damage error
+			if payload, damage = readPayload(r.f, p.off, &p.header); damage != nil {
+				if isUnread(damage) && !vfsx.IsLoss(damage) {
+					return damage
+				}
+				if err := r.skip(p.off, p.header.FrameBytes(), damage); err != nil {
 					return err
 				}
 				continue
 			}
 		}
-		if err := rc.enter(e, p.off, &p.header, payload); err != nil {
+		if err := r.recordTorn(p.off); err != nil {
 			return err
 		}
-		e.size.Store(p.off + p.header.FrameBytes())
-		rc.w.touch(e)
-		if err := rc.commit(); err != nil {
+		if err := r.enter(r.e, p.off, &p.header, payload); err != nil {
 			return err
 		}
-		rc.frames++
+		r.e.size.Store(p.off + p.header.FrameBytes())
+		r.w.touch(r.e)
+		if err := r.commit(); err != nil {
+			return err
+		}
+		r.frames++
 	}
+	r.pending = r.pending[:0]
 	return nil
+}
+
+// readPayload reads and verifies the payload of the frame at off. Errors: extent.ErrDamaged, or that of f.
+func readPayload(f vfsx.File, off int64, h *extent.Header) ([]byte, error) {
+	payload := make([]byte, h.PayloadLen)
+	if _, err := f.ReadAt(payload, off+int64(h.Bytes)); err != nil {
+		return nil, err
+	}
+	if h.Known && extent.Verify(h.Sums, 0, payload) >= 0 {
+		return nil, fmt.Errorf("%w: the payload does not match its checksums", extent.ErrDamaged)
+	}
+	return payload, nil
 }
 
 // enter adds one frame to the index.
@@ -409,7 +439,7 @@ func (rc *recovery) enter(e *extentState, off int64, h *extent.Header, payload [
 	case h.Type == extent.Tombstones:
 		ts, err := extent.ParseTombstones(payload)
 		if err != nil {
-			return rc.bad(BadRange{e.number, off, h.FrameBytes(), false, err.Error()})
+			return rc.bad(BadRange{e.number, off, h.FrameBytes(), Reported, err.Error()})
 		}
 		found := make([]tombstone, len(ts))
 		for i, t := range ts {
@@ -419,7 +449,7 @@ func (rc *recovery) enter(e *extentState, off int64, h *extent.Header, payload [
 	case h.Type == extent.Releases:
 		cs, err := extent.ParseReleases(payload)
 		if err != nil {
-			return rc.bad(BadRange{e.number, off, h.FrameBytes(), false, err.Error()})
+			return rc.bad(BadRange{e.number, off, h.FrameBytes(), Reported, err.Error()})
 		}
 		found := make([]tombstone, len(cs))
 		for i, c := range cs {
@@ -429,7 +459,7 @@ func (rc *recovery) enter(e *extentState, off int64, h *extent.Header, payload [
 	case h.Type == extent.Epochs:
 		es, err := extent.ParseEpochs(payload)
 		if err != nil {
-			return rc.bad(BadRange{e.number, off, h.FrameBytes(), false, err.Error()})
+			return rc.bad(BadRange{e.number, off, h.FrameBytes(), Reported, err.Error()})
 		}
 		return rc.w.putLists(nil, es)
 	}
@@ -440,23 +470,26 @@ func (rc *recovery) enter(e *extentState, off int64, h *extent.Header, payload [
 func (rc *recovery) shard(e *extentState, off int64, h *extent.Header) error {
 	w, id := rc.w, h.Shard.ID
 	at := location{place{e.number, uint32(off)}, uint16(h.Bytes), uint32(h.PayloadLen)}
-	_, removed, err := rc.d.index.number(appendChunkKey(nil, rowTombstone, id.PG, &id.Chunk))
-	if err != nil {
-		return err
-	}
-	was, exists, err := rc.d.index.location(appendShardKey(nil, &id))
-	if err != nil {
-		return err
-	}
-	other := rc.d.extents.get(was.extent)
-	lost := exists && (other == nil || other.missing.Load())
+	was, dead, err := rc.lookUp(id, at.place)
 	switch {
-	case exists && was.place == at.place:
-		return nil
-	case removed, exists && !lost && was.after(at.place):
+	case err != nil || was.place == at.place:
+		return err
+	case dead:
 		return w.queueDead(at.place, at.frameBytes())
 	}
-	return w.putShard(id, at, h.Sums, was, exists)
+	return w.putShard(id, at, h.Sums, was, was != location{})
+}
+
+// lookUp returns the location of a shard in the index, or the zero value. dead reports whether its frame at another
+// place is not needed.
+func (rc *recovery) lookUp(id storage.ShardID, at place) (was location, dead bool, err error) {
+	_, removed, err := rc.d.index.number(appendChunkKey(nil, rowTombstone, id.PG, &id.Chunk))
+	if err != nil {
+		return was, false, err
+	}
+	was, exists, err := rc.d.index.location(appendShardKey(nil, &id))
+	other := rc.d.extents.get(was.extent)
+	return was, removed || exists && other != nil && !other.missing.Load() && was.after(at), err
 }
 
 func (rc *recovery) commit() error {
@@ -467,12 +500,10 @@ func (rc *recovery) commit() error {
 
 // bad records and logs a range that was skipped.
 func (rc *recovery) bad(b BadRange) error {
-	if len(b.Reason) > 200 {
-		b.Reason = b.Reason[:200]
-	}
 	rc.skipped++
-	rc.d.log.Warn("skipped damaged range during recovery", "extent", b.Extent, "off", b.Off, "bytes", b.Bytes, "tail", b.Tail, "reason", b.Reason)
-	return rc.d.index.db.Set(badKey(place{b.Extent, uint32(b.Off)}), badRow(b), pebble.NoSync)
+	rc.d.log.Warn("skipped damaged range during recovery",
+		"extent", b.Extent, "off", b.Off, "bytes", b.Bytes, "torn", b.State == Torn, "reason", b.Reason)
+	return rc.d.replaceBad(nil, b)
 }
 
 // lost finds extents that are in the index but not in the directory.
@@ -491,28 +522,9 @@ func (rc *recovery) lost(numbers []uint32) error {
 		e.missing.Store(true)
 		e.sealed.Store(true)
 		rc.d.log.Error("extent missing, its shards are lost", "extent", e.number, "shards", e.liveFrames.Load())
-		if err := rc.bad(BadRange{Extent: e.number, Bytes: e.size.Load(), Reason: "the extent is missing"}); err != nil {
+		if err := rc.bad(BadRange{Extent: e.number, Bytes: e.size.Load(), State: Reported, Reason: "the extent is missing"}); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// Bad returns the ranges that recovery skipped during this start and, if their extents still exist, during earlier
-// ones.
-func (d *Drive) Bad() ([]BadRange, error) {
-	if err := d.enter(); err != nil {
-		return nil, err
-	}
-	defer d.gate.Leave()
-	var bad []BadRange
-	err := d.index.each([]byte{rowBad}, rowEnd(rowBad), func(k, v []byte) (bool, error) {
-		b, err := parseBad(k, v)
-		bad = append(bad, b)
-		return true, err
-	})
-	if err != nil {
-		return nil, d.readFailed("drive.bad", err)
-	}
-	return bad, nil
 }

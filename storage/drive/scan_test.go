@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"cairn/storage"
 	"cairn/storage/errs"
 	"cairn/test/testkit"
 	"cairn/test/testkit/bubble"
@@ -37,32 +36,34 @@ func TestShardThatRecoveryCouldNotReadIsReportedAndKept(t *testing.T) {
 	for _, repaired := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
 			const shardBytes = 100_000
-			m := newMem(t)
+			m, skipped := newMem(t), shardID(1, 3, 0)
 			d := told(t, Config{FS: m, Dir: testDir})
 			for i := range uint64(4) {
 				testkit.Must(t, put(d, shardID(1, i, 0), shardBytes))
 			}
+			at := liveFrames(t, d)[3].Off + shardBytes/2
 			m = m.KillClone()
-			m.Inject(memfs.Fault{Ops: memfs.OpRead, Path: "/extents/", Err: syscall.EIO, After: 3, Times: 5})
+			cure, err := m.BreakSector(d.extentPath(1), at)
+			testkit.Must(t, err)
 			d = told(t, Config{FS: m, Dir: testDir})
 			testkit.Must(t, m.XorByte(d.extentPath(1), fileHeaderBytes+9, 1)) // so that the scan causes a compaction
-			var skipped storage.ShardID
+			reported := false
 			testkit.Must(t, d.Scan(ctx, func(f FrameInfo) error {
-				if _, err := read(d, f.Header.ID, 0, 1); err != nil && f.Payload > 0 {
-					if skipped = f.Header.ID; f.Err == nil {
-						t.Errorf("the scan accepts a shard whose read fails with %v, want an error", err)
-					}
-				}
+				reported = reported || f.Header.ID == skipped && f.Err != nil
 				return nil
 			}))
+			if !reported {
+				t.Error("the scan accepts the skipped shard, want an error")
+			}
 			time.Sleep(time.Hour)
 			if repaired {
 				testkit.Must(t, put(d, skipped, shardBytes))
-				if time.Sleep(time.Hour); d.extents.get(1) != nil {
+				if time.Sleep(2 * time.Hour); d.extents.get(1) != nil {
 					t.Error("the damaged extent is left after the repair, want it rewritten")
 				}
 			}
 			testkit.Must(t, d.Close())
+			cure()
 			testkit.Must(t, m.RemoveAll(testDir+"/index"))
 			holds(t, told(t, Config{FS: m, Dir: testDir}), skipped, shardBytes)
 		})
@@ -136,24 +137,12 @@ func TestFailedStartDoesNotForgetWhatItCouldNotRead(t *testing.T) {
 
 		m = m.KillClone() // without the faults
 		d = told(t, Config{FS: m, Dir: testDir})
-		var skipped, others []storage.ShardID
+		if !d.SkippedData() {
+			t.Fatal("no data counts as skipped, want the range of the first start")
+		}
+		time.Sleep(time.Second)
 		for i := range uint64(shards) {
-			if id := shardID(1, i, 0); d.ReadAt(ctx, id, 0, nil) != nil {
-				skipped = append(skipped, id)
-			} else {
-				others = append(others, id)
-			}
-		}
-		if len(skipped) == 0 {
-			t.Fatal("all shards are readable, want one that the first start has skipped")
-		}
-		testkit.Must(t, remove(d, others...))
-		time.Sleep(2 * d.cfg.TombstoneTTL) // until nothing else keeps the extent
-		testkit.Must(t, d.Close())
-		testkit.Must(t, m.RemoveAll(testDir+"/index"))
-		d = told(t, Config{FS: m, Dir: testDir})
-		for _, id := range skipped {
-			holds(t, d, id, shardBytes)
+			holds(t, d, shardID(1, i, 0), shardBytes)
 		}
 	})
 }

@@ -26,8 +26,8 @@ type FrameInfo struct {
 }
 
 // Scan reads all extents from beginning to end. It calls fn for every live shard that it finds in the files, after
-// verifying the checksums, and for every damaged range, except ranges left by a crash (BadRange.Tail). It uses the
-// index only to determine which frames are dead, that is, removed or replaced by a later one.
+// verifying the checksums, and for every damaged range, except those that the store need not hear of (see
+// settled). It uses the index only to determine which frames are dead, that is, removed or replaced by a later one.
 //
 // Writes continue during a scan. Scan finds everything that existed when it began, and may find later data. It stops at
 // the first error of fn and returns it. It also stops at errors that do not concern the bytes themselves (Busy: no file
@@ -47,11 +47,15 @@ func (f *FrameInfo) Next() uint64 {
 
 // ScanFrom continues a Scan at a position from FrameInfo.Next. 0 is the beginning.
 func (d *Drive) ScanFrom(ctx context.Context, from uint64, fn func(FrameInfo) error) error {
-	tails, err := d.tails()
+	d.keeper.pokeReread()
+	bad, err := d.Bad()
 	if err != nil {
 		return err
 	}
-	s := frameScan{d: d, tails: tails, fn: fn, rested: time.Now().Add(scanBurst)}
+	s := frameScan{d: d, skipped: map[uint32][]BadRange{}, fn: fn, rested: time.Now().Add(scanBurst)}
+	for _, b := range bad {
+		s.skipped[b.Extent] = append(s.skipped[b.Extent], b)
+	}
 	moves, limit := d.counters.moves.Load(), d.end0()
 	pos := position{uint32(from >> 32), int64(uint32(from))}
 	for {
@@ -98,27 +102,12 @@ func (d *Drive) end0() (p position) {
 	return p
 }
 
-// tails returns the known ranges that crashes left.
-func (d *Drive) tails() (map[place]int64, error) {
-	bad, err := d.Bad()
-	if err != nil {
-		return nil, err
-	}
-	tails := map[place]int64{}
-	for _, b := range bad {
-		if b.Tail {
-			tails[place{b.Extent, uint32(b.Off)}] = b.Bytes
-		}
-	}
-	return tails, nil
-}
-
 type frameScan struct {
-	d     *Drive
-	tails map[place]int64
-	fn    func(FrameInfo) error
-	buf   []byte
-	file  scanBuffer
+	d       *Drive
+	skipped map[uint32][]BadRange // by extent
+	fn      func(FrameInfo) error
+	buf     []byte
+	file    scanBuffer
 
 	rested  time.Time
 	chasing bool // it reads what was written since its start, and would never end if it were slower than the clients
@@ -186,8 +175,8 @@ func (s *frameScan) rest(ctx context.Context) {
 	s.rested = time.Now()
 }
 
-// header reports a damaged header of a file. Without it, only the index can find the frames. So the index is flushed,
-// and the file gets no further frames.
+// header reports a damaged header of a file. Without it, a recovery has to search for the salt. So the index is
+// flushed, and the file gets no further frames.
 func (s *frameScan) header(e *extentState) error {
 	b := make([]byte, fileHeaderBytes)
 	_, cause := e.file.ReadAt(b, 0)
@@ -217,7 +206,7 @@ func (s *frameScan) evacuate(e *extentState) {
 func (s *frameScan) frame(e *extentState, fr *extent.Frame) error {
 	info := FrameInfo{Extent: e.number, Off: fr.Off, Bytes: fr.Bytes}
 	if fr.Damage != nil {
-		if s.tail(e, fr) {
+		if s.settled(e, fr) {
 			return nil
 		}
 		dead, err := s.clearing(e, fr)
@@ -269,7 +258,7 @@ func (s *frameScan) present(e *extentState, fr *extent.Frame, info *FrameInfo) (
 	if err != nil || !live || info.Indexed {
 		return live, err
 	}
-	if s.tail(e, fr) {
+	if s.settled(e, fr) {
 		return false, nil // its header survived the crash, its payload did not
 	}
 	if released, err := s.queued(e, fr); released || err != nil {
@@ -284,9 +273,15 @@ func (s *frameScan) present(e *extentState, fr *extent.Frame, info *FrameInfo) (
 	return err == nil, err
 }
 
-// tail reports whether fr is a known remainder of a batch that was interrupted by a crash and never acknowledged.
-func (s *frameScan) tail(e *extentState, fr *extent.Frame) bool {
-	return s.tails[place{e.number, uint32(fr.Off)}] == fr.Bytes
+// settled reports whether recovery has skipped fr, and nothing more can be done about it: it is Torn, or it is
+// unreadable and Reported. An unreadable range stays for ever, and the objects show whether they lack its shards.
+func (s *frameScan) settled(e *extentState, fr *extent.Frame) bool {
+	return slices.ContainsFunc(s.skipped[e.number], func(b BadRange) bool {
+		if b.State == Reported && fr.Damage != nil && isUnread(fr.Damage) { // holes around it may have changed its bounds
+			return b.Off < fr.Off+fr.Bytes && fr.Off < b.Off+b.Bytes
+		}
+		return b.State == Torn && b.Off == fr.Off && b.Bytes == fr.Bytes
+	})
 }
 
 // clearing reports whether a damaged range is the remainder of dead frames that are being replaced by holes: either the

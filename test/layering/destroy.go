@@ -40,7 +40,7 @@ func destroyers() map[string]proof {
 		"storage/aside.removeTree":           {"what was set aside", "Free has found it with List, and whoever calls Free is in this table", "storage/aside TestOnlyEntriesAreListedAndFreed, TestFreeFollowsNoLink"},
 		"storage/drive.WriteIdentity":        {"drive.json", "it was read from this drive by the caller, who holds the drive's lock", "storage/drive TestFormatIsDurable"},
 		"storage/drive.begin":                {"an extent that could not be begun", scratch, ""},
-		"storage/drive.AcceptSkippedData":    {"the mark of skipped data", "the system group has recorded that the drive must be compared", "test/integration/background TestShardsThatARecoverySkipsAreRebuiltWithoutACheck"},
+		"storage/drive.replaceBad":           {"the record of a skipped range", "its frames are in the index, or its file is gone and the store was told", "storage/drive TestSkippedRangeIsReadAgainWhileTheDriveRuns"},
 		"storage/drive.unknown":              {"an extent without a whole header", "no frame is written before the header is durable", "storage/drive TestTornBatch"},
 		"storage/drive.removeBallastFile":    {"the ballast, which has no contents", scratch, ""},
 		"storage/drive.Try":                  {"the file by which a drive is tried", scratch, ""},
