@@ -83,7 +83,8 @@ type slot struct {
 	backoff        reopenBackoff // slot loop only
 	checkStartedAt atomic.Int64  // unix ns of the start of a check that has not ended; 0 is none
 
-	rolledBack atomic.Pointer[rollback] // see recordRollback
+	rolledBack  atomic.Pointer[rollback] // see recordRollback
+	replaceable atomic.Bool              // multiraft.Drive.Replaceable, while the slot's loop opens the drive again
 
 	mayRest atomic.Bool // see manageRest
 	window  restWindow  // slot loop only

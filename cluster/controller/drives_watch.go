@@ -313,6 +313,9 @@ func (w *slotWatcher) handleFormatted(ctx context.Context, s *slot, ident drive.
 		}
 		w.addNewDrive(s, t, ident)
 	default:
+		_, groups := plan.LastCopies(t, ident.DriveID)
+		s.replaceable.Store(err == nil && groups == 0 && rec.State == cluster.DriveDown && w.lease.peerStatesSettled())
+		defer s.replaceable.Store(false)
 		w.reopen(s, ident)
 	}
 }

@@ -74,6 +74,9 @@ type Drive struct {
 	// replicas of its groups, whose later changes are then lost. It must not wait. The owner then calls AcceptRollback.
 	// nil: no callback.
 	RolledBack func(why error, lost bool)
+	// Replaceable is set if all groups of the drive have a majority without it now. A store with a file that stays
+	// unreadable is then set aside like a corrupt one (unreadable.go).
+	Replaceable bool
 	// Pair is set if the store has no more than two drives. Only their logs decide between them (history.go).
 	Pair bool
 	// Writes returns a number that grows when the drive stores data beside the metadata; see Checkpoint. nil: it has none.

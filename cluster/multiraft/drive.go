@@ -170,7 +170,11 @@ func (ds *driveStore) openOrReplace(name string, open func(dir string) error) er
 	damage := errors.New("it was found while the store was in use")
 	_, noted := fs.Stat(dir + damageNote)
 	if noted != nil {
-		if damage = open(dir); !errs.Is(damage, errs.Corrupt) {
+		if damage = ds.checkUnreadable(name); damage == nil {
+			damage = open(dir)
+		}
+		if !errs.Is(damage, errs.Corrupt) {
+			ds.noteUnreadable(name, damage)
 			return damage
 		}
 	}
@@ -185,6 +189,7 @@ func (ds *driveStore) openOrReplace(name string, open func(dir string) error) er
 // failStore handles the failure of a store. If the cause is damage, it records that on the drive, because the damage
 // may not appear when the store is opened again.
 func (ds *driveStore) failStore(name string, err error) {
+	ds.noteUnreadable(name, err)
 	if errs.Is(raftlog.Classify(err), errs.Corrupt) && (ds.d.Check == nil || ds.d.Check() == nil) {
 		ds.noteOnce.Do(func() {
 			f, e := ds.d.FS.Create(ds.path(name)+damageNote, vfs.WriteCategoryUnspecified)

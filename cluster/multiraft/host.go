@@ -36,6 +36,7 @@ type Host struct {
 	inBytes      atomic.Int64 // of the proposals in flight
 	lowUntil     atomic.Int64 // unix ns: until then, the drive of a voter may be below its reserve
 	spaces       sync.Map     // cluster.ReplicaID -> heardSpace: replicas in other processes whose drives are below their reserve
+	unreadable   sync.Map     // storeKey -> string: the name of the file whose read error has failed the store
 	pairs        pairs
 	rejoined     atomic.Bool // see Rejoining
 	closed       atomic.Bool

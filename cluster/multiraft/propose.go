@@ -195,6 +195,9 @@ func (r *replica) withState(op string, fn func(pebble.Reader) error) error {
 	if r.isCut.Load() { // then even a "not found" may be wrong
 		return errs.New(errs.Unavailable, op, string(r.id), "the replica stopped; its rows may be going")
 	}
+	if err != nil && errs.Is(err, errs.DriveFailed) && r.ds.state.Err() != nil { // it is about to be cut, so another one can answer
+		return errs.Wrap(errs.Unavailable, op, string(r.id), err)
+	}
 	return err
 }
 
