@@ -97,10 +97,11 @@ const countShards, countBad, countHealed = "shards", "bad", "healed"
 
 // scrubPosition is the position of a pass on one drive.
 type scrubPosition struct {
-	UntilMS int64           `json:"until_ms"` // see isNew
-	Read    bool            `json:"read"`     // all shards have been read
-	PG      storage.PGID    `json:"pg"`       // all groups before it have been compared
-	Chunk   storage.ChunkID `json:"chunk"`    // all chunks before it have been read, or compared in PG
+	UntilMS int64           `json:"until_ms"`        // see isNew
+	Read    bool            `json:"read"`            // all shards have been read
+	PG      storage.PGID    `json:"pg"`              // all groups before it have been compared
+	Chunk   storage.ChunkID `json:"chunk"`           // all chunks before it have been read, or compared in PG
+	Retry   bool            `json:"retry,omitempty"` // the latest attempt has met a shard that the drive cannot read now: see readRun
 }
 
 // ScrubPassEvery is the time from the start of a pass to the next one.
@@ -240,6 +241,7 @@ type driveScrub struct {
 	drive  storage.DriveID
 	store  storage.ShardStore
 	buf    []byte
+	unread bool // the current batch has a shard that the drive cannot read now
 
 	day     int64         // on which portion began
 	portion time.Duration // see addToPortion

@@ -316,6 +316,29 @@ func TestScrubDoesNotEndWithoutShardsThatItCouldNotRead(t *testing.T) {
 	})
 }
 
+func TestScrubRecordsShardsThatStayUnreadableAndContinues(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := fillWorld()
+		d, s := w.Drive(2), scrubber(w)
+		s.cfg.Damage = w.known(nil)
+		failures := 2 // of the first shard
+		d.Fail = func(method string) error {
+			if method == "read" && failures > 0 {
+				failures--
+				return errs.New(errs.Unavailable, "", "", "permission denied")
+			}
+			return nil
+		}
+		for try := 0; s.Stats().PassEnded.IsZero() && try < 10_000; try++ {
+			_, _, _ = s.Step(t.Context()) // the first attempt fails
+			time.Sleep(time.Second)
+		}
+		if st := s.Stats(); st.PassEnded.IsZero() || st.LastPass.Bad != 1 {
+			t.Errorf("got %+v, want a complete pass with one bad shard", st)
+		}
+	})
+}
+
 func TestScrubRecordsABadShardWhileItsRangeHasNoLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := fillWorld()

@@ -37,7 +37,7 @@ func (d *driveScrub) readShards(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		d.pos.Chunk, d.pos.Read = next, last
+		d.pos.Chunk, d.pos.Read, d.pos.Retry, d.unread = next, last, d.unread, false
 		d.cursor.Count(countShards, int64(len(batch)))
 		d.cursor.Advance(ctx, d.pos, size)
 	}
@@ -128,6 +128,9 @@ func (d *driveScrub) readBatch(ctx context.Context, batch []storage.ShardInfo) (
 const runShardsMax = 256
 
 // readRun adds the chunks that it cannot repair to failed. Its errors concern the whole drive.
+//
+// A shard that is Unavailable, for example in a file without permissions, interrupts the walk once. If the next attempt
+// cannot read it either, it counts as bad, so that one file does not keep all others from being checked.
 func (d *driveScrub) readRun(ctx context.Context, run []storage.ShardInfo, failed map[storage.ChunkID]bool) error {
 	intact := 0 // of the next shards
 	for i, sh := range run {
@@ -145,10 +148,15 @@ func (d *driveScrub) readRun(ctx context.Context, run []storage.ShardInfo, faile
 			return ctx.Err()
 		case err == nil:
 			d.add(func(st *ScrubStats) { st.Bytes += int64(sh.Bytes); st.Shards++ })
-		case k == errs.DriveFailed || k == errs.Closed || k == errs.Busy || k == errs.Unavailable:
+		case k == errs.DriveFailed || k == errs.Closed || k == errs.Busy:
+			return err
+		case k == errs.Unavailable && !d.pos.Retry:
+			d.pos.Retry = true
+			d.cursor.Advance(ctx, d.pos, 0)
 			return err
 		case k == errs.Gone || !d.belongs(sh.ID):
-		case k == errs.Corrupt || k == errs.NotFound:
+		case k == errs.Corrupt || k == errs.NotFound || k == errs.Unavailable:
+			d.unread = d.unread || k == errs.Unavailable
 			d.add(func(st *ScrubStats) { st.BadShards++ })
 			d.cursor.Count(countBad, 1)
 			if k == errs.Corrupt {
