@@ -268,7 +268,9 @@ func (s *Status) redundancy(line func(what, format string, args ...any)) {
 	if r.RepairQueue > 0 {
 		line(what, "DEGRADED: %s written without all shards", atLeast(r.RepairQueue, r.RepairMore, "object"))
 	}
-	if r.DamagedShards > 0 {
+	if r.DamagedShards > 0 && r.LostObjects > 0 {
+		line(what, "DAMAGED: %s missing or corrupt; cairn cannot repair those of lost objects", count(int(r.DamagedShards), "shard"))
+	} else if r.DamagedShards > 0 {
 		line(what, "DAMAGED: %s missing or corrupt; to repair them now, run 'cairn verify --repair'", count(int(r.DamagedShards), "shard"))
 	}
 	for i := range min(len(r.Faults), faultsPrinted) {
