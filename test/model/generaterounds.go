@@ -35,7 +35,7 @@ func roundsHistory(seed uint64) Script {
 	}
 	add("exact-rules exact-audit")
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
-		add("rot-metadata exact-audit recover-drive-snapshot")
+		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
 	}

@@ -279,6 +279,7 @@ func roundOperations() []operation {
 		{name: "read-only-drive", feature: singleFaults, run: restartWithReadOnlyDrive},
 		{name: "exceed-hidden-quota", feature: singleFaults, run: exceedHiddenQuota},
 		{name: "reclaim-upload", feature: singleFaults, run: reclaimInterruptedUpload},
+		{name: "lose-sector", feature: singleFaults, run: loseSector},
 		{name: "rot-metadata", feature: singleFaults, run: rotMetadata},
 		{name: "truncate-tables", feature: singleFaults, run: truncateTables},
 		{name: "rot-stopped-manifests", feature: singleFaults, run: rotStoppedManifests},
