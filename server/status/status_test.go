@@ -77,7 +77,8 @@ func TestLostComesFirst(t *testing.T) {
 	if got := b.String(); !strings.HasPrefix(got, "DATA LOST: 12 objects") || strings.Contains(got, "healthy") {
 		t.Error(got)
 	}
-	for _, want := range []string{"\nUNAVAILABLE: some objects ", "DAMAGED: 3 shards missing or corrupt; cairn cannot repair", "DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n": gone`, "! and 2 more", "unknown: what node b has found"} {
+	for _, want := range []string{"\nUNAVAILABLE: some objects ", "DAMAGED: 3 shards missing or corrupt; cairn cannot repair",
+		"DAMAGED: metadata missing: bucket b: 1 row", `! LOST b/"k\n": gone`, "! and 2 more", "unknown: what node b has found"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in\n%s", want, b.String())
 		}
