@@ -34,10 +34,16 @@ func roundsHistory(seed uint64) Script {
 		add(rounds[i] + " exact-audit")
 	}
 	add("exact-rules exact-audit")
+	if l := layouts()[layout]; !l.cluster && l.drives >= 3 {
+		add("read-only-drive exact-audit")
+	}
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("lose-sector exact-audit rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
 		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
+	}
+	if layout == "one-drive" {
+		add([]string{"exceed-hidden-quota", "reclaim-upload"}[g.IntN(2)])
 	}
 	if layout == "three-zones" {
 		add("truncate-tables")

@@ -148,6 +148,10 @@ func untold() map[string]string {
 		"needs this node alone":                 "TestRefusedSecondRecoveryLeadsToTheNewerCopy in test/integration/cores follows it",
 		"this node has not rejoined":            "TestInterruptedRecoveryKeepsLostNodesOut in test/integration/cores follows it",
 
+		"'cairn lifecycle status' shows":   "the command changes nothing",
+		"If a drive is permanently broken": "the command is that of the state 'majority of the metadata lost'",
+		"verify --repair' removes them":    "it needs a day: TestVerifyWithRepairRemovesOnlyOldOrphans follows it",
+
 		"To keep the node, run": "TestAdviceForADeadDriveOfALeavingNodeCanBeFollowed follows it",
 
 		"or restore an export with": "TestImportOfKeysNeedsNoServer in cmd/cairn/cli follows it",
