@@ -207,6 +207,7 @@ func (ld *localDrives) openBlocking(s *slot, ident drive.Identity) (err error) {
 	if err := checkSameDrive(fsys, s.Path, ident); err != nil {
 		return err
 	}
+	repairDriveFiles(fsys, ld.log, s.Path)
 	recovery := ld.prover.recovery.Load()
 	follows := ld.suspension.recordForDrives(recovery)
 	yield, err := ld.prover.termsForDrive(fsys, s.Path, ident, follows)
@@ -403,7 +404,7 @@ func (ld *localDrives) addToGroups(s *slot, ident drive.Identity, d *drive.Drive
 	s.rolledBack.Store(nil)
 	return ld.cfg.Groups.AddDrive(multiraft.Drive{
 		ID: ident.DriveID, FS: d.FS(), Dir: s.Path, Rotating: s.Label.Rotating(),
-		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.CheckIdentity, Yield: yield,
+		Space: d.Space, Pair: ld.cfg.isPair(), CheckIdentity: d.RepairIdentity, Yield: yield,
 		Check: func() error {
 			if err := d.Check(); !hasKind(err, errs.Foreign) {
 				return err

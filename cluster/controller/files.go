@@ -17,6 +17,7 @@ import (
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
@@ -26,7 +27,6 @@ const (
 	registryName = "drives.json"
 	intentName   = "bootstrap.json"
 
-	fileBytesMax = 16 << 20 // maximum size of a JSON file that is read
 	// fileFormat is the newest format (cluster.Format) of a JSON file that this release can read. drives.json contains the
 	// format that this node writes, so that a release that would misinterpret the data does not start with it.
 	fileFormat = int(cluster.FormatNewest)
@@ -126,20 +126,15 @@ func (in *bootstrapIntent) protection() cluster.Protection {
 	return cluster.Protection{Store: cluster.Level{Mode: cluster.LevelAuto, Drives: in.AutoDrives}, ClassDrives: in.ClassDrives}
 }
 
-// readJSON reads a file into v and reports whether it exists. It returns Corrupt if the file cannot be parsed, and
-// NotImplemented if a newer release wrote it.
+// readJSON reads a file, or its mirror, into v and reports whether it exists. It returns Corrupt if both are damaged,
+// and NotImplemented if a newer release wrote it.
 func readJSON(fsys vfsx.FS, path string, v any) (bool, error) {
-	f, err := fsys.Open(path)
+	data, err := mirrored.Read(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
-		return false, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, fileBytesMax))
-	if err != nil {
-		return false, err
+		return errs.Is(err, errs.Corrupt), err
 	}
 	var head struct {
 		Format int `json:"format"`
@@ -156,22 +151,11 @@ func readJSON(fsys vfsx.FS, path string, v any) (bool, error) {
 	return true, nil
 }
 
-// writeJSON replaces a file durably. After a crash there is either the old or the new file.
-func writeJSON(fsys vfsx.FS, path string, v any) error {
-	data, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	return vfsx.ReplaceFile(fsys, path, append(data, '\n'))
-}
+// writeJSON replaces a file and its mirror durably. After a crash there is either the old or the new file.
+func writeJSON(fsys vfsx.FS, path string, v any) error { return mirrored.Write(fsys, path, v) }
 
-// removeFile removes a file durably. It is not an error if the file does not exist.
-func removeFile(fsys vfsx.FS, path string) error {
-	if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return vfsx.SyncDir(fsys, filepath.Dir(path))
-}
+// removeFile removes a file and its mirror durably. It is not an error if the file does not exist.
+func removeFile(fsys vfsx.FS, path string) error { return mirrored.Remove(fsys, path) }
 
 func readRegistry(fsys vfsx.FS, dir string) (*registry, error) {
 	r := &registry{}

@@ -15,6 +15,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/drive"
 	"cairn/storage/errs"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
@@ -156,11 +157,11 @@ func TestInspect(t *testing.T) {
 		"a damaged registry": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.must(s.fs.XorByte("/data/"+registryName, 0, 0xff))
+			s.rotWithMirror("/data/" + registryName)
 		}, ExistingStore, nil},
 		"a damaged registry and no drives": {[]int{1, 1, 1}, func(s *scene) {
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.must(s.fs.XorByte("/data/"+registryName, 0, 0xff))
+			s.rotWithMirror("/data/" + registryName)
 		}, ExistingStore, []string{"waits for its drives", "mount them"}},
 		"drives of two stores, no registry": {[]int{1, 1}, func(s *scene) {
 			s.format(1)
@@ -230,7 +231,7 @@ func TestInspect(t *testing.T) {
 		"a rotten identity, a majority left": {[]int{1, 1, 1}, func(s *scene) {
 			s.format(1, 2, 3)
 			s.record([]int{1, 2, 3}, 1, 2, 3)
-			s.must(s.fs.XorByte("/data/zone-b/drive-1/drive.json", 0, 0xff))
+			s.rotWithMirror("/data/zone-b/drive-1/drive.json")
 		}, ExistingStore, nil},
 		"a store half made": {[]int{1, 1}, func(s *scene) { s.intent(false); s.format(1) }, ResumeStore, nil},
 		"a store half made, another configuration": {[]int{1, 1, 1}, func(s *scene) {
@@ -251,7 +252,7 @@ func TestInspect(t *testing.T) {
 			s.intent(true)
 			s.format(1, 2)
 			s.record([]int{1}, 1, 2)
-			s.must(s.fs.XorByte("/data/"+registryName, 0, 0xff))
+			s.rotWithMirror("/data/" + registryName)
 		}, ExistingStore, nil},
 		"a store made, its intent still there": {[]int{1, 1}, func(s *scene) { s.intent(true); s.format(1, 2); s.record([]int{1}, 1, 2) }, ExistingStore, nil},
 	}
@@ -535,6 +536,11 @@ func TestFilesOfANewerReleaseAreRejected(t *testing.T) {
 	}
 }
 
+func (s *scene) rotWithMirror(path string) {
+	s.must(s.fs.XorByte(path, 0, 0xff))
+	s.must(s.fs.XorByte(path+mirrored.Suffix, 0, 0xff))
+}
+
 func TestRegistryRoundTrip(t *testing.T) {
 	s := newScene(t, 1, 1)
 	s.record([]int{1}, 1, 2)
@@ -542,7 +548,7 @@ func TestRegistryRoundTrip(t *testing.T) {
 	if err != nil || !got.equal(&s.reg) {
 		t.Fatalf("%+v %v", got, err)
 	}
-	s.must(s.fs.XorByte("/data/"+registryName, 0, 0xff))
+	s.rotWithMirror("/data/" + registryName)
 	if _, err := readRegistry(s.fs, "/data"); !errs.Is(err, errs.Corrupt) {
 		t.Fatal(err)
 	}

@@ -25,6 +25,7 @@ func (c *Controller) start(ctx context.Context) error {
 	if c.lock, err = lockDir(c.cfg.FS, c.cfg.DataDir); err != nil {
 		return err
 	}
+	repairExisting(c.cfg.FS, c.log, c.cfg.DataDir, registryName, nodeName, restoreName)
 	c.hardwareReporter.detectNodeHardware()
 	era, err := checkRestored(&c.cfg)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"cairn/storage/aside"
 	"cairn/storage/errs"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
@@ -46,6 +47,6 @@ func HasDriveIn(fsys vfsx.FS, dataDir string, dirs []string) (bool, error) {
 // drives.json moves last: until then, a repeated call continues.
 func ArchiveUnusedStore(fsys vfsx.FS, dataDir, storeID string, names []string) (string, error) {
 	entry := aside.UnusedName(storeID)
-	_, err := aside.Move(fsys, dataDir, entry, slices.Concat(names, []string{copiesName, registryName})...)
+	_, err := aside.Move(fsys, dataDir, entry, slices.Concat(names, []string{copiesName, registryName + mirrored.Suffix, registryName})...)
 	return filepath.Join(dataDir, entry), err
 }

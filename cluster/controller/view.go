@@ -15,6 +15,7 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/errs"
+	"cairn/storage/syncx"
 	"cairn/storage/worker"
 )
 
@@ -36,6 +37,8 @@ type clusterView struct {
 	identity  NodeIdentity                 // changed by the start and topologyLoop only
 	startZone atomic.Pointer[cluster.Zone] // that node.json named at the start; nil if there was none
 	joinedMS  atomic.Int64                 // see NodeIdentity.JoinedMS
+
+	nodeFile syncx.KeyedMutex[struct{}] // held while node.json is written or repaired
 
 	unreachable atomic.Pointer[[]string] // of the latest links.Advice
 
@@ -296,6 +299,7 @@ func (cv *clusterView) saveNode() {
 	}
 	next := cv.identity
 	next.Zone, next.Peers, next.JoinedMS = zone, peers, joined
+	defer cv.nodeFile.Lock(struct{}{})()
 	if err := WriteNode(cv.cfg.FS, cv.cfg.DataDir, next); err != nil {
 		cv.logErrorOnce("node", fmt.Sprintf("%s in the data directory cannot be written: %v", nodeName, err))
 		return

@@ -56,7 +56,7 @@ type Drive struct {
 	// Check returns an error if the drive is no longer the one that was opened. It must be cheap: it runs after every
 	// synced commit and before the log is truncated. nil: no check.
 	Check func() error
-	// CheckIdentity returns an error if the file that identifies the drive is damaged. Scrubs call it. nil: no check.
+	// CheckIdentity returns an error if the file that identifies the drive stays damaged. Scrubs call it. nil: no check.
 	CheckIdentity func() error
 	// Space returns how many bytes are free on the drive and how many of them are its reserve; see Grower. It is called
 	// every second. nil: no reserve.

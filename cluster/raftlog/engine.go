@@ -120,7 +120,7 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	if err := mkdirSynced(o.FS, o.Dir); err != nil {
 		return nil, errs.Wrap(errs.DriveFailed, "raftlog.open", o.Dir, err)
 	}
-	err := checkMarkers(e.fs, o.Dir)
+	err := e.fs.outlast(func() error { return repairMarkers(o.FS, o.Dir, o.Logger) })
 	if err == nil {
 		err = e.fs.outlast(func() error { return prepareManifest(o) })
 	}

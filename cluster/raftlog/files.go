@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/storage/errs"
 	"cairn/storage/vfsx"
@@ -42,7 +40,8 @@ func (e *Engine) Files() ([]string, error) {
 
 // CheckFile reads one of Files from the disk. A file that is wrong, missing or unreadable is Corrupt, unless the engine
 // has stopped using it in the meantime. The check bypasses guardFS, so that the engine continues: it may have the only
-// copy in memory. A damaged WAL is also replaced from there. DriveFailed means that the engine has failed.
+// copy in memory. A damaged WAL is also replaced from there, and a missing marker is created again. DriveFailed means
+// that the engine has failed.
 func (e *Engine) CheckFile(path string) error {
 	const op = "raftlog.checkFile"
 	err := e.Do(op, func(*pebble.DB) error { return e.fs.outlast(func() error { return e.checkFile(path) }) })
@@ -59,6 +58,8 @@ func (e *Engine) CheckFile(path string) error {
 			return err
 		}
 		err = fmt.Errorf("%w; cairn has saved its records from memory, so verify again first", err)
+	} else if _, isManifest := mirrorOf(e.fs, path); isManifest || isNeededMirror(e.fs.FS, path) {
+		err = fmt.Errorf("%w; a restart repairs a manifest or its mirror if the other one is intact", err)
 	}
 	return errs.Wrap(errs.Corrupt, "", path, err)
 }
@@ -69,25 +70,8 @@ func (e *Engine) checkFile(path string) error {
 		return e.checkBlocks(path)
 	case path != e.dir:
 		return e.fs.appending.check(e.fs.FS, path)
-	case checkMarkers(e.fs.FS, path) == nil:
-		return nil
 	}
-	return checkMarkers(e.fs.FS, path) // a listing can miss a marker that is just being replaced
-}
-
-// checkMarkers checks that a store with tables has the files that name its manifest and format. Otherwise, Pebble would
-// create a new store there, and delete the tables. Errors: Corrupt, or that of fs.
-func checkMarkers(fs vfs.FS, dir string) error {
-	names, err := fs.List(dir)
-	if err != nil || !slices.ContainsFunc(names, isTable) {
-		return err
-	}
-	for _, marker := range []string{"marker.manifest.", "marker.format-version."} {
-		if !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, marker) }) {
-			return errs.Newf(errs.Corrupt, "", "", "the file %s* is missing", marker)
-		}
-	}
-	return nil
+	return repairMarkers(e.fs.FS, path, e.fs.log)
 }
 
 func (e *Engine) checkBlocks(path string) error {

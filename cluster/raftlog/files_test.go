@@ -141,12 +141,6 @@ func TestDamageThatTheCheckMissesIsHarmless(t *testing.T) {
 				continue
 			}
 			s, err = Open(Options{FS: killed, Dir: dir})
-			if found != nil && isMarker(names[i]) {
-				if left, _ := killed.List(dir); !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(left, isTable) {
-					t.Fatalf("without %s, the start returns %v and leaves %v, want Corrupt and the table", path, err, left)
-				}
-				continue
-			}
 			if err != nil {
 				t.Fatalf("the check accepts or repairs %s, but the start fails with %v", path, err)
 			}

@@ -123,7 +123,7 @@ func readFileRetrying(fs vfs.FS, path string) ([]byte, error) {
 	return readFile(fs, path)
 }
 
-// RepairedView shows a read-only Pebble the manifest that OpenEngine would use. It changes nothing.
+// RepairedView shows a read-only Pebble the manifest and markers that OpenEngine would use. It changes nothing.
 type RepairedView struct{ vfs.FS }
 
 // Open implements vfs.FS.

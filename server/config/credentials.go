@@ -123,6 +123,11 @@ func ReadCredentials(dir string) (Credentials, error) {
 	if err != nil {
 		return Credentials{}, err
 	}
+	return ParseCredentials(path, data)
+}
+
+// ParseCredentials parses the content of a CredentialsFile. Its errors name path.
+func ParseCredentials(path string, data []byte) (Credentials, error) {
 	text, err := textfile.Decode(data) // an operator may have edited it
 	if err != nil {
 		return Credentials{}, fmt.Errorf("%s: %w", path, err)

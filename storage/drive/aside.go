@@ -22,8 +22,8 @@ func PutAside(fs vfsx.FS, dir string, now time.Time) (string, error) {
 		return name == "lost+found" || name == ballastName || aside.ReasonOf(name) == aside.Replaced
 	})
 	entry := aside.Name(aside.Replaced, now)
-	// drive.json moves first: without it, the directory is no longer a drive.
-	moved, err := aside.Move(fs, dir, entry, append([]string{identityName}, names...)...)
+	// drive.json and its mirror move first: without them, the directory is no longer a drive.
+	moved, err := aside.Move(fs, dir, entry, append([]string{mirrorName, identityName}, names...)...)
 	if !moved || err != nil {
 		return "", err
 	}

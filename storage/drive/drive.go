@@ -107,6 +107,8 @@ type Drive struct {
 	moved    atomic.Bool // drive.json has got a new number
 	unlock   io.Closer
 
+	repairing syncx.KeyedMutex[struct{}] // held by RepairIdentity
+
 	skippedData atomic.Bool // see SkippedData
 
 	index   *index

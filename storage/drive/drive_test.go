@@ -216,8 +216,17 @@ func TestFormatAndInspect(t *testing.T) {
 			_, err = Open(Config{FS: fs, Dir: dir, Identity: Identity{DriveID: storage.DriveID{9}}})
 			wantKind(t, err, errs.Foreign)
 			testkit.Must(t, fs.Remove(dir+"/drive.json"))
+			if got := inspect(Formatted); got != id {
+				t.Fatalf("the mirror has %+v, want %+v", got, id)
+			}
+			testkit.Must(t, fs.Rename(dir+"/"+mirrorName, dir+"/kept"))
 			inspect(ForeignFiles)
 			wantKind(t, Format(fs, dir, id), errs.Conflict)
+			testkit.Must(t, fs.Rename(dir+"/kept", dir+"/"+mirrorName))
+			for _, name := range []string{extentsName, indexName, lockName} { // a wipe by someone who does not know the mirror
+				testkit.Must(t, fs.RemoveAll(dir+"/"+name))
+			}
+			inspect(Empty)
 		})
 	}
 }

@@ -244,6 +244,7 @@ func TestRemovedWhileOpen(t *testing.T) {
 			d := told(t, small(m))
 			testkit.Must(t, put(d, shardID(1, 1, 0), 100))
 			testkit.Must(t, d.Check())
+			testkit.Must(t, m.Remove(testDir+"/"+mirrorName))
 			testkit.Must(t, m.RemoveTree(testDir+what))
 			var wg sync.WaitGroup
 			for i := range 8 {

@@ -5,23 +5,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"slices"
 	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"cairn/cluster"
 	"cairn/storage"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
 	"cairn/storage/extent"
+	"cairn/storage/mirrored"
 	"cairn/storage/vfsx"
 )
 
 // Names of files in the directory of a drive.
 const (
 	identityName = "drive.json"
+	mirrorName   = identityName + mirrored.Suffix
 	lockName     = "drive.lock"
 	extentsName  = "extents"
 	indexName    = "index"
@@ -30,8 +30,6 @@ const (
 	// FormatVersion is the newest drive format that this version can read. A drive records the format of its store, so
 	// that no version of cairn opens a drive that it would misread.
 	FormatVersion = int(cluster.FormatNewest)
-
-	identityBytesMax = 64 << 10
 )
 
 // Identity identifies a drive. It is stored in drive.json, with IDs in hex.
@@ -77,8 +75,8 @@ func (s State) String() string {
 }
 
 // Inspect examines a directory without changing it. The identity is valid only if the state is Formatted. Errors:
-// DriveFailed (I/O error); Busy (nothing is known about the directory); Corrupt (drive.json exists, but cannot be
-// read).
+// DriveFailed (I/O error); Busy (nothing is known about the directory); Corrupt (drive.json exists, but neither it
+// nor its mirror is intact).
 func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -87,13 +85,15 @@ func Inspect(fs vfsx.FS, dir string) (State, Identity, error) {
 	if err != nil {
 		return Missing, Identity{}, failed("drive.inspect", dir, err)
 	}
+	if slices.Contains(names, identityName) || slices.Contains(names, mirrorName) {
+		if id, err := ReadIdentity(fs, dir); !errs.Is(err, errs.NotFound) || slices.Contains(names, identityName) {
+			return Formatted, id, err
+		}
+	}
 	state := Empty
 	for _, name := range names {
 		switch name {
-		case identityName:
-			id, err := ReadIdentity(fs, dir)
-			return Formatted, id, err
-		case "lost+found", identityName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
+		case "lost+found", identityName + ".tmp", mirrorName, mirrorName + ".tmp", probeName, ballastName, ballastTestName, ballastPoolName:
 		case extentsName, indexName:
 			inside, err := fs.List(fs.PathJoin(dir, name))
 			if vfsx.IsShortage(err) {
@@ -148,6 +148,11 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	if id.DriveID.IsZero() {
 		return errs.New(errs.InvalidArgument, op, dir, "no drive id")
 	}
+	if _, err := fs.StatID(fs.PathJoin(dir, mirrorName)); err == nil { // with the next directories, it would bring back a wiped drive
+		if err := mirrored.Remove(fs, fs.PathJoin(dir, identityName)); err != nil {
+			return failed(op, dir, err)
+		}
+	}
 	// Make the parent directories durable, too: if a power failure removed one of them, the drive would be lost with it.
 	err = vfsx.MakeDir(fs, dir)
 	for _, sub := range []string{extentsName, indexName} {
@@ -161,22 +166,30 @@ func Format(fs vfsx.FS, dir string, id Identity) error {
 	return WriteIdentity(fs, dir, id)
 }
 
-// WriteIdentity durably replaces drive.json. Do not call it while the drive is open: if the identity file of a Drive is
-// changed, the Drive concludes that it was removed.
+// WriteIdentity durably replaces drive.json. Do not change it while the drive is open: the Drive would conclude that it
+// was removed.
 func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
-	const op = "drive.identity"
-	b, err := json.MarshalIndent(id.toJSON(), "", "  ")
-	if err != nil {
-		return errs.Wrap(errs.Other, op, dir, err)
-	}
-	return failed(op, dir, vfsx.ReplaceFile(fs, fs.PathJoin(dir, identityName), append(b, '\n')))
+	return failed("drive.identity", dir, mirrored.Write(fs, fs.PathJoin(dir, identityName), id.toJSON()))
 }
 
-// ReadIdentity reads drive.json. Errors: NotFound, whose detail states whether the directory or only the file is
-// missing; Corrupt; InvalidArgument if a newer version formatted the drive.
-func ReadIdentity(fs vfsx.FS, dir string, opts ...vfs.OpenOption) (Identity, error) {
+// readIdentityFile also uses the mirror if drive.json is missing, unless the drive was wiped.
+func readIdentityFile(fs vfsx.FS, dir string) ([]byte, error) {
+	path := fs.PathJoin(dir, identityName)
+	b, err := mirrored.Read(fs, path)
+	if !errors.Is(err, os.ErrNotExist) {
+		return b, err
+	}
+	if _, err := fs.StatID(fs.PathJoin(dir, extentsName)); err != nil {
+		return nil, err
+	}
+	return mirrored.ReadIntact(fs, path+mirrored.Suffix)
+}
+
+// ReadIdentity reads drive.json, or its mirror. Errors: NotFound, whose detail states whether the directory or only the
+// file is missing; Corrupt; InvalidArgument if a newer version formatted the drive.
+func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
 	const op = "drive.identity"
-	f, err := fs.Open(fs.PathJoin(dir, identityName), opts...)
+	b, err := readIdentityFile(fs, dir)
 	if errors.Is(err, os.ErrNotExist) {
 		detail := "not a drive: no " + identityName
 		if _, err := fs.Stat(dir); err != nil {
@@ -184,11 +197,9 @@ func ReadIdentity(fs vfsx.FS, dir string, opts ...vfs.OpenOption) (Identity, err
 		}
 		return Identity{}, errs.New(errs.NotFound, op, dir, detail)
 	}
-	if err != nil {
-		return Identity{}, failed(op, dir, err)
+	if errs.Is(err, errs.Corrupt) {
+		return Identity{}, err
 	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, identityBytesMax))
 	if err != nil {
 		return Identity{}, failed(op, dir, err)
 	}
@@ -211,16 +222,26 @@ func (d *Drive) extentPath(number uint32) string {
 	return d.fs.PathJoin(d.dir, extentsName, extent.Name(number))
 }
 
-// CheckIdentity checks that drive.json on the disk still has what the drive was opened with. Its error has advice.
-func (d *Drive) CheckIdentity() error {
-	var got Identity
-	err := d.outlast(func() (err error) {
-		got, err = ReadIdentity(d.fs, d.dir, vfsx.Uncached{})
+// RepairIdentity reads drive.json and its mirror from the disk, and rewrites them unless they have what the drive was
+// opened with. Its error has advice.
+func (d *Drive) RepairIdentity() error {
+	defer d.repairing.Lock(struct{}{})()
+	path := d.fs.PathJoin(d.dir, identityName)
+	err := d.outlast(func() error {
+		if _, err := d.fs.StatID(d.fs.PathJoin(d.dir, extentsName)); err != nil { // a drive that is being wiped must end up empty
+			return err
+		}
+		damaged, err := mirrored.Repair(d.fs, path)
+		if got, _ := ReadIdentity(d.fs, d.dir); !vfsx.IsShortage(err) && (got != d.identity || damaged && err != nil) {
+			damaged, err = true, WriteIdentity(d.fs, d.dir, d.identity)
+		}
+		if damaged && err == nil {
+			d.log.Warn("repaired damaged file", "file", path)
+		}
 		return err
 	})
-	if err == nil && got == d.identity || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
+	if err == nil || vfsx.IsShortage(err) || d.Check() != nil { // a drive that has failed is reported as such
 		return nil
 	}
-	text, _ := json.Marshal(d.identity.toJSON()) // it has only strings and numbers
-	return fmt.Errorf("%s is damaged, so the drive may not open again. Stop the server, and replace the file's text with %s", identityName, text)
+	return fmt.Errorf("%s or its mirror cannot be checked or rewritten (%w). Correct the cause, and verify again", path, err)
 }

@@ -3,6 +3,9 @@ package drive
 import (
 	"cmp"
 	"errors"
+
+	"cairn/storage/mirrored"
+	"cairn/storage/vfsx"
 )
 
 var errReplaced = errors.New("was replaced by another file")
@@ -14,7 +17,7 @@ var errReplaced = errors.New("was replaced by another file")
 // lock file tells them apart: it is open, so it keeps its number.
 // A program that moves file after file may reach the lock later, so every further check includes it.
 func (d *Drive) checkPresence() error {
-	id, err := d.byPath.StatID(d.proofAt)
+	id, err := statIdentity(d.byPath, d.proofAt)
 	if err != nil {
 		return err
 	}
@@ -33,10 +36,21 @@ func (d *Drive) checkPresence() error {
 	return nil
 }
 
+// statIdentity returns the ID of drive.json, or that of its mirror if the file is lost.
+func statIdentity(fs vfsx.FS, path string) (vfsx.FileID, error) {
+	id, err := fs.StatID(path)
+	if vfsx.IsLoss(err) {
+		if mirror, err := fs.StatID(path + mirrored.Suffix); err == nil {
+			return mirror, nil
+		}
+	}
+	return id, err
+}
+
 // recordPresence records the files for checkPresence. The caller holds the lock of the drive.
 func (d *Drive) recordPresence() error {
 	d.proofAt = d.fs.PathJoin(d.dir, identityName)
-	id, err := d.fs.StatID(d.proofAt)
+	id, err := statIdentity(d.fs, d.proofAt)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package vfsx
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -78,8 +77,8 @@ func (m ioMutex) Lock()   { m <- struct{}{} }
 func (m ioMutex) Unlock() { <-m }
 
 // NewEncrypted returns an Encrypted on top of fs. It changes nothing on the drives. It returns an error if encrypted
-// files have keys that cannot be decrypted, because such files would otherwise be treated as damaged. For directories
-// of type Drive, it returns this error only if no other drive's keys can be decrypted.
+// files have keys that cannot be decrypted, because such files would otherwise be treated as damaged. It does not
+// if the keys of any drive can be decrypted: the other drives then stay closed, and other directories get new keys.
 func NewEncrypted(fs FS, cfg EncryptedConfig) (*Encrypted, error) {
 	e := &Encrypted{FS: fs, cfg: cfg, begun: new(atomic.Bool)}
 	for _, dir := range cfg.Dirs {
@@ -104,24 +103,28 @@ func (e *Encrypted) check() error {
 		wg.Go(func() { failed[i] = k.load() })
 	}
 	wg.Wait()
-	var sealed, outsideDrives error
+	var sealed error
+	var outsideDrives []*fileKeys
 	opened := false
 	for i, k := range e.dirs {
 		switch err := failed[i]; {
 		case k.dir.Foreign:
 		case errors.As(err, new(*sealedError)):
 			if !k.dir.Drive {
-				outsideDrives = fmt.Errorf("%s is damaged, or needs another seal key than the drives. They do not need it, so move it away and start again", k.path())
+				outsideDrives = append(outsideDrives, k)
 			}
 			sealed = cmp.Or(sealed, err)
 		case k.dir.Drive && !k.none():
 			opened = true
 		}
 	}
-	if opened {
-		return outsideDrives
+	if !opened {
+		return sealed
 	}
-	return sealed
+	for _, k := range outsideDrives {
+		k.dispensable = true
+	}
+	return nil
 }
 
 // Begun reports whether a key file was found or written in any of the directories, even if its keys cannot be

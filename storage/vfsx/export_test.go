@@ -18,8 +18,6 @@ type (
 	PlainFile     = plainFile
 )
 
-var ReadAtMost = readAtMost
-
 // XORKeyStream encrypts or decrypts p in place, as the bytes at offset off of the file.
 func (f *encryptedFile) XORKeyStream(off int64, p []byte) { f.header.stream(off).XORKeyStream(p, p) }
 

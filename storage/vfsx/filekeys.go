@@ -1,6 +1,7 @@
 package vfsx
 
 import (
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
@@ -126,6 +127,7 @@ type fileKeys struct {
 	state ringState
 	by    seal.Key // the key that encrypted the keys in the file, if state is settled
 
+	dispensable bool     // the keys did not open, although those of a drive did. No drive needs them, so new ones replace them
 	loadedUnder *dirLock // since this lock was taken, no other process can have added a key to ring's disk; or nil
 
 	locking sync.Mutex // never held during I/O
@@ -180,12 +182,12 @@ func (k *fileKeys) refreshLocked() error {
 	return k.readLocked()
 }
 
-// readLocked reads the key file. It replaces a damaged one if this process has all keys of that disk in memory. Only
-// a mirror replaces an intact one of another drive, because disks may have been exchanged.
+// readLocked reads the key file. It replaces a damaged or unreadable one if this process has all keys of that disk in
+// memory. Only a mirror replaces an intact one of another drive, because disks may have been exchanged.
 func (k *fileKeys) readLocked() error {
-	data, seen, err := ReadSeen(k.at(), k.path(), fileKeysBytesMax)
-	if err != nil {
-		return err
+	data, seen, readErr := ReadSeen(k.at(), k.path(), fileKeysBytesMax)
+	if readErr != nil && !seen.Unreadable() {
+		return readErr
 	}
 	ring, older, err := k.parse(data)
 	if err != nil && seen.There() && len(k.ring.keys) > 0 && k.holds(k.loadedUnder) {
@@ -204,8 +206,14 @@ func (k *fileKeys) readLocked() error {
 	case !seen.There(): // the file was deleted, or the drive has none: keep the known keys, and write them again with the next new file
 		k.seen = seen
 		return nil
+	case err != nil && k.dispensable:
+		if ring, older = k.ring, true; ring.now() == nil {
+			ring = ring.with(generateFileKey())
+		}
+	case readErr != nil && k.dir.Drive:
+		return readErr
 	case err != nil:
-		return &sealedError{fmt.Errorf("%s: %w", k.path(), err)}
+		return &sealedError{fmt.Errorf("%s: %w", k.path(), cmp.Or(readErr, err))}
 	}
 	if ring.isOfOtherDrive(k.ring) {
 		k.loadedUnder = nil // the locked disk may return, but its keys are no longer in memory

@@ -2,9 +2,7 @@ package vfsx
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"os"
 
 	"cairn/storage/errs"
 )
@@ -39,8 +37,8 @@ func (k *fileKeys) check() error {
 		return nil
 	}
 	// refreshLocked trusts a file whose size and time are unchanged, so bit rot shows only in the checksum.
-	data, err := readAtMost(k.at(), k.path(), fileKeysBytesMax, Uncached{})
-	if errors.Is(err, os.ErrNotExist) || err == nil && sha256.Sum256(data) != k.seen.sum {
+	data, err := ReadAtMost(k.at(), k.path(), fileKeysBytesMax, Uncached{})
+	if IsLoss(err) || err == nil && sha256.Sum256(data) != k.seen.sum {
 		err = k.readLocked()
 	}
 	if err == nil && (!k.seen.There() || k.state == outdated) {

@@ -46,7 +46,7 @@ func (k *fileKeys) ringFromMirror(stored keyRing, last bool) (keyRing, error) {
 	names, err := listMirrors(fs, k.dir.Path)
 	var others []keyRing
 	for _, name := range names {
-		data, _ := readAtMost(fs, fs.PathJoin(k.dir.Path, name), fileKeysBytesMax) // an unreadable one counts as damaged
+		data, _ := ReadAtMost(fs, fs.PathJoin(k.dir.Path, name), fileKeysBytesMax) // an unreadable one counts as damaged
 		if ring, _, err := k.parse(data); err == nil && ring.mirrorName() == name && (stored.names == nil || stored.find(ring.now().id) == nil) {
 			others = append(others, ring)
 		}
@@ -124,11 +124,11 @@ func (k *fileKeys) mirrorLocked() error {
 	if err != nil || !now.same(k.seen) {
 		return errors.Join(ErrNotSeen, err)
 	}
-	if have, _ := readAtMost(fs, path, fileKeysBytesMax, Uncached{}); bytes.Equal(have, data) {
+	if have, _ := ReadAtMost(fs, path, fileKeysBytesMax, Uncached{}); bytes.Equal(have, data) {
 		return nil
 	}
 	_, seen, err := ReadSeen(fs, path, fileKeysBytesMax)
-	if err == nil {
+	if err == nil || seen.Unreadable() {
 		_, err = replaceSeen(fs, path, data, seen, func() error { return k.seen.check(fs, k.path()) })
 	}
 	return err

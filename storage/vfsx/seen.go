@@ -21,12 +21,17 @@ import (
 type Seen struct {
 	looked bool
 	there  bool
+	lost   bool   // see Unreadable
 	id     FileID // of the file, or of the directory if it has no such file
 	sum    [sha256.Size]byte
 }
 
 // There reports whether the file existed.
 func (s Seen) There() bool { return s.there }
+
+// Unreadable reports whether the file exists, but its disk has repeatedly failed to read it. ReplaceSeen accepts that as
+// a proof, because the content is lost already.
+func (s Seen) Unreadable() bool { return s.lost }
 
 // shows reports whether the file with this ID is still the one that was read. The inode number alone is not sufficient,
 // because inode numbers are reused, and every new disk begins with the same ones.
@@ -50,9 +55,9 @@ var ErrNotSeen = errors.New("the file is not the one that was read before")
 const readSeenTries = 5
 
 // ReadSeen reads a file of up to bytesMax bytes and returns a proof of it. If the file does not exist, data and err are
-// nil, and the proof states this. If the directory does not exist either, or after any other error, there is no proof.
-// The file does not have to be writable.
-func ReadSeen(fs FS, name string, bytesMax int64) (data []byte, seen Seen, err error) {
+// nil, and the proof states this. If the directory does not exist either, or after any other error, there is no proof,
+// except for a file that is Unreadable. The file does not have to be writable.
+func ReadSeen(fs FS, name string, bytesMax int64, opts ...vfs.OpenOption) (data []byte, seen Seen, err error) {
 	for range readSeenTries {
 		before, err := fs.StatID(name)
 		if errors.Is(err, os.ErrNotExist) {
@@ -65,22 +70,26 @@ func ReadSeen(fs FS, name string, bytesMax int64) (data []byte, seen Seen, err e
 		if err != nil {
 			return nil, Seen{}, err
 		}
-		data, err := readAtMost(fs, name, bytesMax)
+		data, err := ReadAtMost(fs, name, bytesMax, opts...)
+		if IsLoss(err) { // a passing error is no damage
+			data, err = ReadAtMost(fs, name, bytesMax, opts...)
+		}
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
-		if err != nil {
+		if err != nil && !IsLoss(err) {
 			return nil, Seen{}, err
 		}
-		seen := Seen{looked: true, there: true, id: before, sum: sha256.Sum256(data)}
-		if after, err := fs.StatID(name); err == nil && seen.shows(after) {
-			return data, seen, nil
+		seen := Seen{looked: true, there: true, lost: err != nil, id: before, sum: sha256.Sum256(data)}
+		if after, statErr := fs.StatID(name); statErr == nil && seen.shows(after) {
+			return data, seen, err
 		}
 	}
 	return nil, Seen{}, fmt.Errorf("%s: %w: it is replaced again and again", name, ErrNotSeen)
 }
 
-func readAtMost(fs FS, name string, bytesMax int64, opts ...vfs.OpenOption) ([]byte, error) {
+// ReadAtMost reads a whole file. It is an error if the file has more than bytesMax bytes.
+func ReadAtMost(fs FS, name string, bytesMax int64, opts ...vfs.OpenOption) ([]byte, error) {
 	f, err := fs.Open(name, opts...)
 	if err != nil {
 		return nil, err
@@ -149,6 +158,9 @@ func (s Seen) check(fs FS, name string) error {
 		return fmt.Errorf("%s: %w", name, ErrNotSeen)
 	}
 	_, now, err := ReadSeen(fs, name, s.id.Bytes)
+	if s.lost && now.looked && s.shows(now.id) { // the cache may still have it
+		return nil
+	}
 	if err == nil && !now.same(s) {
 		err = fmt.Errorf("%s: %w", name, ErrNotSeen)
 	}

@@ -82,8 +82,10 @@ func TestDocsResizingCommandsWork(t *testing.T) {
 	drive := c.drives[0]
 	put(t, a.client(), bucket, "since", body)
 	c.stop(startTimeout)
-	if err := os.Remove(filepath.Join(drive, "drive.json")); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"drive.json", "drive.json.mirror"} {
+		if err := os.Remove(filepath.Join(drive, name)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	c.launch()
 	f.until("the lost drive is noticed", changeMax, func(s *status.Status) string {

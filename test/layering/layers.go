@@ -57,6 +57,7 @@ func layers() map[string]string {
 		"cluster/netsim":       "2a",
 		"storage/walker":       "2b",
 		"storage/aside":        "2b",
+		"storage/mirrored":     "2b",
 		"storage/extent":       "2b",
 		"server/audit/journal": "2b",
 		"storage/drive":        "2c",

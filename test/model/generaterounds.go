@@ -37,7 +37,7 @@ func roundsHistory(seed uint64) Script {
 	if l := layouts()[layout]; !l.cluster && l.drives > 1 {
 		add("rot-metadata exact-audit recover-drive-snapshot")
 	} else if !l.cluster {
-		add("rot-stopped-manifests exact-audit rot-key-file exact-audit")
+		add("rot-stopped-manifests exact-audit rot-key-file exact-audit rot-small-files exact-audit")
 	}
 	if layout == "three-zones" {
 		add("truncate-tables")

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"bytes"
 	"errors"
 	"path"
 	"slices"
@@ -89,8 +90,7 @@ func rotStoppedManifests(c *call) (err error) {
 	return err
 }
 
-// rotKeyFile damages a key in a data directory, and follows the advice of the verification. This excuses no loss
-// either.
+// rotKeyFile damages a key in a data directory. A verification must repair it. This excuses no loss either.
 func rotKeyFile(c *call) error {
 	m, ok := pick(c, c.site.running())
 	if !ok || !c.site.calm() {
@@ -100,8 +100,52 @@ func rotKeyFile(c *call) error {
 	if !ok {
 		return errSkip
 	}
-	err := errors.Join(c.rotAndVerify(m.system, name), m.system.mem.Remove(name), c.do("verify"))
+	err := errors.Join(m.system.rotFile(name), c.do("verify"))
 	m.stop()
 	c.site.startAndWait()
+	return err
+}
+
+// rotSmallFiles damages or removes small files of a stopped machine, each of which has a second source. The start must
+// repair them, so this excuses no loss, and the keys must stay the same.
+func rotSmallFiles(c *call) (err error) {
+	m, ok := pick(c, c.site.running())
+	if !ok || !c.site.calm() {
+		return errSkip
+	}
+	m.stop()
+	named := func(d *disk, dir string, patterns ...string) []string {
+		return filter(d.files(dir), func(name string) bool {
+			return slices.ContainsFunc(patterns, func(pattern string) bool { ok, _ := path.Match(path.Join(dir, pattern), name); return ok })
+		})
+	}
+	remove, keys := oneOf(c, false, true), map[string][]byte{}
+	for _, d := range m.drives {
+		for _, name := range named(d, d.mountPoint, "drive.json") {
+			if remove {
+				err = errors.Join(err, d.mem.Remove(name))
+			} else {
+				err = errors.Join(err, d.rotFile(name))
+			}
+		}
+		for _, name := range named(d, d.mountPoint, "state/marker.*", "raftlog/marker.*") {
+			err = errors.Join(err, d.mem.Remove(name))
+		}
+	}
+	for _, name := range named(m.system, m.dataDir(), "drives.json", "node.json", vfsx.FileKeysName, "*.key") {
+		if path.Ext(name) == ".key" {
+			if len(c.site.machines) > 1 { // the drives of one node cannot open their copy
+				continue
+			}
+			keys[name], _ = vfsx.ReadAtMost(m.system.mem, name, 100) // rotFile reports an error
+		}
+		err = errors.Join(err, m.system.rotFile(name))
+	}
+	c.site.startAndWait()
+	for name, want := range keys {
+		if got, _ := vfsx.ReadAtMost(m.system.mem, name, 100); !bytes.Equal(got, want) {
+			c.violate(NoProgress, "the start of %s has not repaired %s", c.site.name, name)
+		}
+	}
 	return err
 }

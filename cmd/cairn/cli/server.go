@@ -92,7 +92,7 @@ func (s *serverCmd) Run(ctx context.Context, d Deps) error {
 		return usage(err)
 	}
 	if len(restored) > 0 {
-		logger.Warn("restored missing key files from the drives", "directory", cfg.DataDir, "files", strings.Join(restored, ", "))
+		logger.Warn("restored missing or damaged key files from the drives", "directory", cfg.DataDir, "files", strings.Join(restored, ", "))
 	}
 	if d.Terminal {
 		_, err := os.Stat(filepath.Join(cfg.DataDir, storeFile))

@@ -10,6 +10,7 @@ import (
 	"cairn/cluster/seal"
 	"cairn/s3api/kms"
 	"cairn/storage/errs"
+	"cairn/storage/mirrored"
 	"cairn/storage/textfile"
 	"cairn/storage/vfsx"
 )
@@ -25,10 +26,12 @@ func readSecretFile(fs vfsx.FS, path string, opts ...vfs.OpenOption) ([]byte, er
 		return nil, err
 	}
 	valid := true
-	switch filepath.Ext(path) {
-	case ".key":
+	switch {
+	case filepath.Ext(path) == ".key":
 		valid = len(b) == len(seal.Key{})
-	case ".json":
+	case filepath.Base(path) == nodeFileName:
+		valid = mirrored.Check(path, b) == nil
+	case filepath.Ext(path) == ".json":
 		text, err := textfile.Decode(b) // an operator may have edited it
 		valid = err == nil && json.Valid([]byte(text))
 	}
@@ -38,14 +41,21 @@ func readSecretFile(fs vfsx.FS, path string, opts ...vfs.OpenOption) ([]byte, er
 	return b, nil
 }
 
-// CheckFiles compares the key files of this node with their contents in memory, except on resting drives, and repairs
-// those on drives. DamagedFiles then returns the files that need an operator.
+// unrepaired returns the advice for a file that could not be repaired.
+func unrepaired(path string, err error) error {
+	return fmt.Errorf("%s cannot be checked or rewritten (%w). Correct the cause, and verify again before you stop the server", path, err)
+}
+
+// CheckFiles reads the small files of this node from their disks, except on resting drives, and repairs them.
+// DamagedFiles then returns the files that need an operator.
 func (k *Keeper) CheckFiles() {
 	defer k.checking.Lock(struct{}{})()
-	var found []error
+	found := k.cfg.Controller.RepairFiles()
 	for _, name := range k.secretNames() {
-		if err := k.cfg.InUse.check(k.cfg.FS, k.cfg.Settings.DataDir, name); err != nil {
+		if repaired, err := k.cfg.InUse.repair(k.cfg.FS, k.cfg.Settings.DataDir, name, k.state.Load().files[name]); err != nil {
 			found = append(found, err)
+		} else if repaired {
+			k.cfg.Logger.Warn("repaired damaged key file", "file", filepath.Join(k.cfg.Settings.DataDir, name))
 		}
 	}
 	found = append(found, k.cfg.CheckFileKeys()...)
@@ -58,7 +68,7 @@ func (k *Keeper) CheckFiles() {
 		}
 		repair := func(name string, bytesMax int64, parse func([]byte) error) {
 			if err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); err != nil && !errs.Is(err, errs.Timeout) && d.Check() == nil {
-				found = append(found, fmt.Errorf("%s cannot be checked or rewritten (%w). Correct the cause or move the file away, and verify again with a running server", filepath.Join(d.Dir(), name), err))
+				found = append(found, unrepaired(filepath.Join(d.Dir(), name), err))
 			}
 		}
 		repair(sharesName, sharesBytesMax, func(b []byte) error { _, err := decodeShares(b); return err })

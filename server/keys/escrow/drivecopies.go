@@ -45,12 +45,14 @@ func (c *driveCopies) repair(fs vfsx.FS, d Drive, name string, bytesMax int64, p
 	missing := errors.Is(err, iofs.ErrNotExist)
 	stored, _ := c.written.Load(path)
 	switch want, _ := stored.(writtenCopy); {
-	case err != nil && !missing:
+	case err != nil && !vfsx.IsLoss(err):
 		return err
 	case want.drive == d && !bytes.Equal(got, want.content):
 		return UpdateDriveFile(d, name, bytesMax, func([]byte) ([]byte, error) { return want.content, nil })
 	case missing:
 		return nil
+	case err != nil:
+		return err
 	}
 	return parse(got)
 }

@@ -11,7 +11,6 @@ import (
 
 	"cairn/cluster/seal"
 	"cairn/server/config"
-	"cairn/storage/errs"
 	"cairn/storage/syncx"
 	"cairn/storage/vfsx"
 )
@@ -98,25 +97,30 @@ func (u *KeysInUse) read(fs vfsx.FS, dataDir, name string) ([]byte, error) {
 	return b, err
 }
 
-// check reads a secret file from its disk, and writes a missing key again. It never replaces a file, which an operator
-// may have put there. Its error has advice.
-func (u *KeysInUse) check(fs vfsx.FS, dataDir, name string) error {
+// repair reads a secret file from its disk, and writes it again if it is missing or damaged. It reports whether it has.
+// copied is the file's copy on the drives, or nil. The error has advice.
+func (u *KeysInUse) repair(fs vfsx.FS, dataDir, name string, copied []byte) (repaired bool, err error) {
 	defer u.lock()()
 	path := filepath.Join(dataDir, name)
 	want, inUse := u.files[name]
-	got, err := readSecretFile(fs, path, vfsx.Uncached{})
-	switch missing := errors.Is(err, iofs.ErrNotExist); {
-	case missing && inUse:
-		if err := CreateKeyFile(fs, dataDir, name, want); err != nil {
-			return fmt.Errorf("%s is missing, and the server cannot write it (%w). Repair the data directory, and verify again before you stop the server", path, err)
-		}
-	case missing:
-	case err != nil && !errs.Is(err, errs.Corrupt):
-		return fmt.Errorf("%s cannot be read (%w). Correct that or move the file away, and verify again before you stop the server", path, err)
-	case inUse && !bytes.Equal(got, want):
-		return fmt.Errorf("%s differs from the key in use, so the next start can fail. Keep the server running, move the file away, and verify again, which writes a new one. If you have replaced it on purpose, restart instead", path)
-	case err != nil:
-		return fmt.Errorf("%s is damaged, so the next start can fail. See 'A key file is damaged' in docs/failures.md", path)
+	if !inUse {
+		want = copied
 	}
-	return nil
+	if _, statErr := fs.StatID(path); want != nil && errors.Is(statErr, iofs.ErrNotExist) {
+		repaired, err = true, CreateKeyFile(fs, dataDir, name, want)
+	} else if want != nil {
+		repaired, err = repairSecretFile(fs, dataDir, name, want, func(got []byte) bool { return isDamaged(name, got, want) })
+	}
+	if err != nil {
+		return false, unrepaired(path, err)
+	}
+	switch got, err := readSecretFile(fs, path, vfsx.Uncached{}); {
+	case errors.Is(err, iofs.ErrNotExist):
+	case err != nil:
+		return false, fmt.Errorf("%s is unusable, so the next start can fail (%w). See 'A key file is damaged' in docs/failures.md", path, err)
+	case inUse && !bytes.Equal(got, want):
+		return false, fmt.Errorf("%s contains another key than the one in use. If you have replaced it on purpose, restart the server. "+
+			"Otherwise, move the file away, and verify again, which writes a new one", path)
+	}
+	return repaired, nil
 }

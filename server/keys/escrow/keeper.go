@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	iofs "io/fs"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -134,11 +133,11 @@ func (k *Keeper) secretNames() []string {
 	return singleNodeSecrets()
 }
 
-// readFiles reads the files. It skips damaged ones, so that the drives keep their copies.
+// readFiles reads the files. It skips missing, unreadable and damaged ones, so that the drives keep their copies.
 func (p *sharePlan) readFiles(inUse *KeysInUse, fs vfsx.FS, dataDir string) error {
 	for _, name := range slices.Concat(singleNodeSecrets(), nodeSecrets()) {
 		b, err := inUse.read(fs, dataDir, name)
-		if errors.Is(err, iofs.ErrNotExist) || errs.Is(err, errs.Corrupt) {
+		if vfsx.IsLoss(err) || errs.Is(err, errs.Corrupt) {
 			continue
 		}
 		if err != nil {
@@ -344,6 +343,7 @@ type shareState struct {
 	have        int                 // drives of all nodes that had it when the files were written last
 	hasOld      bool                // drives of this node have older shares or copies as well
 	keys        map[string][][]byte // see savedFiles
+	files       map[string][]byte   // likewise
 }
 
 // NewKeeper returns a Keeper that knows nothing about the drives until its first step.
@@ -406,6 +406,7 @@ func (k *Keeper) apply(fs vfsx.FS, p *sharePlan, drives []Drive, others func(spl
 		k.drives = nil // the next step tries again
 	}
 	now := &shareState{key: secretID(p.secrets[0]), splits: out.splits, drives: len(p.drives), localDrives: len(out.drives), have: have, hasOld: out.hasOld, keys: out.saved.Keys}
+	now.files = out.saved.Files
 	if now.localDrives == p.localDrives {
 		now.split = splitName(now.key, p.drives)
 	}

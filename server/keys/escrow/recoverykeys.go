@@ -88,12 +88,12 @@ func (k *Keeper) HasSaved(id string, version uint32) bool {
 }
 
 // UpdateDriveFile replaces a file on a drive that may contain the only copy of a key. next returns the new content. It
-// gets the old content, or nil if there is none.
+// gets the old content, or nil if there is none or its disk has lost it.
 func UpdateDriveFile(d Drive, name string, bytesMax int64, next func(old []byte) ([]byte, error)) error {
 	path := filepath.Join(d.Dir(), name)
 	fs := vfsx.WithTimeouts(d.FS(), []string{d.Dir()}) // another disk may be mounted there now, and this one may hang
 	old, seen, err := vfsx.ReadSeen(fs, path, bytesMax)
-	if err != nil {
+	if err != nil && !seen.Unreadable() {
 		return err
 	}
 	file, err := next(old)

@@ -22,7 +22,7 @@ import (
 	"cairn/storage/vfsx"
 )
 
-// RestoreResult lists the secret files of a data directory that were missing or outdated, and what became of them.
+// RestoreResult lists the secret files of a data directory that were missing, damaged or outdated, and what became of them.
 type RestoreResult struct {
 	Restored []string // from the copies on the drives
 	Lost     []string // the drives have a copy of them, which cannot be opened
@@ -31,8 +31,9 @@ type RestoreResult struct {
 }
 
 // RestoreKeyFiles restores the secret files that are missing in the data directory, from the copies on the drives. It
-// must run before anything that generates such a file. It does not change existing files, except a node.pem of a
-// retired CA. others are files keys.share of other nodes: a cluster whose nodes have all lost their data directories
+// must run before anything that generates such a file. Of existing files, it changes only damaged ones (see
+// isDamaged), and a node.pem of a retired CA.
+// others are files keys.share of other nodes: a cluster whose nodes have all lost their data directories
 // needs them. Errors: those of the data directory, and Corrupt (others).
 func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out RestoreResult, err error) {
 	var more []*shareFile
@@ -61,6 +62,12 @@ func restoreKeyFiles(fs vfsx.FS, cfg *config.Config, more []*shareFile, saved *S
 	if slices.ContainsFunc(files, func(f *shareFile) bool { return f.Store != files[0].Store || f.Node != files[0].Node }) {
 		return out, nil // the start is rejected with the reason
 	}
+	own, sealErr := cfg.SealKeys()
+	own = slices.Concat(own, saved.SealKeys)
+	found := openCopies(files, more, slices.Concat(secretsIn(fs, cfg.DataDir), saved.Secrets), own)
+	if len(found) > 0 {
+		out.Restored = append(out.Restored, repairSecretFiles(fs, cfg.DataDir, &found[0].saved)...)
+	}
 	missing, err := missingFiles(fs, cfg.DataDir, files)
 	retired := retiredAuthorities(files)
 	if out.Outdated = hasRetiredIdentity(fs, cfg.DataDir, retired); out.Outdated {
@@ -69,12 +76,9 @@ func restoreKeyFiles(fs vfsx.FS, cfg *config.Config, more []*shareFile, saved *S
 	if err != nil || len(missing) == 0 {
 		return out, err
 	}
-	own, err := cfg.SealKeys()
-	if err != nil {
-		return out, err
+	if sealErr != nil {
+		return out, sealErr
 	}
-	own = slices.Concat(own, saved.SealKeys)
-	found := openCopies(files, more, slices.Concat(secretsIn(fs, cfg.DataDir), saved.Secrets), own)
 	for _, name := range missing {
 		i := slices.IndexFunc(found, func(o openedCopy) bool {
 			return o.saved.Files[name] != nil && (name != IdentityFile || !isRetired(o.saved.Files[name], retired))
@@ -209,7 +213,7 @@ func replaceKeyFile(fs vfsx.FS, dataDir, name string, data []byte) error {
 func RestoreAtStart(fs vfsx.FS, cfg *config.Config, log *slog.Logger) error {
 	out, err := RestoreKeyFiles(fs, cfg, nil)
 	if len(out.Restored) > 0 {
-		log.Warn("restored missing key files from the drives", "directory", cfg.DataDir, "files", strings.Join(out.Restored, ", "))
+		log.Warn("restored missing or damaged key files from the drives", "directory", cfg.DataDir, "files", strings.Join(out.Restored, ", "))
 	}
 	if err == nil && out.Outdated {
 		return errs.Newf(errs.InvalidArgument, "start", filepath.Join(cfg.DataDir, IdentityFile),

@@ -4,10 +4,10 @@ package background
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,8 +16,8 @@ import (
 	"cairn/server/status"
 	"cairn/storage/aside"
 	"cairn/storage/errs"
-	"cairn/storage/vfsx"
 	"cairn/test/testkit"
+	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
@@ -126,21 +126,22 @@ func TestSlowScrubKeepsNewerFindings(t *testing.T) {
 	})
 }
 
-func TestVerifyFindsDamagedDriveIdentity(t *testing.T) {
+func TestVerifyReportsDriveIdentityUntilItCanRepairIt(t *testing.T) {
 	tier.Integration(t)
 	withPair(t, func(s *few) {
 		path := driveDir(1) + "/drive.json"
 		testkit.Must(s.T, s.fs.XorByte(path, 22, 1))
-		r := s.verify(false)
-		text := regexp.MustCompile(`\{".*"[^"]*?\}`).FindString(fmt.Sprint(r.Problems))
-		if r.Found != 1 || text == "" {
-			s.Fatalf("verify finds %v, want the file with its right text", r.Problems)
+		cure := s.fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: path, Err: syscall.ENOSPC})
+		if r := s.verify(false); r.Found != 1 || !strings.Contains(fmt.Sprint(r.Problems), path) {
+			s.Fatalf("verify finds %v, want the file", r.Problems)
 		}
 		if time.Sleep(6 * time.Minute); s.Status(s.Context()).Redundancy.Whole {
 			s.Error("status is healthy, want the damage until it is repaired")
 		}
+		cure()
+		s.wantClean()
 		s.close()
-		testkit.Must(s.T, vfsx.ReplaceFile(s.fs, path, []byte(text)))
+		testkit.Must(s.T, s.fs.Remove(path+".mirror"))
 		s.mustOpen()
 		s.waitHealthy(2)
 		s.wantClean()

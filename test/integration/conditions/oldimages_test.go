@@ -97,7 +97,7 @@ func TestMachineThatAnEarlierReleaseRemovedStaysOut(t *testing.T) {
 		if bytes.Equal(b, stripped) {
 			t.Fatalf("no joined_ms: %s", b)
 		}
-		old.write(old.dir+"/node.json", string(stripped))
+		old.write(old.dir+"/node.json", regexp.MustCompile(`"checksum":[^,]*,`).ReplaceAllString(string(stripped), ""))
 		time.Sleep(time.Minute)
 		a1.do("cairn cluster leave c2")
 		a1.until("c2 has left", func() bool {

@@ -59,10 +59,12 @@ func (d *disks) problems(c *core.Core) (text string) {
 	return text
 }
 
-func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
+func TestVerifyReportsDamagedKeyFileUntilItCanRepairIt(t *testing.T) {
 	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key"}
 	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
+		want := d.read(path)
 		damage()
+		free := d.fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: path + ".", Err: syscall.ENOSPC})
 		if got := d.problems(c); !strings.Contains(got, path+" ") || len(c.Status(d.Context()).Redundancy.Faults) == 0 {
 			d.Errorf("verify finds %q, want the file there and in status", got)
 		}
@@ -71,9 +73,9 @@ func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
 			d.Errorf("verify finds %q while it cannot open the file, want the file", got)
 		}
 		cure()
-		d.remove(path)
-		if got := d.problems(c); got != "" || d.read(path) == nil {
-			d.Errorf("after the advised step, verify finds %q, want nothing and a new file", got)
+		free()
+		if got := d.problems(c); got != "" || !bytes.Equal(d.read(path), want) {
+			d.Errorf("after the advised step, verify finds %q, want nothing and the intact file", got)
 		}
 		closed(d.T, c)
 		c = d.open()
@@ -85,17 +87,18 @@ func TestVerifyFindsDamagedKeyFileAndWritesItAgain(t *testing.T) {
 	})
 }
 
-func TestScrubFindsDamagedSecretFileAndDrivesKeepTheirCopy(t *testing.T) {
+func TestScrubReportsSecretFileThatItCannotRepairAndDrivesKeepTheirCopy(t *testing.T) {
 	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/credentials.json"}
 	eachDamage(t, paths, func(d *disks, c *core.Core, path string, damage func()) {
 		want := d.read(path)
 		damage()
+		free := d.fs.Inject(memfs.Fault{Ops: memfs.OpCreate, Path: path + ".", Err: syscall.ENOSPC})
 		time.Sleep(25 * time.Minute)
 		if got := fmt.Sprint(c.Status(d.Context()).Redundancy.Faults); !strings.Contains(got, path) {
 			d.Errorf("status has %s, want the file", got)
 		}
 		closed(d.T, c)
-		d.remove(path)
+		free()
 		c = d.open()
 		defer closed(d.T, c)
 		d.check(c)
@@ -196,23 +199,17 @@ func TestRunningServerAcceptsANewSealKeyOnlyWithTheOldOne(t *testing.T) {
 	})
 }
 
-func TestStartSurvivesDamagedKeyFileOrNamesIt(t *testing.T) {
-	eachDamage(t, []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/metadata.keys"}, func(d *disks, c *core.Core, path string, damage func()) {
+func TestStartRepairsDamagedKeyFile(t *testing.T) {
+	paths := []string{dataDir + "/identities.key", dataDir + "/metadata.key", dataDir + "/metadata.keys"}
+	eachDamage(t, paths, func(d *disks, c *core.Core, _ string, damage func()) {
 		closed(d.T, c)
 		damage()
-		c, err := d.try()
-		advice := fmt.Sprint(err)
-		if err == nil {
-			time.Sleep(time.Minute)
-			advice = d.problems(c)
-			closed(d.T, c)
-		}
-		if strings.Contains(advice, d.fs.PathBase(path)) && strings.Contains(advice, "is damaged") {
-			d.remove(path)
-		}
 		c = d.open()
 		defer closed(d.T, c)
 		time.Sleep(time.Minute)
 		d.check(c)
+		if got := d.problems(c); got != "" {
+			d.Errorf("verify finds %q, want nothing", got)
+		}
 	})
 }
