@@ -71,6 +71,8 @@
 //	                        generated, so that a start after a crash continues and creates no second store.
 //	rejected.txt            why this machine must never act as its node again (sessions_clones.go).
 //
+// The JSON files have a checksum and a mirror (package mirrored).
+//
 // # While running
 //
 // Every slot has a goroutine for all input and output in its directory, so a drive that hangs

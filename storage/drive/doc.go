@@ -4,6 +4,7 @@
 // # On disk
 //
 //	drive.json           identity of the drive (Identity); its inode proves that the directory is still the one that was opened
+//	drive.json.mirror    the same bytes, see package mirrored
 //	drive.lock           held by the process that uses the drive
 //	extents/%08x.extent  shards, tombstones and epochs; the format is package extent's
 //	index/               a Pebble without a WAL with the location of each shard in the extents

@@ -2,6 +2,7 @@ package drive
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
@@ -215,6 +216,16 @@ func TestFormatAndInspect(t *testing.T) {
 			testkit.Must(t, d.Close())
 			_, err = Open(Config{FS: fs, Dir: dir, Identity: Identity{DriveID: storage.DriveID{9}}})
 			wantKind(t, err, errs.Foreign)
+			older, err := vfsx.ReadAtMost(fs, dir+"/drive.json", 1000)
+			id.Starts++
+			testkit.Must(t, errors.Join(err, WriteIdentity(fs, dir, id), vfsx.ReplaceFile(fs, dir+"/drive.json", older)))
+			if got := inspect(Formatted); got != id {
+				t.Fatalf("with an older drive.json, got %+v, want %+v", got, id)
+			}
+			testkit.Must(t, vfsx.ReplaceFile(fs, dir+"/drive.json", bytes.Replace(older, []byte("checksum"), []byte("other"), 1)))
+			if got := inspect(Formatted); got.Starts != id.Starts-1 {
+				t.Fatalf("with the drive.json of an earlier release, got %+v, want the start counter of that image", got)
+			}
 			testkit.Must(t, fs.Remove(dir+"/drive.json"))
 			if got := inspect(Formatted); got != id {
 				t.Fatalf("the mirror has %+v, want %+v", got, id)

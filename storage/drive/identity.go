@@ -53,10 +53,12 @@ type identityJSON struct {
 	Path    string `json:"path"`
 	Starts  uint64 `json:"starts"`
 	Era     uint64 `json:"era,omitempty"`
+
+	Checksum string `json:"checksum,omitempty"` // of package mirrored; only read
 }
 
 func (id Identity) toJSON() identityJSON {
-	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era}
+	return identityJSON{id.Format, id.StoreID, id.DriveID.String(), id.Node, id.Zone, id.Path, id.Starts, id.Era, ""}
 }
 
 // State is the state of a directory, as found by Inspect.
@@ -172,49 +174,63 @@ func WriteIdentity(fs vfsx.FS, dir string, id Identity) error {
 	return failed("drive.identity", dir, mirrored.Write(fs, fs.PathJoin(dir, identityName), id.toJSON()))
 }
 
-// readIdentityFile also uses the mirror if drive.json is missing, unless the drive was wiped.
-func readIdentityFile(fs vfsx.FS, dir string) ([]byte, error) {
-	path := fs.PathJoin(dir, identityName)
-	b, err := mirrored.Read(fs, path)
-	if !errors.Is(err, os.ErrNotExist) {
-		return b, err
-	}
-	if _, err := fs.StatID(fs.PathJoin(dir, extentsName)); err != nil {
-		return nil, err
-	}
-	return mirrored.ReadIntact(fs, path+mirrored.Suffix)
-}
-
 // ReadIdentity reads drive.json, or its mirror. Errors: NotFound, whose detail states whether the directory or only the
 // file is missing; Corrupt; InvalidArgument if a newer version formatted the drive.
 func ReadIdentity(fs vfsx.FS, dir string) (Identity, error) {
+	path := fs.PathJoin(dir, identityName)
+	file, err := readIdentity(fs, dir, path)
+	if err != nil && !errs.Is(err, errs.NotFound) {
+		return Identity{}, err
+	}
+	mirror, mirrorErr := readIdentity(fs, dir, path+mirrored.Suffix)
+	if err == nil {
+		// A copy of the whole drive would have brought back the mirror too, unless it is from an earlier release.
+		if file.hasMirror && mirrorErr == nil && mirror.DriveID == file.DriveID && mirror.Starts > file.Starts {
+			return mirror.Identity, nil
+		}
+		return file.Identity, nil
+	}
+	if _, statErr := fs.StatID(fs.PathJoin(dir, extentsName)); errors.Is(statErr, os.ErrNotExist) { // the drive was wiped
+		return Identity{}, err
+	}
+	return mirror.Identity, mirrorErr
+}
+
+// storedIdentity is the content of one file.
+type storedIdentity struct {
+	Identity
+	hasMirror bool // its writer keeps one
+}
+
+func readIdentity(fs vfsx.FS, dir, path string) (storedIdentity, error) {
 	const op = "drive.identity"
-	b, err := readIdentityFile(fs, dir)
+	b, err := mirrored.Read(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
 		detail := "not a drive: no " + identityName
 		if _, err := fs.Stat(dir); err != nil {
 			detail = "the directory is missing"
 		}
-		return Identity{}, errs.New(errs.NotFound, op, dir, detail)
+		return storedIdentity{}, errs.New(errs.NotFound, op, dir, detail)
 	}
 	if errs.Is(err, errs.Corrupt) {
-		return Identity{}, err
+		return storedIdentity{}, err
 	}
 	if err != nil {
-		return Identity{}, failed(op, dir, err)
+		return storedIdentity{}, failed(op, dir, err)
 	}
 	var j identityJSON
 	if err := json.Unmarshal(b, &j); err != nil {
-		return Identity{}, errs.Wrap(errs.Corrupt, op, dir, err)
+		return storedIdentity{}, errs.Wrap(errs.Corrupt, op, dir, err)
 	}
 	if j.Format > FormatVersion {
-		return Identity{}, errs.Newf(errs.InvalidArgument, op, dir, "was formatted by a later release (format %d, this one knows %d)", j.Format, FormatVersion)
+		return storedIdentity{}, errs.Newf(errs.InvalidArgument, op, dir,
+			"was formatted by a later release (format %d, this one knows %d)", j.Format, FormatVersion)
 	}
 	id, err := storage.ParseDriveID(j.DriveID)
 	if err != nil || id.IsZero() {
-		return Identity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
+		return storedIdentity{}, errs.New(errs.Corrupt, op, dir, identityName+" names no drive id")
 	}
-	return Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era}, nil
+	return storedIdentity{Identity{j.Format, j.StoreID, id, j.Node, j.Zone, j.Path, j.Starts, j.Era}, j.Checksum != ""}, nil
 }
 
 // extentPath returns the path of an extent.
@@ -232,7 +248,11 @@ func (d *Drive) RepairIdentity() error {
 			return err
 		}
 		damaged, err := mirrored.Repair(d.fs, path)
-		if got, _ := ReadIdentity(d.fs, d.dir); !vfsx.IsShortage(err) && (got != d.identity || damaged && err != nil) {
+		got, readErr := readIdentity(d.fs, d.dir, path)
+		if shortage := errors.Join(err, readErr); vfsx.IsShortage(shortage) {
+			return shortage
+		}
+		if got.Identity != d.identity || damaged && err != nil {
 			damaged, err = true, WriteIdentity(d.fs, d.dir, d.identity)
 		}
 		if damaged && err == nil {

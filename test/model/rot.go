@@ -100,7 +100,11 @@ func rotKeyFile(c *call) error {
 	if !ok {
 		return errSkip
 	}
-	err := errors.Join(m.system.rotFile(name), c.do("verify"))
+	want, err := vfsx.ReadAtMost(m.system.mem, name, 1<<20)
+	err = errors.Join(err, m.system.rotFile(name), c.do("verify"))
+	if got, _ := vfsx.ReadAtMost(m.system.mem, name, 1<<20); err == nil && !bytes.Equal(got, want) {
+		c.refute(FalseHealthy, "verify finds no problem at %s, but %s is still corrupt", c.site.name, name)
+	}
 	m.stop()
 	c.site.startAndWait()
 	return err

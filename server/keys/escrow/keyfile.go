@@ -30,7 +30,7 @@ type KeyFile struct{ Name, damaged, missing string }
 func UsersKey() KeyFile {
 	return KeyFile{
 		Name:    "identities.key",
-		damaged: "the key of the users' secrets is damaged. Move the file out of the data directory and start again, which restores it from the drives",
+		damaged: "the key of the users' secrets is damaged, and its copy on the drives cannot be opened. Mount all drives, and start again",
 		missing: "the key of the users' secrets is not in the data directory: restore the file",
 	}
 }
@@ -42,8 +42,9 @@ const UsersKeyLabel = "cairn: secrets of identities, 1"
 // own: there is no metadata yet that could contain it.
 func MetadataKey() KeyFile {
 	return KeyFile{
-		Name:    "metadata.key",
-		damaged: "the key of the encrypted metadata is damaged. Move the file out of the data directory and start again, which restores it from the drives",
+		Name: "metadata.key",
+		damaged: "the key of the encrypted metadata is damaged, and its copy on the drives cannot be opened. " +
+			"Mount all drives, or move the file away and run 'cairn restore keys' (docs/recovery.md)",
 		missing: "the key of the encrypted metadata is not in the data directory: mount all drives, or restore an export with 'cairn keys import keys.json --passphrase @passphrase.txt'. If you have your own seal key, configure it",
 	}
 }
@@ -51,8 +52,9 @@ func MetadataKey() KeyFile {
 // EventsKey is the key of the event targets' secrets in a single-node store.
 func EventsKey() KeyFile {
 	return KeyFile{
-		Name:    "events.key",
-		damaged: "the key of the targets' secrets is damaged. Move the file out of the data directory and start again, which restores it from the drives. If they have no copy, configure the targets again with --replace",
+		Name: "events.key",
+		damaged: "the key of the targets' secrets is damaged, and its copy on the drives cannot be opened. Mount all drives, and start again. " +
+			"If they have no copy, move the file away, and configure the targets again with --replace",
 		missing: "the key of the targets' secrets is not in the data directory: restore the file, or configure the targets again with --replace",
 	}
 }

@@ -32,9 +32,8 @@ type RestoreResult struct {
 
 // RestoreKeyFiles restores the secret files that are missing in the data directory, from the copies on the drives. It
 // must run before anything that generates such a file. Of existing files, it changes only damaged ones (see
-// isDamaged), and a node.pem of a retired CA.
-// others are files keys.share of other nodes: a cluster whose nodes have all lost their data directories
-// needs them. Errors: those of the data directory, and Corrupt (others).
+// isDamaged), and a node.pem of a retired CA. others are files keys.share of other nodes: a cluster whose nodes have all
+// lost their data directories needs them. Errors: those of the data directory, and Corrupt (others).
 func RestoreKeyFiles(fs vfsx.FS, cfg *config.Config, others [][]byte) (out RestoreResult, err error) {
 	var more []*shareFile
 	for _, b := range others {

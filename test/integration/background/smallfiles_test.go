@@ -112,9 +112,9 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 	}
 	file := "no file"
 	start := func() {
-		var err error
 		ctx, cancel := context.WithCancel(s.Context())
 		s.Cleanup(cancel)
+		var err error
 		s.Core, err = harness.Open(ctx, harness.Options{
 			FS: s.fs, Dir: "/data", Zones: 1, DrivesPerZone: 1, Workers: true,
 			Config: func(c *config.Config) { c.Drives, c.EncryptMetadata = drives, true },
