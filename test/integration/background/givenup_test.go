@@ -104,7 +104,7 @@ func TestDriveThatHasRejoinedSurvivesDamageToItsRecord(t *testing.T) {
 		s.bring(3)
 		s.waitHealthy(3)
 		s.close()
-		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		damageRecordAndMirror(s)
 		s.fs.Inject(memfs.Fault{Path: driveDir(3) + "/recovery.json", Ops: memfs.OpRead, Err: syscall.EIO})
 		s.lose(1)
 		s.mustOpen()
@@ -128,10 +128,16 @@ func TestDriveWithADamagedRecordKeepsItsWritesDespiteAnOldDataDirectory(t *testi
 		s.bring(1)
 		s.lose(3)
 		s.revertDataDir(backup)
-		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		damageRecordAndMirror(s)
 		s.mustOpen()
 		s.wantAll()
 	})
+}
+
+func damageRecordAndMirror(s *few) {
+	for _, name := range []string{"/recovery.json", "/recovery.json.mirror"} {
+		testkit.Must(s.T, s.fs.XorByte(driveDir(2)+name, 0, 1))
+	}
 }
 
 // The operator deletes the damaged recovery.json, disconnects the given-up drives, and recovers again.
@@ -147,7 +153,7 @@ func TestSnapshotThatADriveWithADamagedRecordRejectsCanBeRecoveredAgain(t *testi
 		s.close()
 		s.bring(2)
 		s.bring(3)
-		testkit.Must(t, s.fs.XorByte(driveDir(2)+"/recovery.json", 0, 1))
+		damageRecordAndMirror(s)
 		if s.tryOpen() == nil {
 			t.Fatal("the store starts, want this test and its known issue to be removed")
 		}
