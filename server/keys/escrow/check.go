@@ -68,7 +68,7 @@ func (k *Keeper) CheckFiles() {
 		}
 		repair := func(name string, bytesMax int64, parse func([]byte) error) {
 			if err := k.copies.repair(k.cfg.FS, d, name, bytesMax, parse); err != nil && !errs.Is(err, errs.Timeout) && d.Check() == nil {
-				found = append(found, unrepaired(filepath.Join(d.Dir(), name), err))
+				found = append(found, err)
 			}
 		}
 		repair(sharesName, sharesBytesMax, func(b []byte) error { _, err := decodeShares(b); return err })

@@ -2,7 +2,9 @@ package escrow
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"fmt"
 	iofs "io/fs"
 	"path/filepath"
 	"sync"
@@ -37,22 +39,23 @@ func (c *driveCopies) update(d Drive, name string, bytesMax int64, next func(old
 }
 
 // repair reads a file from its disk, and writes it again if it has changed since update. Without an update, the file
-// must be missing or pass parse.
+// must be missing or pass parse. The error has advice.
 func (c *driveCopies) repair(fs vfsx.FS, d Drive, name string, bytesMax int64, parse func([]byte) error) error {
 	path := filepath.Join(d.Dir(), name)
 	defer c.locks.Lock(path)()
 	got, err := readLimited(fs, path, bytesMax, vfsx.Uncached{})
-	missing := errors.Is(err, iofs.ErrNotExist)
 	stored, _ := c.written.Load(path)
 	switch want, _ := stored.(writtenCopy); {
 	case err != nil && !vfsx.IsLoss(err):
-		return err
+		return unrepaired(path, err)
 	case want.drive == d && !bytes.Equal(got, want.content):
-		return UpdateDriveFile(d, name, bytesMax, func([]byte) ([]byte, error) { return want.content, nil })
-	case missing:
-		return nil
-	case err != nil:
-		return err
+		if err := UpdateDriveFile(d, name, bytesMax, func([]byte) ([]byte, error) { return want.content, nil }); err != nil {
+			return unrepaired(path, err)
+		}
+	case errors.Is(err, iofs.ErrNotExist):
+	case err != nil || parse(got) != nil:
+		return fmt.Errorf("%s is unusable (%w). A server rewrites it soon after its start, so verify again then. "+
+			"If the problem stays, move the file away", path, cmp.Or(err, parse(got)))
 	}
-	return parse(got)
+	return nil
 }

@@ -90,6 +90,13 @@ func (s *store) smallFiles(dirs ...string) map[string]string {
 	return byKind
 }
 
+// letWorkersWrite lets simulated time pass if a worker writes the file after a start.
+func letWorkersWrite(file string) {
+	if slices.Contains([]string{"keys.share", "objects.keys", config.CredentialsFile}, path.Base(file)) {
+		time.Sleep(time.Minute)
+	}
+}
+
 func TestNoSmallFileStopsAStoreOrCostsADrive(t *testing.T) {
 	tier.Integration(t)
 	for _, dirs := range [][]string{{"/first"}, {"/first", "/second", "/third"}} {
@@ -166,6 +173,9 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 			}
 			continue // it exists only for a while
 		}
+		if !stopped {
+			letWorkersWrite(file)
+		}
 		before := read()
 		wantRepaired := func() {
 			if fixed := path.Ext(file) == ".key" || path.Base(file) == config.CredentialsFile; fixed && !bytes.Equal(read(), before) {
@@ -184,6 +194,7 @@ func (damage fileDamage) run(s *store, dirs []string, stopped bool) {
 			s.close()
 		}
 		start()
+		letWorkersWrite(file)
 		wantRepaired()
 		s.put("after", 10_000)
 		s.wantAll()
